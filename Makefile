@@ -39,10 +39,11 @@ fuzz: deps-checks ## every fuzzer for FUZZ_SECONDS=60
 	@cmake --build $(BUILD)/fuzz -j $(JOBS)
 	@tests/fuzz/run.sh $(BUILD)/fuzz/fuzz $(FUZZ_SECONDS)
 
-lint: deps-checks ## formatting, tidy rules, and a build with clang
+lint: deps-checks ## formatting, tidy rules, a build with clang, and clang-tidy
 	@for check in format size docs messages; do tests/tidy/check_$$check.sh || exit 1; done
 	@cmake --preset clang >/dev/null
 	@cmake --build $(BUILD)/clang -j $(JOBS)
+	@tests/tidy/check_clang_tidy.sh $(BUILD)/clang
 
 format: ## format all code in place
 	@git ls-files '*.c' '*.h' | xargs clang-format -i

@@ -143,7 +143,7 @@ static bool find_holder(kvctl_execute_once execute, kv_client **client, const kv
             snprintf(locked_text, sizeof(locked_text),
                      "'%.*s' is locked since %.1f s (by %.40s); not executed",
                      (int)(escaped.size < 100 ? escaped.size : 100), (const char *)escaped.data,
-                     atof(fields[4]) / 1000.0, fields[2]);
+                     strtod(fields[4], NULL) / 1000.0, fields[2]);
             kv_buffer_close(&escaped);
         }
     }

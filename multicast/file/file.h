@@ -96,7 +96,7 @@ void file_remove_tree(const char *path);
 
 /* What this process can still write below a directory, quotas of btrfs included: 0, or -errno. Takes some microseconds; with such quotas
  * up to some milliseconds. */
-int file_free_bytes(const char *directory, uint64_t *ret);
+int file_free_bytes(const char *path, uint64_t *ret);
 
 /* Files that are made in this directory from now on are written over in place, also by a file system that would copy what changes
  * (btrfs): then what they have can be written on a full disk. Only advice; checksums are the writer's business. */

@@ -30,7 +30,7 @@ enum status file_reader_new(const char *path, uint64_t offset, uint64_t bytes,
     }
     struct file_reader *reader = kv_alloc_zero(1, sizeof *reader);
     reader->path = kv_alloc(strlen(path) + 1);
-    strcpy(reader->path, path);
+    memcpy(reader->path, path, strlen(path) + 1);
     reader->buffer = kv_alloc(READER_BYTES);
     reader->handle = handle;
     reader->offset = offset;

@@ -142,8 +142,6 @@ static bool keep_line(struct node_identity *ret, const char *name, const char *v
 static bool read_fact(struct node_identity *ret, const char *name, const char *value)
 {
     uint64_t number = 0;
-    unsigned group = 0;
-    char behind;
     bool good = true;
     if (strcmp(name, "cluster") == 0) {
         good = strlen(value) < sizeof ret->name;
@@ -162,8 +160,8 @@ static bool read_fact(struct node_identity *ret, const char *name, const char *v
     } else if (strcmp(name, "partitions") == 0) {
         good = read_number(value, 10, KV_GROUPS_MAX - 1, &number);
         ret->partitions = (uint32_t)number;
-    } else if (sscanf(name, "group %u%c", &group, &behind) == 1) {
-        good = group < KV_GROUPS_MAX && read_members(value, &ret->groups[group]);
+    } else if (strncmp(name, "group ", 6) == 0 && read_number(name + 6, 10, UINT64_MAX, &number)) {
+        good = number < KV_GROUPS_MAX && read_members(value, &ret->groups[number]);
     } else {
         good = keep_line(ret, name, value);
     }

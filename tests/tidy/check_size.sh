@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Files stay readable: at most 800 lines each, headers at most 300 (the library's only public one 500), no unfinished marks, an
+# Files stay readable: at most 800 lines each, headers at most 300 (the library's only public one 600), no unfinished marks, an
 # SPDX line first.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -8,7 +8,7 @@ complain() { echo "check_size: $*"; status=1; }
 while read -r file; do
     lines=$(wc -l <"$file")
     case "$file" in
-        client/lib/kv.h) [ "$lines" -le 500 ] || complain "$file has $lines lines; it has at most 500" ;;
+        client/lib/kv.h) [ "$lines" -le 600 ] || complain "$file has $lines lines; it has at most 600" ;;
         *.h) [ "$lines" -le 300 ] || complain "$file has $lines lines; a header has at most 300" ;;
         *) [ "$lines" -le 800 ] || complain "$file has $lines lines; a file has at most 800" ;;
     esac

@@ -95,11 +95,9 @@ static int make_place(void **state)
 static int remove_place(void **state)
 {
     struct place *place = *state;
-    char command[128];
-    snprintf(command, sizeof command, "rm -rf '%s'", place->directory);
-    const int result = system(command);
+    file_remove_tree(place->directory);
     free(place);
-    return result;
+    return 0;
 }
 
 /* Without the file layer, whose calls may be about to fail. */

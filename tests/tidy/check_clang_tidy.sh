@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Every C file and header that is not listed in released_files.txt passes the checks of .clang-tidy.
+# usage: check_clang_tidy.sh [BUILD [FILE...]]     BUILD has compile_commands.json; default: build
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+build="${1:-build}"
+if ! command -v clang-tidy >/dev/null; then
+    echo "check_clang_tidy: clang-tidy is not installed" >&2
+    exit 1
+fi
+
+# By find, not by git: a checkout may have no history.
+new_files() {
+    find bench client docs multicast oracle partition tests -name "$1" | grep -vxFf tests/tidy/released_files.txt | sort
+}
+
+headers="/($(new_files '*.h' | paste -sd '|'))\$"
+if [ $# -gt 1 ]; then sources=("${@:2}"); else mapfile -t sources < <(new_files '*.c'); fi
+# The build may be gcc's, with warnings that clang does not know.
+printf '%s\n' "${sources[@]}" |
+    xargs -n 1 -P "$(nproc)" clang-tidy -p "$build" --quiet --header-filter="$headers" \
+        --extra-arg=-Wno-unknown-warning-option 2>&1 | sed '/^[0-9]* warnings\? generated\.$/d'
+echo "check_clang_tidy: ok, ${#sources[@]} files"
