@@ -266,8 +266,7 @@ static enum kvctl_exit list_partitions(const struct kvctl_request *request,
     kv_cluster_status *cluster = NULL;
     kv_status status = kvctl_execute(client, &request->op, &result);
     if (status == KV_OK) {
-        status = kv_cluster_status_get(
-            *client, kvctl_timeout_ms(request->options, STATUS_TIMEOUT_MS), &cluster);
+        status = kv_cluster_status_get(*client, STATUS_TIMEOUT_MS, &cluster);
     }
     enum kvctl_exit code = KVCTL_EXIT_OK;
     if (status != KV_OK) {

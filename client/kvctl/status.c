@@ -86,7 +86,11 @@ static uint32_t leader_of(kv_client *client, uint32_t group)
 {
     kv_cluster_status *status = NULL;
     uint32_t leader = 0;
-    if (kv_cluster_status_get(client, STATUS_TIMEOUT_MS, &status) == KV_OK) {
+    /* A node that is down takes all the time that it is given: so little at first. */
+    for (uint64_t ms = STATUS_TIMEOUT_MS / 16; leader == 0 && ms <= STATUS_TIMEOUT_MS; ms *= 4) {
+        if (kv_cluster_status_get(client, ms, &status) != KV_OK) {
+            continue;
+        }
         struct kvctl_health health;
         kvctl_health_of(status, NULL, &health);
         leader = group < health.group_count ? health.groups[group].leader : 0;

@@ -13,6 +13,9 @@
 /* Between two looks at whether somebody wants it to end. */
 #define WATCH_LOOK_MS 100
 
+/* A partition that has not answered for so long is told of: a dead node and an election take less. */
+#define WATCH_SILENCE_MS 5000
+
 /* "1:10,2:20" as positions. False: it has another form. */
 static bool parse_positions(const char *text, kv_watch_position *ret, uint32_t *ret_count)
 {
@@ -114,19 +117,41 @@ static void print_change(const struct kvctl_options *options, const kv_change *c
     fputc('\n', stdout);
 }
 
+/* Tell which partitions have fallen silent, or answer again; *told: a bit for each that is known as silent. */
+static void tell_silence(const struct kvctl_options *options, const kv_watch *watch, uint64_t *told)
+{
+    const uint32_t partitions = kv_watch_positions(watch, NULL, 0);
+    for (uint32_t group = 1; group <= partitions; group++) {
+        const bool silent = kv_watch_silence_ms(watch, group) >= WATCH_SILENCE_MS;
+        if (silent == ((*told >> group & 1) != 0)) {
+            continue;
+        }
+        *told ^= UINT64_C(1) << group;
+        if (options->output == KVCTL_OUTPUT_JSON) {
+            json_t *json = event_json(silent ? "silent" : "back");
+            json_object_set_new(json, "group", json_integer(group));
+            kvctl_print_json(stderr, json);
+        }
+        kvctl_note(options, "watch: partition %u %s", group,
+                   silent ? "does not answer; still asking; see 'kvctl status'" : "answers again");
+    }
+}
+
 /* Until there were enough, or none for long, or somebody wants it to end. */
 static enum kvctl_exit follow(const struct kvctl_options *options, kv_watch *watch)
 {
-    uint64_t seen = 0, idle_since_us = kv_now_us();
+    uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
     kv_change change;
     while (!kvctl_interrupted() && !ferror(stdout)) {
         if (!kv_watch_next(watch, /* timeout_ms */ 0, &change)) {
             (void)fflush(stdout);
+            tell_silence(options, watch, &silent);
             if (!kv_watch_next(watch, WATCH_LOOK_MS, &change)) {
                 if (options->timeout_ms > 0 &&
                     kv_now_us() - idle_since_us >= options->timeout_ms * 1000) {
                     return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
-                                      "watch: nothing has changed for %llu ms",
+                                      "watch: nothing has %s for %llu ms",
+                                      silent == 0 ? "changed" : "been heard",
                                       (unsigned long long)options->timeout_ms);
                 }
                 continue;

@@ -61,8 +61,8 @@ static void print_json(const kv_cluster_status *status, uint32_t only)
 static enum kvctl_exit show(const struct kvctl_options *options, kv_client *client, uint32_t only)
 {
     kv_cluster_status *status = NULL;
-    const kv_status got =
-        kv_cluster_status_get(client, kvctl_timeout_ms(options, WORKERS_TIMEOUT_MS), &status);
+    const kv_status got = kv_cluster_status_of_node(
+        client, only, kvctl_timeout_ms(options, WORKERS_TIMEOUT_MS), &status);
     if (got != KV_OK) {
         return kvctl_fail_status(options, client, got, "workers");
     }

@@ -383,6 +383,9 @@ typedef struct kv_cluster_status kv_cluster_status;
 
 /* Ask every node, up to timeout_ms; nodes that do not answer are listed as not reachable. KV_UNAVAILABLE: none answered. */
 kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_cluster_status **ret);
+/* The same of one node (0: of all): no other is asked, listed or waited for. */
+kv_status kv_cluster_status_of_node(kv_client *client, uint32_t node, uint64_t timeout_ms,
+                                    kv_cluster_status **ret);
 const char *kv_cluster_status_name(const kv_cluster_status *status);
 uint32_t kv_cluster_status_partitions(const kv_cluster_status *status);
 uint32_t kv_cluster_status_nodes(const kv_cluster_status *status);
@@ -396,7 +399,8 @@ void kv_cluster_status_free(kv_cluster_status *status);
 kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, uint64_t timeout_ms);
 
 /* Have every member on a node (0: on all nodes) write a checkpoint of its state, and wait until all of them have one that holds what they
- * had when this was called. KV_UNAVAILABLE: a node does not answer, or not all of them have one in time. */
+ * had when this was called. KV_UNAVAILABLE: one of those nodes is silent for five seconds (the others write theirs), or not all have
+ * one in time. */
 kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms);
 
 /* Have so many workers on a node (0: on all nodes), or as many as it finds useful itself. Answers and states are the same with any number.
@@ -473,6 +477,10 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret);
 /* Where to go on behind what kv_watch_next has given, one for each partition; returns how many there are, of which the first `capacity` are
  * filled in. */
 uint32_t kv_watch_positions(const kv_watch *watch, kv_watch_position *ret, uint32_t capacity);
+
+/* For how long a partition has been asked in vain: it tells "nothing has changed" from "nobody is there". One that serves answers within a
+ * second, also without changes; each dead node that is asked first adds two. The watch goes on asking, and misses nothing. */
+uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition);
 
 void kv_watch_close(kv_watch **watch);
 

@@ -169,7 +169,7 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
 
 /* ---- Frames ---- */
 
-static kv_node_id kv_node_of_slot(uint32_t slot)
+kv_node_id kv_node_of_slot(uint32_t slot)
 {
     return (kv_node_id){
         (uint16_t)(slot < CLIENT_ENDPOINTS_MAX ? 0 : slot - CLIENT_ENDPOINTS_MAX + 1)};

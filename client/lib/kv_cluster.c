@@ -18,6 +18,14 @@
 /* Time that one node is given to answer before the next is asked. */
 #define KV_TRANSFER_ANSWER_US (500 * 1000)
 
+/* A node that says nothing for so long is down, however long its checkpoints may take. */
+#define KV_NODE_ANSWER_US (5 * 1000 * 1000)
+
+/* Some nodes, by their numbers. */
+struct kv_nodes {
+    bool has[KV_NODES_MAX + 1];
+};
+
 struct kv_cluster_status {
     char *name;
     uint32_t partitions;
@@ -164,13 +172,24 @@ static char *kv_copy_text(kv_slice text)
     return copy;
 }
 
-static void kv_ask_status(kv_client *client, struct kv_status_listener *listener)
+/* One node, or with 0 all. */
+static struct kv_nodes kv_nodes_of(uint32_t node)
+{
+    struct kv_nodes nodes;
+    for (uint32_t id = 0; id <= KV_NODES_MAX; id++) {
+        nodes.has[id] = node == 0 || node == id;
+    }
+    return nodes;
+}
+
+static void kv_ask_status(kv_client *client, const struct kv_nodes *nodes,
+                          struct kv_status_listener *listener)
 {
     kv_cluster_status *status = listener->status;
     struct wire_message *question = &client->message_out;
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         const kv_slice endpoint = client_node_endpoint(client->core, (kv_node_id){id});
-        if (endpoint.size == 0) {
+        if (endpoint.size == 0 || !nodes->has[id]) {
             continue;
         }
         status->nodes[status->node_count++] =
@@ -185,13 +204,9 @@ static void kv_ask_status(kv_client *client, struct kv_status_listener *listener
     }
 }
 
-kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_cluster_status **ret)
+static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *nodes,
+                                    uint64_t until_us, kv_cluster_status **ret)
 {
-    *ret = NULL;
-    if (client == NULL || client->in_callback) {
-        return KV_INVALID;
-    }
-    const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
     if (!kv_find_cluster(client, until_us)) {
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
     }
@@ -199,7 +214,7 @@ kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_clust
     struct kv_status_listener listener = {.listener = {kv_hear_status}, .status = status};
     status->name = kv_copy_text(client_cluster_name(client->core));
     status->partitions = client_partitions(client->core);
-    kv_ask_status(client, &listener);
+    kv_ask_status(client, nodes, &listener);
     const uint32_t asked = listener.left;
     client->listener = &listener.listener;
     kv_turn(client);
@@ -209,12 +224,34 @@ kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_clust
     }
     client->listener = NULL;
     if (listener.left == asked) {
-        kv_set_error(client, "none of %u nodes has answered", asked);
+        if (asked == 0) {
+            kv_set_error(client, "there is no such node");
+        } else if (asked == 1) {
+            kv_set_error(client, "node %u does not answer", status->nodes[0].node);
+        } else {
+            kv_set_error(client, "none of %u nodes has answered", asked);
+        }
         kv_cluster_status_free(status);
         return KV_UNAVAILABLE;
     }
     *ret = status;
     return KV_OK;
+}
+
+kv_status kv_cluster_status_of_node(kv_client *client, uint32_t node, uint64_t timeout_ms,
+                                    kv_cluster_status **ret)
+{
+    *ret = NULL;
+    if (client == NULL || client->in_callback || node > KV_NODES_MAX) {
+        return KV_INVALID;
+    }
+    const struct kv_nodes nodes = kv_nodes_of(node);
+    return kv_status_of_nodes(client, &nodes, kv_instant_add(kv_now(), timeout_ms * 1000).us, ret);
+}
+
+kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_cluster_status **ret)
+{
+    return kv_cluster_status_of_node(client, /* all */ 0, timeout_ms, ret);
 }
 
 const char *kv_cluster_status_name(const kv_cluster_status *status)
@@ -361,27 +398,40 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
 struct kv_answer_listener {
     struct kv_listener listener;
     enum wire_message_kind expected;
-    uint32_t answers;
+    struct kv_nodes silent; /* asked, and not heard yet */
 };
 
 static void kv_hear_answer(struct kv_listener *base, uint32_t slot,
                            const struct wire_message *message)
 {
     struct kv_answer_listener *listener = (struct kv_answer_listener *)base;
-    (void)slot;
-    listener->answers += message->kind == listener->expected;
+    if (message->kind == listener->expected) {
+        listener->silent.has[kv_node_of_slot(slot).value] = false;
+    }
 }
 
-/* Ask each node of the cluster, or one of them; false: one of them does not answer in time. */
-static bool kv_ask_nodes(kv_client *client, uint32_t node, const struct wire_message *question,
-                         enum wire_message_kind expected, uint64_t until_us)
+/* The least of them; 0: there is none. */
+static uint32_t kv_nodes_first(const struct kv_nodes *nodes)
+{
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (nodes->has[id]) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+/* Ask these nodes; false: one of them does not answer in time, and the error says which. */
+static bool kv_ask_nodes(kv_client *client, const struct kv_nodes *nodes,
+                         const struct wire_message *question, enum wire_message_kind expected,
+                         uint64_t until_us)
 {
     struct kv_answer_listener listener = {.listener = {kv_hear_answer}, .expected = expected};
     uint32_t asked = 0;
     client->listener = &listener.listener;
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         const kv_node_id to = {id};
-        if ((node != 0 && node != id) || client_node_endpoint(client->core, to).size == 0) {
+        if (!nodes->has[id] || client_node_endpoint(client->core, to).size == 0) {
             continue;
         }
         client->message_out = *question;
@@ -389,15 +439,23 @@ static bool kv_ask_nodes(kv_client *client, uint32_t node, const struct wire_mes
         client->message_out.from = KV_NODE_NONE;
         client->message_out.to = to;
         (void)kv_ask(client, to, &client->message_out);
+        listener.silent.has[id] = true;
         asked++;
     }
     kv_turn(client);
-    while (listener.answers < asked && kv_now_us() < until_us) {
+    while (kv_nodes_first(&listener.silent) != 0 && kv_now_us() < until_us) {
         kv_wait(client, until_us);
         kv_turn(client);
     }
     client->listener = NULL;
-    return asked > 0 && listener.answers >= asked;
+    const uint32_t silent = kv_nodes_first(&listener.silent);
+    if (asked == 0) {
+        kv_set_error(client, "there is no such node");
+    } else if (silent != 0) {
+        kv_set_error(client, "node %u does not answer%s", silent,
+                     asked > 1 ? "; those that do have done it" : "");
+    }
+    return asked > 0 && silent == 0;
 }
 
 /* ---- Workers ---- */
@@ -417,8 +475,8 @@ kv_status kv_set_workers(kv_client *client, uint32_t node, uint32_t workers, uin
     if (!kv_find_cluster(client, until_us)) {
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
     }
-    if (!kv_ask_nodes(client, node, &question, WIRE_MESSAGE_WORKERS_REPLY, until_us)) {
-        kv_set_error(client, "not every node has answered");
+    const struct kv_nodes nodes = kv_nodes_of(node);
+    if (!kv_ask_nodes(client, &nodes, &question, WIRE_MESSAGE_WORKERS_REPLY, until_us)) {
         return KV_UNAVAILABLE;
     }
     return KV_OK;
@@ -426,13 +484,13 @@ kv_status kv_set_workers(kv_client *client, uint32_t node, uint32_t workers, uin
 
 /* ---- Checkpoints ---- */
 
-/* Every member of `before`, on `node` or on any, has a checkpoint of what it had then. */
+/* Every member of `before` on these nodes has a checkpoint of what it had then. */
 static bool kv_has_checkpoints(const kv_cluster_status *before, const kv_cluster_status *now,
-                               uint32_t node)
+                               const struct kv_nodes *nodes)
 {
     for (uint32_t i = 0; i < before->member_count; i++) {
         const kv_member_status *then = &before->members[i];
-        bool has = node != 0 && then->node != node;
+        bool has = !nodes->has[then->node];
         for (uint32_t j = 0; j < now->member_count && !has; j++) {
             const kv_member_status *member = &now->members[j];
             has = member->node == then->node && member->group == then->group &&
@@ -445,38 +503,60 @@ static bool kv_has_checkpoints(const kv_cluster_status *before, const kv_cluster
     return true;
 }
 
+/* The status of nodes; one that is down leaves the set, and is in *down. It takes half of the time at most, so the others have the rest. */
+static kv_status kv_look_at(kv_client *client, struct kv_nodes *nodes, uint64_t timeout_ms,
+                            uint32_t *down, kv_cluster_status **ret)
+{
+    const uint64_t patience_us =
+        timeout_ms / 2 < KV_NODE_ANSWER_US / 1000 ? timeout_ms * 1000 / 2 : KV_NODE_ANSWER_US;
+    const kv_status status = kv_status_of_nodes(client, nodes, kv_now_us() + patience_us, ret);
+    for (uint32_t i = 0; status == KV_OK && i < (*ret)->node_count; i++) {
+        if (!(*ret)->nodes[i].reachable) {
+            *down = (*ret)->nodes[i].node;
+            nodes->has[*down] = false;
+        }
+    }
+    return status;
+}
+
 kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
 {
-    kv_cluster_status *before = NULL, *now = NULL;
     if (client == NULL || client->in_callback || node > KV_NODES_MAX) {
         return KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
-    const kv_status status = kv_cluster_status_get(client, timeout_ms, &before);
-    if (status != KV_OK) {
-        return status;
-    }
-    bool done = false;
     const struct wire_message question = {.kind = WIRE_MESSAGE_CHECKPOINT_REQUEST};
-    const bool begun =
-        kv_ask_nodes(client, node, &question, WIRE_MESSAGE_CHECKPOINT_REPLY, until_us);
-    while (begun && !done && kv_now_us() < until_us) {
+    struct kv_nodes nodes = kv_nodes_of(node);
+    kv_cluster_status *before = NULL;
+    uint32_t down = 0;
+    bool done = false;
+    if (!kv_find_cluster(client, until_us)) {
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
+    }
+    kv_status status = kv_look_at(client, &nodes, timeout_ms, &down, &before);
+    if (status == KV_OK &&
+        !kv_ask_nodes(client, &nodes, &question, WIRE_MESSAGE_CHECKPOINT_REPLY, until_us)) {
+        status = KV_UNAVAILABLE;
+    }
+    while (status == KV_OK && !done && kv_now_us() < until_us) {
+        kv_cluster_status *now = NULL;
         const uint64_t pause_us = kv_now_us() + KV_CHECKPOINT_POLL_US;
         while (kv_now_us() < pause_us) {
             kv_wait(client, pause_us);
             kv_turn(client);
         }
-        if (kv_cluster_status_get(client, timeout_ms, &now) == KV_OK) {
-            done = kv_has_checkpoints(before, now, node);
-            kv_cluster_status_free(now);
-            now = NULL;
-        }
+        status = kv_look_at(client, &nodes, timeout_ms, &down, &now);
+        done = status == KV_OK && kv_has_checkpoints(before, now, &nodes);
+        kv_cluster_status_free(now);
     }
     kv_cluster_status_free(before);
-    if (!done) {
-        kv_set_error(client, begun ? "not every member has written its checkpoint in time"
-                                   : "not every node has answered");
-        return KV_UNAVAILABLE;
+    if (status != KV_OK || (done && down == 0)) {
+        return status;
     }
-    return KV_OK;
+    if (done) {
+        kv_set_error(client, "node %u does not answer; those that do have their checkpoints", down);
+    } else {
+        kv_set_error(client, "not every member has written its checkpoint in time");
+    }
+    return KV_UNAVAILABLE;
 }

@@ -125,6 +125,8 @@ kv_node_id kv_next_node(const kv_client *client, kv_node_id last);
 bool kv_is_round_over(kv_node_id from, kv_node_id to, kv_node_id began);
 
 /* kv_client.c */
+/* The node that is reached by a slot; none: it is that of an endpoint of the caller. */
+kv_node_id kv_node_of_slot(uint32_t slot);
 /* Remember why the last failure happened. */
 void kv_set_error(kv_client *client, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Carry out the effects of a step; callbacks run here. */

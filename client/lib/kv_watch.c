@@ -27,6 +27,7 @@ struct watch_group {
     kv_node_id node;   /* that is asked */
     uint64_t number;   /* of the question that is out; 0: none */
     uint64_t until_us; /* when it is given up; with none out: when the next may be asked */
+    uint64_t asked_us; /* of the first question since the last answer; 0: none */
     kv_node_id round;  /* where the round over all nodes began */
     bool forgotten;    /* a node of this round, or of one before, has forgotten */
     bool silent;       /* a node of this round may know, and has not said */
@@ -66,6 +67,9 @@ static void begin_round(kv_watch *watch, struct watch_group *group)
 static void ask(kv_watch *watch, struct watch_group *group)
 {
     struct wire_message *question = &watch->client->message_out;
+    if (group->asked_us == 0) {
+        group->asked_us = kv_now_us();
+    }
     if (group->round.value == 0) {
         begin_round(watch, group);
     }
@@ -120,12 +124,14 @@ static void settle(struct watch_group *group)
 {
     group->number = 0;
     group->until_us = 0;
+    group->asked_us = 0;
     group->round = KV_NODE_NONE;
     group->forgotten = false;
 }
 
 static void hear_gap(kv_watch *watch, struct watch_group *group, uint64_t first)
 {
+    group->asked_us = 0;
     if (!group->forgotten) {
         group->since_us = kv_now_us();
     }
@@ -321,6 +327,13 @@ static void tell_change(struct watch_group *group, kv_change *ret)
                        .value = kv_bytes_of(change.value.data, change.value.size)};
     const bool last = group->left.size == 0;
     group->position = last && group->next > change.index ? group->next : change.index + 1;
+}
+
+uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition)
+{
+    const bool known = partition >= 1 && partition <= watch->group_count;
+    const uint64_t asked_us = known ? watch->groups[partition - 1].asked_us : 0;
+    return asked_us == 0 ? 0 : (kv_now_us() - asked_us) / 1000;
 }
 
 static bool take(kv_watch *watch, kv_change *ret)

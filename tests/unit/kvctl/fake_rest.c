@@ -41,6 +41,12 @@ uint32_t kv_watch_positions(const kv_watch *watch, kv_watch_position *ret, uint3
     return 1;
 }
 
+uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition)
+{
+    (void)watch, (void)partition;
+    return 0;
+}
+
 void kv_watch_close(kv_watch **watch)
 {
     free(*watch);
@@ -118,4 +124,13 @@ bool kv_lock_is_lost(const kv_client *client, kv_token token)
     (void)client;
     (void)token;
     return fake.lock_ended;
+}
+
+/* ---- The cluster ---- */
+
+kv_status kv_cluster_status_of_node(kv_client *client, uint32_t node, uint64_t timeout_ms,
+                                    kv_cluster_status **ret)
+{
+    (void)node;
+    return kv_cluster_status_get(client, timeout_ms, ret);
 }
