@@ -56,10 +56,18 @@ static kv_slice client_copy(kv_slice bytes)
 
 struct client *client_new(const struct client_settings *settings, kv_instant now)
 {
+    struct client *client;
+    client_make(settings, now, &client);
+    return client;
+}
+
+void client_make(const struct client_settings *settings, kv_instant now, struct client **ret)
+{
     KV_ASSERT(settings->endpoint_count >= 1 && settings->endpoint_count <= CLIENT_ENDPOINTS_MAX);
     KV_ASSERT(settings->outstanding_max >= 1);
     KV_ASSERT(settings->outstanding_max <= CLIENT_OUTSTANDING_MAX);
     struct client *client = kv_alloc_zero(1, sizeof *client);
+    *ret = client;
     client->now = now;
     client->next_wake = now;
     client->hello_at = now;
@@ -86,7 +94,6 @@ struct client *client_new(const struct client_settings *settings, kv_instant now
     TAILQ_INIT(&client->waiting_session);
     TAILQ_INIT(&client->waiting_loads);
     TAILQ_INIT(&client->sessions);
-    return client;
 }
 
 void client_destroy(struct client **client_ref)

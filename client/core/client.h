@@ -198,6 +198,8 @@ void client_effects_close(struct client_effects *effects);
 
 /* A client that knows nothing yet; the first TIME event makes it say hello. */
 struct client *client_new(const struct client_settings *settings, kv_instant now);
+/* The same under a kv_rescue: *ret is set first, so that a client that is half made can be destroyed. */
+void client_make(const struct client_settings *settings, kv_instant now, struct client **ret);
 void client_destroy(struct client **client);
 
 /* Feed one event. Only SUBMIT can fail, and then nothing has changed; it never completes anything at once.

@@ -37,8 +37,8 @@ void client_scan_start(struct client *client, struct client_operation *operation
     scan->limit = command->limit;
     scan->part_count = client->partitions;
     scan->left = client->partitions;
-    scan->rows = kv_alloc_zero(scan->limit, sizeof *scan->rows);
     operation->scan = scan;
+    scan->rows = kv_alloc_zero(scan->limit, sizeof *scan->rows);
     client_set_state(operation, CLIENT_OPERATION_GATHERING);
     for (uint32_t i = 0; i < scan->part_count; i++) {
         struct client_operation *part = client_acquire(client, CLIENT_ROLE_PART);

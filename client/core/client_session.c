@@ -31,8 +31,8 @@ static struct client_session *client_session_new(struct client *client, kv_sessi
     session->opened = client->now;
     session->next_sequence = 1;
     session->window = client->window;
-    session->ring = kv_alloc_zero(session->window, sizeof(struct client_operation *));
     TAILQ_INSERT_HEAD(&client->sessions, session, link);
+    session->ring = kv_alloc_zero(session->window, sizeof(struct client_operation *));
     return session;
 }
 

@@ -104,6 +104,9 @@ static void on_done(void *context, kv_status status, kv_result *result)
     completion->done = true;
     completion->status = status;
     completion->result = result == NULL ? NULL : kv_result_keep(result);
+    if (result != NULL && completion->result == NULL) {
+        completion->status = KV_IN_DOUBT; /* no memory: the answer is lost */
+    }
 }
 
 static kv_status execute_once(kv_client **client, const kv_op *op, kv_result **ret_result)

@@ -138,11 +138,15 @@ static void tell_silence(const struct kvctl_options *options, const kv_watch *wa
 }
 
 /* Until there were enough, or none for long, or somebody wants it to end. */
-static enum kvctl_exit follow(const struct kvctl_options *options, kv_watch *watch)
+static enum kvctl_exit follow(const struct kvctl_options *options, const kv_client *client,
+                              kv_watch *watch)
 {
     uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
     kv_change change;
     while (!kvctl_interrupted() && !ferror(stdout)) {
+        if (kv_client_is_out_of_memory(client)) {
+            return kvctl_fail_status(options, client, KV_CLOSED, "watch");
+        }
         if (!kv_watch_next(watch, /* timeout_ms */ 0, &change)) {
             (void)fflush(stdout);
             tell_silence(options, watch, &silent);
@@ -197,7 +201,7 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
                           kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT), &watch);
         if (status == KV_OK) {
             tell_positions(options, watch, "begins");
-            code = follow(options, watch);
+            code = follow(options, client, watch);
             tell_positions(options, watch, "ends");
         } else {
             code = kvctl_fail_status(options, client, status, "watch");

@@ -108,7 +108,7 @@ typedef struct kv_client_options {
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;
  * "tcp://" in front is fine). Connects in the background: a cluster that is down shows in the first operation. options may be NULL.
- * KV_INVALID, KV_NETWORK: *ret is NULL. */
+ * KV_INVALID, KV_NETWORK, KV_CLOSED (no memory): *ret is NULL. */
 kv_status kv_client_open(const char *endpoints, const kv_client_options *options, kv_client **ret);
 
 /* End the session if it can be done at once, and free. Operations in flight complete with KV_CLOSED or, if they have been sent,
@@ -120,6 +120,10 @@ uint64_t kv_now_us(void);
 
 /* The most specific text about the last failure of this client, "" if there was none; valid until the next call. */
 const char *kv_client_error(const kv_client *client);
+
+/* A client that finds no memory closes itself: what is in flight completes as by kv_client_close, calls return KV_CLOSED, its locks are not
+ * renewed, its watch gives nothing more. This tells it. Free it with kv_client_close, and open another one. */
+bool kv_client_is_out_of_memory(const kv_client *client);
 
 /* ---- Operations ---- */
 
@@ -345,7 +349,7 @@ uint32_t kv_result_attempts(const kv_result *result); /* sendings it took, to al
 uint32_t kv_result_partitions(const kv_result *result);
 bool kv_result_via_oracle(const kv_result *result);
 
-/* In a callback: keep the result beyond it. Free it later. */
+/* In a callback: keep the result beyond it. Free it later. NULL if there is no memory for it. */
 kv_result *kv_result_keep(kv_result *result);
 void kv_result_free(kv_result *result); /* NULL is fine */
 

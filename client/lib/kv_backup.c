@@ -53,18 +53,18 @@ static bool ask(kv_client *client, struct backup_listener *listener, kv_node_id 
     client->listener = &listener->listener;
     listener->slot = kv_ask(client, node, question);
     kv_turn(client);
-    while (!listener->answered && kv_now_us() < answer_us) {
+    while (!listener->answered && kv_may_wait(client, answer_us)) {
         kv_wait(client, answer_us);
         kv_turn(client);
     }
     client->listener = NULL;
-    return listener->answered;
+    return listener->answered && !client->spent;
 }
 
 static void pause_until(kv_client *client, uint64_t until_us)
 {
     const uint64_t pause_us = kv_now_us() + BACKUP_PAUSE_US;
-    while (kv_now_us() < pause_us && kv_now_us() < until_us) {
+    while (kv_may_wait(client, pause_us) && kv_may_wait(client, until_us)) {
         kv_wait(client, pause_us);
         kv_turn(client);
     }
@@ -82,7 +82,7 @@ static bool ask_around(kv_client *client, struct backup_listener *listener,
         node = kv_next_node(client, KV_NODE_NONE);
     }
     const kv_node_id first = node;
-    while (node.value != 0 && kv_now_us() < until_us) {
+    while (node.value != 0 && kv_may_wait(client, until_us)) {
         if (ask(client, listener, node, request, until_us) &&
             listener->reply.state != WIRE_BACKUP_NONE) {
             client->imagers[listener->group] = node;
@@ -104,7 +104,7 @@ static kv_status begin(kv_client *client, uint64_t until_us)
         return KV_INVALID;
     }
     if (!kv_find_cluster(client, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
     return KV_OK;
 }
@@ -135,8 +135,8 @@ kv_status kv_backup_prepare(kv_client *client, uint64_t timeout_ms)
         return status;
     }
     while (!all_are_ready(client, until_us)) {
-        if (kv_now_us() >= until_us) {
-            return KV_BUSY;
+        if (!kv_may_wait(client, until_us)) {
+            return client->spent ? KV_CLOSED : KV_BUSY;
         }
         pause_until(client, until_us);
     }
@@ -156,7 +156,7 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
     }
     do {
         if (!ask_around(client, &listener, &request, until_us)) {
-            return KV_UNAVAILABLE;
+            return kv_no_answer(client);
         }
         if (listener.reply.state == WIRE_BACKUP_FAILED) {
             kv_set_error(client, "group %u could not be cut at the mark; its node says why", group);
@@ -165,10 +165,10 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
         if (listener.reply.state == WIRE_BACKUP_WORKING) {
             pause_until(client, until_us);
         }
-    } while (listener.reply.state == WIRE_BACKUP_WORKING && kv_now_us() < until_us);
+    } while (listener.reply.state == WIRE_BACKUP_WORKING && kv_may_wait(client, until_us));
     if (listener.reply.state == WIRE_BACKUP_WORKING) {
         kv_set_error(client, "the image of group %u is still being made", group);
-        return KV_BUSY;
+        return client->spent ? KV_CLOSED : KV_BUSY;
     }
     *ret = (kv_backup_piece){.cut_clock = listener.reply.cut.clock.value,
                              .cut_group = listener.reply.cut.group.value,

@@ -33,10 +33,14 @@ kv_instant kv_now(void)
 
 void kv_set_error(kv_client *client, const char *format, ...)
 {
+    if (client->spent) {
+        return; /* that stays the reason */
+    }
     va_list arguments;
     va_start(arguments, format);
     (void)vsnprintf(client->error, sizeof client->error, format, arguments);
     va_end(arguments);
+    kv_text_tame(client->error); /* it may quote a node */
 }
 
 const char *kv_client_error(const kv_client *client)
@@ -135,6 +139,13 @@ static bool kv_read_options(const kv_client_options *given, kv_client_options *r
            strlen(ret->cluster_name) <= WIRE_CLUSTER_NAME_BYTES_MAX;
 }
 
+static void kv_open_work(kv_client *client, void *settings)
+{
+    if (net_client_open(&client->net) == STATUS_OK) {
+        client_make(settings, kv_now(), &client->core);
+    }
+}
+
 kv_status kv_client_open(const char *endpoints, const kv_client_options *options, kv_client **ret)
 {
     kv_client_options wanted;
@@ -152,12 +163,17 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     settings.policy = kv_policy_of(wanted.policy);
     settings.cluster_name = kv_slice_of_text(wanted.cluster_name);
 
-    kv_client *client = kv_alloc_zero(1, sizeof *client);
-    if (net_client_open(&client->net) != STATUS_OK) {
-        kv_free(client);
-        return KV_NETWORK;
+    kv_client *client = calloc(1, sizeof *client);
+    if (client == NULL) {
+        return KV_CLOSED;
     }
-    client->core = client_new(&settings, kv_now());
+    if (!kv_try(client, kv_open_work, &settings) || client->core == NULL) {
+        const kv_status status = client->spent ? KV_CLOSED : KV_NETWORK;
+        client_destroy(&client->core);
+        net_client_close(&client->net);
+        kv_free(client);
+        return status;
+    }
     client->timeout_ms = wanted.timeout_ms;
     client->process = getpid();
     if (settings.cluster_name.size > 0) {
@@ -186,6 +202,7 @@ static void kv_begin_frame(kv_client *client, uint32_t slot)
 static void kv_finish_frame(kv_client *client, uint32_t slot)
 {
     const kv_slice frame = wire_frame_finish(client->writers[slot]);
+    client->frames_finished++;
     if (net_client_send(client->net, slot, frame) == STATUS_OK) {
         client->frames_out++;
     } else {
@@ -211,7 +228,7 @@ void kv_send(kv_client *client, uint32_t slot, const struct wire_message *messag
 
 static void kv_flush(kv_client *client)
 {
-    for (uint32_t i = 0; i < client->dirty_count; i++) {
+    for (uint32_t i = 0; i < client->dirty_count && !client->spent; i++) {
         client->dirty[client->dirty_slots[i]] = false;
         kv_finish_frame(client, client->dirty_slots[i]);
         client->active = true;
@@ -251,7 +268,7 @@ void kv_carry_out(kv_client *client)
     if (client->in_callback) {
         return; /* the pass that runs the callback goes on with these */
     }
-    for (uint32_t i = 0; i < client->effects.count; i++) {
+    for (uint32_t i = 0; i < client->effects.count && !client->spent; i++) {
         const struct client_effect effect =
             client->effects.effects[i]; /* the array may move meanwhile */
         switch (effect.kind) {
@@ -274,6 +291,9 @@ void kv_carry_out(kv_client *client)
 
 static void kv_feed(kv_client *client, const struct client_event *event)
 {
+    if (client->spent) {
+        return; /* by what a callback of this turn has submitted */
+    }
     const enum status status = client_step(client->core, event, &client->effects);
     KV_ASSERT(status == STATUS_OK); /* only submitting can fail */
     kv_carry_out(client);
@@ -330,8 +350,9 @@ static void kv_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
     }
 }
 
-void kv_turn(kv_client *client)
+static void kv_turn_work(kv_client *client, void *unused)
 {
+    (void)unused;
     uint32_t slot;
     kv_slice frame;
     client->active = false;
@@ -339,7 +360,7 @@ void kv_turn(kv_client *client)
         kv_locks_turn(client);
     }
     kv_flush(client);
-    for (uint32_t i = 0; i < KV_TURN_FRAMES_MAX; i++) {
+    for (uint32_t i = 0; i < KV_TURN_FRAMES_MAX && !client->spent; i++) {
         if (net_client_receive(client->net, &slot, &frame) != STATUS_OK) {
             break;
         }
@@ -353,8 +374,16 @@ void kv_turn(kv_client *client)
     kv_flush(client);
 }
 
-void kv_wait(kv_client *client, uint64_t until_us)
+void kv_turn(kv_client *client)
 {
+    if (!kv_try(client, kv_turn_work, NULL)) {
+        kv_give_up(client);
+    }
+}
+
+static void kv_wait_work(kv_client *client, void *until)
+{
+    const uint64_t until_us = *(const uint64_t *)until;
     const uint64_t wake_us =
         kv_instant_min(kv_instant_min(client_deadline(client->core), (kv_instant){until_us}),
                        (kv_instant){kv_locks_deadline(client)})
@@ -363,6 +392,11 @@ void kv_wait(kv_client *client, uint64_t until_us)
     if (wake_us > now_us) {
         net_client_wait(client->net, wake_us - now_us);
     }
+}
+
+void kv_wait(kv_client *client, uint64_t until_us)
+{
+    (void)kv_try(client, kv_wait_work, &until_us); /* the next turn sees to it */
 }
 
 int kv_client_run(kv_client *client, int timeout_ms)
@@ -374,7 +408,7 @@ int kv_client_run(kv_client *client, int timeout_ms)
         timeout_ms < 0 ? UINT64_MAX : kv_now_us() + (uint64_t)timeout_ms * 1000;
     client->completed = 0;
     kv_turn(client);
-    while (client->completed == 0 && timeout_ms != 0 && kv_now_us() < until_us &&
+    while (client->completed == 0 && timeout_ms != 0 && kv_may_wait(client, until_us) &&
            (timeout_ms > 0 || client_outstanding(client->core) > 0)) {
         kv_wait(client, until_us);
         kv_turn(client);
@@ -389,6 +423,9 @@ int kv_client_fd(kv_client *client)
 
 int kv_client_timeout_ms(const kv_client *client)
 {
+    if (client->spent) {
+        return client->flying > 0 ? 0 : -1;
+    }
     /* Sending may have swallowed the signal of a frame that came: one more turn tells. */
     if (client->active || client->dirty_count > 0) {
         return 0;
@@ -405,7 +442,7 @@ int kv_client_timeout_ms(const kv_client *client)
 
 uint32_t kv_client_outstanding(const kv_client *client)
 {
-    return client_outstanding(client->core);
+    return client->spent ? client->flying : client_outstanding(client->core);
 }
 
 uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key)
@@ -423,9 +460,10 @@ static void kv_free_client(kv_client *client)
             kv_free(client->writers[slot]);
         }
     }
-    while (client->free_calls != NULL) {
-        struct kv_call *call = client->free_calls;
-        client->free_calls = call->next;
+    while (client->calls != NULL) {
+        struct kv_call *call = client->calls;
+        client->calls = call->older;
+        kv_free(call->place_of);
         kv_free(call);
     }
     kv_locks_close(client);
@@ -434,6 +472,12 @@ static void kv_free_client(kv_client *client)
     client_destroy(&client->core);
     kv_buffer_close(&client->piece);
     kv_free(client);
+}
+
+static void kv_close_work(kv_client *client, void *unused)
+{
+    (void)unused;
+    kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_CLOSE, .now = kv_now()});
 }
 
 void kv_client_close(kv_client **client_ref)
@@ -449,9 +493,9 @@ void kv_client_close(kv_client **client_ref)
         return;
     }
     const uint64_t until_us = kv_now_us() + KV_CLOSE_WAIT_US;
-    kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_CLOSE, .now = kv_now()});
+    (void)kv_try(client, kv_close_work, NULL);
     kv_turn(client);
-    while (!client_is_idle(client->core) && kv_now_us() < until_us) {
+    while (!client_is_idle(client->core) && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);
         kv_turn(client);
     }

@@ -38,11 +38,11 @@ struct kv_cluster_status {
 bool kv_find_cluster(kv_client *client, uint64_t until_us)
 {
     kv_turn(client);
-    while (client_partitions(client->core) == 0 && kv_now_us() < until_us) {
+    while (client_partitions(client->core) == 0 && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);
         kv_turn(client);
     }
-    if (client_partitions(client->core) == 0) {
+    if (client->spent || client_partitions(client->core) == 0) {
         const char *refusal = client_refusal(client->core);
         kv_set_error(client, "%s",
                      refusal[0] != '\0' ? refusal : "no node of the cluster has answered");
@@ -51,12 +51,25 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
     return true;
 }
 
+struct kv_asking {
+    kv_node_id node;
+    const struct wire_message *question;
+    uint32_t slot;
+};
+
+static void kv_ask_work(kv_client *client, void *context)
+{
+    struct kv_asking *asking = context;
+    asking->slot = client_node_slot(client->core, asking->node, &client->effects);
+    kv_carry_out(client);
+    kv_send(client, asking->slot, asking->question);
+}
+
 uint32_t kv_ask(kv_client *client, kv_node_id node, const struct wire_message *question)
 {
-    const uint32_t slot = client_node_slot(client->core, node, &client->effects);
-    kv_carry_out(client);
-    kv_send(client, slot, question);
-    return slot;
+    struct kv_asking asking = {.node = node, .question = question};
+    (void)kv_try(client, kv_ask_work, &asking); /* else no answer comes */
+    return asking.slot;
 }
 
 /* ---- Status ---- */
@@ -162,13 +175,14 @@ static void kv_hear_status(struct kv_listener *base, uint32_t slot,
     }
 }
 
-static char *kv_copy_text(kv_slice text)
+/* For people to read. NULL: the client is spent. */
+static char *kv_copy_text(kv_client *client, kv_slice text)
 {
-    char *copy = kv_alloc(text.size + 1);
-    if (text.size > 0) {
+    char *copy = kv_try_alloc(client, text.size + 1);
+    if (copy != NULL && text.size > 0) {
         memcpy(copy, text.data, text.size);
+        kv_text_tame(copy);
     }
-    copy[text.size] = '\0';
     return copy;
 }
 
@@ -193,7 +207,7 @@ static void kv_ask_status(kv_client *client, const struct kv_nodes *nodes,
             continue;
         }
         status->nodes[status->node_count++] =
-            (kv_node_status){.node = id, .endpoint = kv_copy_text(endpoint)};
+            (kv_node_status){.node = id, .endpoint = kv_copy_text(client, endpoint)};
         listener->left++;
         question->kind = WIRE_MESSAGE_STATUS_REQUEST;
         question->group = KV_GROUP_ORACLE;
@@ -208,22 +222,25 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
                                     uint64_t until_us, kv_cluster_status **ret)
 {
     if (!kv_find_cluster(client, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
-    kv_cluster_status *status = kv_alloc_zero(1, sizeof *status);
+    kv_cluster_status *status = kv_try_alloc(client, sizeof *status);
+    if (status == NULL) {
+        return KV_CLOSED;
+    }
     struct kv_status_listener listener = {.listener = {kv_hear_status}, .status = status};
-    status->name = kv_copy_text(client_cluster_name(client->core));
+    status->name = kv_copy_text(client, client_cluster_name(client->core));
     status->partitions = client_partitions(client->core);
     kv_ask_status(client, nodes, &listener);
     const uint32_t asked = listener.left;
     client->listener = &listener.listener;
     kv_turn(client);
-    while (listener.left > 0 && kv_now_us() < until_us) {
+    while (listener.left > 0 && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);
         kv_turn(client);
     }
     client->listener = NULL;
-    if (listener.left == asked) {
+    if (client->spent || listener.left == asked) {
         if (asked == 0) {
             kv_set_error(client, "there is no such node");
         } else if (asked == 1) {
@@ -232,7 +249,7 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
             kv_set_error(client, "none of %u nodes has answered", asked);
         }
         kv_cluster_status_free(status);
-        return KV_UNAVAILABLE;
+        return kv_no_answer(client);
     }
     *ret = status;
     return KV_OK;
@@ -343,7 +360,7 @@ static bool kv_ask_transfer(kv_client *client, struct kv_transfer_listener *list
     listener->answered = false;
     listener->slot = kv_ask(client, asked, question);
     kv_turn(client);
-    while (!listener->answered && kv_now_us() < answer_us) {
+    while (!listener->answered && kv_may_wait(client, answer_us)) {
         kv_wait(client, answer_us);
         kv_turn(client);
     }
@@ -357,7 +374,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
     if (!kv_find_cluster(client, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
     if (group > client_partitions(client->core)) {
         kv_set_error(client, "there is no group %u", group);
@@ -369,7 +386,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
         asked = kv_next_node(client, KV_NODE_NONE);
     }
     client->listener = &listener.listener;
-    while (asked.value != 0 && kv_now_us() < until_us) {
+    while (asked.value != 0 && kv_may_wait(client, until_us)) {
         const bool answered = kv_ask_transfer(client, &listener, asked, group, node, until_us);
         if (answered && listener.reply.started) {
             client->listener = NULL;
@@ -381,7 +398,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
                              client_node_endpoint(client->core, hint).size > 0;
         if (!is_news) {
             const uint64_t pause_us = kv_now_us() + KV_TRANSFER_PAUSE_US;
-            while (kv_now_us() < pause_us && kv_now_us() < until_us) {
+            while (kv_may_wait(client, pause_us) && kv_may_wait(client, until_us)) {
                 kv_wait(client, pause_us);
                 kv_turn(client);
             }
@@ -390,7 +407,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
     }
     client->listener = NULL;
     kv_set_error(client, "no leader of group %u has begun to hand over", group);
-    return KV_UNAVAILABLE;
+    return kv_no_answer(client);
 }
 
 /* ---- Asking nodes to do something ---- */
@@ -443,7 +460,7 @@ static bool kv_ask_nodes(kv_client *client, const struct kv_nodes *nodes,
         asked++;
     }
     kv_turn(client);
-    while (kv_nodes_first(&listener.silent) != 0 && kv_now_us() < until_us) {
+    while (kv_nodes_first(&listener.silent) != 0 && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);
         kv_turn(client);
     }
@@ -473,11 +490,11 @@ kv_status kv_set_workers(kv_client *client, uint32_t node, uint32_t workers, uin
                                       .workers = automatic ? 0 : workers};
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
     if (!kv_find_cluster(client, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
     const struct kv_nodes nodes = kv_nodes_of(node);
     if (!kv_ask_nodes(client, &nodes, &question, WIRE_MESSAGE_WORKERS_REPLY, until_us)) {
-        return KV_UNAVAILABLE;
+        return kv_no_answer(client);
     }
     return KV_OK;
 }
@@ -531,17 +548,17 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
     uint32_t down = 0;
     bool done = false;
     if (!kv_find_cluster(client, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
     kv_status status = kv_look_at(client, &nodes, timeout_ms, &down, &before);
     if (status == KV_OK &&
         !kv_ask_nodes(client, &nodes, &question, WIRE_MESSAGE_CHECKPOINT_REPLY, until_us)) {
-        status = KV_UNAVAILABLE;
+        status = kv_no_answer(client);
     }
-    while (status == KV_OK && !done && kv_now_us() < until_us) {
+    while (status == KV_OK && !done && kv_may_wait(client, until_us)) {
         kv_cluster_status *now = NULL;
         const uint64_t pause_us = kv_now_us() + KV_CHECKPOINT_POLL_US;
-        while (kv_now_us() < pause_us) {
+        while (kv_may_wait(client, pause_us)) {
             kv_wait(client, pause_us);
             kv_turn(client);
         }
@@ -558,5 +575,5 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
     } else {
         kv_set_error(client, "not every member has written its checkpoint in time");
     }
-    return KV_UNAVAILABLE;
+    return kv_no_answer(client);
 }

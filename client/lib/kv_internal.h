@@ -32,10 +32,13 @@ struct kv_held;
 struct kv_call {
     kv_done done;
     void *context;
-    bool each;            /* it has a verdict for each key */
-    uint32_t key_count;   /* of the caller, if there is a place_of */
-    uint32_t *place_of;   /* where the caller's key i stands in the command; NULL: there, too */
-    struct kv_call *next; /* free list */
+    bool each;             /* it has a verdict for each key */
+    uint32_t key_count;    /* of the caller, if there is a place_of */
+    uint32_t *place_of;    /* where the caller's key i stands in the command; NULL: there, too */
+    struct kv_call *next;  /* free list */
+    struct kv_call *older; /* list of all, free or not */
+    bool flying, writes;
+    uint64_t frames_before; /* frames_finished when it was submitted */
 };
 
 /* A key of an operation while its keys are put in order. */
@@ -84,8 +87,11 @@ struct kv_client {
     struct wire_row rows[KV_COMMAND_KEYS_MAX]; /* of `result`, if the keys were reordered */
     struct wire_row row_none;
     struct kv_result result; /* given to callbacks */
-    struct kv_call *free_calls;
-    struct kv_held *held; /* locks that it has: kv_lock.c */
+    struct kv_call *calls, *free_calls;
+    uint32_t flying;          /* of the calls */
+    bool spent;               /* it has found no memory: kv_memory.c */
+    uint64_t frames_finished; /* that may have left */
+    struct kv_held *held;     /* locks that it has: kv_lock.c */
     struct kv_listener *listener;
     struct kv_listener *watcher; /* of changes; NULL: none */
     uint64_t watch_questions; /* of all watches: an answer to an earlier one is no answer to this */
@@ -108,6 +114,27 @@ kv_status kv_read_op(kv_client *client, const kv_op *op);
 void kv_locks_turn(kv_client *client);
 uint64_t kv_locks_deadline(const kv_client *client);
 void kv_locks_close(kv_client *client);
+
+/* kv_memory.c */
+/* Do work that may call kv_alloc. False: the client is spent, by it or before. */
+bool kv_try(kv_client *client, void (*work)(kv_client *client, void *context), void *context);
+/* Cleared memory, outside of kv_try. NULL: the client is spent. */
+void *kv_try_alloc(kv_client *client, size_t size);
+void kv_spend(kv_client *client);
+/* Free a call, and tell its caller. */
+void kv_call_back(kv_client *client, struct kv_call *call, kv_status status, kv_result *result);
+/* Complete all calls of a spent client. */
+void kv_give_up(kv_client *client);
+
+/* Whether waiting for an answer is still of use; and the status when none has come. */
+static inline bool kv_may_wait(const kv_client *client, uint64_t until_us)
+{
+    return !client->spent && kv_now_us() < until_us;
+}
+static inline kv_status kv_no_answer(const kv_client *client)
+{
+    return client->spent ? KV_CLOSED : KV_UNAVAILABLE;
+}
 
 /* kv_operation.c */
 void kv_call_free(kv_client *client, struct kv_call *call);

@@ -22,10 +22,15 @@
 /* Pause when a renewal could not be sent, because too much is in flight. */
 #define LOCK_RETRY_US (10 * 1000)
 
+struct kv_held_key {
+    uint8_t data[KV_KEY_BYTES_MAX];
+    size_t size;
+};
+
 struct kv_held {
     kv_client *client;
     kv_token token;
-    struct kv_buffer key; /* one of a lock's; a session has none */
+    struct kv_held_key key; /* one of a lock's; a session has none */
     uint64_t ttl_us;
     uint64_t renew_at;   /* unless one is under way */
     uint64_t good_until; /* the cluster ends it no earlier */
@@ -62,7 +67,10 @@ static void kv_held_extend(struct kv_held *held, uint64_t sent_at)
 static struct kv_held *kv_held_new(kv_client *client, kv_token token, uint64_t ttl_us,
                                    uint64_t sent_at)
 {
-    struct kv_held *held = kv_alloc_zero(1, sizeof(*held));
+    struct kv_held *held = kv_try_alloc(client, sizeof(*held));
+    if (held == NULL) {
+        return NULL;
+    }
     *held =
         (struct kv_held){.client = client, .token = token, .ttl_us = ttl_us, .next = client->held};
     kv_held_extend(held, sent_at);
@@ -77,7 +85,6 @@ static void kv_held_free(struct kv_held *gone)
         at = &(*at)->next;
     }
     *at = gone->next;
-    kv_buffer_close(&gone->key);
     kv_free(gone);
 }
 
@@ -180,7 +187,13 @@ static kv_status kv_keep(kv_client *client, kv_token token, kv_bytes key, uint64
         return KV_UNAVAILABLE;
     }
     struct kv_held *held = kv_held_new(client, token, ttl_us, sent_at);
-    kv_buffer_append(&held->key, key.data, key.size);
+    if (held == NULL) {
+        return KV_IN_DOUBT; /* it is granted, and ends by its ttl */
+    }
+    held->key.size = key.size;
+    if (key.size > 0) {
+        memcpy(held->key.data, key.data, key.size);
+    }
     return KV_OK;
 }
 
@@ -218,7 +231,7 @@ kv_status kv_lock(kv_client *client, const kv_bytes *keys, uint32_t count,
 kv_status kv_lock_keep(kv_client *client, kv_token token, kv_bytes key, uint32_t ttl_ms)
 {
     if (client == NULL || client->in_callback || token.clock == 0 || ttl_ms == 0 ||
-        kv_held_find(client, token) != NULL) {
+        key.size > KV_KEY_BYTES_MAX || kv_held_find(client, token) != NULL) {
         return KV_INVALID;
     }
     return kv_keep(client, token, key, (uint64_t)ttl_ms * 1000, /* sent_at */ 0);
@@ -238,10 +251,10 @@ static void kv_await_end(kv_client *client, kv_token token, kv_bytes key)
 
 kv_status kv_unlock(kv_client *client, kv_token token)
 {
-    struct kv_buffer key = {0};
+    struct kv_held_key key = {.size = 0};
     struct kv_held *held = kv_held_find(client, token);
     if (held != NULL) {
-        kv_buffer_append(&key, held->key.data, held->key.size);
+        key = held->key;
         held->left = true;
         if (!held->asking) {
             kv_held_free(held);
@@ -252,20 +265,19 @@ kv_status kv_unlock(kv_client *client, kv_token token)
     if (status == KV_OK && key.size > 0) {
         kv_await_end(client, token, kv_bytes_of(key.data, key.size));
     }
-    kv_buffer_close(&key);
     return status;
 }
 
 bool kv_lock_is_lost(const kv_client *client, kv_token token)
 {
     const struct kv_held *held = kv_held_find(client, token);
-    return held == NULL || held->lost || kv_lock_now_us() >= held->good_until;
+    return held == NULL || held->lost || client->spent || kv_lock_now_us() >= held->good_until;
 }
 
 bool kv_lock_has_ended(const kv_client *client, kv_token token)
 {
     const struct kv_held *held = kv_held_find(client, token);
-    return held == NULL || held->lost;
+    return held == NULL || held->lost || client->spent;
 }
 
 /* ---- Sessions: a lease in the same way, on no keys ---- */

@@ -9,10 +9,16 @@ static struct kv_call *kv_call_new(kv_client *client, kv_done done, void *contex
     struct kv_call *call = client->free_calls;
     if (call == NULL) {
         call = kv_alloc(sizeof *call);
+        call->older = client->calls;
+        client->calls = call;
     } else {
         client->free_calls = call->next;
     }
-    *call = (struct kv_call){.done = done, .context = context};
+    *call = (struct kv_call){.done = done,
+                             .context = context,
+                             .older = call->older,
+                             .frames_before = client->frames_finished,
+                             .writes = !wire_op_is_read_only(client->command.op)};
     return call;
 }
 
@@ -20,6 +26,8 @@ void kv_call_free(kv_client *client, struct kv_call *call)
 {
     kv_free(call->place_of);
     call->place_of = NULL;
+    client->flying -= call->flying;
+    call->flying = false;
     call->next = client->free_calls;
     client->free_calls = call;
 }
@@ -66,17 +74,24 @@ static bool kv_is_placement(kv_op_code code)
     return code == KV_OP_CREATE || code == KV_OP_MOVE;
 }
 
-kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *context)
+struct kv_submission {
+    const kv_op *op;
+    kv_done done;
+    void *context;
+    kv_status status;
+};
+
+static void kv_submit_work(kv_client *client, void *context)
 {
-    if (client == NULL || op == NULL) {
-        return KV_INVALID;
-    }
+    struct kv_submission *submission = context;
+    const kv_op *op = submission->op;
     const kv_status checked = kv_read_op(client, op);
     if (checked != KV_OK) {
-        return checked;
+        submission->status = checked;
+        return;
     }
     const kv_instant now = kv_now();
-    struct kv_call *call = kv_call_new(client, done, context);
+    struct kv_call *call = kv_call_new(client, submission->done, submission->context);
     kv_call_remember(client, call, op);
     const struct client_event event = {
         .kind = CLIENT_EVENT_SUBMIT,
@@ -94,17 +109,30 @@ kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *cont
     const enum status status = client_step(client->core, &event, &client->effects);
     if (status != STATUS_OK) {
         kv_call_free(client, call);
-        return kv_not_taken(client, status);
+        submission->status = kv_not_taken(client, status);
+        return;
     }
+    submission->status = KV_OK; /* from here on its callback tells what became of it */
+    call->flying = true;
+    client->flying++;
     kv_carry_out(client);
-    return KV_OK;
+}
+
+kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *context)
+{
+    struct kv_submission submission = {op, done, context, KV_CLOSED};
+    if (client == NULL || op == NULL) {
+        return KV_INVALID;
+    }
+    (void)kv_try(client, kv_submit_work, &submission);
+    return submission.status;
 }
 
 /* ---- Blocking ---- */
 
 struct kv_waiter {
     bool done;
-    bool wants_result;
+    bool wants_result, result_lost;
     kv_status status;
     kv_result *result;
 };
@@ -115,6 +143,7 @@ static void kv_on_done(void *context, kv_status status, kv_result *result)
     waiter->done = true;
     waiter->status = status;
     waiter->result = waiter->wants_result ? kv_result_keep(result) : NULL;
+    waiter->result_lost = waiter->wants_result && result != NULL && waiter->result == NULL;
 }
 
 kv_status kv_execute(kv_client *client, const kv_op *op, kv_result **ret)
@@ -130,8 +159,13 @@ kv_status kv_execute(kv_client *client, const kv_op *op, kv_result **ret)
     if (status != KV_OK) {
         return status;
     }
+    const bool writes = !wire_op_is_read_only(client->command.op);
     while (!waiter.done) { /* ends: the core completes everything at its deadline */
         (void)kv_client_run(client, -1);
+    }
+    if (waiter.result_lost) {
+        kv_spend(client);
+        return writes ? KV_IN_DOUBT : KV_CLOSED;
     }
     if (ret != NULL) {
         *ret = waiter.result;

@@ -5,6 +5,7 @@
  *    nothing is copied.
  * 2. A kept result is one piece of memory: the struct, its rows, their bytes. */
 #include <string.h>
+#include <stdlib.h>
 
 #include "client/lib/kv_internal.h"
 
@@ -107,10 +108,8 @@ static kv_status kv_status_of_each(const kv_client *client, kv_status status)
 void kv_complete(kv_client *client, const struct client_completion *completion)
 {
     struct kv_call *call = completion->context;
-    const struct kv_call called = *call;
     kv_status status = kv_status_of(completion);
     kv_result *result = NULL;
-    client->completed++;
     if (completion->result == CLIENT_ANSWERED) {
         const struct wire_answer *answer = completion->answer;
         result = &client->result;
@@ -130,15 +129,16 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         kv_make_places(client, call, answer);
         kv_make_rows(client, call, answer);
         status = call->each ? kv_status_of_each(client, status) : status;
+        if (status == KV_TOO_LARGE) {
+            kv_set_error(client,
+                         "a value has at most %d bytes, an answer %d, and what passes between "
+                         "partitions for one command %d",
+                         KV_VALUE_BYTES_MAX, KV_BODY_BYTES_MAX, KV_SIGNAL_BYTES_MAX);
+        }
     } else {
         kv_set_error(client, "%s (%u sendings)", completion->why, completion->attempts);
     }
-    kv_call_free(client, call);
-    if (called.done != NULL) {
-        client->in_callback = true;
-        called.done(called.context, status, result);
-        client->in_callback = false;
-    }
+    kv_call_back(client, call, status, result);
 }
 
 static uint8_t *kv_copy_bytes(uint8_t *at, kv_slice *bytes)
@@ -160,7 +160,10 @@ kv_result *kv_result_keep(kv_result *result)
     for (uint32_t i = 0; i < result->count; i++) {
         size += result->rows[i].key.size + result->rows[i].value.size;
     }
-    kv_result *kept = kv_alloc(size);
+    kv_result *kept = malloc(size);
+    if (kept == NULL) {
+        return NULL;
+    }
     struct wire_row *rows = (struct wire_row *)(kept + 1);
     kv_place *places = (kv_place *)(rows + result->count);
     uint8_t *bytes = (uint8_t *)(places + result->place_count);

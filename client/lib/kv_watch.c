@@ -42,7 +42,8 @@ struct watch_group {
 struct kv_watch {
     struct kv_listener listener;
     kv_client *client;
-    struct kv_buffer prefix;
+    uint8_t prefix[KV_KEY_BYTES_MAX];
+    size_t prefix_size;
     uint32_t turn; /* the group that is looked at first */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
@@ -83,7 +84,7 @@ static void ask(kv_watch *watch, struct watch_group *group)
     question->to = group->node;
     question->as.watch_request =
         (struct wire_watch_request){.number = ++watch->client->watch_questions,
-                                    .prefix = kv_buffer_slice(&watch->prefix),
+                                    .prefix = kv_slice_of(watch->prefix, watch->prefix_size),
                                     .from = group->position,
                                     .bytes = WIRE_WATCH_BYTES_MAX};
     group->number = watch->client->watch_questions;
@@ -254,13 +255,19 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
     if (!kv_find_cluster(client, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : KV_UNAVAILABLE;
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
-    kv_watch *watch = kv_alloc_zero(1, sizeof *watch);
+    kv_watch *watch = kv_try_alloc(client, sizeof *watch);
+    if (watch == NULL) {
+        return KV_CLOSED;
+    }
     watch->listener.hear = hear;
     watch->client = client;
     watch->group_count = client_partitions(client->core);
-    kv_buffer_append(&watch->prefix, prefix.data, prefix.size);
+    watch->prefix_size = prefix.size;
+    if (prefix.size > 0) {
+        memcpy(watch->prefix, prefix.data, prefix.size);
+    }
     for (uint32_t i = 0; i < watch->group_count; i++) {
         watch->groups[i].group = i + 1;
     }
@@ -270,9 +277,9 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
         step(watch);
         kv_turn(client);
         const uint64_t wake_us = next_step_us(watch);
-        if (!has_begun(watch) && kv_now_us() >= until_us) {
+        if (!has_begun(watch) && !kv_may_wait(client, until_us)) {
             kv_set_error(client, "not every partition has said where it is");
-            status = KV_UNAVAILABLE;
+            status = kv_no_answer(client);
         } else if (!has_begun(watch)) {
             kv_wait(client, wake_us < until_us ? wake_us : until_us);
         }
@@ -295,7 +302,6 @@ void kv_watch_close(kv_watch **watch_ref)
     for (uint32_t i = 0; i < watch->group_count; i++) {
         kv_buffer_close(&watch->groups[i].changes);
     }
-    kv_buffer_close(&watch->prefix);
     kv_free(watch);
     *watch_ref = NULL;
 }
@@ -371,7 +377,7 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
         if (take(watch, ret)) {
             return true;
         }
-        if (kv_now_us() >= until_us) {
+        if (!kv_may_wait(client, until_us)) {
             return false;
         }
         const uint64_t wake_us = next_step_us(watch);

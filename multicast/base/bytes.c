@@ -14,8 +14,20 @@
 /* sysexits has no code for this; 12 is ENOMEM. */
 #define EXIT_NO_MEMORY 12
 
+static _Thread_local struct kv_rescue *rescue_of_thread;
+
+struct kv_rescue *kv_rescue_set(struct kv_rescue *rescue)
+{
+    struct kv_rescue *before = rescue_of_thread;
+    rescue_of_thread = rescue;
+    return before;
+}
+
 static _Noreturn void no_memory(size_t size)
 {
+    if (rescue_of_thread != NULL) {
+        rescue_of_thread->leave(rescue_of_thread);
+    }
     fprintf(stderr, "out of memory: %zu bytes wanted; give the process more or lower its load\n",
             size);
     _Exit(EXIT_NO_MEMORY);
@@ -56,6 +68,17 @@ void kv_free(void *memory)
 kv_slice kv_slice_of_text(const char *text)
 {
     return kv_slice_of(text, strlen(text));
+}
+
+void kv_text_tame(char *text)
+{
+    for (uint8_t *at = (uint8_t *)text; *at != 0; at++) {
+        if (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0) { /* U+0080 to U+009F */
+            at[0] = at[1] = '?';
+        } else if (*at < ' ' || *at == 0x7f) {
+            *at = '?';
+        }
+    }
 }
 
 bool kv_slice_equal(kv_slice a, kv_slice b)

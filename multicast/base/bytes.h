@@ -2,7 +2,8 @@
 /* bytes: borrowed views and growable buffers of bytes.
  *
  * A kv_slice borrows; a kv_buffer owns. Memory comes from kv_alloc, which ends the process with a clear line
- * when there is none: all sizes are bounded by limits.h, so this is an operator's limit, not an input's doing. */
+ * when there is none: all sizes are bounded by limits.h, so this is an operator's limit, not an input's doing.
+ * Code that runs in somebody else's program sets a kv_rescue instead. */
 #ifndef KV_BASE_BYTES_H
 #define KV_BASE_BYTES_H
 
@@ -29,6 +30,13 @@ void *kv_alloc_zero(size_t count, size_t size) __attribute__((malloc, returns_no
 void *kv_realloc(void *memory, size_t size) __attribute__((returns_nonnull));
 void kv_free(void *memory);
 
+/* What the calling thread does when there is no memory, instead of ending the process: `leave` does not return. NULL: nothing. It is
+ * borrowed until another one is set; returns the one before. */
+struct kv_rescue {
+    void (*leave)(struct kv_rescue *rescue);
+};
+struct kv_rescue *kv_rescue_set(struct kv_rescue *rescue);
+
 static inline kv_slice kv_slice_of(const void *data, size_t size)
 {
     return (kv_slice){(const uint8_t *)data, size};
@@ -36,6 +44,9 @@ static inline kv_slice kv_slice_of(const void *data, size_t size)
 
 /* A slice of a C string, without its final NUL. */
 kv_slice kv_slice_of_text(const char *text);
+
+/* Put '?' for the control characters of a text from the network: in a terminal or a log they would be commands, or lines of their own. */
+void kv_text_tame(char *text);
 
 bool kv_slice_equal(kv_slice a, kv_slice b);
 

@@ -115,8 +115,11 @@ static void report(const char *line, void *context)
     gmtime_r(&now.tv_sec, &calendar);
     strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%S", &calendar);
     size_t size = strlen(line);
-    fprintf(stderr, "%s.%03ldZ kvd: %s%s", stamp, now.tv_nsec / 1000000, line,
-            size > 0 && line[size - 1] == '\n' ? "" : "\n");
+    size -= size > 0 && line[size - 1] == '\n';
+    char *tame = memcpy(kv_alloc_zero(size + 1, 1), line, size);
+    kv_text_tame(tame); /* it may quote a peer */
+    fprintf(stderr, "%s.%03ldZ kvd: %s\n", stamp, now.tv_nsec / 1000000, tame);
+    kv_free(tame);
 }
 
 static _Noreturn void usage_error(const char *format, const char *what)

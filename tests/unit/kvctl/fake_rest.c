@@ -134,3 +134,9 @@ kv_status kv_cluster_status_of_node(kv_client *client, uint32_t node, uint64_t t
     (void)node;
     return kv_cluster_status_get(client, timeout_ms, ret);
 }
+
+bool kv_client_is_out_of_memory(const kv_client *client)
+{
+    (void)client;
+    return false;
+}

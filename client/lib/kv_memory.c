@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_memory: a client without memory closes itself, and leaves its caller's program running.
+ *
+ * 1. The core and the codecs take memory from kv_alloc, and have no error paths for it. So all work that may allocate runs in kv_try,
+ *    which is left by longjmp when there is none. What was allocated hangs on the client by then, and goes with it.
+ * 2. The step that was left is half done. So the client is spent: its core never steps again, and nothing is sent any more.
+ * 3. The next turn completes what was in flight, from the library's own list of calls.
+ * 4. No jump passes a frame of the caller: callbacks run without a rescue. */
+#include <setjmp.h>
+#include <stdlib.h>
+
+#include "client/lib/kv_internal.h"
+
+struct kv_way_out {
+    struct kv_rescue rescue;
+    jmp_buf place;
+};
+
+static void kv_leave(struct kv_rescue *rescue)
+{
+    longjmp(((struct kv_way_out *)rescue)->place, 1);
+}
+
+void kv_spend(kv_client *client)
+{
+    kv_set_error(client, "out of memory: this client has closed itself; open another one");
+    client->spent = true;
+}
+
+bool kv_try(kv_client *client, void (*work)(kv_client *client, void *context), void *context)
+{
+    struct kv_way_out way;
+    if (client->spent) {
+        return false;
+    }
+    way.rescue.leave = kv_leave;
+    struct kv_rescue *const outer = kv_rescue_set(&way.rescue);
+    if (setjmp(way.place) == 0) {
+        work(client, context);
+    } else {
+        kv_spend(client);
+    }
+    (void)kv_rescue_set(outer);
+    return !client->spent;
+}
+
+void *kv_try_alloc(kv_client *client, size_t size)
+{
+    void *memory = calloc(1, size);
+    if (memory == NULL) {
+        kv_spend(client);
+    }
+    return memory;
+}
+
+void kv_call_back(kv_client *client, struct kv_call *call, kv_status status, kv_result *result)
+{
+    const kv_done done = call->done;
+    void *context = call->context;
+    client->completed++;
+    kv_call_free(client, call);
+    if (done != NULL) {
+        struct kv_rescue *const ours = kv_rescue_set(NULL);
+        client->in_callback = true;
+        done(context, status, result);
+        client->in_callback = false;
+        (void)kv_rescue_set(ours);
+    }
+}
+
+void kv_give_up(kv_client *client)
+{
+    for (struct kv_call *call = client->calls; call != NULL; call = call->older) {
+        if (call->flying) {
+            const bool may_have_left = call->frames_before != client->frames_finished;
+            kv_call_back(client, call, call->writes && may_have_left ? KV_IN_DOUBT : KV_CLOSED,
+                         NULL);
+        }
+    }
+}
+
+bool kv_client_is_out_of_memory(const kv_client *client)
+{
+    return client->spent;
+}
