@@ -153,17 +153,17 @@ enum status kv_endpoints_find(const struct kv_endpoints_options *options, struct
         return kv_endpoints_from_list(options->list, "--endpoints", ret, error);
     }
     if (options->path != NULL) {
-        return kv_endpoints_from_file(options->path, ret, error);
+        return endpoints_from_own_file(options->path, ret, error);
     }
     /* A variable that is set to nothing counts as not set, as everywhere in a shell. */
     if (list != NULL && list[0] != '\0') {
         return kv_endpoints_from_list(list, "KV_ENDPOINTS", ret, error);
     }
     if (path != NULL && path[0] != '\0') {
-        return kv_endpoints_from_file(path, ret, error);
+        return endpoints_from_own_file(path, ret, error);
     }
     if (access(KV_ENDPOINTS_DEFAULT_PATH "/cluster.yaml", F_OK) == 0) {
-        return kv_endpoints_from_file(KV_ENDPOINTS_DEFAULT_PATH, ret, error);
+        return endpoints_from_own_file(KV_ENDPOINTS_DEFAULT_PATH, ret, error);
     }
     snprintf(error->text, sizeof error->text,
              "no cluster is given: use --endpoints HOST:PORT,... or --cluster PATH, set "

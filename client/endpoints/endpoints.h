@@ -12,6 +12,7 @@
 #define KV_ENDPOINTS_H
 
 #include <stdint.h>
+#include <stdbool.h>
 
 #include "multicast/base/status.h"
 
@@ -57,5 +58,11 @@ KV_MUST_CHECK enum status kv_endpoints_from_file(const char *path, struct kv_end
 
 /* Free the texts; zero-initialised and closed ones are fine. */
 void kv_endpoints_close(struct kv_endpoints *endpoints);
+
+/* Whether a node of another directory runs at one of the endpoints of a local cluster (absolute path), as when this is a copy of that one;
+ * error then names it. kv_endpoints_find refuses such a directory. */
+struct node_config;
+bool kv_endpoints_are_taken(const char *directory, const struct node_config *config,
+                            struct kv_endpoints_error *error);
 
 #endif

@@ -20,4 +20,8 @@ enum status endpoints_add(struct endpoints_builder *builder, const char *text, s
 /* Move the list to *ret; builder is empty afterwards. */
 void endpoints_finish(struct endpoints_builder *builder, struct kv_endpoints *ret);
 
+/* As kv_endpoints_from_file; INVALID for the directory of a local cluster whose endpoints are taken. */
+enum status endpoints_from_own_file(const char *path, struct kv_endpoints *ret,
+                                    struct kv_endpoints_error *error);
+
 #endif

@@ -211,7 +211,6 @@ static enum kvctl_exit compare(const struct kvctl_cluster *cluster)
 /* End and remove what a failed attempt to make a cluster has left. */
 static void undo(struct kvctl_cluster *cluster)
 {
-    char path[PATH_MAX];
     for (uint32_t i = 0; i < cluster->file.node_count; i++) {
         bool killed;
         const uint32_t node = cluster->file.nodes[i].node.value;
@@ -220,10 +219,18 @@ static void undo(struct kvctl_cluster *cluster)
             kvctl_process_ended(cluster->pids[i]);
             cluster->pids[i] = 0;
         }
-        kvctl_remove_tree(kvctl_node_path(&cluster->local, node, ""));
     }
-    snprintf(path, sizeof(path), "%s/" KVCTL_FILE_NAME, cluster->local.directory);
-    unlink(path);
+    (void)kvctl_cluster_remove(cluster);
+}
+
+/* A node of a copy must not start: it would join the original, or take its answers for its own. */
+static enum kvctl_exit check_alone(const struct kvctl_cluster *cluster)
+{
+    struct kv_endpoints_error error;
+    return kv_endpoints_are_taken(cluster->local.directory, &cluster->file, &error)
+               ? kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name,
+                            error.text)
+               : KVCTL_EXIT_OK;
 }
 
 /* One attempt: files, processes, wait. KVCTL_WAIT_ENDED with an address in use may be tried
@@ -281,6 +288,7 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
     if (code == KVCTL_EXIT_OK) {
         code = cluster->file.node_count == 0 ? describe(cluster) : check_empty(cluster);
     }
+    code = code == KVCTL_EXIT_OK && !cluster->created ? check_alone(cluster) : code;
     const bool started = code == KVCTL_EXIT_OK;
     for (int attempt = 0; attempt < START_ATTEMPTS_MAX && code == KVCTL_EXIT_OK; attempt++) {
         code = start_once(cluster, &wait, &place);
@@ -370,10 +378,11 @@ enum kvctl_exit kvctl_run_cluster_destroy(const struct kvctl_command *command,
 {
     struct kvctl_cluster *cluster = kvctl_cluster_new(command, options);
     enum kvctl_exit code = kvctl_cluster_open(cluster, true);
+    code = code == KVCTL_EXIT_OK ? kvctl_cluster_confirm(cluster) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_lock(cluster) : code;
     code = code == KVCTL_EXIT_OK ? stop_all(cluster, 0) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_cluster_remove(cluster) : code;
     if (code == KVCTL_EXIT_OK) {
-        undo(cluster);
         if (rmdir(cluster->local.directory) != 0) {
             kvctl_note(options, "note: %s has other files and stays: %s", cluster->local.directory,
                        strerror(errno));
@@ -398,8 +407,12 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
     const struct kvctl_options *options = cluster->options;
     kv_cluster_status *status = NULL;
     struct kvctl_health health = {.healthy = false};
+    struct kv_endpoints_error other;
+    const bool taken = kv_endpoints_are_taken(cluster->local.directory, &cluster->file, &other);
     const kv_status got =
-        kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &status);
+        taken
+            ? KV_REFUSED
+            : kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &status);
     const bool answered = got == KV_OK;
     if (answered) {
         kvctl_health_of(status, &cluster->file, &health);
@@ -409,7 +422,8 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
         if (!answered) {
             json_object_set_new(json, "cluster", json_string(cluster->file.name));
             json_object_set_new(json, "healthy", json_false());
-            json_object_set_new(json, "problems", json_pack("[s]", "no node answered"));
+            json_object_set_new(json, "problems",
+                                json_pack("[s]", taken ? other.text : "no node answered"));
         }
         json_object_set_new(json, "processes", kvctl_cluster_nodes_json(cluster));
         kvctl_print_json(stdout, json);
@@ -418,6 +432,8 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
         fputc('\n', stdout);
         if (answered) {
             kvctl_health_print(status, &health, stdout);
+        } else if (taken) {
+            printf("! %s\n", other.text);
         } else {
             printf(
                 "! no node answered; 'kvctl cluster start --dir %s' starts those that are down\n",
@@ -540,6 +556,7 @@ enum kvctl_exit kvctl_run_cluster_restart(const struct kvctl_command *command,
         code = place_of(cluster, arguments.words[i], &place);
     }
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_lock(cluster) : code;
+    code = code == KVCTL_EXIT_OK ? check_alone(cluster) : code;
     for (uint32_t i = 0; i < arguments.count && code == KVCTL_EXIT_OK; i++) {
         code = place_of(cluster, arguments.words[i], &place);
         code = code == KVCTL_EXIT_OK ? restart_node(cluster, place) : code;

@@ -24,6 +24,7 @@ struct kvctl_cluster {
     uint64_t backup_bytes;    /* of it, the whole */
     bool write_groups;        /* with its groups */
     pid_t pids[KV_NODES_MAX]; /* started by this command, by place in file.nodes; 0: not */
+    uint64_t began_us;        /* this command */
     off_t logs[KV_NODES_MAX]; /* size of the node's log before */
 };
 
@@ -62,6 +63,10 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster);
 
 /* restore.c: make the data of all nodes of a new cluster from the backup. A failure has been reported. */
 enum kvctl_exit kvctl_cluster_fill(struct kvctl_cluster *cluster);
+
+/* cluster_remove.c: ask a person whether to; remove the files of nodes that have ended, and the cluster file. A failure has been reported. */
+enum kvctl_exit kvctl_cluster_confirm(const struct kvctl_cluster *cluster);
+enum kvctl_exit kvctl_cluster_remove(const struct kvctl_cluster *cluster);
 
 /* Take or give back the lock on the directory. */
 enum kvctl_exit kvctl_cluster_lock(struct kvctl_cluster *cluster);

@@ -2,11 +2,13 @@
 /* cluster_file: placing groups and writing YAML. */
 #include "client/kvctl/cluster_file.h"
 
-#include <errno.h>
-#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+
+#include "multicast/file/file_reader.h"
+
+static const char made_line[] = "# Made by kvctl cluster start.";
 
 static void write_group(const struct wire_config *group, uint32_t id, FILE *stream)
 {
@@ -20,12 +22,13 @@ static void write_group(const struct wire_config *group, uint32_t id, FILE *stre
 bool kvctl_cluster_file_write(const struct node_config *config, bool write_groups, const char *path,
                               char *error, size_t error_size)
 {
-    char temporary[PATH_MAX + 8];
-    snprintf(temporary, sizeof(temporary), "%s.new", path);
-    FILE *stream = fopen(temporary, "we");
+    char *text = NULL;
+    size_t size = 0;
+    struct file_error failure = {"no memory for the cluster file"};
+    FILE *stream = open_memstream(&text, &size);
     bool written = stream != NULL;
     if (written) {
-        fprintf(stream, "# Made by kvctl cluster start. kvd and kvctl read it.\n");
+        fprintf(stream, "%s kvd and kvctl read it.\n", made_line);
         fprintf(stream, "cluster: %s\npartitions: %u\nnodes:\n", config->name, config->partitions);
         for (uint32_t i = 0; i < config->node_count; i++) {
             fprintf(stream, "  - id: %u\n    endpoint: %s\n", (unsigned)config->nodes[i].node.value,
@@ -37,13 +40,25 @@ bool kvctl_cluster_file_write(const struct node_config *config, bool write_group
                 write_group(&config->groups[g], g, stream);
             }
         }
-        written = fflush(stream) == 0 && fsync(fileno(stream)) == 0 && ferror(stream) == 0;
-        written = fclose(stream) == 0 && written && rename(temporary, path) == 0;
+        written = fclose(stream) == 0 &&
+                  file_publish(path, kv_slice_of(text, size), &failure) == STATUS_OK;
     }
+    free(text);
     if (!written) {
-        snprintf(error, error_size, "cannot write %s: %s", path, strerror(errno));
+        snprintf(error, error_size, "%s", failure.text);
     }
     return written;
+}
+
+bool kvctl_cluster_file_is_made(const char *path)
+{
+    struct file_reader *reader = NULL;
+    char first[sizeof(made_line) - 1];
+    const bool made = file_reader_new(path, 0, UINT64_MAX, &reader, NULL) == STATUS_OK &&
+                      file_reader_get(reader, first, sizeof(first)) &&
+                      memcmp(first, made_line, sizeof(first)) == 0;
+    file_reader_destroy(&reader);
+    return made;
 }
 
 void kvctl_cluster_file_place(struct node_config *config, uint32_t replicas)

@@ -24,6 +24,7 @@ struct kvctl_cluster *kvctl_cluster_new(const struct kvctl_command *command,
                                         const struct kvctl_options *options)
 {
     struct kvctl_cluster *cluster = kv_alloc_zero(1, sizeof(*cluster));
+    cluster->began_us = kv_now_us();
     cluster->command = command;
     cluster->options = options;
     cluster->local.lock = -1;
@@ -154,6 +155,22 @@ static bool node_serves(const struct kvctl_cluster *cluster, const kv_cluster_st
     return serving >= wanted;
 }
 
+/* What has run since before this command is not the node that it has started, which is about to find its address in use. */
+static bool has_stranger(const struct kvctl_cluster *cluster, const kv_cluster_status *status)
+{
+    const uint64_t age_ms = (kv_now_us() - cluster->began_us) / 1000;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const kv_node_status node = kv_cluster_status_node(status, i);
+        for (uint32_t place = 0; place < cluster->file.node_count; place++) {
+            if (cluster->pids[place] != 0 && cluster->file.nodes[place].node.value == node.node &&
+                node.uptime_ms > age_ms) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uint32_t node)
 {
     kv_cluster_status *status = NULL;
@@ -173,6 +190,7 @@ static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uin
         }
         kvctl_health_close(&health);
     }
+    ready = ready && !has_stranger(cluster, status);
     kv_cluster_status_free(status);
     return ready;
 }

@@ -43,11 +43,18 @@ enum kvctl_exit kvctl_main(int argc, char *const *argv);
 /* help.c */
 void kvctl_help_all(FILE *file);
 void kvctl_help_command(const struct kvctl_command *command, FILE *file);
+/* Words that name no command: list what may follow them (on stdout if help was asked for), or say what may have been meant. */
+enum kvctl_exit kvctl_help_unknown(const struct kvctl_options *options,
+                                   struct kvctl_arguments typed, bool asked);
 void kvctl_completion_bash(FILE *file);
 
 /* The functions of the table; detail is a kv_op_code for data, else nothing or an act. */
 enum kvctl_exit kvctl_run_data(const struct kvctl_command *command,
                                const struct kvctl_options *options);
+enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
+                               const struct kvctl_options *options);
+enum kvctl_exit kvctl_run_delete(const struct kvctl_command *command,
+                                 const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_pipe(const struct kvctl_command *command,
                                const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_status(const struct kvctl_command *command,

@@ -55,7 +55,8 @@ static const struct kvctl_command commands[] = {
      "Exit code 4 if the key exists; the present value is told if it is small.\n"
      "\n"
      "  kvctl put-if-absent lock:7 me\n"},
-    {"create", "KEY [VALUE]", 1, 2, WRITE | KVCTL_BIT(ON) | KVCTL_BIT(LEAST_LOADED), KV_OP_CREATE,
+    {"create", "KEY [VALUE]", 1, 2,
+     (WRITE & ~KVCTL_BIT(TOKEN)) | KVCTL_BIT(ON) | KVCTL_BIT(LEAST_LOADED), KV_OP_CREATE,
      kvctl_run_data, "make a key that does not exist, on a partition of your choice",
      "Without VALUE the value is empty; VALUE is as in 'kvctl put'. Without --on and "
      "--least-loaded "
@@ -63,13 +64,17 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl create user:1 Ada --on 2\n"
      "  kvctl create user:2 Bob --least-loaded\n"},
-    {"delete", "KEY...", 1, MANY, CLIENT | KVCTL_BIT(ENCODING) | UNDER, KV_OP_DELETE,
-     kvctl_run_data, "remove keys",
+    {"delete", "KEY...", 0, MANY,
+     CLIENT | KVCTL_BIT(ENCODING) | UNDER | KVCTL_BIT(PREFIX) | KVCTL_BIT(DRY_RUN), KV_OP_DELETE,
+     kvctl_run_delete, "remove keys",
      "Of several keys each is removed on its own. Exit code 3 if there is no such key; of several, "
      "stderr names those that were not there, and the others are gone.\n"
+     "With --prefix instead of keys all that begin with it are removed and counted, a thousand at "
+     "a time, not at one moment; none is no failure.\n"
      "\n"
      "  kvctl delete user:1\n"
-     "  kvctl delete user:1 user:2\n"},
+     "  kvctl delete user:1 user:2\n"
+     "  kvctl delete --prefix user: --dry-run\n"},
     {"cas", "KEY EXPECT VALUE", 3, 3, WRITE, KV_OP_CAS, kvctl_run_data,
      "set a key to VALUE if its value is EXPECT",
      "Compare and set. Exit code 4 if the present value is another one (it is told if it is "
@@ -124,9 +129,11 @@ static const struct kvctl_command commands[] = {
      "put-if-absent, cas or incr could not be done; 3 if cas found no key; 2, with the number of "
      "the "
      "line, if the text is not valid. With 2, 3 and 4 nothing was done.\n" POLICY_TEXT},
-    {"scan", "[FROM [TO]]", 0, 2, READ | KVCTL_BIT(LIMIT) | KVCTL_BIT(PREFIX), KV_OP_SCAN,
-     kvctl_run_data, "print keys and values in the order of the keys",
-     "From FROM (inclusive) to TO (exclusive), over all partitions; each partition's part is "
+    {"scan", "[FROM [TO]]", 0, 2,
+     (READ & ~UNDER) | KVCTL_BIT(LIMIT) | KVCTL_BIT(PREFIX) | KVCTL_BIT(AFTER), KV_OP_SCAN,
+     kvctl_run_scan, "print keys and values in the order of the keys",
+     "From FROM (inclusive) to TO (exclusive), over all partitions; each partition's part of a "
+     "page (up to 1000 rows) is "
      "linearizable by itself. One line for each "
      "key: key, tab, value. If there are more rows than --limit, stderr says how to go on.\n"
      "\n"
@@ -145,7 +152,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl watch user:\n"
      "  kvctl watch user: --from 1:2048,2:4096\n"
      "  kvctl watch -o json --count 10 --timeout 5s\n"},
-    {"pipe", "", 0, 0, CLIENT, 0, kvctl_run_pipe,
+    {"pipe", "", 0, 0, CLIENT | KVCTL_BIT(STRICT), 0, kvctl_run_pipe,
      "run one JSON operation per line of stdin, many at once",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "
      "they complete. Up to 1024 operations "
@@ -185,7 +192,10 @@ static const struct kvctl_command commands[] = {
      "answer has id (as sent), status (ok, failed, in_doubt), result, group, index, and for writes "
      "timestamp; a failed one has error "
      "and text. Exit code 0 if every line has been answered, 6 if one of the answers is "
-     "in_doubt. With -v the client's counters are told on stderr at the end.\n"},
+     "in_doubt. With -v the client's counters are told on stderr at the end.\n"
+     "What sets keys may have \"ttl\" (\"5m\", or seconds), \"ttl_ms\" or \"session\". Unknown "
+     "fields are named in the answer, as \"ignored\"; with --strict such a line is refused, and "
+     "the exit code is 1.\n"},
     {"status", "", 0, 0, CLIENT | KVCTL_BIT(WATCH) | KVCTL_BIT(INTERVAL), 0, kvctl_run_status,
      "print the nodes, groups and members",
      "What every member says of itself: role, term, log positions, state digest. Exit code 9 if a "
@@ -369,9 +379,10 @@ static const struct kvctl_command commands[] = {
      kvctl_run_cluster_signal, "let frozen nodes go on (SIGCONT)",
      "\n"
      "  kvctl cluster resume 1\n"},
-    {"cluster destroy", "", 0, 0, KVCTL_BIT(DIR), 0, kvctl_run_cluster_destroy,
+    {"cluster destroy", "", 0, 0, KVCTL_BIT(DIR) | KVCTL_BIT(YES), 0, kvctl_run_cluster_destroy,
      "kill all nodes of a local cluster and remove its data",
-     "Removes D/cluster.yaml and D/node-*, and D if nothing else is in it.\n"
+     "Removes the files that kvctl and kvd have made in D, and D if nothing else is in it. Typed "
+     "at a terminal it asks first, unless --yes or -q; in a script it does not.\n"
      "\n"
      "  kvctl cluster destroy --dir /tmp/kv\n"},
     {"version", "", 0, 0, 0, 0, kvctl_run_version, "print the version", ""},
@@ -416,13 +427,6 @@ struct kvctl_arguments kvctl_arguments_of(const struct kvctl_command *command,
     return (struct kvctl_arguments){options->arguments + skip, options->argument_count - skip};
 }
 
-/* Whether the first word begins two-word commands. */
-static bool is_family(const char *word)
-{
-    return strcmp(word, "cluster") == 0 || strcmp(word, "leader") == 0 ||
-           strcmp(word, "partition") == 0;
-}
-
 static enum kvctl_exit check_command(const struct kvctl_command *command,
                                      const struct kvctl_options *options)
 {
@@ -457,11 +461,8 @@ static enum kvctl_exit run(const struct kvctl_options *options, const char *erro
         return help ? kvctl_flush(options, KVCTL_EXIT_OK) : KVCTL_EXIT_USAGE;
     }
     if (command == NULL) {
-        const bool family = is_family(options->arguments[0]);
-        const char *second = options->argument_count > 1 ? options->arguments[1] : "";
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "unknown command '%s%s%s'; see 'kvctl help'",
-                          options->arguments[0], family && second[0] != '\0' ? " " : "",
-                          family ? second : "");
+        return kvctl_help_unknown(
+            options, (struct kvctl_arguments){options->arguments, options->argument_count}, help);
     }
     if (help) {
         kvctl_help_command(command, stdout);

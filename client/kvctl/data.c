@@ -5,25 +5,26 @@
 
 #include "client/kvctl/operation.h"
 #include "client/kvctl/request.h"
+#include "client/kvctl/shown.h"
 
-/* Rows as KEY and VALUE. */
-static void print_table(const struct kvctl_request *request, const kv_result *result)
+void kvctl_table_add_rows(struct kvctl_table *table, const struct kvctl_request *request,
+                          const kv_result *result)
 {
-    struct kvctl_table table = {.columns = 2};
-    kvctl_table_add(&table, "KEY");
-    kvctl_table_add(&table, "VALUE");
+    if (table->cell_count == 0) {
+        kvctl_table_add(table, "KEY");
+        kvctl_table_add(table, "VALUE");
+    }
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         const bool keyed = request->op.code != KV_OP_GET;
         const bool present = kv_result_present(result, i);
-        kvctl_table_add_bytes(&table, request->options,
+        kvctl_table_add_bytes(table, request->options,
                               keyed ? kv_result_key(result, i) : request->op.key);
-        kvctl_table_add_bytes(&table, request->options,
+        kvctl_table_add_bytes(table, request->options,
                               present ? kv_result_value(result, i) : kv_bytes_of(NULL, 0));
     }
-    kvctl_table_print(&table, stdout);
 }
 
-static void print_rows(const struct kvctl_request *request, const kv_result *result)
+void kvctl_print_pairs(const struct kvctl_request *request, const kv_result *result)
 {
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         if (kv_result_present(result, i)) {
@@ -46,14 +47,16 @@ static void print_text(const struct kvctl_request *request, kv_status status,
             printf("OK\n");
         }
     } else if (request->options->output == KVCTL_OUTPUT_TABLE) {
-        print_table(request, result);
+        struct kvctl_table table = {.columns = 2};
+        kvctl_table_add_rows(&table, request, result);
+        kvctl_table_print(&table, stdout);
     } else if (code == KV_OP_GET) {
         kvctl_print_bytes(request->options, kv_result_value(result, 0));
         if (!kvctl_given(request->options, KVCTL_BIT(RAW))) {
             fputc('\n', stdout);
         }
     } else {
-        print_rows(request, result);
+        kvctl_print_pairs(request, result);
     }
 }
 
@@ -61,13 +64,13 @@ static void print_text(const struct kvctl_request *request, kv_status status,
 static void note_key(const struct kvctl_request *request, uint32_t i, const char *why)
 {
     struct kv_buffer key = {0};
-    kvctl_encode(KVCTL_ENCODING_ESCAPE, request->keys[i], &key);
+    kvctl_show(KVCTL_SHOWN_EXACT, request->keys[i], &key);
     kvctl_note(request->options, "%s: %s: %.*s", request->command->name, why, (int)key.size,
                key.size == 0 ? "" : (const char *)key.data);
     kv_buffer_close(&key);
 }
 
-/* Rows that are not there, keys that could not be deleted, and rows behind the last one, are told. An
+/* Rows that are not there, and keys that could not be deleted, are told. An
  * mget with an absent key ends with NOT_FOUND: what was found is printed all the same. */
 static enum kvctl_exit note_rows(const struct kvctl_request *request, kv_status status,
                                  const kv_result *result)
@@ -83,16 +86,6 @@ static enum kvctl_exit note_rows(const struct kvctl_request *request, kv_status 
         if (kv_result_place(result, i).status != KV_OK) {
             note_key(request, i, kv_status_text(kv_result_place(result, i).status));
         }
-    }
-    const uint32_t count = kv_result_count(result);
-    if (request->op.code == KV_OP_SCAN && kv_result_more(result) && count > 0) {
-        struct kv_buffer last = {0};
-        kvctl_encode(KVCTL_ENCODING_ESCAPE, kv_result_key(result, count - 1), &last);
-        kvctl_note(
-            request->options,
-            "scan: there are more rows; go on with: kvctl scan --encoding escape '%.*s\\x00'",
-            (int)last.size, last.size == 0 ? "" : (const char *)last.data);
-        kv_buffer_close(&last);
     }
     return code;
 }

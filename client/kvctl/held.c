@@ -191,6 +191,12 @@ enum kvctl_exit kvctl_ask(const struct kvctl_options *options, const kv_op *op, 
         const kv_status status = kvctl_execute(&client, op, &result);
         if (status == KV_OK) {
             print(options, result);
+            if (kv_result_more(result)) {
+                kvctl_note(options,
+                           "%s: there are more than these %u; the oracle tells up to --limit, and "
+                           "%d at most",
+                           name, kv_result_count(result), KV_SCAN_ROWS_MAX);
+            }
             code = kvctl_flush(options, KVCTL_EXIT_OK);
         } else {
             code = kvctl_fail_status(options, client, status, name);

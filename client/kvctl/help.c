@@ -7,6 +7,7 @@
 #include "client/kvctl/command.h"
 #include "client/kvctl/report.h"
 #include "multicast/base/limits.h"
+#include "client/kvctl/guess.h"
 
 /* Where the program's version comes from: the build gives it. */
 #ifndef KVCTL_VERSION
@@ -180,27 +181,72 @@ enum kvctl_exit kvctl_run_help(const struct kvctl_command *command,
         kvctl_help_all(stdout);
         return kvctl_flush(options, KVCTL_EXIT_OK);
     }
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
     const struct kvctl_command *found = kvctl_command_find(arguments.words, arguments.count);
     if (found != NULL) {
         kvctl_help_command(found, stdout);
         return kvctl_flush(options, KVCTL_EXIT_OK);
     }
-    struct kvctl_table table = {.columns = 2}; /* 'kvctl help cluster' lists what can follow */
-    const size_t size = strlen(arguments.words[0]);
-    for (uint32_t i = 0; i < count && arguments.count == 1; i++) {
-        if (strncmp(commands[i].name, arguments.words[0], size) == 0 &&
-            commands[i].name[size] == ' ') {
+    return kvctl_help_unknown(options, arguments, /* asked */ true);
+}
+
+/* The command that the first word, or the first two, are near to; or NULL. */
+static const char *guess_command(const char *first, const char *both)
+{
+    static const char *const elsewhere[][2] = {
+        {"set", "put"}, {"mset", "mput"}, {"del", "delete"}, {"rm", "delete"},
+        {"ls", "scan"}, {"list", "scan"}, {"keys", "scan"}};
+    struct kvctl_guess guess = {0};
+    uint32_t count;
+    const struct kvctl_command *commands = kvctl_commands(&count);
+    for (size_t i = 0; i < sizeof(elsewhere) / sizeof(elsewhere[0]); i++) {
+        if (strcasecmp(first, elsewhere[i][0]) == 0) {
+            return elsewhere[i][1];
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const char *name = commands[i].name, *space = strchr(name, ' ');
+        kvctl_guess_try(&guess, first, space == NULL ? name : space + 1, name);
+        kvctl_guess_try(&guess, both, name, name);
+    }
+    return guess.meant;
+}
+
+enum kvctl_exit kvctl_help_unknown(const struct kvctl_options *options,
+                                   struct kvctl_arguments typed, bool asked)
+{
+    uint32_t count;
+    const struct kvctl_command *commands = kvctl_commands(&count);
+    const char *first = typed.words[0];
+    const size_t size = strlen(first);
+    struct kvctl_table table = {.columns = 2};
+    for (uint32_t i = 0; i < count; i++) {
+        if (strncmp(commands[i].name, first, size) == 0 && commands[i].name[size] == ' ') {
             kvctl_table_add(&table, "kvctl %s %s", commands[i].name, commands[i].arguments);
             kvctl_table_add(&table, "%s", commands[i].summary);
         }
     }
     const bool family = table.cell_count > 0;
-    kvctl_table_print(&table, stdout);
-    return family ? kvctl_flush(options, KVCTL_EXIT_OK)
-                  : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                               "there is no command '%s'; see 'kvctl help'", arguments.words[0]);
+    if (family && typed.count == 1 && asked) {
+        kvctl_table_print(&table, stdout);
+        return kvctl_flush(options, KVCTL_EXIT_OK);
+    }
+    if (family && typed.count == 1) {
+        kvctl_fail(options, KVCTL_EXIT_USAGE, "%s needs a second word; see 'kvctl help %s'", first,
+                   first);
+        if (options->output != KVCTL_OUTPUT_JSON && !kvctl_given(options, KVCTL_BIT(QUIET))) {
+            kvctl_table_print(&table, stderr);
+        }
+        kvctl_table_clear(&table);
+        return KVCTL_EXIT_USAGE;
+    }
+    kvctl_table_clear(&table);
+    char both[LINE_WIDTH];
+    snprintf(both, sizeof(both), "%s %s", first, typed.count > 1 ? typed.words[1] : "");
+    const char *meant = guess_command(first, both), *shown = family ? both : first;
+    return meant == NULL ? kvctl_fail(options, KVCTL_EXIT_USAGE,
+                                      "unknown command '%s'; see 'kvctl help'", shown)
+                         : kvctl_fail(options, KVCTL_EXIT_USAGE,
+                                      "unknown command '%s'; did you mean '%s'?", shown, meant);
 }
 
 enum kvctl_exit kvctl_run_completion(const struct kvctl_command *command,

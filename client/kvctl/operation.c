@@ -6,29 +6,32 @@
 
 #include "multicast/base/limits.h"
 
-/* X(CODE, "name") */
+/* Fields that any request may have. */
+#define COMMON_FIELDS "id op stale timeout_ms ttl_ms session"
+
+/* X(CODE, "name", "its own fields") */
 #define OP_NAME_MAP(X)                                                                             \
-    X(GET, "get")                                                                                  \
-    X(PUT, "put")                                                                                  \
-    X(PUT_IF_ABSENT, "put_if_absent")                                                              \
-    X(DELETE, "delete")                                                                            \
-    X(CAS, "cas")                                                                                  \
-    X(INCR, "incr")                                                                                \
-    X(APPEND, "append")                                                                            \
-    X(MGET, "mget")                                                                                \
-    X(MPUT, "mput")                                                                                \
-    X(SCAN, "scan")                                                                                \
-    X(TXN, "txn")                                                                                  \
-    X(CREATE, "create")                                                                            \
-    X(MOVE, "move")                                                                                \
-    X(WHERE, "where")                                                                              \
-    X(PARTITIONS, "partitions")                                                                    \
-    X(HISTORY, "history")
+    X(GET, "get", "key")                                                                           \
+    X(PUT, "put", "key value")                                                                     \
+    X(PUT_IF_ABSENT, "put_if_absent", "key value")                                                 \
+    X(DELETE, "delete", "key keys")                                                                \
+    X(CAS, "cas", "key expect value")                                                              \
+    X(INCR, "incr", "key by")                                                                      \
+    X(APPEND, "append", "key value")                                                               \
+    X(MGET, "mget", "keys policy on")                                                              \
+    X(MPUT, "mput", "pairs policy on")                                                             \
+    X(SCAN, "scan", "from to limit")                                                               \
+    X(TXN, "txn", "guards ops else policy on")                                                     \
+    X(CREATE, "create", "key value on")                                                            \
+    X(MOVE, "move", "key keys to")                                                                 \
+    X(WHERE, "where", "key keys")                                                                  \
+    X(PARTITIONS, "partitions", "")                                                                \
+    X(HISTORY, "history", "limit")
 
 const char *kvctl_op_name(kv_op_code code)
 {
     switch (code) {
-#define X(name, text)                                                                              \
+#define X(name, text, fields)                                                                      \
     case KV_OP_##name:                                                                             \
         return text;
         OP_NAME_MAP(X)
@@ -48,15 +51,15 @@ const char *kvctl_op_name(kv_op_code code)
 
 static bool op_code_parse(const char *name, kv_op_code *ret)
 {
-#define X(symbol, text)                                                                            \
-    if (strcmp(name, text) == 0) {                                                                 \
+#define X(symbol, text, fields)                                                                    \
+    if (strcasecmp(name, text) == 0) {                                                             \
         *ret = KV_OP_##symbol;                                                                     \
         return true;                                                                               \
     }
     OP_NAME_MAP(X)
 #undef X
     *ret = KV_OP_PUT_IF_ABSENT;
-    return strcmp(name, "put-if-absent") == 0;
+    return strcasecmp(name, "put-if-absent") == 0;
 }
 
 /* ---- Requests ---- */
@@ -333,7 +336,32 @@ static bool sets_keys(kv_op_code code)
            code == KV_OP_CREATE;
 }
 
-/* What a request that sets keys may have: {"ttl_ms": 1000} or {"session": "1732700000000.0"}. */
+/* {"ttl": "5m"} as --ttl; a mere number is seconds, as in other stores. */
+static bool ttl_parse(struct kvctl_operation *operation, const json_t *ttl, int64_t *ret_ms)
+{
+    uint64_t ms = 0;
+    int64_t seconds = 0;
+    if (json_is_string(ttl) && kvctl_ttl_parse(json_string_value(ttl), &ms)) {
+        *ret_ms = (int64_t)ms;
+        return true;
+    }
+    if (!operation_integer(operation, "ttl", ttl, 0, KVCTL_TTL_MS_MAX / 1000, &seconds)) {
+        return REFUSE(
+            operation,
+            "\"ttl\" must be whole seconds, or a time as in \"500ms\" or \"5m\"; at most 49 days");
+    }
+    *ret_ms = seconds * 1000;
+    return true;
+}
+
+/* Whether "ttl" counts: "ttl_ms" and "session" go before it. */
+static bool takes_ttl(const struct kvctl_operation *operation)
+{
+    return sets_keys(operation->op.code) && json_object_get(operation->request, "ttl_ms") == NULL &&
+           json_object_get(operation->request, "session") == NULL;
+}
+
+/* What a request that sets keys may have: "ttl", {"ttl_ms": 1000} or {"session": "1732700000000.0"}. */
 static bool life_parse(struct kvctl_operation *operation)
 {
     const json_t *session = json_object_get(operation->request, "session");
@@ -344,6 +372,12 @@ static bool life_parse(struct kvctl_operation *operation)
         return REFUSE(operation, "\"session\" must be as in \"1732700000000.0\"");
     }
     if (!integer_parse(operation, "ttl_ms", 1, KVCTL_TTL_MS_MAX, &ttl_ms)) {
+        return REFUSE(operation, "\"ttl_ms\" must be an integer from 1 to %u (49 days)",
+                      KVCTL_TTL_MS_MAX);
+    }
+    const json_t *ttl = json_object_get(operation->request, "ttl");
+    if (ttl != NULL && !json_is_null(ttl) && takes_ttl(operation) &&
+        !ttl_parse(operation, ttl, &ttl_ms)) {
         return false;
     }
     operation->op.ttl_ms = (uint32_t)ttl_ms;
@@ -364,6 +398,36 @@ static bool common_parse(struct kvctl_operation *operation)
            life_parse(operation);
 }
 
+static bool is_among(const char *word, const char *words)
+{
+    while (*words != '\0') {
+        const size_t size = strcspn(words, " ");
+        if (strncmp(word, words, size) == 0 && word[size] == '\0') {
+            return true;
+        }
+        words += size + (words[size] == ' ');
+    }
+    return false;
+}
+
+static void find_ignored(struct kvctl_operation *operation)
+{
+#define X(name, text, fields) [KV_OP_##name] = COMMON_FIELDS " " fields,
+    static const char *const known[] = {OP_NAME_MAP(X)};
+#undef X
+    const char *field;
+    const json_t *value;
+    json_object_foreach(operation->request, field, value)
+    {
+        if (is_among(field, known[operation->op.code]) ||
+            (strcmp(field, "ttl") == 0 && takes_ttl(operation))) {
+            continue;
+        }
+        operation->ignored = operation->ignored == NULL ? json_array() : operation->ignored;
+        json_array_append_new(operation->ignored, json_string(field));
+    }
+}
+
 bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, size_t size)
 {
     memset(operation, 0, sizeof(*operation));
@@ -378,7 +442,11 @@ bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, 
     operation->request =
         json_loadb(line, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &json_error);
     if (operation->request == NULL) {
-        return REFUSE(operation, "not JSON: %.100s", json_error.text);
+        return REFUSE(operation, "not JSON: %.100s%s", json_error.text,
+                      json_error_code(&json_error) == json_error_invalid_utf8 ? "; save it as UTF-8"
+                      : memchr(line, '\r', size) != NULL
+                          ? "; lines end with LF or CR LF, not CR alone"
+                          : "");
     }
     if (!json_is_object(operation->request)) {
         return REFUSE(operation, "a request is a JSON object with \"op\"");
@@ -392,6 +460,7 @@ bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, 
     if (!op_code_parse(json_string_value(name), &operation->op.code)) {
         return REFUSE(operation, "unknown op \"%.40s\"", json_string_value(name));
     }
+    find_ignored(operation);
     kv_buffer_reserve(&operation->bytes, size / 2 + 1);
     if (!common_parse(operation) || !fields_parse(operation)) {
         return false;
@@ -404,6 +473,7 @@ bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, 
 void kvctl_operation_close(struct kvctl_operation *operation)
 {
     json_decref(operation->id);
+    json_decref(operation->ignored);
     json_decref(operation->request);
     kv_buffer_close(&operation->bytes);
     kv_free(operation->keys);
@@ -424,4 +494,16 @@ void kvctl_prefix_end(kv_bytes prefix, struct kv_buffer *end)
         kv_buffer_append(end, data, size - 1);
         kv_buffer_append(end, &last, 1);
     }
+}
+
+bool kvctl_key_after(kv_bytes key, struct kv_buffer *next)
+{
+    kv_buffer_clear(next);
+    if (key.size == KV_KEY_BYTES_MAX) { /* no other key begins with it */
+        kvctl_prefix_end(key, next);
+    } else {
+        kv_buffer_append(next, key.data, key.size);
+        kv_buffer_append(next, "", 1);
+    }
+    return next->size > 0;
 }

@@ -29,6 +29,7 @@
 struct kvctl_operation {
     kv_op op;
     json_t *id;             /* what to echo; JSON null if the request has none */
+    json_t *ignored;        /* names of the fields that mean nothing to it; NULL: none */
     json_t *request;        /* owns the strings that op borrows */
     struct kv_buffer bytes; /* what {"hex"} decoded to */
     kv_bytes *keys, *values;
@@ -60,5 +61,11 @@ const char *kvctl_outcome(kv_op_code code, kv_status status);
 /* The end of the range of keys that begin with prefix: its successor, or empty if there is none
  * (all bytes 0xff). Appended to *end. */
 void kvctl_prefix_end(kv_bytes prefix, struct kv_buffer *end);
+
+/* Make *next the least key behind this one. False: there can be none. */
+bool kvctl_key_after(kv_bytes key, struct kv_buffer *next);
+
+/* The answer of a scan, out of that for the pages so far (may be NULL) and that for the next one. Takes both. */
+json_t *kvctl_pages_join(json_t *before, json_t *page);
 
 #endif

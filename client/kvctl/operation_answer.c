@@ -230,3 +230,13 @@ json_t *kvctl_bad_request_json(const char *error)
     json_object_set_new(json, "text", text == NULL ? json_string("not a request") : text);
     return json;
 }
+
+json_t *kvctl_pages_join(json_t *before, json_t *page)
+{
+    json_t *rows = json_object_get(before, "result");
+    if (json_array_extend(rows, json_object_get(page, "result")) == 0) {
+        json_object_set(page, "result", rows);
+    }
+    json_decref(before);
+    return page;
+}

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "multicast/base/limits.h"
+#include "client/kvctl/guess.h"
 
 /* getopt_long answers a long option with this plus its place in the table; letters are below. */
 #define OPTION_BASE 256
@@ -89,6 +90,11 @@ bool kvctl_time_parse(const char *text, uint64_t *ret_ms)
     return time_parse(text, KVCTL_TIME_MS_MAX, ret_ms);
 }
 
+bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms)
+{
+    return time_parse(text, KVCTL_TTL_MS_MAX, ret_ms);
+}
+
 bool kvctl_token_parse(const char *text, kv_token *ret)
 {
     char clock[32];
@@ -163,6 +169,7 @@ static const char **text_of(struct kvctl_options *options, enum kvctl_option opt
     return option == KVCTL_OPTION_ENDPOINTS ? &options->endpoints
            : option == KVCTL_OPTION_CLUSTER ? &options->cluster
            : option == KVCTL_OPTION_PREFIX  ? &options->prefix
+           : option == KVCTL_OPTION_AFTER   ? &options->after
            : option == KVCTL_OPTION_FROM    ? &options->from
            : option == KVCTL_OPTION_DIR     ? &options->directory
            : option == KVCTL_OPTION_NAME    ? &options->name
@@ -170,7 +177,7 @@ static const char **text_of(struct kvctl_options *options, enum kvctl_option opt
                                             : NULL;
 }
 
-#define FORM_BYTES_MAX 64
+#define FORM_BYTES_MAX 80
 
 /* Store one option. False: its argument does not have the form; form then says which it must
  * have. */
@@ -212,8 +219,9 @@ static bool set_option(struct kvctl_options *options, enum kvctl_option option, 
         snprintf(form, FORM_BYTES_MAX, "a session, as in 1732700000000.1");
         return kvctl_token_parse(value, &options->session);
     }
-    snprintf(form, FORM_BYTES_MAX, "a time with its unit, as in 500ms, 5s or 2m");
-    return option == KVCTL_OPTION_TTL        ? time_parse(value, KVCTL_TTL_MS_MAX, &options->ttl_ms)
+    snprintf(form, FORM_BYTES_MAX, "a time with its unit, as in 500ms, 5s or 2m, of at most %s",
+             option == KVCTL_OPTION_TTL ? "49 days" : "a day");
+    return option == KVCTL_OPTION_TTL        ? kvctl_ttl_parse(value, &options->ttl_ms)
            : option == KVCTL_OPTION_TIMEOUT  ? kvctl_time_parse(value, &options->timeout_ms)
            : option == KVCTL_OPTION_INTERVAL ? kvctl_time_parse(value, &options->interval_ms)
                                              : true; /* a switch: its bit says all */
@@ -243,7 +251,10 @@ static void make_tables(struct option *longs, char *letters)
             }
         }
     }
-    longs[KVCTL_OPTIONS] = (struct option){NULL, 0, NULL, 0};
+    /* Scripts may have this abbreviation from before there was --strict. */
+    longs[KVCTL_OPTIONS] =
+        (struct option){"st", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_STALE};
+    longs[KVCTL_OPTIONS + 1] = (struct option){NULL, 0, NULL, 0};
     *letters = '\0';
 }
 
@@ -260,6 +271,21 @@ static int option_of(int code)
     return -1;
 }
 
+/* The option that an unknown "--word" or "--word=value" is near to, or NULL. */
+static const char *guess_option(const char *word)
+{
+    struct kvctl_guess guess = {0};
+    char typed[FORM_BYTES_MAX];
+    if (strncmp(word, "--", 2) != 0) {
+        return NULL;
+    }
+    snprintf(typed, sizeof(typed), "%.*s", (int)strcspn(word + 2, "="), word + 2);
+    for (int i = 0; i < KVCTL_OPTIONS; i++) {
+        kvctl_guess_try(&guess, typed, option_texts[i].name, option_texts[i].name);
+    }
+    return guess.meant;
+}
+
 /* The first error is the one to report. */
 #define REPORT(...)                                                                                \
     do {                                                                                           \
@@ -272,7 +298,7 @@ static int option_of(int code)
 static void parse(struct kvctl_options *options, int argc, char *const *argv, char **shadow,
                   char *error, size_t error_size)
 {
-    struct option longs[KVCTL_OPTIONS + 1];
+    struct option longs[KVCTL_OPTIONS + 2];
     char letters[2 * KVCTL_OPTIONS + 3];
     make_tables(longs, letters);
     opterr = 0;
@@ -284,6 +310,8 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
         char form[FORM_BYTES_MAX] = "";
         if (code == 1) {
             options->arguments[options->argument_count++] = value;
+        } else if (code == '?' && guess_option(last) != NULL) {
+            REPORT("unknown option '%s'; did you mean --%s?", last, guess_option(last));
         } else if (code == '?') {
             REPORT("unknown option '%s'; see 'kvctl help', and put -- before a key or value that "
                    "begins with '-'",

@@ -29,6 +29,9 @@
     X(RAW, "raw", 0, NULL, "print the value's bytes only, without a line end")                     \
     X(LIMIT, "limit", 0, "ROWS", "most rows to read; default: 1000")                               \
     X(PREFIX, "prefix", 0, "TEXT", "only keys that begin with TEXT")                               \
+    X(AFTER, "after", 0, "KEY", "only keys behind KEY: go on where a scan has ended")              \
+    X(STRICT, "strict", 0, NULL, "refuse a line with a field that its operation does not know")    \
+    X(YES, "yes", 'y', NULL, "do not ask")                                                         \
     X(WATCH, "watch", 'w', NULL, "repeat until interrupted")                                       \
     X(INTERVAL, "interval", 0, "TIME", "time between repetitions; default: 1s")                    \
     X(FROM, "from", 0, "GROUP:INDEX,...", "go on where a watch has ended; default: from now on")   \
@@ -92,6 +95,7 @@ struct kvctl_options {
     uint32_t behind;      /* arguments in front of "--" */
     const char *endpoints, *cluster, *prefix, *from, *directory, *name, *kvd; /* NULL: not given */
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
+    const char *after;                                                        /* NULL: not given */
     kv_policy policy;
     uint32_t argument_count;
     const char *arguments[KVCTL_ARGUMENTS_MAX]; /* without options, with the words of the command */
@@ -122,6 +126,9 @@ bool kvctl_policy_parse(const char *text, kv_policy *ret);
 /* "500ms", "5s", "2m", "1h" in milliseconds, 1..KVCTL_TIME_MS_MAX; a number without unit is
  * refused. */
 bool kvctl_time_parse(const char *text, uint64_t *ret_ms);
+
+/* The same up to KVCTL_TTL_MS_MAX. */
+bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms);
 
 /* "1732700000000.1". */
 bool kvctl_token_parse(const char *text, kv_token *ret);

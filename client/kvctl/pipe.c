@@ -21,6 +21,7 @@
 #include "client/kvctl/command.h"
 #include "client/kvctl/operation.h"
 #include "client/kvctl/target.h"
+#include "client/kvctl/input.h"
 
 /* Operations in flight: the most the library takes. */
 #define PIPE_OUTSTANDING_MAX 1024
@@ -35,7 +36,15 @@
 /* Longest sleep, so that an interrupt is seen. */
 #define POLL_MS_MAX 100
 
+/* Ignored fields that stderr names: more different ones are data, not slips. */
+#define TOLD_FIELDS_MAX 32
+
 struct pipeline {
+    const struct kvctl_options *options;
+    struct kvctl_input decoder;
+    bool input_broken; /* it is not in the encoding in which it began */
+    json_t *told;      /* its keys: the ignored fields that stderr has named */
+    bool any_refused;  /* a line was no request */
     kv_client *client;
     struct kv_buffer input;
     size_t input_start;   /* of the first line not yet taken */
@@ -54,7 +63,14 @@ struct pipeline {
 struct flight {
     struct pipeline *pipeline;
     kv_op_code code;
-    json_t *id;
+    json_t *id, *ignored;
+    /* A scan with a limit takes as many pages as that needs. */
+    uint32_t rows_left;
+    size_t bytes; /* of its rows so far */
+    bool stale_ok;
+    uint64_t deadline_us;
+    struct kv_buffer to;
+    json_t *pages;
 };
 
 static int append_output(const char *data, size_t size, void *context)
@@ -64,32 +80,76 @@ static int append_output(const char *data, size_t size, void *context)
 }
 
 /* Append an answer line: id first, then the rest. Frees answer. */
-static void answer(struct pipeline *pipeline, json_t *id, json_t *rest)
+static void answer(struct pipeline *pipeline, json_t *id, json_t *ignored, json_t *rest)
 {
     json_t *line = json_object();
     json_object_set(line, "id", id);
     json_object_update(line, rest);
+    if (ignored != NULL) {
+        json_object_set(line, "ignored", ignored);
+    }
     json_dump_callback(line, append_output, &pipeline->output, JSON_COMPACT);
     kv_buffer_append(&pipeline->output, "\n", 1);
     json_decref(line);
     json_decref(rest);
 }
 
-static void answer_operation(struct pipeline *pipeline, json_t *id, kv_op_code code,
-                             kv_status status, const kv_result *result)
+static void flight_free(struct flight *flight)
 {
-    if (kvctl_is_write(code) && kv_status_in_doubt(status)) {
-        pipeline->any_in_doubt = true;
+    json_decref(flight->id);
+    json_decref(flight->ignored);
+    kv_buffer_close(&flight->to);
+    kv_free(flight);
+}
+
+static void on_done(void *context, kv_status status, kv_result *result);
+
+/* False: the scan ends with this page, whose "more" says whether there are rows behind it. */
+static bool ask_next_page(struct flight *flight, const kv_result *page)
+{
+    const uint32_t count = kv_result_count(page);
+    struct kv_buffer from = {0};
+    for (uint32_t i = 0; i < count; i++) {
+        flight->bytes += kv_result_key(page, i).size + kv_result_value(page, i).size;
     }
-    answer(pipeline, id, kvctl_answer_json(code, status, result, KVCTL_ENCODING_UTF8, true));
+    if (count == 0 || count >= flight->rows_left || !kv_result_more(page) ||
+        flight->bytes >= OUTPUT_BYTES_MAX ||
+        !kvctl_key_after(kv_result_key(page, count - 1), &from)) {
+        return false;
+    }
+    flight->rows_left -= count;
+    const kv_op op = {.code = KV_OP_SCAN,
+                      .from = kv_bytes_of(from.data, from.size),
+                      .to = kv_bytes_of(flight->to.data, flight->to.size),
+                      .limit = flight->rows_left,
+                      .stale_ok = flight->stale_ok,
+                      .deadline_us = flight->deadline_us};
+    const kv_status status = kv_submit(flight->pipeline->client, &op, on_done, flight);
+    kv_buffer_close(&from);
+    return status == KV_OK;
 }
 
 static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct flight *flight = context;
-    answer_operation(flight->pipeline, flight->id, flight->code, status, result);
-    json_decref(flight->id);
-    kv_free(flight);
+    struct pipeline *pipeline = flight->pipeline;
+    json_t *json = kvctl_answer_json(flight->code, status, result, KVCTL_ENCODING_UTF8, true);
+    if (flight->code == KV_OP_SCAN) {
+        flight->pages = json = kvctl_pages_join(flight->pages, json);
+        if (status == KV_OK && ask_next_page(flight, result)) {
+            return;
+        }
+    }
+    if (status == KV_TOO_LARGE && pipeline->client != NULL) {
+        json_object_set_new(
+            json, "text",
+            kvctl_text_json("%s: %s", kv_status_text(status), kv_client_error(pipeline->client)));
+    }
+    if (kvctl_is_write(flight->code) && kv_status_in_doubt(status)) {
+        pipeline->any_in_doubt = true;
+    }
+    answer(pipeline, flight->id, flight->ignored, json);
+    flight_free(flight);
 }
 
 /* Submit what is parked. False: the library is busy, and something in flight will make room. */
@@ -100,24 +160,55 @@ static bool submit_parked(struct pipeline *pipeline)
         operation->op.deadline_us = kv_now_us() + (uint64_t)operation->timeout_ms * 1000;
     }
     struct flight *flight = kv_alloc(sizeof(*flight));
-    *flight = (struct flight){pipeline, operation->op.code, json_incref(operation->id)};
+    *flight = (struct flight){.pipeline = pipeline,
+                              .code = operation->op.code,
+                              .id = json_incref(operation->id),
+                              .ignored = json_incref(operation->ignored),
+                              .rows_left = operation->op.limit,
+                              .stale_ok = operation->op.stale_ok,
+                              .deadline_us = operation->op.deadline_us};
+    kv_buffer_append(&flight->to, operation->op.to.data, operation->op.to.size);
     const kv_status status = kv_submit(pipeline->client, &operation->op, on_done, flight);
+    if (status == KV_BUSY && kv_client_outstanding(pipeline->client) > 0) {
+        flight_free(flight);
+        return false;
+    }
     if (status != KV_OK) {
-        json_decref(flight->id);
-        kv_free(flight);
-        if (status == KV_BUSY && kv_client_outstanding(pipeline->client) > 0) {
-            return false;
-        }
-        answer_operation(pipeline, operation->id, operation->op.code, status, NULL);
+        on_done(flight, status, NULL);
     }
     kvctl_operation_close(operation);
     pipeline->has_parked = false;
     return true;
 }
 
+/* Whether a request may run in spite of the fields that it ignores; each is named on stderr once. */
+static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *operation)
+{
+    const char *name = kvctl_op_name(operation->op.code);
+    for (size_t i = 0; i < json_array_size(operation->ignored); i++) {
+        const char *field = json_string_value(json_array_get(operation->ignored, i));
+        if (kvctl_given(pipeline->options, KVCTL_BIT(STRICT))) {
+            snprintf(operation->error, sizeof(operation->error), "%s has no field \"%.60s\"", name,
+                     field);
+            return false;
+        }
+        if (json_object_get(pipeline->told, field) == NULL &&
+            json_object_size(pipeline->told) < TOLD_FIELDS_MAX) {
+            json_object_set_new(pipeline->told, field, json_true());
+            kvctl_note(pipeline->options,
+                       "pipe: %s ignores the field \"%.60s\"; --strict refuses such lines", name,
+                       field);
+        }
+    }
+    return true;
+}
+
 static void take_line(struct pipeline *pipeline, const char *line, size_t size)
 {
-    if (size > 0 && line[size - 1] == '\r') {
+    const size_t mark = kvctl_input_mark(line, size);
+    line += mark;
+    size -= mark;
+    while (size > 0 && line[size - 1] == '\r') {
         size--;
     }
     size_t blank = 0;
@@ -127,11 +218,14 @@ static void take_line(struct pipeline *pipeline, const char *line, size_t size)
     if (blank == size) {
         return;
     }
-    if (kvctl_operation_parse(&pipeline->parked, line, size)) {
+    if (kvctl_operation_parse(&pipeline->parked, line, size) &&
+        passes_over(pipeline, &pipeline->parked)) {
         pipeline->has_parked = true;
         return;
     }
-    answer(pipeline, pipeline->parked.id, kvctl_bad_request_json(pipeline->parked.error));
+    pipeline->any_refused = true;
+    answer(pipeline, pipeline->parked.id, pipeline->parked.ignored,
+           kvctl_bad_request_json(pipeline->parked.error));
     kvctl_operation_close(&pipeline->parked);
 }
 
@@ -173,7 +267,8 @@ static void drop_long_line(struct pipeline *pipeline)
         char text[64];
         snprintf(text, sizeof(text), "a line has at most %d bytes", KVCTL_LINE_BYTES_MAX);
         json_t *id = json_null();
-        answer(pipeline, id, kvctl_bad_request_json(text));
+        pipeline->any_refused = true;
+        answer(pipeline, id, /* ignored */ NULL, kvctl_bad_request_json(text));
         json_decref(id);
         pipeline->skipping = true;
     }
@@ -229,14 +324,13 @@ static void compact(struct kv_buffer *buffer, size_t *start, size_t *scanned)
 static void read_input(struct pipeline *pipeline)
 {
     compact(&pipeline->input, &pipeline->input_start, &pipeline->input_scanned);
-    kv_buffer_reserve(&pipeline->input, READ_BYTES);
-    const ssize_t size =
-        read(STDIN_FILENO, pipeline->input.data + pipeline->input.size, READ_BYTES);
-    if (size > 0) {
-        pipeline->input.size += (size_t)size;
-    } else if (size == 0 || (errno != EINTR && errno != EAGAIN)) {
-        pipeline->input_ended = true;
-    }
+    uint8_t bytes[READ_BYTES];
+    const ssize_t size = read(STDIN_FILENO, bytes, sizeof(bytes));
+    const bool last = size == 0 || (size < 0 && errno != EINTR && errno != EAGAIN);
+    pipeline->input_broken =
+        !kvctl_input_take(&pipeline->decoder, kv_slice_of(bytes, size > 0 ? (size_t)size : 0), last,
+                          &pipeline->input);
+    pipeline->input_ended = last || pipeline->input_broken;
 }
 
 /* A pipe that polls writable takes PIPE_BUF bytes without blocking. */
@@ -317,19 +411,33 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     if (kvctl_interrupted()) {
         return KVCTL_EXIT_INTERRUPTED;
     }
-    return pipeline->any_in_doubt ? KVCTL_EXIT_IN_DOUBT : KVCTL_EXIT_OK;
+    const bool failed = pipeline->input_broken ||
+                        (pipeline->any_refused && kvctl_given(options, KVCTL_BIT(STRICT)));
+    const enum kvctl_exit code = pipeline->any_in_doubt ? KVCTL_EXIT_IN_DOUBT
+                                 : failed               ? KVCTL_EXIT_FAILURE
+                                                        : KVCTL_EXIT_OK;
+    if (pipeline->input_broken) {
+        return kvctl_fail(options, code, "pipe: stdin " KVCTL_INPUT_BROKEN,
+                          pipeline->decoder.encoding);
+    }
+    return failed ? kvctl_fail(options, code,
+                               "pipe: lines were refused; see the answers with BAD_REQUEST")
+                  : code;
 }
 
 enum kvctl_exit kvctl_run_pipe(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
     (void)command;
-    struct pipeline pipeline = {0};
+    struct pipeline pipeline = {.options = options};
     enum kvctl_exit code = kvctl_connect_any(options, &pipeline.client);
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
+    pipeline.told = json_object();
     code = run_pipeline(&pipeline, options);
+    json_decref(pipeline.told);
+    kvctl_input_close(&pipeline.decoder);
     if (pipeline.has_parked) {
         kvctl_operation_close(&pipeline.parked);
     }

@@ -7,6 +7,7 @@
 #include "client/kvctl/operation.h"
 #include "client/kvctl/request.h"
 #include "client/kvctl/target.h"
+#include "client/kvctl/shown.h"
 
 /* How long the nodes have to say who leads what. */
 #define STATUS_TIMEOUT_MS 1000
@@ -327,7 +328,11 @@ static enum kvctl_exit print_history(const struct kvctl_request *request, kv_sta
             kvctl_table_add(&table, "%llu", timestamp);
         } else {
             kvctl_print_bytes(options, kv_result_key(result, i));
-            printf("\t%.*s\t%llu\n", (int)change.size, (const char *)change.data, timestamp);
+            struct kv_buffer text = {0};
+            kvctl_show(KVCTL_SHOWN_LINE, change, &text);
+            kv_buffer_append(&text, "", 1);
+            printf("\t%s\t%llu\n", (const char *)text.data, timestamp);
+            kv_buffer_close(&text);
         }
     }
     if (options->output == KVCTL_OUTPUT_TABLE) {

@@ -5,7 +5,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <limits.h>
 #include <signal.h>
 #include <spawn.h>
@@ -19,6 +18,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/target.h"
+#include "multicast/file/file.h"
 
 /* How often a process that shall end is looked at. */
 #define PROCESS_POLL_MS 5
@@ -186,18 +186,13 @@ bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, s
     return false;
 }
 
-static bool write_pid(const struct kvctl_local *local, uint32_t node, pid_t pid)
+static bool write_pid(const struct kvctl_local *local, uint32_t node, pid_t pid,
+                      struct file_error *error)
 {
-    char path[PATH_MAX];
-    char temporary[PATH_MAX + 8];
-    snprintf(path, sizeof(path), "%s", kvctl_node_path(local, node, "pid"));
-    snprintf(temporary, sizeof(temporary), "%s.new", path);
-    FILE *file = fopen(temporary, "we");
-    if (file == NULL) {
-        return false;
-    }
-    const bool written = fprintf(file, "%d\n", (int)pid) > 0;
-    return fclose(file) == 0 && written && rename(temporary, path) == 0;
+    char text[32];
+    snprintf(text, sizeof(text), "%d\n", (int)pid);
+    return file_publish(kvctl_node_path(local, node, "pid"), kv_slice_of_text(text), error) ==
+           STATUS_OK;
 }
 
 /* posix_spawn may return before the kernel shows the new command line; until then the process
@@ -266,9 +261,9 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
                  strerror(failure));
         return 0;
     }
-    if (!write_pid(local, node, pid)) {
-        snprintf(error, error_size, "cannot write the pid file of node %u in %s: %s", node,
-                 local->directory, strerror(errno));
+    struct file_error unwritten;
+    if (!write_pid(local, node, pid, &unwritten)) {
+        snprintf(error, error_size, "the pid file of node %u: %s", node, unwritten.text);
         kill(pid, SIGKILL);
         return 0;
     }
@@ -382,7 +377,7 @@ bool kvctl_process_stop(const struct kvctl_local *local, uint32_t node, uint64_t
     return kvctl_process_wait(local, node, KILL_WAIT_MS);
 }
 
-/* ---- Logs, ports, trees ---- */
+/* ---- Logs, ports ---- */
 
 /* The end of a log behind `from`, NUL-terminated; at most LOG_TAIL_BYTES. */
 static size_t read_log_tail(const struct kvctl_local *local, uint32_t node, off_t from, char *tail)
@@ -471,17 +466,4 @@ uint16_t kvctl_free_port(const uint16_t *taken, uint32_t taken_count)
     }
     uint16_t any = 0; /* the kernel's choice */
     return port_is_free(&any) && !is_taken(any, taken, taken_count) ? any : 0;
-}
-
-static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *walk)
-{
-    (void)status;
-    (void)type;
-    (void)walk;
-    return remove(path);
-}
-
-bool kvctl_remove_tree(const char *path)
-{
-    return nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0 || errno == ENOENT;
 }

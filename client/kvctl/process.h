@@ -72,7 +72,4 @@ bool kvctl_log_has(const struct kvctl_local *local, uint32_t node, off_t from, c
 /* A port of 127.0.0.1 that nobody listens on, other than those taken. 0 if there is none. */
 uint16_t kvctl_free_port(const uint16_t *taken, uint32_t taken_count);
 
-/* Remove a directory with all that is in it. */
-bool kvctl_remove_tree(const char *path);
-
 #endif

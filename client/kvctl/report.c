@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/kvctl/shown.h"
+
 /* Bytes of one line on stderr; longer ones are cut. */
 #define LINE_BYTES_MAX 1024
 
@@ -44,9 +46,25 @@ bool kvctl_interrupted(void)
     return interrupted != 0;
 }
 
+/* JSON escapes the control characters of ASCII; terminals obey U+0080 to U+009F, too. Pieces end between characters. */
+static int print_piece(const char *piece, size_t size, void *file)
+{
+    const uint8_t *data = (const uint8_t *)piece;
+    size_t printed = 0;
+    for (size_t i = 0; i + 1 < size; i++) {
+        if (data[i] == 0xc2 && data[i + 1] < 0xa0) {
+            fwrite(data + printed, 1, i - printed, file);
+            fprintf(file, "\\u%04X", data[i + 1]);
+            printed = i + 2;
+        }
+    }
+    fwrite(data + printed, 1, size - printed, file);
+    return 0;
+}
+
 void kvctl_print_json(FILE *file, json_t *value)
 {
-    json_dumpf(value, file, JSON_COMPACT | JSON_ENCODE_ANY);
+    json_dump_callback(value, print_piece, file, JSON_COMPACT | JSON_ENCODE_ANY);
     fputc('\n', file);
     json_decref(value);
 }
@@ -80,6 +98,21 @@ json_t *kvctl_text_json(const char *format, ...)
     return json;
 }
 
+/* Append a text whose parts may be from the network; returns its columns. */
+static size_t show(const char *text, struct kv_buffer *ret)
+{
+    return kvctl_show(KVCTL_SHOWN_LINE, kv_bytes_of(text, text == NULL ? 0 : strlen(text)), ret);
+}
+
+static void say(const char *line)
+{
+    struct kv_buffer text = {0};
+    show(line, &text);
+    kv_buffer_append(&text, "", 1);
+    fprintf(stderr, "kvctl: %s\n", (const char *)text.data);
+    kv_buffer_close(&text);
+}
+
 enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit code,
                            const char *format, ...)
 {
@@ -97,7 +130,7 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
         json_object_set_new(json, "exit", json_integer((json_int_t)code));
         kvctl_print_json(stderr, json);
     } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
-        fprintf(stderr, "kvctl: %s\n", line);
+        say(line);
     }
     return code;
 }
@@ -112,7 +145,7 @@ void kvctl_note(const struct kvctl_options *options, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);
-    fprintf(stderr, "kvctl: %s\n", line);
+    say(line);
 }
 
 enum kvctl_exit kvctl_flush(const struct kvctl_options *options, enum kvctl_exit code)
@@ -140,16 +173,24 @@ void kvctl_table_add(struct kvctl_table *table, const char *format, ...)
 
 void kvctl_table_print(struct kvctl_table *table, FILE *file)
 {
+    size_t *widths = kv_alloc_zero(table->columns, sizeof(*widths));
+    struct kv_buffer text = {0};
     for (uint32_t i = 0; i < table->cell_count; i++) {
-        const char *cell = table->cells[i] == NULL ? "" : table->cells[i];
-        const bool last = i % table->columns == table->columns - 1;
-        size_t width = 0;
-        for (uint32_t j = i % table->columns; j < table->cell_count && !last; j += table->columns) {
-            const size_t size = table->cells[j] == NULL ? 0 : strlen(table->cells[j]);
-            width = size > width ? size : width;
-        }
-        fprintf(file, "%-*s%s", (int)width, cell, last ? "\n" : "  ");
+        size_t *widest = &widths[i % table->columns];
+        const size_t width = show(table->cells[i], &text);
+        *widest = width > *widest ? width : *widest;
+        kv_buffer_clear(&text);
     }
+    for (uint32_t i = 0; i < table->cell_count; i++) {
+        const bool last = i % table->columns == table->columns - 1;
+        const size_t padding = widths[i % table->columns] - show(table->cells[i], &text);
+        kv_buffer_append(&text, "", 1);
+        fprintf(file, "%s%*s%s", (const char *)text.data, last ? 0 : (int)padding, "",
+                last ? "\n" : "  ");
+        kv_buffer_clear(&text);
+    }
+    kv_buffer_close(&text);
+    kv_free(widths);
     kvctl_table_clear(table);
 }
 

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/operation.h"
+#include "client/kvctl/input.h"
 
 /* Bytes read from a file or stdin as one value: the largest value in the longest encoding
  * (\xNN), plus line ends. */
@@ -62,9 +63,10 @@ static enum kvctl_exit read_all(const struct kvctl_request *request, int descrip
         }
         content->size += (size_t)size;
         if (content->size > max) {
-            return kvctl_fail(request->options, KVCTL_EXIT_LIMIT,
-                              "%s: %s is too large; at most %zu bytes are read",
-                              request->command->name, name, max);
+            return kvctl_fail(
+                request->options, KVCTL_EXIT_LIMIT,
+                "%s: %s is too large; a value has at most %d bytes, and at most %zu bytes are read",
+                request->command->name, name, KV_VALUE_BYTES_MAX, max);
         }
     }
 }
@@ -125,6 +127,22 @@ static enum kvctl_exit build_many(struct kvctl_request *request, struct kvctl_ar
     return code;
 }
 
+/* --after: the range begins no earlier than behind this key. */
+static enum kvctl_exit build_after(struct kvctl_request *request)
+{
+    kv_op *op = &request->op;
+    kv_bytes key = {NULL, 0};
+    const enum kvctl_exit code = key_of(request, request->options->after, &key);
+    struct kv_buffer *next = &request->buffers[request->buffer_count++];
+    if (!kvctl_key_after(key, next)) {
+        op->from = op->to = key;
+    } else if (kv_slice_compare(kv_buffer_slice(next), kv_slice_of(op->from.data, op->from.size)) >
+               0) {
+        op->from = bytes_of(next);
+    }
+    return code;
+}
+
 static enum kvctl_exit build_scan(struct kvctl_request *request, struct kvctl_arguments arguments)
 {
     const char *prefix = request->options->prefix;
@@ -133,9 +151,9 @@ static enum kvctl_exit build_scan(struct kvctl_request *request, struct kvctl_ar
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
                           "scan: --prefix and FROM exclude each other; give one of them");
     }
-    request->op.limit = request->options->limit;
     if (prefix != NULL) {
-        code = key_of(request, prefix, &request->op.from);
+        code = key_of(request, prefix, &request->prefix);
+        request->op.from = request->prefix;
         struct kv_buffer *end = &request->buffers[request->buffer_count++];
         kvctl_prefix_end(request->op.from, end);
         request->op.to = bytes_of(end);
@@ -146,7 +164,7 @@ static enum kvctl_exit build_scan(struct kvctl_request *request, struct kvctl_ar
     if (arguments.count > 1 && code == KVCTL_EXIT_OK) {
         code = key_of(request, arguments.words[1], &request->op.to);
     }
-    return code;
+    return code == KVCTL_EXIT_OK && request->options->after != NULL ? build_after(request) : code;
 }
 
 /* A whole transaction from a file or stdin. */
@@ -164,6 +182,11 @@ static enum kvctl_exit build_txn(struct kvctl_request *request, struct kvctl_arg
         read_all(request, descriptor, is_stdin ? "stdin" : name, KVCTL_TXN_BYTES_MAX, &text);
     if (!is_stdin) {
         close(descriptor);
+    }
+    const char *broken = code == KVCTL_EXIT_OK ? kvctl_input_whole(&text) : NULL;
+    if (broken != NULL) {
+        code = kvctl_fail(request->options, KVCTL_EXIT_USAGE, "txn: %s " KVCTL_INPUT_BROKEN,
+                          is_stdin ? "stdin" : name, broken);
     }
     if (code == KVCTL_EXIT_OK && !kvctl_txn_parse(&request->txn, request->options->encoding,
                                                   (const char *)text.data, text.size)) {
@@ -234,8 +257,8 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
     op->session = request->options->session;
     const char *inherited = getenv("KV_LOCK_TOKEN");
     if (op->token.clock == 0 && inherited != NULL && !op->stale_ok && !op->no_wait &&
-        (request->command->options & KVCTL_BIT(TOKEN)) != 0 && op->code != KV_OP_SCAN &&
-        op->code != KV_OP_CREATE && !kvctl_token_parse(inherited, &op->token)) {
+        (request->command->options & KVCTL_BIT(TOKEN)) != 0 &&
+        !kvctl_token_parse(inherited, &op->token)) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
                           "$KV_LOCK_TOKEN is no token of a lock: '%s'", inherited);
     }
@@ -251,6 +274,9 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
     case KV_OP_LOCK:
         return build_many(request, arguments);
     case KV_OP_DELETE:
+        if (arguments.count == 0) {
+            return build_scan(request, arguments);
+        }
         return arguments.count > 1 ? build_many(request, arguments) : build_one(request, arguments);
     case KV_OP_SCAN:
         return build_scan(request, arguments);

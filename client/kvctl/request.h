@@ -18,6 +18,7 @@ struct kvctl_request {
     const struct kvctl_command *command;
     const struct kvctl_options *options;
     kv_op op;
+    kv_bytes prefix;                               /* --prefix, decoded */
     struct kv_buffer buffers[KVCTL_ARGUMENTS_MAX]; /* one for each word, or the end of a prefix */
     uint32_t buffer_count;
     kv_bytes keys[KV_COMMAND_KEYS_MAX];
@@ -53,11 +54,20 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
 json_t *kvctl_request_json(const struct kvctl_request *request, kv_status status,
                            const kv_result *result);
 
-/* Bytes in the encoding that was asked for, on stdout. */
+/* Bytes in the encoding that was asked for, on stdout. A terminal gets no control characters, unless --raw. */
 void kvctl_print_bytes(const struct kvctl_options *options, kv_bytes bytes);
 
 /* Add a cell of bytes. In a table of utf8 what would break the columns is escaped. */
 void kvctl_table_add_bytes(struct kvctl_table *table, const struct kvctl_options *options,
                            kv_bytes bytes);
+
+/* The rows of a result: into a table of KEY and VALUE, or to stdout with a tab between. */
+void kvctl_table_add_rows(struct kvctl_table *table, const struct kvctl_request *request,
+                          const kv_result *result);
+void kvctl_print_pairs(const struct kvctl_request *request, const kv_result *result);
+
+/* With -v: tell where and when it was executed. result may be NULL. */
+void kvctl_request_tell(const struct kvctl_request *request, const kv_result *result,
+                        uint64_t start_us);
 
 #endif

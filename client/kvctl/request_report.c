@@ -4,16 +4,28 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/kvctl/health.h"
 #include "client/kvctl/locked.h"
 #include "client/kvctl/operation.h"
 #include "client/kvctl/target.h"
+#include "client/kvctl/shown.h"
+
+/* Bytes of a key in a message: the reason must still fit the line behind it. */
+#define KEY_SHOWN_BYTES_MAX 120
 
 void kvctl_print_bytes(const struct kvctl_options *options, kv_bytes bytes)
 {
     struct kv_buffer text = {0};
-    kvctl_encode(options->encoding, bytes, &text);
+    static int terminal = -1;
+    terminal = terminal < 0 ? isatty(STDOUT_FILENO) : terminal;
+    if (terminal == 1 && options->encoding == KVCTL_ENCODING_UTF8 &&
+        !kvctl_given(options, KVCTL_BIT(RAW))) {
+        kvctl_show(KVCTL_SHOWN_LINES, bytes, &text);
+    } else {
+        kvctl_encode(options->encoding, bytes, &text);
+    }
     if (text.size > 0) {
         fwrite(text.data, 1, text.size, stdout);
     }
@@ -24,9 +36,7 @@ void kvctl_table_add_bytes(struct kvctl_table *table, const struct kvctl_options
                            kv_bytes bytes)
 {
     struct kv_buffer text = {0};
-    kvctl_encode(options->encoding == KVCTL_ENCODING_UTF8 ? KVCTL_ENCODING_ESCAPE
-                                                          : options->encoding,
-                 bytes, &text);
+    kvctl_show_encoded(options->encoding, bytes, &text);
     kvctl_table_add(table, "%.*s", (int)text.size, text.size == 0 ? "" : (const char *)text.data);
     kv_buffer_close(&text);
 }
@@ -62,14 +72,13 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
                            : client == NULL  ? ""
                                              : kv_client_error(client);
     const char *hint = kvctl_hint(status);
-    const bool definitive = status > 0;
+    const bool definitive =
+        status > 0 && status != KV_TOO_LARGE; /* of which the client has the numbers */
     struct kv_buffer present = {0};
     if (definitive && result != NULL && kv_result_count(result) > 0 &&
         kv_result_present(result, 0)) {
         kv_buffer_append(&present, "; present value: ", 17);
-        kvctl_encode(request->options->encoding == KVCTL_ENCODING_UTF8 ? KVCTL_ENCODING_ESCAPE
-                                                                       : request->options->encoding,
-                     kv_result_value(result, 0), &present);
+        kvctl_show_encoded(request->options->encoding, kv_result_value(result, 0), &present);
     }
     char text[768];
     snprintf(text, sizeof(text), "%s%s%s%.*s",
@@ -95,7 +104,11 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
         return code;
     }
     struct kv_buffer key = {0};
-    kvctl_encode(KVCTL_ENCODING_ESCAPE, request->op.key, &key);
+    const bool cut = request->op.key.size > KEY_SHOWN_BYTES_MAX;
+    kvctl_show(KVCTL_SHOWN_EXACT,
+               kv_bytes_of(request->op.key.data, cut ? KEY_SHOWN_BYTES_MAX : request->op.key.size),
+               &key);
+    kv_buffer_append(&key, "...", cut ? 3 : 0);
     kvctl_fail(request->options, code, "%s%s%.*s: %s: %s", request->command->name,
                key.size == 0 ? "" : " ", (int)key.size, key.size == 0 ? "" : (const char *)key.data,
                kv_status_name(status), text);
@@ -103,9 +116,12 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
     return code;
 }
 
-static void tell_where_and_when(const struct kvctl_request *request, const kv_result *result,
-                                uint64_t start_us)
+void kvctl_request_tell(const struct kvctl_request *request, const kv_result *result,
+                        uint64_t start_us)
 {
+    if (!kvctl_given(request->options, KVCTL_BIT(VERBOSE)) || result == NULL) {
+        return;
+    }
     kvctl_note(
         request->options,
         "%s: answered by %s%s, index %llu, timestamp %llu, %u partition(s)%s, %u sending(s), "
@@ -138,9 +154,7 @@ enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_cl
     const enum kvctl_exit code = status == KV_OK || has_verdicts(&request->op, result)
                                      ? print(request, status, result)
                                      : kvctl_request_fail(request, *client, status, result);
-    if (kvctl_given(request->options, KVCTL_BIT(VERBOSE)) && result != NULL) {
-        tell_where_and_when(request, result, start_us);
-    }
+    kvctl_request_tell(request, result, start_us);
     kv_result_free(result);
     return code;
 }

@@ -3,6 +3,7 @@
 #include "client/kvctl/txn.h"
 
 #include <string.h>
+#include <ctype.h>
 
 #include "multicast/base/limits.h"
 
@@ -17,7 +18,7 @@ static const struct kvctl_step_form steps[] = {KVCTL_STEP_MAP(X)};
 static bool is_word(const char *word, const char *name)
 {
     for (; *name != '\0'; word++, name++) {
-        if (*word != *name && !(*word == '_' && *name == '-')) {
+        if (tolower((unsigned char)*word) != *name && !(*word == '_' && *name == '-')) {
             return false;
         }
     }

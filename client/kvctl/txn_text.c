@@ -12,6 +12,7 @@
 #include "client/kvctl/options.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
+#include "client/kvctl/input.h"
 
 /* Words of the longest line: cas KEY EXPECT VALUE, and one that is too many. */
 #define WORDS_MAX 5
@@ -30,6 +31,7 @@ struct reader {
     struct kvctl_txn *txn;
     enum kvctl_encoding encoding;
     const char *at, *end;
+    char line_end; /* CR in a text that has no LF */
     uint32_t line;
     enum section section;
     kv_bytes words[WORDS_MAX];
@@ -135,8 +137,9 @@ static bool take_word(struct reader *reader, const char *end)
 /* The words of the next line. */
 static bool take_words(struct reader *reader)
 {
-    const char *newline = memchr(reader->at, '\n', (size_t)(reader->end - reader->at));
+    const char *newline = memchr(reader->at, reader->line_end, (size_t)(reader->end - reader->at));
     const char *end = newline == NULL ? reader->end : newline;
+    reader->at += kvctl_input_mark(reader->at, (size_t)(end - reader->at));
     reader->line++;
     reader->word_count = 0;
     while (reader->at < end) {
@@ -171,7 +174,7 @@ static const char *shown(kv_bytes word)
 
 static bool is_text(kv_bytes word, const char *text)
 {
-    return word.size == strlen(text) && memcmp(word.data, text, word.size) == 0;
+    return word.size == strlen(text) && strncasecmp(word.data, text, word.size) == 0;
 }
 
 /* A key or value, decoded. */
@@ -314,6 +317,7 @@ bool kvctl_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const 
         return false;
     }
     kv_buffer_reserve(&txn->bytes, 3 * size + 16); /* words, their NULs, and what they decode to */
+    reader.line_end = size > 0 && memchr(text, '\n', size) == NULL ? '\r' : '\n';
     const uint8_t *place = txn->bytes.data;
     while (reader.at < reader.end) {
         if (!take_line(&reader)) {

@@ -428,7 +428,7 @@ static bool kv_read_life(kv_client *client, const kv_op *op)
     if (op->code == KV_OP_LOCK || op->code == KV_OP_SESSION) {
         command->ttl_ms = op->ttl_ms;
         if (op->ttl_ms == 0 || op->ttl_ms > KV_LOCK_TTL_MS_MAX) {
-            kv_set_error(client, "it lasts for 1 to %d ms without being renewed",
+            kv_set_error(client, "it lasts for 1 to %d ms (a day) without being renewed",
                          KV_LOCK_TTL_MS_MAX);
             return false;
         }

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* Interruptions of one call before it counts as failed: signals do not come in such numbers. */
 #define FILE_INTERRUPTIONS_MAX 100
@@ -285,6 +286,19 @@ enum status file_replace(struct file_io *io, const char *path, kv_slice bytes,
         return status;
     }
     return file_sync_name(io, path, error);
+}
+
+enum status file_publish(const char *path, kv_slice bytes, struct file_error *error)
+{
+    struct file_path parent;
+    struct stat about;
+    const enum status status = file_replace(NULL, path, bytes, error);
+    if (status == STATUS_OK && file_path_parent(&parent, path, NULL) == STATUS_OK &&
+        stat(parent.text, &about) == 0) {
+        /* Not every file system has modes. */
+        (void)chmod(path, S_IRUSR | S_IWUSR | (about.st_mode & (S_IRGRP | S_IROTH)));
+    }
+    return status;
 }
 
 enum status file_load(struct file_io *io, const char *path, size_t most, struct kv_buffer *ret,

@@ -112,6 +112,9 @@ enum status file_sync_name(struct file_io *io, const char *path, struct file_err
 enum status file_replace(struct file_io *io, const char *path, kv_slice bytes,
                          struct file_error *error);
 
+/* The same for a file without secrets: whoever may list its directory may read it. */
+enum status file_publish(const char *path, kv_slice bytes, struct file_error *error);
+
 /* Append what a file of up to `most` bytes has to *ret. NOT_FOUND: there is none; TOO_LARGE. */
 enum status file_load(struct file_io *io, const char *path, size_t most, struct kv_buffer *ret,
                       struct file_error *error);

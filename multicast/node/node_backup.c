@@ -26,7 +26,7 @@ void node_backup_forget(struct node_member *member)
     }
     member->backup = (struct node_backup){.phase = NODE_BACKUP_NONE};
     if (member->backup_path[0] != '\0') {
-        (void)unlink(member->backup_path);
+        (void)file_unlink(NULL, member->backup_path, NULL);
     }
 }
 

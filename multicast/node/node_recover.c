@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "multicast/file/file.h"
 #include "multicast/node/node_internal.h"
@@ -242,22 +243,25 @@ static enum status restore_member(struct node *node, struct node_member *member,
 enum status node_set_aside(struct node *node, const struct node_member *member)
 {
     char kept[NODE_PATH_BYTES + 32];
+    struct file_error error = {"too many are kept already; remove some"};
+    if (access(member->state_path, F_OK) != 0) {
+        return STATUS_OK; /* done before */
+    }
     for (uint32_t i = 1; i <= NODE_KEPT_MAX; i++) {
         (void)snprintf(kept, sizeof kept, "%s.damaged-%u", member->state_path, (unsigned)i);
-        if (rename(member->state_path, kept) == 0) {
-            node_report(node, "group %u: its checkpoint is kept in %s",
-                        (unsigned)member->group.value, kept);
-            return STATUS_OK;
+        if (access(kept, F_OK) == 0) {
+            continue;
         }
-        if (errno == ENOENT) {
-            return STATUS_OK; /* done before */
-        }
-        if (errno != ENOTEMPTY && errno != EEXIST) {
+        if (file_rename(NULL, member->state_path, kept, &error) != STATUS_OK ||
+            file_sync_name(NULL, kept, &error) != STATUS_OK) {
             break;
         }
+        node_report(node, "group %u: its checkpoint is kept in %s", (unsigned)member->group.value,
+                    kept);
+        return STATUS_OK;
     }
     node_report(node, "group %u: %s cannot be set aside: %s", (unsigned)member->group.value,
-                member->state_path, strerror(errno));
+                member->state_path, error.text);
     return STATUS_IO;
 }
 

@@ -30,7 +30,7 @@ static void drop_image(struct node_member *member)
 void node_transfer_forget(struct node_member *member)
 {
     drop_image(member);
-    (void)unlink(member->image_path);
+    (void)file_unlink(NULL, member->image_path, NULL);
 }
 
 bool node_transfer_read(int file, const char *path, uint64_t offset, size_t size,
@@ -302,7 +302,7 @@ void node_transfer_on_prepared(struct node *node, struct node_member *member, en
     const struct raft_snapshot_point point = incoming->point;
     const bool wanted = is_still_wanted(order_raft(member->order), &point);
     close_incoming(incoming);
-    (void)unlink(member->incoming_path);
+    (void)file_unlink(NULL, member->incoming_path, NULL);
     if (result != STATUS_OK || !wanted) {
         node_report(node, "group %u: an image up to %llu is not taken: %s",
                     (unsigned)member->group.value, (unsigned long long)point.index.value,

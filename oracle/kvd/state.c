@@ -87,7 +87,7 @@ static void remove_environment(const char *path)
     char name[STATE_PATH_BYTES + 16];
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)snprintf(name, sizeof name, "%s/%s", path, names[i]);
-        (void)unlink(name);
+        (void)file_unlink(NULL, name, NULL);
     }
     (void)rmdir(path);
 }

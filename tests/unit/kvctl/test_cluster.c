@@ -19,6 +19,7 @@
 #include "client/kvctl/process.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
+#include "multicast/file/file.h"
 
 static char base[64];      /* temporary directory of a test */
 static char directory[96]; /* of the cluster in it */
@@ -69,7 +70,7 @@ static int tear_down(void **state)
 {
     (void)state;
     run("cluster", "destroy", "--dir", directory, "-q");
-    kvctl_remove_tree(base);
+    file_remove_tree(base);
     while (waitpid(-1, NULL, WNOHANG) > 0) {
     }
     return 0;

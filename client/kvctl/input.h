@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* input: a text that a person has saved, as UTF-8. Editors and shells of Windows write UTF-16; it is known by its byte order mark, or by
+ * the zeros in its first character. Everything else passes as it is. Values (@FILE) are bytes, and do not come here.
+ *
+ * Ownership. Bytes are borrowed; an input is closed by its user. Threads: one at a time. */
+#ifndef KVCTL_INPUT_H
+#define KVCTL_INPUT_H
+
+#include <iconv.h>
+
+#include "multicast/base/bytes.h"
+
+/* What to say of a text that breaks off, with the name of its encoding. */
+#define KVCTL_INPUT_BROKEN "begins as %s, but cannot be read as that; save it as UTF-8"
+
+/* Zero-initialised is an input at its beginning. */
+struct kvctl_input {
+    bool decided, converts;
+    const char *encoding; /* NULL: UTF-8, or not decided */
+    iconv_t converter;
+    struct kv_buffer pending; /* the first bytes, or a part of a character */
+};
+
+/* Take the next bytes, and append what they complete to *text. False: they are not input->encoding; take no more then. */
+bool kvctl_input_take(struct kvctl_input *input, kv_slice bytes, bool last, struct kv_buffer *text);
+void kvctl_input_close(struct kvctl_input *input);
+
+/* The same for a whole text, in place. NULL, or the encoding that it fails to be. */
+const char *kvctl_input_whole(struct kv_buffer *text);
+
+/* Bytes of a byte order mark in front of a line, or 0. Any line may have one: files are put together. */
+size_t kvctl_input_mark(const char *line, size_t size);
+
+#endif
