@@ -28,6 +28,7 @@ if(KV_COVERAGE)
 endif()
 
 find_package(PkgConfig REQUIRED)
+find_package(Threads REQUIRED)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(ZMQ REQUIRED IMPORTED_TARGET libzmq)
 pkg_check_modules(MSGPACK REQUIRED IMPORTED_TARGET msgpack)
@@ -35,7 +36,6 @@ if(KV_PROGRAMS)
   pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
   pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
   pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
-  find_package(Threads REQUIRED)
 endif()
 
 # Only tests need cmocka. From here on KV_TESTS is ON or OFF.

@@ -141,8 +141,10 @@ static bool kv_read_options(const kv_client_options *given, kv_client_options *r
 
 static void kv_open_work(kv_client *client, void *settings)
 {
-    if (net_client_open(&client->net) == STATUS_OK) {
+    if (net_client_open(NET_TRANSPORT_DEFAULT, &client->net) == STATUS_OK) {
         client_make(settings, kv_now(), &client->core);
+    } else if (errno == ENOMEM) {
+        kv_spend(client);
     }
 }
 
@@ -489,7 +491,7 @@ void kv_client_close(kv_client **client_ref)
     *client_ref = NULL;
     if (client->process != getpid()) {
         kv_free_client(
-            client); /* the connections belong to the parent: ZeroMQ must not be touched here */
+            client); /* the connections belong to the parent: they must not be touched here */
         return;
     }
     const uint64_t until_us = kv_now_us() + KV_CLOSE_WAIT_US;

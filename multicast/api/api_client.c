@@ -68,7 +68,7 @@ multicast_status multicast_client_open(const char *endpoints, multicast_client *
         return MULTICAST_INVALID;
     }
     multicast_client *client = kv_alloc_zero(1, sizeof *client);
-    multicast_status status = net_client_open(&client->net) == STATUS_OK
+    multicast_status status = net_client_open(NET_TRANSPORT_DEFAULT, &client->net) == STATUS_OK
                                   ? add_seeds(client, endpoints)
                                   : MULTICAST_NETWORK;
     if (status != MULTICAST_OK) {

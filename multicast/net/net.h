@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* net: frames between nodes and clients over ZeroMQ. Moves bytes; knows nothing of what is in them.
+/* net: frames between nodes and clients. Moves bytes; knows nothing of what is in them.
  *
- * A server has one ROUTER socket, bound, on which everything arrives, and one DEALER socket per
- * peer, connected to that peer's ROUTER, on which it sends to that peer. Answers to a client go
- * back over the ROUTER. A client has one DEALER per node. Every socket has: MAXMSGSIZE, SNDHWM,
- * RCVHWM, LINGER 0, IMMEDIATE (no queue to a peer that is not connected), HANDSHAKE_IVL,
- * heartbeats; the ROUTER also ROUTER_MANDATORY and ROUTER_HANDOVER. A frame is one part: a message
- * of more or fewer parts is read to its end, dropped and counted. ZeroMQ itself refuses a frame
- * above KV_FRAME_BYTES_MAX before taking memory for it, and closes that connection. Sending never
- * blocks: what does not fit is dropped and counted; all protocols above resend.
- *
- * Known limit: ZeroMQ collects the parts of an unfinished message where no option bounds them. Who
- * may connect can make a node use memory that way; the bound is a memory limit on the process.
- *
- * Threads. One thread at a time per object; ZeroMQ's own I/O thread is inside. No use after fork. */
+ * Model.      A server listens on one port, where everything arrives, and connects to each peer to
+ *             send to it. Answers to a client go back the way its frame came. A client connects to
+ *             each node. Connections are made, and made anew, without being asked. The bytes are
+ *             ZeroMQ's under both transports, so each process chooses for itself (docs/links.md).
+ * Errors.     Sending never blocks: what finds no room, or dies with its connection, is lost, and
+ *             all protocols above resend. Whatever strangers send costs at most their connection.
+ * Threads.    One thread at a time per object, and no use after fork. With the direct transport
+ *             nothing moves outside of the calls: go on waiting and receiving.
+ * Ownership.  Inputs are borrowed until the call returns, a received frame until the next receive,
+ *             texts until the object is closed. */
 #ifndef KV_NET_NET_H
 #define KV_NET_NET_H
 
@@ -21,83 +18,152 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/status.h"
+#include "multicast/net/names.h"
 
-/* Frames queued to one peer or client, and from one: with batching a frame is a whole turn of a
- * node's loop. */
+/* Frames that a client keeps for a node that is not connected: several times what it has in flight. */
 #define NET_QUEUE_FRAMES_MAX 10000
 
-/* Where a frame came from, to answer it; a connection's name is made by ZeroMQ. */
+/* A peer for which more bytes wait is full: enough to keep a fast link busy for a turn. */
+#define NET_FULL_BYTES ((size_t)1024 * 1024)
+
+enum net_transport {
+    NET_TRANSPORT_DEFAULT, /* what $KV_TRANSPORT names, else the next one */
+    NET_TRANSPORT_DIRECT,  /* sockets of our own, in the caller's thread */
+    NET_TRANSPORT_ZEROMQ /* libzmq and its threads; it has one lane, and tells no flow or reason */
+};
+
+/* The transport called "direct" or "zeromq"; NULL and "" ask $KV_TRANSPORT. False: another name. */
+bool net_transport_named(const char *name, enum net_transport *ret);
+
+/* Prompt frames overtake bulk frames that have not begun to leave. Order holds within a lane. */
+enum net_lane { NET_PROMPT, NET_BULK };
+
+/* Where a frame came from, to answer it. The transport chooses it, not the sender. */
 #define NET_ROUTE_BYTES_MAX 32
 struct net_route {
     uint8_t size;
     uint8_t bytes[NET_ROUTE_BYTES_MAX];
 };
 
+/* What tells a slow link from a dead one: both are false once no byte has moved for a second. */
+struct net_flow {
+    bool behind;   /* what was sent 200 ms ago is still leaving */
+    bool arriving; /* frames from there take their time to come */
+};
+
 struct net_counters {
     uint64_t frames_in, frames_out, bytes_in, bytes_out;
-    uint64_t dropped_in;  /* wrong number of parts, or a route longer than ours */
-    uint64_t dropped_out; /* queue full or peer not connected */
+    uint64_t dropped_in;  /* messages that are no frames */
+    uint64_t dropped_out; /* no room, or not connected */
+};
+
+struct net_settings {
+    const char *listen; /* an endpoint (names.h); all addresses of a name that this machine has */
+    enum net_transport transport;
+    void (*report)(const char *line, void *context); /* for the operator's log; may be NULL */
+    void *report_context;
 };
 
 struct net_server;
 
-/* Bind to endpoint ("tcp://127.0.0.1:7400"; port "*" lets the system choose).
- * STATUS_NETWORK: errno says why. */
-KV_MUST_CHECK enum status net_server_open(const char *endpoint, struct net_server **ret);
+/* Listen; blocks while a name is looked up. STATUS_NETWORK, STATUS_INVALID (the transport): *ret is
+ * NULL, *ret_why a fixed text, and errno EADDRNOTAVAIL if the address is another machine's. */
+KV_MUST_CHECK enum status net_server_open(const struct net_settings *settings,
+                                          struct net_server **ret, const char **ret_why);
 void net_server_close(struct net_server **server);
 
-/* The endpoint bound to, with the real port. */
+/* The first address listened on, with the real port. */
 const char *net_server_endpoint(const struct net_server *server);
+
+/* The address of this machine that the last received frame was sent to; false: not known. */
+bool net_server_reached_at(struct net_server *server, struct names_endpoint *ret);
 
 /* Name a peer (1..KV_NODES_MAX) to send to, or its new endpoint. STATUS_NETWORK, STATUS_INVALID:
  * nothing changed. */
 KV_MUST_CHECK enum status net_server_connect(struct net_server *server, kv_node_id peer,
                                              const char *endpoint);
 
-/* Queue one frame (copied) to a peer; drops it when it cannot be queued. */
-void net_server_send_peer(struct net_server *server, kv_node_id peer, kv_slice frame);
+/* Forget a peer: what waits for it is lost. */
+void net_server_disconnect(struct net_server *server, kv_node_id peer);
 
-/* Queue one frame (copied) to where a request came from. */
+/* The frame that came by this route is a peer's: the bounds on clients do not hold there. False: a
+ * fault has cut that way, and the frame is to be taken as lost. */
+bool net_server_admit(struct net_server *server, const struct net_route *route, kv_node_id peer);
+
+/* Send one frame to a peer, or to where a request came from; dropped if that is not connected. */
+void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
+                          kv_slice frame);
 void net_server_send_route(struct net_server *server, const struct net_route *route,
-                           kv_slice frame);
+                           enum net_lane lane, kv_slice frame);
 
-/* The next frame that has arrived. STATUS_END: none at this time. The frame is valid until the next
- * call. */
+/* Bytes that wait in a peer's lanes; costs next to nothing. */
+size_t net_server_waiting(const struct net_server *server, kv_node_id peer);
+
+/* How bytes move to and from a peer; may cost a system call. */
+struct net_flow net_server_flow(struct net_server *server, kv_node_id peer);
+
+/* Why a peer is not connected; "" if it is, or if that is not known. */
+const char *net_server_why(const struct net_server *server, kv_node_id peer);
+
+/* The next frame that has arrived. STATUS_END: none at this time. */
 KV_MUST_CHECK enum status net_server_receive(struct net_server *server, struct net_route *ret_route,
                                              kv_slice *ret_frame);
 
-/* Wait until something can be received, `wake_fd` (-1: none) is readable, or timeout_us has passed; returns whether `wake_fd` is
- * known to be readable. May return early. */
-bool net_server_wait(struct net_server *server, int wake_fd, uint64_t timeout_us);
+/* The descriptor that ends a wait from now on; -1: none. Name another one before closing it, unless
+ * the server waits no more. */
+void net_server_watch(struct net_server *server, int wake_fd);
+
+/* Wait until something can be received, a peer is no longer full, the watched descriptor is readable
+ * (then true), or timeout_us has passed. May return early, as for a signal. */
+bool net_server_wait(struct net_server *server, uint64_t timeout_us);
 
 struct net_counters net_server_counters(const struct net_server *server);
 
+/* What a test does to the frames between this server and a peer, under every transport. All but
+ * cut_in concern those that leave. Zero is no fault. */
+struct net_fault {
+    bool cut_in, cut_out;
+    uint32_t delay_us;
+    uint32_t drop_permille;
+    uint32_t bytes_per_second;
+};
+
+void net_server_fault(struct net_server *server, kv_node_id peer, struct net_fault fault);
+
+/* The faults of all peers from lines like "2 cut_in delay_us=500"; false: the text has another form. */
+bool net_faults_parse(const char *text, struct net_fault ret[KV_NODES_MAX + 1]);
+
 struct net_client;
-
-KV_MUST_CHECK enum status net_client_open(struct net_client **ret);
-void net_client_close(struct net_client **client);
-
-/* Name a node and connect to it; a second call with another endpoint reconnects. */
-KV_MUST_CHECK enum status net_client_connect(struct net_client *client, uint32_t slot,
-                                             const char *endpoint);
-void net_client_disconnect(struct net_client *client, uint32_t slot);
 
 /* Slots of a client: one per node, and some for endpoints whose node is not known yet. */
 #define NET_CLIENT_SLOTS_MAX (KV_NODES_MAX + 16)
 
-/* Queue one frame (copied). Unlike a server, a client queues up to NET_QUEUE_FRAMES_MAX frames to a
- * node that is not connected yet. STATUS_FULL: dropped. */
+/* STATUS_NETWORK (errno), STATUS_INVALID (the transport): *ret is NULL. */
+KV_MUST_CHECK enum status net_client_open(enum net_transport transport, struct net_client **ret);
+void net_client_close(struct net_client **client);
+
+/* Name a node, or its new endpoint. Returns before it is connected: net_client_why tells of that.
+ * STATUS_INVALID, STATUS_NETWORK (errno): the slot is free. */
+KV_MUST_CHECK enum status net_client_connect(struct net_client *client, uint32_t slot,
+                                             const char *endpoint);
+void net_client_disconnect(struct net_client *client, uint32_t slot);
+
+/* What a slot was connected to; NULL: it is free. Valid until that changes. */
+const char *net_client_endpoint(const struct net_client *client, uint32_t slot);
+
+/* Send one frame; all stay in order. Unlike a server, a client keeps frames for a node that is not
+ * connected yet. STATUS_FULL: dropped. */
 KV_MUST_CHECK enum status net_client_send(struct net_client *client, uint32_t slot, kv_slice frame);
 
-/* The next frame that has arrived, from any slot. STATUS_END: none. Valid until the next call. */
+/* As those of a server. */
+struct net_flow net_client_flow(struct net_client *client, uint32_t slot);
+const char *net_client_why(const struct net_client *client, uint32_t slot);
 KV_MUST_CHECK enum status net_client_receive(struct net_client *client, uint32_t *ret_slot,
                                              kv_slice *ret_frame);
-
-/* Wait as net_server_wait. */
 void net_client_wait(struct net_client *client, uint64_t timeout_us);
 
-/* A descriptor that becomes readable when net_client_receive may return something (edge-triggered:
- * always receive until STATUS_END after it). One epoll over the sockets of all slots. */
+/* A descriptor that becomes readable when net_client_receive has something to do. Receive until
+ * STATUS_END after that, and after sending. */
 int net_client_fd(struct net_client *client);
 
 #endif

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* net_internal: what net_server.c and net_client.c share: how sockets are made, and how one frame
- * is read. */
+/* net_internal: what a transport is, and the times that both keep. Threads and ownership are those
+ * of net.h; only `bind` and `wait` block. */
 #ifndef KV_NET_NET_INTERNAL_H
 #define KV_NET_NET_INTERNAL_H
 
 #include <time.h>
-#include <zmq.h>
 
 #include "multicast/net/net.h"
 
-/* Pings to a silent peer, and how long its silence is borne: a host that vanished without a word is
- * noticed before a client's second resend. */
-#define NET_HEARTBEAT_MS         1000
-#define NET_HEARTBEAT_TIMEOUT_MS 3000
+/* The kernel asks after a silent host, and gives up when no byte is confirmed for so long: soon
+ * where we connect and can try again, late where thousands of idle clients may be. */
+#define NET_KEEPALIVE_MADE_S     1
+#define NET_SILENCE_MADE_MS      3000
+#define NET_KEEPALIVE_ACCEPTED_S 10
+#define NET_SILENCE_ACCEPTED_MS  30000
 
 /* A connection that has not said hello by then is closed: a port scan must not hold descriptors for
  * long. */
@@ -26,41 +27,72 @@
 /* Connections waiting to be accepted: all clients of a node come back at once when it restarts. */
 #define NET_BACKLOG 1024
 
-/* ZeroMQ's own threads per object: one moves more than one loop can use. */
-#define NET_IO_THREADS 1
+/* Bytes that wait for one peer: a few of the largest frames on top of a full link. */
+#define NET_PEER_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
-/* A context with its limits, or NULL (errno). */
-void *net_context_new(void);
+/* What waits longer is behind: no client resends sooner. */
+#define NET_BEHIND_US 200000
 
-/* A socket of this type with every limit of net.h set, or NULL (errno). */
-void *net_socket_new(void *context, int type);
+#define NET_US_PER_MS UINT64_C(1000)
+#define NET_US_PER_S  UINT64_C(1000000)
 
-/* Set an integer option; -1 and errno as zmq_setsockopt. */
-int net_socket_set(void *socket, int option, int value);
+/* What a transport can tell of the link in a slot, or to a peer, if it sees its connections. */
+struct net_insight {
+    size_t (*waiting)(const void *self, uint32_t slot);
+    struct net_flow (*flow)(void *self, uint32_t slot);
+    const char *(*why)(const void *self, uint32_t slot);
+    void (*admit)(void *self, const struct net_route *route, uint32_t slot);
+};
 
-/* Let the socket speak IPv6 if the endpoint does: an address in brackets. Not otherwise, so that a
- * name which has both kinds of addresses means the IPv4 one everywhere. */
-void net_socket_set_family(void *socket, const char *endpoint);
+/* As the functions of net.h; a peer's slot is its id. Sending returns false for what it drops. */
+struct net_server_transport {
+    void *(*open)(const struct net_settings *settings, uint64_t *dropped_in); /* NULL: errno */
+    void (*close)(void *self);
+    int (*bind)(void *self, const union names_address *address); /* its port, or -1 and errno */
+    enum status (*connect)(void *self, uint32_t slot, const char *endpoint);
+    void (*disconnect)(void *self, uint32_t slot);
+    bool (*send)(void *self, uint32_t slot, enum net_lane lane, kv_slice frame);
+    bool (*answer)(void *self, const struct net_route *route, enum net_lane lane, kv_slice frame);
+    bool (*receive)(void *self, struct net_route *ret_route, kv_slice *ret_frame);
+    int (*last_socket)(void *self); /* of the last received frame; -1: not known */
+    void (*watch)(void *self, int wake_fd);
+    bool (*wait)(void *self, uint64_t timeout_us);
+    const struct net_insight *insight; /* may be NULL */
+};
 
-/* Something can be received from the socket at once. Asking also lets ZeroMQ carry out what its I/O
- * thread has told the socket, so that the socket's descriptor is quiet afterwards. */
-bool net_socket_readable(void *socket);
+/* Only free slots are connected; everything else is done to connected ones. */
+struct net_client_transport {
+    void *(*open)(void); /* NULL: errno */
+    void (*close)(void *self);
+    enum status (*connect)(void *self, uint32_t slot, const char *endpoint);
+    void (*disconnect)(void *self, uint32_t slot);
+    bool (*send)(void *self, uint32_t slot, kv_slice frame);
+    bool (*receive)(void *self, uint32_t *ret_slot, kv_slice *ret_frame);
+    void (*wait)(void *self, uint64_t timeout_us);
+    int (*fd)(void *self);
+    const struct net_insight *insight; /* may be NULL */
+};
 
-/* The parts of `message` that follow its last one: read and forget them, so that the socket is at a
- * message's start again. ZeroMQ shows a message only when all of it has arrived, so this never
- * waits. */
-void net_socket_skip_parts(void *socket, zmq_msg_t *message);
-
-/* Queue one part without waiting. 0, or -1 with errno as zmq_send. */
-int net_socket_send(void *socket, const void *data, size_t size, int flags);
-
-/* Receive one part without waiting. 0, or -1 with errno as zmq_msg_recv. */
-int net_socket_receive(void *socket, zmq_msg_t *message);
+extern const struct net_server_transport direct_server_transport, zeromq_server_transport;
+extern const struct net_client_transport direct_client_transport, zeromq_client_transport;
 
 /* Microseconds of CLOCK_MONOTONIC. */
-uint64_t net_now_us(void);
+static inline uint64_t net_now_us(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * NET_US_PER_S + (uint64_t)now.tv_nsec / 1000;
+}
 
-/* `timeout_us` as ppoll wants it. */
-struct timespec net_timespec(uint64_t timeout_us);
+static inline struct timespec net_timespec(uint64_t us)
+{
+    return (struct timespec){.tv_sec = (time_t)(us / NET_US_PER_S),
+                             .tv_nsec = (long)(us % NET_US_PER_S) * 1000};
+}
+
+static inline uint64_t net_min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
 
 #endif

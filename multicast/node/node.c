@@ -97,10 +97,13 @@ static enum status open_log(struct node *node, struct node_error *error)
 static enum status open_net(struct node *node, struct node_error *error)
 {
     const struct node_config_node *self = node_config_find(node->config, node->self);
-    enum status status = net_server_open(self->endpoint, &node->net);
+    const struct net_settings settings = {.listen = self->endpoint,
+                                          .report = node->settings.report,
+                                          .report_context = node->settings.report_context};
+    const char *why = NULL;
+    enum status status = net_server_open(&settings, &node->net, &why);
     if (status != STATUS_OK) {
-        snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", self->endpoint,
-                 strerror(errno));
+        snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", self->endpoint, why);
         return status;
     }
     for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {

@@ -129,7 +129,8 @@ bool node_crew_sleep(struct node *node, bool stopping, uint64_t time_us)
     bool woken = true; /* a result is about to come */
     if (node_workers_rest(crew->workers)) {
         const int wake_fd = stopping ? node_workers_fd(crew->workers) : crew->wake_fd;
-        woken = net_server_wait(node->net, wake_fd, time_us);
+        net_server_watch(node->net, wake_fd);
+        woken = net_server_wait(node->net, time_us);
         node_workers_rise(crew->workers);
     }
     return woken;

@@ -30,7 +30,7 @@ static void send_to_peer(struct node_outbox *outbox, kv_node_id peer,
                          struct wire_frame_writer *frame)
 {
     if (frame->count > 0) {
-        net_server_send_peer(outbox->net, peer, wire_frame_finish(frame));
+        net_server_send_peer(outbox->net, peer, NET_PROMPT, wire_frame_finish(frame));
         frame->count = 0;
     }
 }
@@ -58,7 +58,8 @@ enum status node_outbox_add(struct node_outbox *outbox, const struct wire_messag
 static void send_to_route(struct node_outbox *outbox, struct node_outbox_route *route)
 {
     if (route->frame.count > 0) {
-        net_server_send_route(outbox->net, &route->route, wire_frame_finish(&route->frame));
+        net_server_send_route(outbox->net, &route->route, NET_PROMPT,
+                              wire_frame_finish(&route->frame));
         route->frame.count = 0;
     }
 }

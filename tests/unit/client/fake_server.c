@@ -177,7 +177,7 @@ static void fake_send(struct fake_server *server, const struct net_route *route,
                      KV_NODE_NONE);
     const enum status status = wire_frame_add(&server->writer, message);
     KV_ASSERT(status == STATUS_OK);
-    net_server_send_route(server->net, route, wire_frame_finish(&server->writer));
+    net_server_send_route(server->net, route, NET_PROMPT, wire_frame_finish(&server->writer));
 }
 
 static void fake_welcome(struct fake_server *server, const struct net_route *route)
@@ -453,7 +453,8 @@ static void *fake_main(void *argument)
     kv_slice frame;
     bool stopped = false;
     while (!stopped) {
-        net_server_wait(server->net, server->wake, 1000 * 1000);
+        net_server_watch(server->net, server->wake);
+        net_server_wait(server->net, 1000 * 1000);
         (void)pthread_mutex_lock(&server->mutex);
         while (net_server_receive(server->net, &route, &frame) == STATUS_OK) {
             if (wire_frame_open(&server->reader, frame) != STATUS_OK) {
@@ -478,7 +479,9 @@ struct fake_server *fake_server_start(const char *endpoint)
 struct fake_server *fake_server_start_with(const char *endpoint, uint32_t partitions)
 {
     struct fake_server *server = kv_alloc_zero(1, sizeof *server);
-    const enum status status = net_server_open(endpoint, &server->net);
+    const char *why;
+    const enum status status =
+        net_server_open(&(struct net_settings){.listen = endpoint}, &server->net, &why);
     KV_ASSERT(status == STATUS_OK);
     server->clock = 1000;
     server->partitions = partitions;

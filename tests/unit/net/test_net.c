@@ -3,7 +3,7 @@
  * nothing.
  *
  * No test sleeps: each waits on the object under test, up to PATIENCE_US in total, for the one
- * thing it expects. */
+ * thing it expects. All run for each pair of transports, so libzmq judges the bytes of our own. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,84 +13,19 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
 #include <zmq.h>
 
-#include "multicast/net/net.h"
-
-/* Far more than any step takes, also under sanitizers on a busy machine. */
-#define PATIENCE_US (20 * 1000 * 1000)
-#define STEP_US     (20 * 1000)
-
-static uint64_t now_us(void)
-{
-    struct timespec now;
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
-
-static struct net_server *server_on(const char *endpoint)
-{
-    struct net_server *server = NULL;
-    assert_int_equal(net_server_open(endpoint, &server), STATUS_OK);
-    return server;
-}
-
-static struct net_server *server_new(void)
-{
-    return server_on("tcp://127.0.0.1:*");
-}
-
-static struct net_client *client_of(const struct net_server *server)
-{
-    struct net_client *client = NULL;
-    assert_int_equal(net_client_open(&client), STATUS_OK);
-    assert_int_equal(net_client_connect(client, 0, net_server_endpoint(server)), STATUS_OK);
-    return client;
-}
-
-static kv_slice text(const char *words)
-{
-    return kv_slice_of(words, strlen(words));
-}
-
-static void assert_frame(kv_slice frame, const char *words)
-{
-    assert_int_equal(frame.size, strlen(words));
-    assert_memory_equal(frame.data, words, frame.size);
-}
-
-static struct net_route server_expect(struct net_server *server, const char *words)
-{
-    struct net_route route;
-    kv_slice frame;
-    const uint64_t until = now_us() + PATIENCE_US;
-    while (net_server_receive(server, &route, &frame) != STATUS_OK) {
-        assert_true(now_us() < until);
-        net_server_wait(server, -1, STEP_US);
-    }
-    assert_frame(frame, words);
-    return route;
-}
-
-static uint32_t client_expect(struct net_client *client, const char *words)
-{
-    uint32_t slot;
-    kv_slice frame;
-    const uint64_t until = now_us() + PATIENCE_US;
-    while (net_client_receive(client, &slot, &frame) != STATUS_OK) {
-        assert_true(now_us() < until);
-        net_client_wait(client, STEP_US);
-    }
-    assert_frame(frame, words);
-    return slot;
-}
+#include "tests/unit/net/net_rig.h"
 
 /* A raw ZeroMQ socket that obeys none of the rules of net. */
 struct stranger {
@@ -129,13 +64,13 @@ static int tcp_to(const struct net_server *server)
 /* True when the server has closed the connection; false if it stays open. */
 static bool tcp_is_closed(int fd)
 {
-    const struct timeval patience = {.tv_sec = PATIENCE_US / 1000000};
-    (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+    const uint64_t until = now_us() + PATIENCE_US;
     char bytes[256];
     ssize_t received;
     do {
-        received = recv(fd, bytes, sizeof bytes, 0);
-    } while (received > 0);
+        step(NULL);
+        received = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
+    } while ((received > 0 || (received < 0 && errno == EAGAIN)) && now_us() < until);
     return received == 0 || errno == ECONNRESET;
 }
 
@@ -150,12 +85,12 @@ static void assert_healthy(struct net_server *server)
     while (!kv_slice_equal(frame, text("still there?"))) {
         assert_true(now_us() < until);
         if (net_server_receive(server, &route, &frame) != STATUS_OK) {
-            net_server_wait(server, -1, STEP_US);
+            step(server);
         }
     }
-    net_server_send_route(server, &route, text("yes"));
+    net_server_send_route(server, &route, NET_PROMPT, text("yes"));
     (void)client_expect(client, "yes");
-    net_client_close(&client);
+    client_close(&client);
 }
 
 static void a_frame_reaches_the_server_and_its_answer_the_client(void **state)
@@ -165,7 +100,7 @@ static void a_frame_reaches_the_server_and_its_answer_the_client(void **state)
     struct net_client *client = client_of(server);
     assert_int_equal(net_client_send(client, 0, text("question")), STATUS_OK);
     const struct net_route route = server_expect(server, "question");
-    net_server_send_route(server, &route, text("answer"));
+    net_server_send_route(server, &route, NET_PROMPT, text("answer"));
     assert_int_equal(client_expect(client, "answer"), 0);
     const struct net_counters counters = net_server_counters(server);
     assert_int_equal(counters.frames_in, 1);
@@ -173,8 +108,8 @@ static void a_frame_reaches_the_server_and_its_answer_the_client(void **state)
     assert_int_equal(counters.frames_out, 1);
     assert_int_equal(counters.bytes_out, strlen("answer"));
     assert_int_equal(counters.dropped_in + counters.dropped_out, 0);
-    net_client_close(&client);
-    net_server_close(&server);
+    client_close(&client);
+    server_close(&server);
     assert_null(server);
     assert_null(client);
 }
@@ -193,8 +128,8 @@ static void frames_of_one_sender_arrive_in_order(void **state)
         (void)snprintf(words, sizeof words, "frame %d", i);
         (void)server_expect(server, words);
     }
-    net_client_close(&client);
-    net_server_close(&server);
+    client_close(&client);
+    server_close(&server);
 }
 
 static void an_empty_and_a_largest_frame_are_carried(void **state)
@@ -211,8 +146,8 @@ static void an_empty_and_a_largest_frame_are_carried(void **state)
     assert_int_equal(net_client_send(client, 0, text(large)), STATUS_OK);
     (void)server_expect(server, large);
     free(large);
-    net_client_close(&client);
-    net_server_close(&server);
+    client_close(&client);
+    server_close(&server);
 }
 
 static void nodes_talk_to_each_other_through_their_peers(void **state)
@@ -228,12 +163,12 @@ static void nodes_talk_to_each_other_through_their_peers(void **state)
     const uint64_t until = now_us() + PATIENCE_US;
     while (net_server_receive(second, &route, &frame) != STATUS_OK) {
         assert_true(now_us() < until);
-        net_server_send_peer(first, second_id, text("append"));
-        net_server_wait(second, -1, STEP_US);
+        net_server_send_peer(first, second_id, NET_PROMPT, text("append"));
+        step(second);
     }
     assert_frame(frame, "append");
-    net_server_close(&first);
-    net_server_close(&second);
+    server_close(&first);
+    server_close(&second);
 }
 
 static void a_peer_that_restarts_on_its_port_is_reached_again(void **state)
@@ -251,14 +186,14 @@ static void a_peer_that_restarts_on_its_port_is_reached_again(void **state)
         const uint64_t until = now_us() + PATIENCE_US;
         while (net_server_receive(second, &route, &frame) != STATUS_OK) {
             assert_true(now_us() < until);
-            net_server_send_peer(first, peer, text("hello"));
-            net_server_wait(second, -1, STEP_US);
+            net_server_send_peer(first, peer, NET_PROMPT, text("hello"));
+            step(second);
         }
-        net_server_close(&second);
+        server_close(&second);
         second = server_on(endpoint);
     }
-    net_server_close(&first);
-    net_server_close(&second);
+    server_close(&first);
+    server_close(&second);
 }
 
 static void sending_to_a_peer_that_is_down_drops_at_once(void **state)
@@ -268,18 +203,18 @@ static void sending_to_a_peer_that_is_down_drops_at_once(void **state)
     struct net_server *gone = server_new();
     char endpoint[128];
     (void)snprintf(endpoint, sizeof endpoint, "%s", net_server_endpoint(gone));
-    net_server_close(&gone);
+    server_close(&gone);
     const kv_node_id peer = {7};
-    net_server_send_peer(server, peer, text("never named"));
+    net_server_send_peer(server, peer, NET_PROMPT, text("never named"));
     assert_int_equal(net_server_connect(server, peer, endpoint), STATUS_OK);
     const uint64_t start = now_us();
     for (int i = 0; i < 1000; i++) {
-        net_server_send_peer(server, peer, text("nobody there"));
+        net_server_send_peer(server, peer, NET_PROMPT, text("nobody there"));
     }
     assert_true(now_us() - start < PATIENCE_US / 4);
     assert_int_equal(net_server_counters(server).dropped_out, 1001);
     assert_int_equal(net_server_counters(server).frames_out, 0);
-    net_server_close(&server);
+    server_close(&server);
 }
 
 static void a_client_queues_for_a_node_that_starts_later(void **state)
@@ -289,12 +224,12 @@ static void a_client_queues_for_a_node_that_starts_later(void **state)
     char endpoint[128];
     (void)snprintf(endpoint, sizeof endpoint, "%s", net_server_endpoint(server));
     struct net_client *client = client_of(server);
-    net_server_close(&server);
+    server_close(&server);
     assert_int_equal(net_client_send(client, 0, text("early")), STATUS_OK);
     server = server_on(endpoint);
     (void)server_expect(server, "early");
-    net_client_close(&client);
-    net_server_close(&server);
+    client_close(&client);
+    server_close(&server);
 }
 
 static void a_client_never_blocks_and_is_told_when_its_queue_is_full(void **state)
@@ -302,7 +237,7 @@ static void a_client_never_blocks_and_is_told_when_its_queue_is_full(void **stat
     (void)state;
     struct net_server *gone = server_new();
     struct net_client *client = client_of(gone);
-    net_server_close(&gone);
+    server_close(&gone);
     enum status status = STATUS_OK;
     uint32_t sent = 0;
     while (status == STATUS_OK && sent < 2 * NET_QUEUE_FRAMES_MAX) {
@@ -311,7 +246,7 @@ static void a_client_never_blocks_and_is_told_when_its_queue_is_full(void **stat
     }
     assert_int_equal(status, STATUS_FULL);
     assert_int_equal(net_client_send(client, 1, text("no such slot")), STATUS_FULL);
-    net_client_close(&client);
+    client_close(&client);
 }
 
 static void a_client_that_changes_an_endpoint_talks_to_the_new_one(void **state)
@@ -327,9 +262,9 @@ static void a_client_that_changes_an_endpoint_talks_to_the_new_one(void **state)
     (void)server_expect(second, "two");
     net_client_disconnect(client, 0);
     assert_int_equal(net_client_send(client, 0, text("three")), STATUS_FULL);
-    net_client_close(&client);
-    net_server_close(&first);
-    net_server_close(&second);
+    client_close(&client);
+    server_close(&first);
+    server_close(&second);
 }
 
 static void a_client_hears_all_of_its_nodes_in_turn(void **state)
@@ -337,16 +272,18 @@ static void a_client_hears_all_of_its_nodes_in_turn(void **state)
     (void)state;
     enum { NODES = 3, FRAMES = 20 };
     struct net_server *servers[NODES];
-    struct net_client *client = NULL;
-    assert_int_equal(net_client_open(&client), STATUS_OK);
+    struct net_route routes[NODES];
+    struct net_client *client = client_new();
     for (uint32_t i = 0; i < NODES; i++) {
         servers[i] = server_new();
         assert_int_equal(net_client_connect(client, i * 10, net_server_endpoint(servers[i])),
                          STATUS_OK);
         assert_int_equal(net_client_send(client, i * 10, text("go")), STATUS_OK);
-        const struct net_route route = server_expect(servers[i], "go");
+        routes[i] = server_expect(servers[i], "go");
+    }
+    for (uint32_t i = 0; i < NODES; i++) {
         for (int frame = 0; frame < FRAMES; frame++) {
-            net_server_send_route(servers[i], &route, text("data"));
+            net_server_send_route(servers[i], &routes[i], NET_PROMPT, text("data"));
         }
     }
     uint32_t heard[NODES] = {0};
@@ -355,9 +292,9 @@ static void a_client_hears_all_of_its_nodes_in_turn(void **state)
     }
     for (int i = 0; i < NODES; i++) {
         assert_int_equal(heard[i], FRAMES);
-        net_server_close(&servers[i]);
+        server_close(&servers[i]);
     }
-    net_client_close(&client);
+    client_close(&client);
 }
 
 static void the_descriptor_of_a_client_tells_of_frames(void **state)
@@ -372,7 +309,7 @@ static void the_descriptor_of_a_client_tells_of_frames(void **state)
     while (net_client_receive(client, &slot, &frame) != STATUS_END) {
         fail();
     }
-    net_server_send_route(server, &route, text("told"));
+    net_server_send_route(server, &route, NET_PROMPT, text("told"));
     const uint64_t until = now_us() + PATIENCE_US;
     enum status status = STATUS_END;
     while (status != STATUS_OK) {
@@ -382,8 +319,8 @@ static void the_descriptor_of_a_client_tells_of_frames(void **state)
         status = net_client_receive(client, &slot, &frame);
     }
     assert_frame(frame, "told");
-    net_client_close(&client);
-    net_server_close(&server);
+    client_close(&client);
+    server_close(&server);
 }
 
 static void messages_of_several_parts_are_dropped_and_counted(void **state)
@@ -402,7 +339,7 @@ static void messages_of_several_parts_are_dropped_and_counted(void **state)
     assert_int_equal(net_server_counters(server).frames_in, 1);
     assert_healthy(server);
     stranger_close(&stranger);
-    net_server_close(&server);
+    server_close(&server);
 }
 
 static void a_client_drops_messages_of_several_parts(void **state)
@@ -414,12 +351,14 @@ static void a_client_drops_messages_of_several_parts(void **state)
     size_t size = sizeof endpoint;
     assert_int_equal(zmq_bind(router, "tcp://127.0.0.1:*"), 0);
     assert_int_equal(zmq_getsockopt(router, ZMQ_LAST_ENDPOINT, endpoint, &size), 0);
-    struct net_client *client = NULL;
-    assert_int_equal(net_client_open(&client), STATUS_OK);
+    struct net_client *client = client_new();
     assert_int_equal(net_client_connect(client, 3, endpoint), STATUS_OK);
     assert_int_equal(net_client_send(client, 3, text("ask")), STATUS_OK);
     char route[64], words[8];
-    const int route_size = zmq_recv(router, route, sizeof route, 0);
+    int route_size;
+    while ((route_size = zmq_recv(router, route, sizeof route, ZMQ_DONTWAIT)) < 0) {
+        step(NULL);
+    }
     assert_int_equal(zmq_recv(router, words, sizeof words, 0), 3);
     for (int i = 0; i < 2; i++) {
         (void)zmq_send(router, route, (size_t)route_size, ZMQ_SNDMORE);
@@ -429,7 +368,7 @@ static void a_client_drops_messages_of_several_parts(void **state)
         (void)zmq_send(router, "good", 4, 0);
     }
     assert_int_equal(client_expect(client, "good"), 3);
-    net_client_close(&client);
+    client_close(&client);
     (void)zmq_close(router);
     (void)zmq_ctx_term(context);
 }
@@ -437,6 +376,9 @@ static void a_client_drops_messages_of_several_parts(void **state)
 static void a_route_longer_than_ours_is_dropped(void **state)
 {
     (void)state;
+    if (first_transport != NET_TRANSPORT_ZEROMQ) {
+        return; /* links take no names from others */
+    }
     struct net_server *server = server_new();
     struct stranger stranger = {zmq_ctx_new(), NULL};
     stranger.socket = zmq_socket(stranger.context, ZMQ_DEALER);
@@ -453,11 +395,11 @@ static void a_route_longer_than_ours_is_dropped(void **state)
         kv_slice frame;
         assert_true(now_us() < until);
         assert_int_equal(net_server_receive(server, &route, &frame), STATUS_END);
-        net_server_wait(server, -1, STEP_US);
+        step(server);
     }
     assert_healthy(server);
     stranger_close(&stranger);
-    net_server_close(&server);
+    server_close(&server);
 }
 
 static void a_frame_above_the_limit_costs_its_sender_the_connection(void **state)
@@ -479,13 +421,13 @@ static void a_frame_above_the_limit_costs_its_sender_the_connection(void **state
     while (net_server_receive(server, &route, &frame) != STATUS_OK) {
         assert_true(now_us() < until);
         (void)zmq_send(stranger.socket, "after", 5, ZMQ_DONTWAIT);
-        net_server_wait(server, -1, STEP_US);
+        step(server);
     }
     assert_frame(frame, "after");
     free(large);
     assert_healthy(server);
     stranger_close(&stranger);
-    net_server_close(&server);
+    server_close(&server);
 }
 
 static void bytes_that_are_not_of_the_transport_are_cut_off(void **state)
@@ -526,7 +468,7 @@ static void bytes_that_are_not_of_the_transport_are_cut_off(void **state)
     }
     assert_int_equal(net_server_counters(server).frames_in, 0);
     assert_healthy(server);
-    net_server_close(&server);
+    server_close(&server);
 }
 
 static void an_answer_to_a_client_that_has_gone_is_dropped(void **state)
@@ -536,19 +478,19 @@ static void an_answer_to_a_client_that_has_gone_is_dropped(void **state)
     struct net_client *client = client_of(server);
     assert_int_equal(net_client_send(client, 0, text("bye")), STATUS_OK);
     const struct net_route route = server_expect(server, "bye");
-    net_client_close(&client);
+    client_close(&client);
     const uint64_t until = now_us() + PATIENCE_US;
     while (net_server_counters(server).dropped_out == 0) {
         assert_true(now_us() < until);
-        net_server_send_route(server, &route, text("too late"));
-        net_server_wait(server, -1, STEP_US);
+        net_server_send_route(server, &route, NET_PROMPT, text("too late"));
+        step(NULL);
     }
     const struct net_route nonsense = {.size = 5, .bytes = "never"};
     const uint64_t before = net_server_counters(server).dropped_out;
-    net_server_send_route(server, &nonsense, text("nobody"));
+    net_server_send_route(server, &nonsense, NET_PROMPT, text("nobody"));
     assert_int_equal(net_server_counters(server).dropped_out, before + 1);
     assert_healthy(server);
-    net_server_close(&server);
+    server_close(&server);
 }
 
 static void waiting_ends_by_the_wake_descriptor_and_by_time(void **state)
@@ -557,19 +499,20 @@ static void waiting_ends_by_the_wake_descriptor_and_by_time(void **state)
     struct net_server *server = server_new();
     const int wake = eventfd(1, EFD_CLOEXEC);
     uint64_t start = now_us();
-    net_server_wait(server, wake, PATIENCE_US);
+    net_server_watch(server, wake);
+    assert_true(net_server_wait(server, PATIENCE_US));
+    net_server_watch(server, -1);
     assert_true(now_us() - start < PATIENCE_US / 2);
     (void)close(wake);
     start = now_us();
-    net_server_wait(server, -1, 3000);
+    net_server_wait(server, 3000);
     assert_true(now_us() - start >= 3000);
-    struct net_client *client = NULL;
-    assert_int_equal(net_client_open(&client), STATUS_OK);
+    struct net_client *client = client_new();
     start = now_us();
     net_client_wait(client, 3000);
     assert_true(now_us() - start >= 3000);
-    net_client_close(&client);
-    net_server_close(&server);
+    client_close(&client);
+    server_close(&server);
 }
 
 static void what_cannot_be_bound_or_connected_is_a_status(void **state)
@@ -577,15 +520,149 @@ static void what_cannot_be_bound_or_connected_is_a_status(void **state)
     (void)state;
     struct net_server *server = server_new();
     struct net_server *second = NULL;
-    assert_int_equal(net_server_open(net_server_endpoint(server), &second), STATUS_NETWORK);
+    assert_int_equal(try_server(net_server_endpoint(server), &second), STATUS_NETWORK);
     assert_null(second);
-    assert_int_equal(net_server_open("nonsense", &second), STATUS_NETWORK);
+    assert_int_equal(try_server("nonsense", &second), STATUS_NETWORK);
     assert_int_equal(net_server_connect(server, (kv_node_id){1}, "nonsense"), STATUS_INVALID);
     struct net_client *client = client_of(server);
     assert_int_equal(net_client_connect(client, 1, "nonsense"), STATUS_INVALID);
     assert_int_equal(net_client_send(client, 1, text("x")), STATUS_FULL);
-    net_client_close(&client);
-    net_server_close(&server);
+    client_close(&client);
+    server_close(&server);
+}
+
+static void *socket_to(const struct net_server *server, void *context, int type, const char *name)
+{
+    void *socket = zmq_socket(context, type);
+    (void)zmq_setsockopt(socket, ZMQ_LINGER, &(int){0}, sizeof(int));
+    (void)zmq_setsockopt(socket, ZMQ_RCVTIMEO, &(int){PATIENCE_US / 1000}, sizeof(int));
+    assert_int_equal(zmq_setsockopt(socket, ZMQ_ROUTING_ID, name, strlen(name)), 0);
+    assert_int_equal(zmq_connect(socket, net_server_endpoint(server)), 0);
+    return socket;
+}
+
+static void who_takes_the_name_of_another_does_not_get_its_answers(void **state)
+{
+    (void)state;
+    char words[8];
+    struct net_server *server = server_new();
+    void *context = zmq_ctx_new();
+    void *first = socket_to(server, context,
+                            first_transport == NET_TRANSPORT_DIRECT ? ZMQ_REQ : ZMQ_DEALER, "ann");
+    assert_int_equal(zmq_send(first, "ask", 3, 0), 3);
+    const struct net_route route = server_expect(server, "ask");
+    void *second = socket_to(server, context, ZMQ_DEALER, "ann");
+    assert_int_equal(zmq_send(second, "me", 2, 0), 2);
+    assert_healthy(server); /* two later handshakes: that of the second has been seen */
+    assert_healthy(server);
+    net_server_send_route(server, &route, NET_PROMPT, text("yours"));
+    assert_int_equal(zmq_recv(first, words, sizeof words, 0), 5);
+    (void)zmq_close(first);
+    (void)zmq_close(second);
+    (void)zmq_ctx_term(context);
+    server_close(&server);
+}
+
+static void on_signal(int number)
+{
+    (void)number;
+}
+
+static int descriptors_open(void)
+{
+    int count = 0;
+    for (int fd = 0; fd < 1024; fd++) {
+        count += fcntl(fd, F_GETFD) >= 0;
+    }
+    return count;
+}
+
+static void signals_lose_no_frame_and_leave_no_descriptor_behind(void **state)
+{
+    (void)state;
+    const int before = descriptors_open();
+    struct net_server *server = server_new();
+    (void)sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_signal}, NULL);
+    (void)setitimer(ITIMER_REAL, &(struct itimerval){{0, 100}, {0, 100}}, NULL);
+    for (int i = 0; i < 30; i++) {
+        assert_healthy(server);
+    }
+    server_close(&server);
+    (void)setitimer(ITIMER_REAL, &(struct itimerval){{0, 0}, {0, 0}}, NULL);
+    assert_int_equal(descriptors_open(), before);
+}
+
+static void a_name_is_bound_and_reached(void **state)
+{
+    (void)state;
+    char endpoint[NAMES_ENDPOINT_BYTES];
+    struct net_server *server = server_on("tcp://localhost:*");
+    struct net_client *client = client_new();
+    (void)snprintf(endpoint, sizeof endpoint, "tcp://localhost%s",
+                   strrchr(net_server_endpoint(server), ':'));
+    assert_int_equal(net_client_connect(client, 0, endpoint), STATUS_OK);
+    assert_int_equal(net_client_send(client, 0, text("by name")), STATUS_OK);
+    (void)server_expect(server, "by name");
+    client_close(&client);
+    server_close(&server);
+}
+
+/* Send until a frame is through, and take all that were sent. */
+static struct net_route join(struct net_server *from, kv_node_id peer, struct net_server *to)
+{
+    const uint64_t until = now_us() + PATIENCE_US;
+    const uint64_t before = net_server_counters(from).frames_out;
+    assert_int_equal(net_server_connect(from, peer, net_server_endpoint(to)), STATUS_OK);
+    while (net_server_counters(from).frames_out == before) {
+        assert_true(now_us() < until);
+        step(NULL);
+        net_server_send_peer(from, peer, NET_PROMPT, text("first"));
+    }
+    return server_expect(to, "first");
+}
+
+static void a_peer_is_given_another_address_and_removed_while_running(void **state)
+{
+    (void)state;
+    const kv_node_id peer = {2};
+    struct net_server *server = server_new(), *old = server_new(), *new = server_new();
+    (void)join(server, peer, old);
+    (void)join(server, peer, new);
+    net_server_disconnect(server, peer);
+    net_server_send_peer(server, peer, NET_PROMPT, text("lost"));
+    assert_int_equal(net_server_counters(server).frames_out, 2);
+    server_close(&server);
+    server_close(&old);
+    server_close(&new);
+}
+
+static void faults_lose_and_delay_frames_until_they_are_mended(void **state)
+{
+    (void)state;
+    static const char *const texts[] = {"2 cut_out", "2 drop_permille=1000", "2 delay_us=30000",
+                                        "1 cut_out\r\n2 bytes_per_second=100"};
+    struct net_fault faults[KV_NODES_MAX + 1];
+    const kv_node_id peer = {2};
+    struct net_server *from = server_new(), *to = server_new();
+    const struct net_route route = join(from, peer, to);
+    for (size_t i = 0; i < 4; i++) {
+        const uint64_t start = now_us();
+        assert_true(net_faults_parse(texts[i], faults));
+        net_server_fault(from, peer, faults[peer.value]);
+        net_server_send_peer(from, peer, NET_PROMPT, text(i < 2 ? "lost" : "late"));
+        if (i >= 2) {
+            (void)server_expect(to, "late");
+            assert_true(now_us() - start >= 30000);
+        }
+    }
+    assert_true(net_server_admit(to, &route, peer));
+    net_server_fault(to, peer, (struct net_fault){.cut_in = true});
+    assert_false(net_server_admit(to, &route, peer));
+    assert_false(net_faults_parse("cut_in", faults) ||
+                 net_faults_parse("2 drop_permille=1001", faults) ||
+                 net_faults_parse("9999 cut_in", faults));
+    server_close(&from);
+    server_close(&to);
 }
 
 int main(void)
@@ -610,6 +687,18 @@ int main(void)
         cmocka_unit_test(an_answer_to_a_client_that_has_gone_is_dropped),
         cmocka_unit_test(waiting_ends_by_the_wake_descriptor_and_by_time),
         cmocka_unit_test(what_cannot_be_bound_or_connected_is_a_status),
+        cmocka_unit_test(who_takes_the_name_of_another_does_not_get_its_answers),
+        cmocka_unit_test(signals_lose_no_frame_and_leave_no_descriptor_behind),
+        cmocka_unit_test(a_name_is_bound_and_reached),
+        cmocka_unit_test(a_peer_is_given_another_address_and_removed_while_running),
+        cmocka_unit_test(faults_lose_and_delay_frames_until_they_are_mended),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = 0;
+    for (int pair = 0; pair < 4 && failed == 0; pair++) {
+        first_transport = pair / 2 == 0 ? NET_TRANSPORT_DIRECT : NET_TRANSPORT_ZEROMQ;
+        other_transport = pair % 2 == 0 ? NET_TRANSPORT_DIRECT : NET_TRANSPORT_ZEROMQ;
+        print_message("transports %d and %d\n", first_transport, other_transport);
+        failed = cmocka_run_group_tests(tests, NULL, NULL);
+    }
+    return failed;
 }

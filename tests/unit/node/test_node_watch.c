@@ -103,7 +103,7 @@ static int open_rig(void **state)
                                          .workers_fixed = true});
     assert_int_equal(pthread_create(&rig->thread, NULL, run_node, rig), 0);
     for (uint32_t c = 0; c < CLIENTS; c++) {
-        assert_int_equal(net_client_open(&rig->clients[c]), STATUS_OK);
+        assert_int_equal(net_client_open(NET_TRANSPORT_DEFAULT, &rig->clients[c]), STATUS_OK);
     }
     *state = rig;
     return 0;

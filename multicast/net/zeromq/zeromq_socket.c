@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* net_socket: makes sockets that have every limit set, and reads and writes single parts without
+/* zeromq_socket: makes sockets that have every limit set, and reads and writes single parts without
  * waiting.
  *
- * 1. ZeroMQ's defaults are unlimited or endless in places (frame size, linger, no heartbeats); none
+ * 1. ZeroMQ's defaults are unlimited or endless in places (frame size, linger, dead hosts); none
  *    is left.
  * 2. MAXMSGSIZE is checked against the length that a peer claims, before memory is taken for it.
  * 3. It holds per part: what a peer sends of a message that it never ends is kept by ZeroMQ out of
  *    our sight. Only a memory limit on the process bounds that. */
-#include "multicast/net/net_internal.h"
+#include "multicast/net/zeromq/zeromq_internal.h"
 
 #include <errno.h>
 #include <string.h>
 
 #include "multicast/base/assert.h"
 
-void *net_context_new(void)
+void *zeromq_context_new(void)
 {
     void *context = zmq_ctx_new();
     if (context == NULL) {
@@ -26,14 +26,24 @@ void *net_context_new(void)
     return context;
 }
 
-int net_socket_set(void *socket, int option, int value)
+void zeromq_context_end(void *context)
+{
+    bool again = context != NULL;
+    while (again) {
+        again = zmq_ctx_term(context) != 0 && errno == EINTR;
+    }
+}
+
+int zeromq_socket_set(void *socket, int option, int value)
 {
     return zmq_setsockopt(socket, option, &value, sizeof value);
 }
 
-void *net_socket_new(void *context, int type)
+void *zeromq_socket_new(void *context, int type)
 {
-    static const struct {
+    /* Not ZeroMQ's heartbeats: they count whole messages, and so take a slow link for a dead one. */
+    const int keepalive_s = type == ZMQ_ROUTER ? NET_KEEPALIVE_ACCEPTED_S : NET_KEEPALIVE_MADE_S;
+    const struct {
         int option;
         int value;
     } options[] = {
@@ -41,9 +51,10 @@ void *net_socket_new(void *context, int type)
         {ZMQ_SNDHWM, NET_QUEUE_FRAMES_MAX},
         {ZMQ_RCVHWM, NET_QUEUE_FRAMES_MAX},
         {ZMQ_HANDSHAKE_IVL, NET_HANDSHAKE_MS},
-        {ZMQ_HEARTBEAT_IVL, NET_HEARTBEAT_MS},
-        {ZMQ_HEARTBEAT_TIMEOUT, NET_HEARTBEAT_TIMEOUT_MS},
-        {ZMQ_HEARTBEAT_TTL, NET_HEARTBEAT_TIMEOUT_MS},
+        {ZMQ_TCP_KEEPALIVE, 1},
+        {ZMQ_TCP_KEEPALIVE_IDLE, keepalive_s},
+        {ZMQ_TCP_KEEPALIVE_INTVL, keepalive_s},
+        {ZMQ_TCP_MAXRT, type == ZMQ_ROUTER ? NET_SILENCE_ACCEPTED_MS : NET_SILENCE_MADE_MS},
         {ZMQ_RECONNECT_IVL, NET_RECONNECT_MS},
         {ZMQ_RECONNECT_IVL_MAX, NET_RECONNECT_MS_MAX},
         {ZMQ_CONNECT_TIMEOUT, NET_HANDSHAKE_MS},
@@ -56,30 +67,30 @@ void *net_socket_new(void *context, int type)
     const int64_t frame_bytes_max = KV_FRAME_BYTES_MAX;
     int failed = zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &frame_bytes_max, sizeof frame_bytes_max);
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
-        failed |= net_socket_set(socket, options[i].option, options[i].value);
+        failed |= zeromq_socket_set(socket, options[i].option, options[i].value);
     }
     KV_ASSERT(failed == 0); /* constants that every libzmq since 4.2 accepts */
     return socket;
 }
 
-void net_socket_set_family(void *socket, const char *endpoint)
+void zeromq_socket_set_family(void *socket, const char *endpoint)
 {
-    if (strchr(endpoint, '[') != NULL) {
-        (void)net_socket_set(socket, ZMQ_IPV6, 1);
-    }
+    (void)zeromq_socket_set(socket, ZMQ_IPV6, strchr(endpoint, '[') != NULL);
 }
 
-bool net_socket_readable(void *socket)
+bool zeromq_socket_readable(void *socket)
 {
     int events = 0;
     size_t size = sizeof events;
-    if (zmq_getsockopt(socket, ZMQ_EVENTS, &events, &size) != 0) {
-        return false;
+    while (zmq_getsockopt(socket, ZMQ_EVENTS, &events, &size) != 0) {
+        if (errno != EINTR) {
+            return false;
+        }
     }
     return (events & ZMQ_POLLIN) != 0;
 }
 
-int net_socket_send(void *socket, const void *data, size_t size, int flags)
+int zeromq_socket_send(void *socket, const void *data, size_t size, int flags)
 {
     int sent;
     do {
@@ -88,7 +99,7 @@ int net_socket_send(void *socket, const void *data, size_t size, int flags)
     return sent < 0 ? -1 : 0;
 }
 
-int net_socket_receive(void *socket, zmq_msg_t *message)
+int zeromq_socket_receive(void *socket, zmq_msg_t *message)
 {
     int received;
     do {
@@ -97,25 +108,10 @@ int net_socket_receive(void *socket, zmq_msg_t *message)
     return received < 0 ? -1 : 0;
 }
 
-void net_socket_skip_parts(void *socket, zmq_msg_t *message)
+void zeromq_socket_skip_parts(void *socket, zmq_msg_t *message)
 {
-    while (zmq_msg_more(message) && net_socket_receive(socket, message) == 0) {
-        continue;
+    bool received = true;
+    while (received && zmq_msg_more(message)) {
+        received = zeromq_socket_receive(socket, message) == 0;
     }
-}
-
-uint64_t net_now_us(void)
-{
-    struct timespec now;
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
-
-struct timespec net_timespec(uint64_t timeout_us)
-{
-    /* A day is as good as for ever and fits every time_t. */
-    const uint64_t day_us = UINT64_C(86400) * 1000000;
-    const uint64_t us = timeout_us < day_us ? timeout_us : day_us;
-    return (struct timespec){.tv_sec = (time_t)(us / 1000000),
-                             .tv_nsec = (long)(us % 1000000) * 1000};
 }

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* direct: servers and clients of net.h on links. A route is the id of an accepted link, so an answer
+ * reaches the connection that asked, or nobody. */
+#include <errno.h>
+#include <string.h>
+
+#include "multicast/base/assert.h"
+#include "multicast/net/link.h"
+#include "multicast/net/net_internal.h"
+
+_Static_assert(KV_NODES_MAX < NET_CLIENT_SLOTS_MAX, "the id of a peer is a slot");
+
+struct direct {
+    struct link_set *set;
+    struct link *made[NET_CLIENT_SLOTS_MAX];
+    uint64_t
+        admitted[NET_CLIENT_SLOTS_MAX]; /* of a server: the link by which a peer's frames come */
+    uint64_t last;                      /* and that of the last frame */
+};
+
+static void *direct_open(const struct link_settings *settings)
+{
+    struct direct *direct = kv_alloc_zero(1, sizeof *direct);
+    direct->set = link_set_new(settings);
+    if (direct->set == NULL) {
+        kv_free(direct);
+        return NULL;
+    }
+    return direct;
+}
+
+static void direct_close(void *self)
+{
+    struct direct *direct = self;
+    link_set_destroy(&direct->set);
+    kv_free(direct);
+}
+
+static struct link_set *set_of(const struct direct *direct)
+{
+    return direct->set;
+}
+
+static struct link *link_in(const struct direct *direct, uint32_t slot)
+{
+    return direct->made[slot];
+}
+
+static struct link *link_of_route(const struct direct *direct, const struct net_route *route)
+{
+    uint64_t id;
+    memcpy(&id, route->bytes, sizeof id);
+    return route->size == sizeof id ? link_find(direct->set, id) : NULL;
+}
+
+static void direct_disconnect(void *self, uint32_t slot)
+{
+    struct direct *direct = self;
+    if (direct->made[slot] != NULL) {
+        link_close(direct->made[slot]);
+        direct->made[slot] = NULL;
+    }
+}
+
+static enum status direct_connect(void *self, uint32_t slot, const char *text)
+{
+    struct direct *direct = self;
+    struct names_endpoint endpoint;
+    if (!names_parse(text, &endpoint) || endpoint.port == 0) {
+        errno = EINVAL;
+        return STATUS_INVALID;
+    }
+    direct_disconnect(direct, slot);
+    direct->made[slot] = link_connect(direct->set, &endpoint, slot);
+    return STATUS_OK;
+}
+
+/* ---- Insight ---- */
+
+static size_t direct_waiting(const void *self, uint32_t slot)
+{
+    return link_in(self, slot) == NULL ? 0 : link_waiting(link_in(self, slot));
+}
+
+static struct net_flow direct_flow(void *self, uint32_t slot)
+{
+    const struct direct *direct = self;
+    struct link *made = direct->made[slot];
+    const struct link *admitted = link_find(direct->set, direct->admitted[slot]);
+    if (made == NULL) {
+        return (struct net_flow){0};
+    }
+    return (struct net_flow){.behind = link_is_behind(made),
+                             .arriving = link_is_arriving(admitted != NULL ? admitted : made)};
+}
+
+static const char *direct_why(const void *self, uint32_t slot)
+{
+    return link_in(self, slot) == NULL ? "" : link_why(link_in(self, slot));
+}
+
+/* One link for each peer is trusted, so those who claim to be one cannot take memory without end. */
+static void direct_admit(void *self, const struct net_route *route, uint32_t slot)
+{
+    struct direct *direct = self;
+    struct link *link = link_of_route(direct, route);
+    if (link == NULL || link_id(link) == direct->admitted[slot]) {
+        return;
+    }
+    struct link *before = link_find(direct->set, direct->admitted[slot]);
+    if (before != NULL) {
+        link_trust(before, false);
+    }
+    link_trust(link, true);
+    direct->admitted[slot] = link_id(link);
+    if (direct->made[slot] != NULL) {
+        link_hurry(direct->made[slot]);
+    }
+}
+
+static const struct net_insight direct_insight = {
+    .waiting = direct_waiting, .flow = direct_flow, .why = direct_why, .admit = direct_admit};
+
+/* ---- Servers ---- */
+
+static void *server_open(const struct net_settings *settings, uint64_t *dropped_in)
+{
+    struct link_settings links = link_settings_default();
+    links.dropped_in = dropped_in;
+    links.report = settings->report;
+    links.report_context = settings->report_context;
+    return direct_open(&links);
+}
+
+static int server_bind(void *self, const union names_address *address)
+{
+    return link_set_listen(set_of(self), address);
+}
+
+static bool server_send(void *self, uint32_t slot, enum net_lane lane, kv_slice frame)
+{
+    return link_in(self, slot) != NULL && link_send(link_in(self, slot), lane, frame);
+}
+
+static bool server_answer(void *self, const struct net_route *route, enum net_lane lane,
+                          kv_slice frame)
+{
+    struct link *link = link_of_route(self, route);
+    return link != NULL && link_send(link, lane, frame);
+}
+
+static bool server_receive(void *self, struct net_route *ret_route, kv_slice *ret_frame)
+{
+    struct direct *direct = self;
+    const struct link *link = link_set_receive(direct->set, ret_frame);
+    uint32_t slot;
+    if (link == NULL || link_is_made(link, &slot)) {
+        return false; /* no peer answers where we send; if more is there, the next wait ends at once */
+    }
+    direct->last = link_id(link);
+    *ret_route = (struct net_route){.size = sizeof direct->last};
+    memcpy(ret_route->bytes, &direct->last, sizeof direct->last);
+    return true;
+}
+
+static int server_last_socket(void *self)
+{
+    const struct direct *direct = self;
+    const struct link *link = link_find(direct->set, direct->last);
+    return link == NULL ? -1 : link_socket(link);
+}
+
+static void server_watch(void *self, int wake_fd)
+{
+    link_set_watch(set_of(self), wake_fd);
+}
+
+static bool server_wait(void *self, uint64_t timeout_us)
+{
+    return link_set_wait(set_of(self), timeout_us);
+}
+
+const struct net_server_transport direct_server_transport = {
+    .open = server_open,
+    .close = direct_close,
+    .bind = server_bind,
+    .connect = direct_connect,
+    .disconnect = direct_disconnect,
+    .send = server_send,
+    .answer = server_answer,
+    .receive = server_receive,
+    .last_socket = server_last_socket,
+    .watch = server_watch,
+    .wait = server_wait,
+    .insight = &direct_insight,
+};
+
+/* ---- Clients ---- */
+
+static void *client_open(void)
+{
+    struct link_settings links = link_settings_default();
+    links.keeps_frames = true;
+    /* A program may put as much at once as it may get, and that on each link. */
+    links.made_bytes_max = links.accepted_bytes_max;
+    links.waiting_bytes_max = SIZE_MAX;
+    return direct_open(&links);
+}
+
+static bool client_send(void *self, uint32_t slot, kv_slice frame)
+{
+    return link_send(link_in(self, slot), NET_PROMPT, frame);
+}
+
+static bool client_receive(void *self, uint32_t *ret_slot, kv_slice *ret_frame)
+{
+    const struct link *link = link_set_receive(set_of(self), ret_frame);
+    return link != NULL && link_is_made(link, ret_slot);
+}
+
+static void client_wait(void *self, uint64_t timeout_us)
+{
+    (void)link_set_wait(set_of(self), timeout_us);
+}
+
+static int client_fd(void *self)
+{
+    return link_set_fd(set_of(self));
+}
+
+const struct net_client_transport direct_client_transport = {
+    .open = client_open,
+    .close = direct_close,
+    .connect = direct_connect,
+    .disconnect = direct_disconnect,
+    .send = client_send,
+    .receive = client_receive,
+    .wait = client_wait,
+    .fd = client_fd,
+    .insight = &direct_insight,
+};

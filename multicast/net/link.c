@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* link: the life of one link; link_internal.h has its states.
+ *
+ * 1. A round looks the name up anew and tries its addresses one after the other. Pauses between
+ *    rounds double, with jitter, so that the clients of a node do not come back in step.
+ * 2. Whether an open link lives is judged by the kernel, which counts bytes: a slow link is alive,
+ *    and so is a program that is busy or asleep. */
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <unistd.h>
+
+#include "multicast/net/link_internal.h"
+
+/* Unsent bytes in the kernel: no prompt frame can overtake them. */
+#define UNSENT_BYTES_MAX (128 * 1024)
+
+/* In a first round, an address that is not the last has this long to connect: a dead one must not
+ * use up the deadline of an operation. Later rounds have full patience with each. */
+#define FIRST_CONNECT_US 250000
+
+#define GENERATION_SHIFT 32
+#define SOCKET_EVENTS    (EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET)
+
+static const char looking_up[] = "no answer from the name server yet";
+static const char connecting[] = "no answer yet";
+
+const char *link_error_text(int error)
+{
+    static const struct {
+        int error;
+        const char *text;
+    } texts[] = {
+        {ECONNREFUSED, "connection refused"},   {ECONNRESET, "connection closed"},
+        {EPIPE, "connection closed"},           {ETIMEDOUT, "has stopped answering"},
+        {EHOSTUNREACH, "no route to the host"}, {ENETUNREACH, "no route to the network"},
+    };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        if (texts[i].error == error) {
+            return texts[i].text;
+        }
+    }
+    return strerror(error);
+}
+
+static struct link_list *list_of(const struct link *link)
+{
+    if (link->state == LINK_FREE) {
+        return &link->set->unused;
+    }
+    if (link->target != NULL) {
+        return &link->set->made;
+    }
+    return link->state == LINK_OPEN ? &link->set->accepted : &link->set->greeting;
+}
+
+/* `time_us`: how long the state may last; 0: for ever. */
+static void set_state(struct link *link, enum link_state state, uint64_t time_us)
+{
+    struct link_set *set = link->set;
+    struct link_list *from = list_of(link);
+    link->state = state;
+    struct link_list *to = list_of(link);
+    if (from != to) {
+        TAILQ_REMOVE(from, link, by_state);
+        TAILQ_INSERT_TAIL(to, link, by_state);
+        set->greeting_count -= from == &set->greeting;
+        set->greeting_count += to == &set->greeting;
+    }
+    link->due_us = time_us == 0 ? UINT64_MAX : net_now_us() + time_us;
+    link_set_wake_at(set, link->due_us);
+}
+
+static struct link *unused_link(struct link_set *set)
+{
+    if (TAILQ_EMPTY(&set->unused)) {
+        if (set->link_count == set->link_capacity) {
+            set->link_capacity = 2 * set->link_capacity + 1;
+            set->links = kv_realloc(set->links, set->link_capacity * sizeof(struct link *));
+        }
+        struct link *link = kv_alloc(sizeof *link);
+        *link = (struct link){.set = set, .place = set->link_count, .generation = 1, .fd = -1};
+        set->links[set->link_count++] = link;
+        TAILQ_INSERT_HEAD(&set->unused, link, by_state);
+    }
+    return TAILQ_FIRST(&set->unused);
+}
+
+/* End the connection or the lookup. Closing alone would leave a descriptor in the epoll as long as
+ * a forked child has a copy of it. */
+static void hang_up(struct link *link)
+{
+    if (link->target != NULL && link->target->lookup != NULL) {
+        (void)epoll_ctl(link->set->epoll_fd, EPOLL_CTL_DEL, names_lookup_fd(link->target->lookup),
+                        NULL);
+        names_lookup_destroy(&link->target->lookup);
+    }
+    if (link->fd >= 0) {
+        (void)epoll_ctl(link->set->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
+        (void)close(link->fd);
+        link->fd = -1;
+    }
+    link->generation = link->generation == UINT32_MAX ? 1 : link->generation + 1;
+    link->hung_up = false;
+    link->trusted = false;
+    link_forget_input(link);
+}
+
+void link_close(struct link *link)
+{
+    hang_up(link);
+    link_forget_output(link);
+    set_state(link, LINK_FREE, 0);
+    kv_free(link->target);
+    link->target = NULL;
+}
+
+/* A socket that lacks an option, as one of a pair does, works without it. */
+static void set_options(int fd, int keepalive_s, int silence_ms)
+{
+    const int options[][3] = {
+        {IPPROTO_TCP, TCP_NODELAY, 1},
+        {IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX},
+        {IPPROTO_TCP, TCP_KEEPIDLE, keepalive_s},
+        {IPPROTO_TCP, TCP_KEEPINTVL, keepalive_s},
+        {IPPROTO_TCP, TCP_USER_TIMEOUT, silence_ms},
+        {SOL_SOCKET, SO_KEEPALIVE, 1},
+        {SOL_SOCKET, SO_REUSEADDR,
+         1}, /* its port may be the one that a stopped node comes back to */
+    };
+    for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
+        (void)setsockopt(fd, options[i][0], options[i][1], &options[i][2], sizeof(int));
+    }
+}
+
+static void pause_link(struct link *link)
+{
+    struct link_target *target = link->target;
+    target->pause_us = target->pause_us == 0
+                           ? NET_RECONNECT_MS * NET_US_PER_MS
+                           : net_min(2 * target->pause_us, NET_RECONNECT_MS_MAX * NET_US_PER_MS);
+    set_state(link, LINK_PAUSE,
+              kv_prng_between(&link->set->prng, target->pause_us / 2, target->pause_us));
+}
+
+/* False: errno. */
+static bool begin_connect(struct link *link, const union names_address *address)
+{
+    link->fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (link->fd < 0) {
+        return false;
+    }
+    set_options(link->fd, NET_KEEPALIVE_MADE_S, NET_SILENCE_MADE_MS);
+    return (connect(link->fd, &address->any, sizeof *address) == 0 || errno == EINPROGRESS) &&
+           link_set_add(link->set, link->fd, SOCKET_EVENTS, link_id(link));
+}
+
+static void try_next_address(struct link *link)
+{
+    struct link_target *target = link->target;
+    while (target->tried < target->addresses.count) {
+        if (begin_connect(link, &target->addresses.at[target->tried++])) {
+            const bool hasty = target->pause_us == 0 && target->tried < target->addresses.count;
+            set_state(link, LINK_CONNECT,
+                      hasty ? FIRST_CONNECT_US : link->set->settings.patience_us);
+            return;
+        }
+        /* Usable addresses are sorted first: a family that this machine lacks is not the reason. */
+        target->why = target->tried == 1 ? link_error_text(errno) : target->why;
+        hang_up(link);
+    }
+    pause_link(link);
+}
+
+void link_fail(struct link *link, const char *why)
+{
+    if (link->target == NULL) {
+        link_close(link);
+        return;
+    }
+    link->target->why = why;
+    hang_up(link);
+    if (link->state == LINK_OPEN) {
+        link_forget_output(link);
+        pause_link(link);
+        link->target->pause_us = 0; /* no round has failed yet */
+    } else {
+        try_next_address(link);
+    }
+}
+
+static void begin_round(struct link *link)
+{
+    struct link_target *target = link->target;
+    target->tried = 0;
+    if (names_numeric(&target->endpoint, &target->addresses)) {
+        try_next_address(link);
+        return;
+    }
+    set_state(link, LINK_NAME, 0); /* the resolver has time-outs of its own */
+    target->lookup = names_lookup_new(&target->endpoint);
+    if (target->lookup == NULL ||
+        !link_set_add(link->set, names_lookup_fd(target->lookup), EPOLLIN, link_id(link))) {
+        link_fail(link, link_error_text(errno));
+    }
+}
+
+/* Without an answer the addresses of the last one are tried: a cluster outlives its name server. */
+static void on_name(struct link *link)
+{
+    struct link_target *target = link->target;
+    const char *error = names_lookup_answer(target->lookup, &target->addresses);
+    target->why = error != NULL ? error : target->why;
+    hang_up(link);
+    try_next_address(link);
+}
+
+struct link *link_connect(struct link_set *set, const struct names_endpoint *endpoint,
+                          uint32_t slot)
+{
+    struct link *link = unused_link(set);
+    link->target = kv_alloc(sizeof *link->target);
+    *link->target = (struct link_target){.slot = slot, .endpoint = *endpoint};
+    link->reader.role = ZMTP_DEALER;
+    begin_round(link);
+    return link;
+}
+
+void link_hurry(struct link *link)
+{
+    if (link->state == LINK_PAUSE) {
+        begin_round(link);
+    }
+}
+
+/* A new socket has room for it; one that could not connect says why here. */
+static bool say_hello(struct link *link)
+{
+    const kv_slice hello = zmtp_hello(link->reader.role);
+    const ssize_t sent = send(link->fd, hello.data, hello.size, MSG_NOSIGNAL);
+    if (sent != (ssize_t)hello.size) {
+        link_fail(link, link_error_text(sent < 0 ? errno : ENOBUFS));
+        return false;
+    }
+    set_state(link, LINK_HELLO, link->set->settings.patience_us);
+    return true;
+}
+
+void link_adopt(struct link_set *set, int fd)
+{
+    if (set->greeting_count >= set->settings.handshakes_max) {
+        link_close(TAILQ_FIRST(&set->greeting));
+    }
+    struct link *link = unused_link(set);
+    link->fd = fd;
+    link->reader.role = ZMTP_ROUTER;
+    set_options(fd, NET_KEEPALIVE_ACCEPTED_S, NET_SILENCE_ACCEPTED_MS);
+    if (say_hello(link) && !link_set_add(set, fd, SOCKET_EVENTS, link_id(link))) {
+        link_close(link);
+    }
+}
+
+/* Only now may frames leave: libzmq closes a connection on which one comes before its own READY
+ * has left. */
+void link_on_ready(struct link *link)
+{
+    KV_ASSERT(link->state == LINK_HELLO);
+    set_state(link, LINK_OPEN, 0);
+    if (link->target != NULL) {
+        link->target->pause_us = 0;
+    }
+    link_write_on(link);
+}
+
+void link_on_event(struct link *link, uint32_t events)
+{
+    if (link->state == LINK_NAME) {
+        on_name(link);
+        return;
+    }
+    if (link->state == LINK_CONNECT && !say_hello(link)) {
+        return;
+    }
+    link->hung_up = link->hung_up || (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+    if (link->input == LINK_INPUT_NONE && (link->hung_up || (events & EPOLLIN) != 0)) {
+        link_note_input(link, LINK_INPUT_READY);
+    }
+    if (link->state == LINK_OPEN && (link->hung_up || (events & EPOLLOUT) != 0)) {
+        link_write_on(link);
+    }
+}
+
+void link_on_time(struct link *link)
+{
+    struct link_set *set = link->set;
+    if (link->due_us > set->now_us) {
+        link_set_wake_at(set, link->due_us);
+    } else if (link->state == LINK_PAUSE) {
+        begin_round(link);
+    } else if (link->input == LINK_INPUT_READY) {
+        /* It is we who are late: its hello may be there. */
+        link_set_wake_at(set, set->now_us + NET_RECONNECT_MS * NET_US_PER_MS);
+    } else {
+        link_fail(link, link->state == LINK_CONNECT ? "no answer from the host"
+                                                    : "connected, but the program does not answer");
+    }
+}
+
+uint64_t link_id(const struct link *link)
+{
+    return (uint64_t)link->generation << GENERATION_SHIFT | link->place;
+}
+
+struct link *link_of_id(const struct link_set *set, uint64_t id)
+{
+    const uint32_t place = (uint32_t)id;
+    return place < set->link_count && link_id(set->links[place]) == id ? set->links[place] : NULL;
+}
+
+struct link *link_find(const struct link_set *set, uint64_t id)
+{
+    struct link *link = link_of_id(set, id);
+    return link != NULL && link->state == LINK_OPEN ? link : NULL;
+}
+
+bool link_is_made(const struct link *link, uint32_t *ret_slot)
+{
+    if (link->target != NULL) {
+        *ret_slot = link->target->slot;
+    }
+    return link->target != NULL;
+}
+
+int link_socket(const struct link *link)
+{
+    return link->fd;
+}
+
+void link_trust(struct link *link, bool trusted)
+{
+    link->trusted = trusted;
+}
+
+const char *link_why(const struct link *link)
+{
+    if (link->state == LINK_OPEN || link->target == NULL) {
+        return "";
+    }
+    if (link->target->why != NULL) {
+        return link->target->why;
+    }
+    return link->state == LINK_NAME ? looking_up : connecting;
+}

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* link: TCP connections that speak ZMTP, driven by the thread that uses them.
+ *
+ * Model.      A set has one epoll, one timer and one buffer to read into. A link is either made by
+ *             us, and then made anew until it is closed, or accepted, and then gone with its
+ *             connection. Connecting, accepting and writing on happen inside of wait and receive.
+ * Errors.     No failure of a connection is a failure of a call: link_why tells of it.
+ * Threads.    One thread at a time per set.
+ * Ownership.  The set owns its links. One that we made is valid until link_close; an accepted one
+ *             until the next call, so keep its id. A received frame is valid until the next receive,
+ *             even if its link dies. */
+#ifndef KV_NET_LINK_H
+#define KV_NET_LINK_H
+
+#include "multicast/net/net.h"
+
+struct link;
+struct link_set;
+
+struct link_settings {
+    size_t made_bytes_max;       /* that wait on a link that we made; more frames are dropped */
+    size_t accepted_bytes_max;   /* the same on an accepted one */
+    size_t answer_bytes_max;     /* an accepted link on which more wait is not read */
+    size_t waiting_bytes_max;    /* on all links; beyond it the one with the most is cut */
+    size_t unfinished_bytes_max; /* of frames that clients have begun; further ones wait */
+    uint32_t handshakes_max;     /* of accepted links; beyond it the oldest is closed */
+    uint64_t patience_us;        /* with a handshake, and with a stalled frame while others wait */
+    bool keeps_frames;           /* for a link that is not connected, instead of dropping them */
+    uint64_t *dropped_in;        /* counts messages that are no frames; may be NULL */
+    void (*report)(const char *line, void *context); /* of strangers; may be NULL */
+    void *report_context;
+};
+
+/* Those of a node. */
+struct link_settings link_settings_default(void);
+
+/* NULL: errno. */
+struct link_set *link_set_new(const struct link_settings *settings);
+void link_set_destroy(struct link_set **set);
+
+/* Accept connections at one more address, up to NAMES_ADDRESSES_MAX. Its port, or -1 and errno. */
+int link_set_listen(struct link_set *set, const union names_address *address);
+
+/* The link of the next frame that has arrived; NULL: none at this time. */
+struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame);
+
+/* As net_server_watch, net_server_wait and net_client_fd. */
+void link_set_watch(struct link_set *set, int wake_fd);
+bool link_set_wait(struct link_set *set, uint64_t timeout_us);
+int link_set_fd(const struct link_set *set);
+
+/* Make a link; `slot` is the caller's name for it. */
+struct link *link_connect(struct link_set *set, const struct names_endpoint *endpoint,
+                          uint32_t slot);
+
+/* Take over a connected stream socket that does not block, as if it had been accepted. */
+void link_adopt(struct link_set *set, int fd);
+
+/* End a link; what waits on it is lost. */
+void link_close(struct link *link);
+
+/* The name of a link's present connection, never 0; and the open link of that name, or NULL. */
+uint64_t link_id(const struct link *link);
+struct link *link_find(const struct link_set *set, uint64_t id);
+
+/* Whether we made the link, and then as which slot. */
+bool link_is_made(const struct link *link, uint32_t *ret_slot);
+
+/* Its socket; -1: it has none at this time. */
+int link_socket(const struct link *link);
+
+/* Whether an accepted link is a node's, which is read however many frames clients have begun. */
+void link_trust(struct link *link, bool trusted);
+
+/* The other side is known to be back: do not pause before the next attempt. */
+void link_hurry(struct link *link);
+
+/* Send a frame; only what the kernel does not take at once is copied. False: dropped. */
+bool link_send(struct link *link, enum net_lane lane, kv_slice frame);
+
+/* As net_server_waiting, struct net_flow and net_server_why. */
+size_t link_waiting(const struct link *link);
+bool link_is_behind(struct link *link);
+bool link_is_arriving(const struct link *link);
+const char *link_why(const struct link *link);
+
+#endif

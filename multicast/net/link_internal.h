@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* link_internal: what the files of the links share. */
+#ifndef KV_NET_LINK_INTERNAL_H
+#define KV_NET_LINK_INTERNAL_H
+
+#include <sys/queue.h>
+
+#include "multicast/base/assert.h"
+#include "multicast/base/prng.h"
+#include "multicast/net/link.h"
+#include "multicast/net/net_internal.h"
+#include "multicast/net/zmtp.h"
+
+/* Bytes of one read: a link's share before the next one has its turn. */
+#define LINK_READ_BYTES ((size_t)128 * 1024)
+
+/* A link on which no byte has moved for so long is not slow but stuck: TCP has tried twice by then. */
+#define LINK_STALL_US NET_US_PER_S
+
+/* Strangers that are told of in one minute: a scan from many addresses must not fill the log. */
+#define LINK_STRANGERS_MAX 16
+
+/* Life of a link. One that is accepted begins with HELLO, and is FREE after any failure.
+ *
+ *   PAUSE   -> NAME     [begin_round]     its host is a name; else on to CONNECT
+ *   NAME    -> CONNECT  [on_name]         there are addresses
+ *   CONNECT -> HELLO    [say_hello]       TCP is connected; greeting and READY leave
+ *   HELLO   -> OPEN     [link_on_ready]   the other side's READY is there; frames may leave
+ *   any     -> CONNECT  [link_fail]       another address is left in this round
+ *   any     -> PAUSE    [link_fail]       none is */
+enum link_state { LINK_FREE, LINK_PAUSE, LINK_NAME, LINK_CONNECT, LINK_HELLO, LINK_OPEN };
+
+/* Whether a link has something to read, and what keeps it from that. */
+enum link_input {
+    LINK_INPUT_NONE,
+    LINK_INPUT_READY,  /* in the set's `ready` */
+    LINK_INPUT_PARKED, /* in the set's `parked`: there is no memory for its frame */
+    LINK_INPUT_HELD    /* it has to take its answers first */
+};
+
+/* Bytes that the kernel has not taken yet: a frame with its head, or a command. */
+struct link_frame {
+    struct link_frame *next;
+    size_t size, sent;
+    uint8_t bytes[];
+};
+
+/* In the order in which they leave; the first holds at most the one frame that has begun to. */
+enum link_lane { LINK_BEGUN, LINK_PROMPT, LINK_BULK, LINK_LANES };
+
+struct link_queue {
+    struct link_frame *first, *last;
+};
+
+struct link_output {
+    struct link_queue lanes[LINK_LANES];
+    size_t bytes; /* of memory in the lanes */
+    uint32_t frames;
+    /* Bytes of this connection: given to the link, to the kernel, and confirmed by the other host
+     * as far as we have asked. */
+    uint64_t given, written, confirmed;
+    uint64_t confirmed_us;
+    uint64_t period;          /* time in halves of NET_BEHIND_US */
+    uint64_t given_before[2]; /* when that period began, and the one before it */
+};
+
+/* What only a link has that we make. */
+struct link_target {
+    uint32_t slot;
+    struct names_endpoint endpoint;
+    struct names_lookup *lookup;
+    struct names_addresses addresses;
+    uint32_t tried;    /* of them, in this round */
+    uint64_t pause_us; /* behind the last round; 0: none has failed since the link was open */
+    const char *why;
+};
+
+struct link {
+    struct link_set *set;
+    struct link_target *target; /* NULL: accepted */
+    uint32_t place;
+    uint32_t generation; /* counts connections: places and descriptors are used again */
+    int fd;
+    enum link_state state;
+    enum link_input input;
+    bool hung_up; /* so a short read does not mean that nothing more is to be learnt */
+    bool trusted;
+    uint32_t reserved;      /* of the set's unfinished_bytes */
+    uint64_t due_us;        /* when its state has lasted too long */
+    uint64_t read_us;       /* when bytes came last */
+    uint64_t unfinished_us; /* since when no read has ended with a frame; 0: the last one did */
+    struct zmtp_reader reader;
+    struct link_output output;
+    TAILQ_ENTRY(link) by_state;
+    TAILQ_ENTRY(link) by_input;
+};
+
+TAILQ_HEAD(link_list, link);
+
+struct link_set {
+    struct link_settings settings;
+    struct kv_prng prng;
+    int epoll_fd, timer_fd, wake_fd;
+    bool coarse;       /* there is no epoll_pwait2 */
+    bool looked;       /* at the epoll, since a receive has found nothing */
+    bool relieved;     /* a link has stopped being full */
+    uint32_t reads;    /* since the last look */
+    uint64_t now_us;   /* of the last look */
+    uint64_t timer_us; /* when the timer goes off; UINT64_MAX: never */
+
+    struct link **links; /* by place */
+    uint32_t link_count, link_capacity;
+    struct link_list unused, made, greeting, accepted; /* by_state: each link is in one */
+    struct link_list ready, parked;                    /* by_input */
+    uint32_t greeting_count;
+    size_t waiting_bytes, unfinished_bytes;
+
+    struct link *reading; /* whose bytes `input` has; NULL: all are used */
+    kv_slice input;
+    uint8_t *buffer; /* of LINK_READ_BYTES */
+    void *handed;    /* memory of the last frame, if it was not in the buffer */
+
+    int listeners[NAMES_ADDRESSES_MAX];
+    uint32_t listener_count;
+    uint64_t accept_us; /* accepting pauses until then; 0: it does not */
+    struct link_stranger {
+        char host[INET6_ADDRSTRLEN];
+        uint64_t quiet_until_us;
+    } strangers[LINK_STRANGERS_MAX];
+};
+
+/* What an event of the epoll names, if not a link: ids of links have a generation above these. */
+enum { LINK_ID_TIMER = NAMES_ADDRESSES_MAX, LINK_ID_WAKE }; /* below them: the listeners */
+
+/* link.c: the life of a link. `why` is a fixed text. */
+struct link *link_of_id(const struct link_set *set, uint64_t id); /* in any state, or NULL */
+void link_on_event(struct link *link, uint32_t events);
+void link_on_ready(struct link *link);
+void link_on_time(struct link *link);
+void link_fail(struct link *link, const char *why);
+const char *link_error_text(int error);
+
+/* link_read.c */
+void link_note_input(struct link *link, enum link_input input);
+void link_forget_input(struct link *link);
+void link_cut_stalled(struct link_set *set);
+
+/* link_write.c: the first two may fail the link. */
+bool link_write(struct link *link, enum link_lane lane, kv_slice head, kv_slice body);
+void link_write_on(struct link *link);
+void link_forget_output(struct link *link);
+
+/* link_accept.c */
+void link_accept(struct link_set *set, int listener);
+void link_accept_on_time(struct link_set *set);
+void link_report_stranger(const struct link *link, const char *why);
+
+/* link_set.c: add to the epoll (false: errno); have the timer go off by then; handle what has
+ * happened, without waiting. */
+bool link_set_add(struct link_set *set, int fd, uint32_t events, uint64_t id);
+void link_set_wake_at(struct link_set *set, uint64_t at_us);
+void link_set_look(struct link_set *set);
+
+#endif

@@ -1,0 +1,392 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* net: the seam. Chooses a transport, and does what is the same under all of them: the addresses to
+ * listen on, counters, and faults. */
+#include "multicast/net/net.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "multicast/base/assert.h"
+#include "multicast/net/net_faults.h"
+#include "multicast/net/net_internal.h"
+
+/* The longest wait: a day is as good as for ever, and fits every type of time. */
+#define WAIT_US_MAX (86400 * NET_US_PER_S)
+
+struct net_server {
+    const struct net_server_transport *transport;
+    void *self;
+    struct net_counters counters;
+    struct net_faults *faults; /* by node id; NULL until the first one is set */
+    char endpoint[NAMES_ENDPOINT_BYTES];
+};
+
+struct net_client {
+    const struct net_client_transport *transport;
+    void *self;
+    char *endpoints[NET_CLIENT_SLOTS_MAX];
+};
+
+bool net_transport_named(const char *name, enum net_transport *ret)
+{
+    if (name == NULL || name[0] == '\0') {
+        name = getenv("KV_TRANSPORT");
+    }
+    if (name == NULL || name[0] == '\0' || strcmp(name, "direct") == 0) {
+        *ret = NET_TRANSPORT_DIRECT;
+        return true;
+    }
+    if (strcmp(name, "zeromq") == 0) {
+        *ret = NET_TRANSPORT_ZEROMQ;
+        return true;
+    }
+    return false;
+}
+
+/* ---- Servers ---- */
+
+/* Returns why not, or NULL. A name may have addresses that are not ours, as ::1 without IPv6. */
+static const char *listen_on(struct net_server *server, const char *text)
+{
+    struct names_endpoint endpoint;
+    struct names_addresses addresses = {0};
+    const char *why = names_parse(text, &endpoint) ? names_to_bind(&endpoint, &addresses)
+                                                   : "not of the form tcp://HOST:PORT";
+    if (why != NULL) {
+        errno = EINVAL;
+        return why;
+    }
+    for (uint32_t i = 0; i < addresses.count; i++) {
+        addresses.at[i].v4.sin_port = htons(endpoint.port);
+        const int port = server->transport->bind(server->self, &addresses.at[i]);
+        if (port < 0 && errno != EADDRNOTAVAIL && errno != EAFNOSUPPORT && errno != ENODEV) {
+            return strerror(errno);
+        }
+        if (port >= 0 && server->endpoint[0] == '\0' &&
+            names_of_address(&addresses.at[i], &endpoint)) {
+            endpoint.port = (uint16_t)port;
+            names_format(&endpoint, server->endpoint);
+        }
+    }
+    errno = EADDRNOTAVAIL;
+    return server->endpoint[0] == '\0' ? "not an address of this machine" : NULL;
+}
+
+enum status net_server_open(const struct net_settings *settings, struct net_server **ret,
+                            const char **ret_why)
+{
+    enum net_transport transport = settings->transport;
+    *ret = NULL;
+    if (transport == NET_TRANSPORT_DEFAULT && !net_transport_named(NULL, &transport)) {
+        *ret_why = "KV_TRANSPORT must be direct or zeromq";
+        errno = EINVAL;
+        return STATUS_INVALID;
+    }
+    struct net_server *server = kv_alloc_zero(1, sizeof *server);
+    server->transport =
+        transport == NET_TRANSPORT_ZEROMQ ? &zeromq_server_transport : &direct_server_transport;
+    server->self = server->transport->open(settings, &server->counters.dropped_in);
+    *ret_why = server->self == NULL ? strerror(errno) : listen_on(server, settings->listen);
+    if (*ret_why != NULL) {
+        const int error = errno;
+        net_server_close(&server);
+        errno = error;
+        return STATUS_NETWORK;
+    }
+    *ret = server;
+    return STATUS_OK;
+}
+
+/* Send what faults have held until this time; returns when the next frame is due. */
+static uint64_t release_held(struct net_server *server, uint32_t peer, uint64_t now_us)
+{
+    struct net_faults *faults = &server->faults[peer];
+    struct net_held *held;
+    while ((held = net_faults_take(faults, now_us)) != NULL) {
+        (void)server->transport->send(server->self, peer, held->lane,
+                                      kv_slice_of(held->bytes, held->size));
+        kv_free(held);
+    }
+    return faults->first == NULL ? UINT64_MAX : faults->first->due_us;
+}
+
+/* The same for all peers, now; returns how long nothing more is due. */
+static uint64_t release_due(struct net_server *server)
+{
+    uint64_t rest_us = WAIT_US_MAX;
+    if (server->faults != NULL) {
+        const uint64_t now_us = net_now_us();
+        for (uint32_t peer = 1; peer <= KV_NODES_MAX; peer++) {
+            rest_us = net_min(rest_us, release_held(server, peer, now_us) - now_us);
+        }
+    }
+    return rest_us;
+}
+
+void net_server_close(struct net_server **server)
+{
+    struct net_server *closed = *server;
+    *server = NULL;
+    if (closed == NULL) {
+        return;
+    }
+    for (uint32_t peer = 1; closed->faults != NULL && peer <= KV_NODES_MAX; peer++) {
+        while (closed->faults[peer].first != NULL) {
+            kv_free(net_faults_take(&closed->faults[peer], UINT64_MAX));
+        }
+    }
+    if (closed->self != NULL) {
+        closed->transport->close(closed->self);
+    }
+    kv_free(closed->faults);
+    kv_free(closed);
+}
+
+static uint32_t slot_of(kv_node_id peer)
+{
+    KV_ASSERT(peer.value >= 1 && peer.value <= KV_NODES_MAX);
+    return peer.value;
+}
+
+void net_server_fault(struct net_server *server, kv_node_id peer, struct net_fault fault)
+{
+    if (server->faults == NULL) {
+        server->faults = kv_alloc_zero(KV_NODES_MAX + 1, sizeof *server->faults);
+        for (uint32_t i = 1; i <= KV_NODES_MAX; i++) {
+            kv_prng_init(&server->faults[i].prng, i);
+        }
+    }
+    struct net_faults *faults = &server->faults[slot_of(peer)];
+    faults->fault = fault;
+    if (fault.delay_us == 0 && fault.bytes_per_second == 0) { /* mended is mended at once */
+        faults->busy_until_us = 0;
+        (void)release_held(server, peer.value, UINT64_MAX);
+    }
+}
+
+const char *net_server_endpoint(const struct net_server *server)
+{
+    return server->endpoint;
+}
+
+bool net_server_reached_at(struct net_server *server, struct names_endpoint *ret)
+{
+    return names_of_socket(server->transport->last_socket(server->self), false /* other_side */,
+                           ret);
+}
+
+enum status net_server_connect(struct net_server *server, kv_node_id peer, const char *endpoint)
+{
+    return server->transport->connect(server->self, slot_of(peer), endpoint);
+}
+
+void net_server_disconnect(struct net_server *server, kv_node_id peer)
+{
+    server->transport->disconnect(server->self, slot_of(peer));
+}
+
+bool net_server_admit(struct net_server *server, const struct net_route *route, kv_node_id peer)
+{
+    if (server->transport->insight != NULL) {
+        server->transport->insight->admit(server->self, route, slot_of(peer));
+    }
+    return server->faults == NULL || !server->faults[slot_of(peer)].fault.cut_in;
+}
+
+static void count_sent(struct net_server *server, bool sent, size_t size)
+{
+    if (sent) {
+        server->counters.frames_out++;
+        server->counters.bytes_out += size;
+    } else {
+        server->counters.dropped_out++;
+    }
+}
+
+void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
+                          kv_slice frame)
+{
+    const uint32_t slot = slot_of(peer);
+    KV_ASSERT(frame.size <= (size_t)KV_FRAME_BYTES_MAX);
+    if (server->faults == NULL) {
+        count_sent(server, server->transport->send(server->self, slot, lane, frame), frame.size);
+        return;
+    }
+    const uint64_t now_us = net_now_us();
+    count_sent(server, net_faults_hold(&server->faults[slot], now_us, lane, frame), frame.size);
+    (void)release_held(server, slot, now_us);
+}
+
+void net_server_send_route(struct net_server *server, const struct net_route *route,
+                           enum net_lane lane, kv_slice frame)
+{
+    KV_ASSERT(route->size <= NET_ROUTE_BYTES_MAX);
+    KV_ASSERT(frame.size <= (size_t)KV_FRAME_BYTES_MAX);
+    count_sent(server, server->transport->answer(server->self, route, lane, frame), frame.size);
+}
+
+size_t net_server_waiting(const struct net_server *server, kv_node_id peer)
+{
+    const struct net_insight *insight = server->transport->insight;
+    return (insight == NULL ? 0 : insight->waiting(server->self, slot_of(peer))) +
+           (server->faults == NULL ? 0 : server->faults[slot_of(peer)].bytes);
+}
+
+struct net_flow net_server_flow(struct net_server *server, kv_node_id peer)
+{
+    const struct net_insight *insight = server->transport->insight;
+    struct net_flow flow =
+        insight == NULL ? (struct net_flow){0} : insight->flow(server->self, slot_of(peer));
+    if (server->faults != NULL) {
+        const struct net_faults *faults = &server->faults[slot_of(peer)];
+        flow.arriving = flow.arriving && !faults->fault.cut_in;
+        flow.behind = flow.behind || (faults->first != NULL && faults->fault.bytes_per_second > 0 &&
+                                      net_now_us() - faults->first->sent_us >= NET_BEHIND_US);
+    }
+    return flow;
+}
+
+const char *net_server_why(const struct net_server *server, kv_node_id peer)
+{
+    const struct net_insight *insight = server->transport->insight;
+    if (server->faults != NULL && server->faults[slot_of(peer)].fault.cut_out) {
+        return "cut by a fault";
+    }
+    return insight == NULL ? "" : insight->why(server->self, slot_of(peer));
+}
+
+enum status net_server_receive(struct net_server *server, struct net_route *ret_route,
+                               kv_slice *ret_frame)
+{
+    (void)release_due(server);
+    if (!server->transport->receive(server->self, ret_route, ret_frame)) {
+        return STATUS_END;
+    }
+    server->counters.frames_in++;
+    server->counters.bytes_in += ret_frame->size;
+    return STATUS_OK;
+}
+
+void net_server_watch(struct net_server *server, int wake_fd)
+{
+    server->transport->watch(server->self, wake_fd);
+}
+
+bool net_server_wait(struct net_server *server, uint64_t timeout_us)
+{
+    return server->transport->wait(server->self, net_min(timeout_us, release_due(server)));
+}
+
+struct net_counters net_server_counters(const struct net_server *server)
+{
+    return server->counters;
+}
+
+/* ---- Clients ---- */
+
+enum status net_client_open(enum net_transport transport, struct net_client **ret)
+{
+    *ret = NULL;
+    if (transport == NET_TRANSPORT_DEFAULT && !net_transport_named(NULL, &transport)) {
+        return STATUS_INVALID;
+    }
+    const struct net_client_transport *chosen =
+        transport == NET_TRANSPORT_ZEROMQ ? &zeromq_client_transport : &direct_client_transport;
+    /* First in *ret: whoever survives a lack of memory (kv_rescue) closes what is there. */
+    *ret = kv_alloc_zero(1, sizeof **ret);
+    (*ret)->transport = chosen;
+    (*ret)->self = chosen->open();
+    if ((*ret)->self == NULL) {
+        net_client_close(ret);
+        return STATUS_NETWORK;
+    }
+    return STATUS_OK;
+}
+
+void net_client_close(struct net_client **client)
+{
+    if (*client == NULL) {
+        return;
+    }
+    for (uint32_t slot = 0; slot < NET_CLIENT_SLOTS_MAX; slot++) {
+        net_client_disconnect(*client, slot);
+    }
+    if ((*client)->self != NULL) {
+        (*client)->transport->close((*client)->self);
+    }
+    kv_free(*client);
+    *client = NULL;
+}
+
+const char *net_client_endpoint(const struct net_client *client, uint32_t slot)
+{
+    KV_ASSERT(slot < NET_CLIENT_SLOTS_MAX);
+    return client->endpoints[slot];
+}
+
+enum status net_client_connect(struct net_client *client, uint32_t slot, const char *endpoint)
+{
+    const char *before = net_client_endpoint(client, slot);
+    if (before != NULL && strcmp(before, endpoint) == 0) {
+        return STATUS_OK;
+    }
+    net_client_disconnect(client, slot);
+    const size_t size = strlen(endpoint) + 1;
+    client->endpoints[slot] = memcpy(kv_alloc(size), endpoint, size);
+    const enum status status = client->transport->connect(client->self, slot, endpoint);
+    if (status != STATUS_OK) {
+        kv_free(client->endpoints[slot]);
+        client->endpoints[slot] = NULL;
+    }
+    return status;
+}
+
+void net_client_disconnect(struct net_client *client, uint32_t slot)
+{
+    if (net_client_endpoint(client, slot) != NULL) {
+        client->transport->disconnect(client->self, slot);
+        kv_free(client->endpoints[slot]);
+        client->endpoints[slot] = NULL;
+    }
+}
+
+enum status net_client_send(struct net_client *client, uint32_t slot, kv_slice frame)
+{
+    KV_ASSERT(frame.size <= (size_t)KV_FRAME_BYTES_MAX);
+    const bool sent = net_client_endpoint(client, slot) != NULL &&
+                      client->transport->send(client->self, slot, frame);
+    return sent ? STATUS_OK : STATUS_FULL;
+}
+
+static const struct net_insight *insight_into(const struct net_client *client, uint32_t slot)
+{
+    return net_client_endpoint(client, slot) == NULL ? NULL : client->transport->insight;
+}
+
+struct net_flow net_client_flow(struct net_client *client, uint32_t slot)
+{
+    const struct net_insight *insight = insight_into(client, slot);
+    return insight == NULL ? (struct net_flow){0} : insight->flow(client->self, slot);
+}
+
+const char *net_client_why(const struct net_client *client, uint32_t slot)
+{
+    const struct net_insight *insight = insight_into(client, slot);
+    return insight == NULL ? "" : insight->why(client->self, slot);
+}
+
+enum status net_client_receive(struct net_client *client, uint32_t *ret_slot, kv_slice *ret_frame)
+{
+    return client->transport->receive(client->self, ret_slot, ret_frame) ? STATUS_OK : STATUS_END;
+}
+
+void net_client_wait(struct net_client *client, uint64_t timeout_us)
+{
+    client->transport->wait(client->self, net_min(timeout_us, WAIT_US_MAX));
+}
+
+int net_client_fd(struct net_client *client)
+{
+    return client->transport->fd(client->self);
+}
