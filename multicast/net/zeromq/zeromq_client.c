@@ -79,8 +79,7 @@ static enum status zeromq_client_open_slot(struct zeromq_client *client, uint32_
     if (slot->socket == NULL) {
         return STATUS_NETWORK;
     }
-    zeromq_socket_set_family(slot->socket, endpoint);
-    if (zmq_connect(slot->socket, endpoint) != 0) {
+    if (zeromq_socket_attach(slot->socket, zmq_connect, endpoint) != 0) {
         return errno == EINVAL ? STATUS_INVALID : STATUS_NETWORK;
     }
     size_t size = sizeof slot->fd;

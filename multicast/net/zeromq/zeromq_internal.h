@@ -23,9 +23,9 @@ void *zeromq_socket_new(void *context, int type);
 /* Set an integer option; -1 and errno as zmq_setsockopt. */
 int zeromq_socket_set(void *socket, int option, int value);
 
-/* Let the socket speak IPv6 if the endpoint does: an address in brackets. Not otherwise, so that a
- * name which has both kinds of addresses means the IPv4 one everywhere. */
-void zeromq_socket_set_family(void *socket, const char *endpoint);
+/* zmq_connect or zmq_bind, until no signal interrupts it. The socket speaks IPv6 if the endpoint does: an address in brackets. Not
+ * otherwise, so that a name which has both kinds of addresses means the IPv4 one everywhere. */
+int zeromq_socket_attach(void *socket, int (*attach)(void *, const char *), const char *endpoint);
 
 /* Something can be received from the socket at once. Asking also lets ZeroMQ carry out what its I/O
  * thread has told the socket, so that the socket's descriptor is quiet afterwards. */

@@ -78,8 +78,7 @@ static int zeromq_server_bind(void *self, const union names_address *address)
         return -1;
     }
     names_format(&endpoint, text);
-    zeromq_socket_set_family(server->router, text);
-    const bool bound = zmq_bind(server->router, text) == 0 &&
+    const bool bound = zeromq_socket_attach(server->router, zmq_bind, text) == 0 &&
                        zmq_getsockopt(server->router, ZMQ_LAST_ENDPOINT, text, &size) == 0 &&
                        names_parse(text, &endpoint);
     return bound ? endpoint.port : -1;
@@ -101,11 +100,10 @@ static enum status zeromq_server_connect(void *self, uint32_t peer, const char *
     if (socket == NULL) {
         return STATUS_NETWORK;
     }
-    zeromq_socket_set_family(socket, endpoint);
     /* One frame at most waits to be received where nobody ever receives. */
     int failed = zeromq_socket_set(socket, ZMQ_IMMEDIATE, 1);
     failed |= zeromq_socket_set(socket, ZMQ_RCVHWM, 1);
-    failed |= zmq_connect(socket, endpoint);
+    failed |= zeromq_socket_attach(socket, zmq_connect, endpoint);
     if (failed != 0) {
         const int why = errno;
         (void)zmq_close(socket);

@@ -73,9 +73,14 @@ void *zeromq_socket_new(void *context, int type)
     return socket;
 }
 
-void zeromq_socket_set_family(void *socket, const char *endpoint)
+int zeromq_socket_attach(void *socket, int (*attach)(void *, const char *), const char *endpoint)
 {
     (void)zeromq_socket_set(socket, ZMQ_IPV6, strchr(endpoint, '[') != NULL);
+    int failed;
+    do {
+        failed = attach(socket, endpoint);
+    } while (failed != 0 && errno == EINTR);
+    return failed;
 }
 
 bool zeromq_socket_readable(void *socket)
