@@ -57,7 +57,7 @@ bench: all ## YCSB-A and pure puts at 1 and 64 clients on a 3-node cluster
 scaling: all ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
 	@bench/scaling.sh $(BUILD)/bin
 
-compare: all ## beside ZooKeeper and Redis of Debian, in interleaved rounds (root)
+compare: all ## beside etcd, ZooKeeper and Redis of Debian, in interleaved rounds (root)
 	@bench/compare.sh $(BUILD)/bin
 
 asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanitizer

@@ -4,6 +4,9 @@
 
 #include "bench/driver.h"
 
+#ifdef KV_BENCH_ETCD
+extern const struct bench_driver bench_driver_etcd;
+#endif
 #ifdef KV_BENCH_REDIS
 extern const struct bench_driver bench_driver_redis;
 #endif
@@ -13,6 +16,9 @@ extern const struct bench_driver bench_driver_zookeeper;
 
 static const struct bench_driver *const drivers[] = {
     &bench_driver_kv,
+#ifdef KV_BENCH_ETCD
+    &bench_driver_etcd,
+#endif
 #ifdef KV_BENCH_REDIS
     &bench_driver_redis,
 #endif

@@ -107,9 +107,9 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_DRIVER:
         settings->driver_name = text;
         return strcmp(text, "kv") == 0 || strcmp(text, "redis") == 0 ||
-                       strcmp(text, "zookeeper") == 0
+                       strcmp(text, "zookeeper") == 0 || strcmp(text, "etcd") == 0
                    ? NULL
-                   : "one of kv redis zookeeper";
+                   : "one of kv redis zookeeper etcd";
     case BENCH_OPTION_FIND_MAX:
         return bench_parse_bound(text, &settings->bound_per_myriad, &settings->bound_us)
                    ? NULL
@@ -260,7 +260,9 @@ static const char *complete_foreign(const struct bench_settings *settings)
     if (settings->has_multi || settings->pinned) {
         return "--multi and --pinned are for partitions: they do not go with --driver";
     }
-    return settings->workload->share[BENCH_SCAN] > 0 ? "--driver has no scans" : NULL;
+    return settings->workload->share[BENCH_SCAN] > 0 && strcmp(settings->driver_name, "etcd") != 0
+               ? "--driver has no scans"
+               : NULL;
 }
 
 /* Fill in what depends on other options. NULL, or what does not fit together. */

@@ -22,6 +22,20 @@ expect 0 kvbench run -w a -n 1000 --no-load --closed --operations 2000 --multi 2
 share="$(jq '.run.multi_partition.ok.count / .run.operations' <<<"$out")"
 same "a quarter of them cross" true "$(jq -n "$share > 0.2 and $share < 0.3")"
 
+if command -v etcd >/dev/null && [[ "$(kvbench run --driver etcd --endpoints 127.0.0.1:1 2>&1)" != *"has no driver"* ]]; then
+    say "the same on etcd"
+    etcd --data-dir "$work/etcd" --listen-client-urls http://127.0.0.1:0 --advertise-client-urls http://127.0.0.1:0 \
+        --listen-peer-urls http://127.0.0.1:0 >"$work/etcd.log" 2>&1 &
+    etcd=$!
+    await 30 grep -i 'serving.*client' "$work/etcd.log"
+    at="$(grep -i 'serving.*client' "$work/etcd.log" | grep -om 1 '127.0.0.1:[0-9]*')"
+    expect 0 kvbench run --driver etcd --endpoints "$at" -w e -n 200 --closed --operations 200
+    expect 0 kvbench run --driver etcd --endpoints "$at" -w a -n 20 --value-bytes 100000 --closed --operations 100
+    kill "$etcd"
+    wait "$etcd" 2>/dev/null
+    expect 5 kvbench run --driver etcd --endpoints "$at" -n 500 --no-load
+fi
+
 if command -v redis-server >/dev/null && [[ "$(kvbench run --driver redis --endpoints 127.0.0.1:1 2>&1)" != *"has no driver"* ]]; then
     say "the same on Redis"
     port=

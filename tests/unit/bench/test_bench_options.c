@@ -277,7 +277,7 @@ static void what_is_wrong_is_named(void **state)
                                 "kill 1 (or restart, pause, resume)"},
         {"run --at 10s kill x", "--at \"10s kill x\": must be a time, what to do and a node: 10s "
                                 "kill 1 (or restart, pause, resume)"},
-        {"run --driver etcd", "--driver \"etcd\": must be one of kv redis zookeeper"},
+        {"run --driver other", "--driver \"other\": must be one of kv redis zookeeper etcd"},
         {"run --driver redis", "--driver needs --endpoints"},
         {"run --driver redis --endpoints a:1 -w e", "--driver has no scans"},
         {"run --driver redis --endpoints a:1 --multi 1",
