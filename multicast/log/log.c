@@ -226,7 +226,7 @@ static enum status prune_point(struct log *log, enum failpoint point, struct fil
                                : file_fail(error, poison(log, status), "%s", log->error.text);
 }
 
-enum status log_prune(struct log *log, uint64_t first, struct file_error *error)
+enum status log_give_up(struct log *log, uint64_t first, struct file_error *error)
 {
     KV_ASSERT(first >= log->first && first <= log->segment.number);
     if (first == log->first) {
@@ -242,14 +242,8 @@ enum status log_prune(struct log *log, uint64_t first, struct file_error *error)
         (status = prune_point(log, FAILPOINT_PRUNE_AFTER_RECORD, error)) != STATUS_OK) {
         return status;
     }
-    while (status == STATUS_OK && log->first < first) {
-        status = log_segment_remove(&log->directory, log->first, &log->error);
-        if (status != STATUS_OK) {
-            return file_fail(error, poison(log, status), "%s", log->error.text);
-        }
-        log->first++;
-        log->counters.segments--;
-    }
+    log->counters.segments -= first - log->first;
+    log->first = first;
     return status;
 }
 

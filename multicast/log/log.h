@@ -22,7 +22,7 @@
  *   log_open fails with STATUS_CORRUPT, changes nothing, and error.text names file, offset, groups
  *   if known and what to do. The incarnation rises with every opening, by a batch that also proves
  *   what was recovered.
- * Pruning. log_prune gives up the segments before one of them. A record says so before a file goes, so a segment that is
+ * Pruning. log_give_up gives up the segments before one of them. A record says so before a file goes, so a segment that is
  *   missing is known to have been given up, or it is corruption.
  * Failure. A failed or short write or sync is fatal: the log is poisoned, every later call returns
  *   the same status, and nothing is retried. The node must end (exit status KV_EXIT_DISK in
@@ -105,8 +105,20 @@ uint64_t log_segment_now(const struct log *log);
 uint64_t log_segment_first(const struct log *log);
 
 /* Give up all segments before `first`, which is not below log_segment_first and not above log_segment_now: syncs what was
- * appended, then removes files. Whoever calls it needs no record in them any more. */
-KV_MUST_CHECK enum status log_prune(struct log *log, uint64_t first, struct file_error *error);
+ * appended. Whoever calls it needs no record in them any more.
+ *
+ * Their files stay, so that no batch waits for a removal; a sweep takes them away, and keeps up to
+ * `spares` (LOG_SPARES_MAX at most) to be written over as later segments, which need no zeros then.
+ *
+ * log_sweep_begin is false if there is nothing to do. log_sweep_run may be called by another thread, beside all calls but log_close and
+ * those of a sweep. log_sweep_end tells how it went; a failure poisons the log. */
+KV_MUST_CHECK enum status log_give_up(struct log *log, uint64_t first, struct file_error *error);
+bool log_sweep_begin(struct log *log, uint32_t spares);
+void log_sweep_run(struct log *log);
+KV_MUST_CHECK enum status log_sweep_end(struct log *log, struct file_error *error);
+
+/* As many segments as large values fill while one checkpoint is written. */
+#define LOG_SPARES_MAX 4
 
 /* Bytes of one batch, its header included: several of the largest entries. */
 #define LOG_BATCH_BYTES_MAX (16u * 1024 * 1024)

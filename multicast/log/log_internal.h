@@ -4,6 +4,7 @@
  * log_meta.c     the directory: lock, META, list of segments, first creation
  * log_segment.c  write: make segments, fill them with zeros ahead, place a batch, switch
  * log_recover.c  read: walk over all batches, judge what does not continue the chain, cut
+ * log_sweep.c    what becomes of segments that were given up
  * log_verify.c   the same walk for a person, changing nothing */
 #ifndef KV_LOG_LOG_INTERNAL_H
 #define KV_LOG_LOG_INTERNAL_H
@@ -30,7 +31,8 @@ struct log_segment {
     uint64_t number;
     uint64_t capacity;
     uint64_t position; /* where the next batch goes; a block behind it always fits, for the seal */
-    uint64_t filled;   /* bytes of the file; zeros behind position */
+    uint64_t
+        filled; /* bytes of the file; behind position zeros, or what it had as an older segment */
     struct file_path path;
 };
 
@@ -65,6 +67,21 @@ struct log_reader {
     kv_slice records; /* of the batch, not yet returned */
 };
 
+/* Segments that were given up and are kept as NNNNNNNN.new, which no opening of the log leaves. */
+struct log_spares {
+    uint64_t numbers[LOG_SPARES_MAX];
+    uint32_t count;
+};
+
+/* All that the thread of a sweep changes. */
+struct log_sweep {
+    uint64_t from, to; /* segments that were given up and still have their files */
+    uint32_t keep;     /* so many of them become spares */
+    struct log_spares surplus;
+    enum status status;
+    struct file_error error;
+};
+
 struct log {
     struct log_directory directory;
     uint64_t segment_bytes; /* of new segments */
@@ -80,6 +97,8 @@ struct log {
     struct kv_buffer batch; /* room for the header, then the records appended since the last sync */
     uint32_t record_count;
     struct log_reader reader;
+    struct log_spares spares;
+    struct log_sweep sweep;
     struct log_counters counters;
 };
 
@@ -118,17 +137,17 @@ enum status log_wal_path(const struct log_directory *directory, struct file_path
 enum status log_segment_is_unused(struct file_io *io, const char *path, bool *ret,
                                   struct file_error *error);
 
-/* Remove a segment, and make that durable. */
-enum status log_segment_remove(const struct log_directory *directory, uint64_t number,
+/* Remove a segment, or turn it into a spare, and make that durable. */
+enum status log_segment_remove(const struct log_directory *directory, uint64_t number, bool spare,
                                struct file_error *error);
 
 /* Bytes by which a segment grows: a sixty-fourth. */
 uint64_t log_fill_step(uint64_t capacity);
 
-/* Make a segment, durable with its directory entry, and open it. */
+/* Make a segment, durable with its directory entry, and open it. Out of this spare; 0: a new file. */
 enum status log_segment_create(const struct log_directory *directory,
-                               const struct log_segment_header *header, struct log_segment *ret,
-                               struct file_error *error);
+                               const struct log_segment_header *header, uint64_t spare,
+                               struct log_segment *ret, struct file_error *error);
 
 /* Write a batch without records. flags: OPENING or CLOSING. */
 enum status log_write_mark(struct log *log, uint32_t flags, struct file_error *error);

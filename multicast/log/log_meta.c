@@ -243,7 +243,7 @@ static enum status create_log(struct log_directory *directory, const struct log_
         .first_sequence = 1,
     };
     struct log_segment segment;
-    status = log_segment_create(directory, &header, &segment, error);
+    status = log_segment_create(directory, &header, /* spare */ 0, &segment, error);
     if (status != STATUS_OK) {
         return status;
     }

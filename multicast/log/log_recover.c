@@ -218,12 +218,16 @@ struct proof {
     uint64_t number;   /* of the segment */
     uint64_t offset;
     uint64_t end; /* behind the last byte that is not zero; 0 if there is none */
+    uint64_t
+        begun_end; /* behind the last batch whose header is not older than the one looked for */
+    bool recycled; /* there are batches of a segment that the file was before */
 };
 
 /* Look at every block of a segment from a position on. */
 static enum status search_segment(const struct log_directory *directory,
                                   const struct log_segment *segment, uint64_t from,
-                                  uint64_t sequence, struct proof *ret, struct file_error *error)
+                                  uint64_t first_sequence, uint64_t sequence, struct proof *ret,
+                                  struct file_error *error)
 {
     struct kv_buffer buffer = {0};
     enum status status = STATUS_OK;
@@ -243,10 +247,15 @@ static enum status search_segment(const struct log_directory *directory,
             for (ret->end = block; buffer.data[i + ret->end - 1] == 0; ret->end--) {
             }
             ret->end += offset + i;
-            if (!ret->found &&
-                log_batch_header_decode(&directory->identity, kv_slice_of(buffer.data + i, block),
-                                        &header) &&
-                header.durable >= sequence) {
+            if (!log_batch_header_decode(&directory->identity, kv_slice_of(buffer.data + i, block),
+                                         &header)) {
+                continue;
+            }
+            ret->recycled = ret->recycled || header.sequence < first_sequence;
+            if (header.sequence >= sequence) {
+                ret->begun_end = offset + i + LOG_BATCH_HEADER_BYTES + header.payload_bytes;
+            }
+            if (!ret->found && header.durable >= sequence) {
                 ret->found = true;
                 ret->sequence = header.sequence;
                 ret->number = segment->number;
@@ -291,22 +300,27 @@ static enum status judge(const struct log_directory *directory, struct log_scan 
     struct proof proof;
     struct log_batch_header header;
     enum log_batch_state state;
-    enum status status = search_segment(directory, segment, scan->position, missing, &proof, error);
-    scan->torn_bytes = proof.end > scan->position ? proof.end - scan->position : 0;
+    enum status status =
+        search_segment(directory, segment, scan->position, scan->headers[index].first_sequence,
+                       missing, &proof, error);
+    const uint64_t end = proof.recycled ? proof.begun_end : proof.end;
+    scan->torn_bytes = end > scan->position ? end - scan->position : 0;
     for (size_t i = index + 1; status == STATUS_OK && !proof.found && i < scan->segment_count;
          i++) {
         /* A segment is made when all batches up to the seal before it are durable, and used when
          * that seal is durable too. */
         const struct log_segment_header *later = &scan->headers[i];
         if (later->durable >= missing || later->first_sequence != missing + 1) {
-            proof = (struct proof){true, later->first_sequence, later->number, 0, 0};
+            proof = (struct proof){
+                .found = true, .sequence = later->first_sequence, .number = later->number};
             break;
         }
         struct log_segment_header unused;
         struct log_segment other;
         status = log_segment_open(directory, later->number, FILE_READ, &other, &unused, error);
         if (status == STATUS_OK) {
-            status = search_segment(directory, &other, LOG_BLOCK_BYTES, missing, &proof, error);
+            status = search_segment(directory, &other, LOG_BLOCK_BYTES, later->first_sequence,
+                                    missing, &proof, error);
             file_close(directory->io, &other.handle);
             scan->leftover = true;
         }
@@ -476,7 +490,7 @@ static enum status cut(struct log *log, const struct log_scan *scan, struct file
         }
     }
     if (status == STATUS_OK && scan->torn_bytes > 0) {
-        /* To the end of the file, which is never far: it is filled only a step ahead. */
+        /* To the end of the file: a step ahead, or all of a recycled one. */
         status = file_write_zeros(directory->io, log->segment.handle, log->segment.path.text,
                                   scan->position, scan->file_bytes, error);
         status = status != STATUS_OK
@@ -491,7 +505,8 @@ static enum status finish_prune(struct log *log, uint64_t first, uint64_t begin,
                                 struct file_error *error)
 {
     for (; first < begin; first++) {
-        const enum status status = log_segment_remove(&log->directory, first, error);
+        const enum status status =
+            log_segment_remove(&log->directory, first, /* spare */ false, error);
         if (status != STATUS_OK) {
             return status;
         }
@@ -511,7 +526,7 @@ static enum status adopt(struct log *log, const struct log_scan *scan, struct fi
     log->segment.position = scan->position;
     log->chain = scan->chain;
     log->durable = scan->chain.sequence;
-    log->first = scan->begin;
+    log->first = log->sweep.from = scan->begin;
     log->reader.last_sequence = scan->chain.sequence;
     log->reader.segment.number = scan->begin - 1;
     if (scan->begin > 1) {

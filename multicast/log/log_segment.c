@@ -14,6 +14,8 @@
  * 4. When a batch does not fit, the next segment is made, and only then a last batch without
  *    records, the seal, says in the old one that the log goes on there. So a lost last segment is
  *    noticed. A segment that no seal leads to is not used yet.
+ * 5. A spare takes the place of a new file. Its old batches stay behind the writing position: their
+ *    sequences are lower than any of this segment, so they continue and prove nothing (L3).
  *
  *   switch:  make N+1, durable -> write the seal into N, sync -> write into N+1
  *
@@ -25,6 +27,9 @@
 
 /* Steps in which a segment is filled with zeros: 1 MiB each at LOG_SEGMENT_BYTES. */
 #define SEGMENT_FILL_STEPS 64
+
+/* From this size on, writing a batch's bytes twice costs more than the metadata of a file that grows. */
+#define UNFILLED_BATCH_BYTES_MIN (256u * 1024)
 
 uint64_t log_fill_step(uint64_t capacity)
 {
@@ -42,9 +47,13 @@ static enum status segment_write_header(struct file_io *io, const struct log_seg
         return status;
     }
     uint64_t filled = LOG_BLOCK_BYTES + log_fill_step(header->capacity);
-    segment->filled = filled < header->capacity ? filled : header->capacity;
-    status = file_write_zeros(io, segment->handle, segment->path.text, LOG_BLOCK_BYTES,
-                              segment->filled, error);
+    filled = filled < header->capacity ? filled : header->capacity;
+    status = file_size(io, segment->handle, segment->path.text, &segment->filled, error);
+    if (status == STATUS_OK && segment->filled < filled) {
+        status = file_write_zeros(io, segment->handle, segment->path.text, segment->filled, filled,
+                                  error);
+        segment->filled = filled;
+    }
     status = status != STATUS_OK
                  ? status
                  : file_failpoint(FAILPOINT_SEGMENT_BEFORE_SYNC, segment->path.text, error);
@@ -52,8 +61,8 @@ static enum status segment_write_header(struct file_io *io, const struct log_seg
 }
 
 enum status log_segment_create(const struct log_directory *directory,
-                               const struct log_segment_header *header, struct log_segment *ret,
-                               struct file_error *error)
+                               const struct log_segment_header *header, uint64_t spare,
+                               struct log_segment *ret, struct file_error *error)
 {
     struct file_io *io = directory->io;
     struct file_path wal;
@@ -67,12 +76,12 @@ enum status log_segment_create(const struct log_directory *directory,
     enum status status;
     if ((status = log_wal_path(directory, &wal, error)) != STATUS_OK ||
         (status = log_segment_path(directory, header->number, true, &path, error)) != STATUS_OK ||
-        (status = log_segment_path(directory, header->number, false, &segment.path, error)) !=
-            STATUS_OK ||
+        (status = log_segment_path(directory, spare != 0 ? spare : header->number, false,
+                                   &segment.path, error)) != STATUS_OK ||
         (status = file_failpoint(FAILPOINT_SEGMENT_BEFORE_CREATE, segment.path.text, error)) !=
             STATUS_OK ||
-        (status = file_open(io, segment.path.text, FILE_CREATE, &segment.handle, error)) !=
-            STATUS_OK) {
+        (status = file_open(io, segment.path.text, spare != 0 ? FILE_WRITE : FILE_CREATE,
+                            &segment.handle, error)) != STATUS_OK) {
         return status;
     }
     if ((status = segment_write_header(io, header, &segment, error)) != STATUS_OK ||
@@ -89,16 +98,19 @@ enum status log_segment_create(const struct log_directory *directory,
     return STATUS_OK;
 }
 
-enum status log_segment_remove(const struct log_directory *directory, uint64_t number,
+enum status log_segment_remove(const struct log_directory *directory, uint64_t number, bool spare,
                                struct file_error *error)
 {
+    struct file_path kept;
     struct file_path wal;
     struct file_path path;
     enum status status;
     if ((status = log_wal_path(directory, &wal, error)) != STATUS_OK ||
         (status = log_segment_path(directory, number, true, &path, error)) != STATUS_OK ||
         (status = file_failpoint(FAILPOINT_PRUNE_BEFORE_UNLINK, path.text, error)) != STATUS_OK ||
-        (status = file_unlink(directory->io, path.text, error)) != STATUS_OK ||
+        (status = log_segment_path(directory, number, false, &kept, error)) != STATUS_OK ||
+        (status = spare ? file_rename(directory->io, path.text, kept.text, error)
+                        : file_unlink(directory->io, path.text, error)) != STATUS_OK ||
         (status = file_failpoint(FAILPOINT_PRUNE_AFTER_UNLINK, path.text, error)) != STATUS_OK ||
         (status = file_sync_directory(directory->io, wal.text, error)) != STATUS_OK) {
         return status;
@@ -113,7 +125,7 @@ static enum status segment_fill(struct log *log, uint64_t end, struct file_error
     struct log_segment *segment = &log->segment;
     uint64_t step = log_fill_step(segment->capacity);
     uint64_t target = end + step < segment->capacity ? end + step : segment->capacity;
-    if (segment->filled >= target) {
+    if (segment->filled >= target || end - segment->position >= UNFILLED_BATCH_BYTES_MIN) {
         return STATUS_OK;
     }
     uint64_t from = segment->filled > end ? segment->filled : end;
@@ -247,7 +259,8 @@ static enum status segment_switch(struct log *log, uint64_t need, uint32_t flags
         .previous_hash = seal.hash,
     };
     struct log_segment next;
-    status = log_segment_create(directory, &header, &next, error);
+    const uint64_t spare = log->spares.count > 0 ? log->spares.numbers[--log->spares.count] : 0;
+    status = log_segment_create(directory, &header, spare, &next, error);
     if (status != STATUS_OK) {
         return status;
     }

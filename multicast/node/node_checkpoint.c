@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "multicast/node/node_internal.h"
+#include "multicast/node/node_stagger.h"
 #include "multicast/wire/codec.h"
 
 /* A checkpoint that could not be written is tried again after this time: the disk may have room then. */
@@ -17,6 +18,9 @@
 
 /* A quiet member's few entries would keep all segments of the log behind them: when there are so many, it writes one, too. */
 #define SEGMENTS_BEHIND_MAX 2
+
+/* With so many periods of log to write, a checkpoint no longer gives way to commands: memory would grow without end. */
+#define PERIODS_BEHIND_MAX 2
 
 /* ---- Marks ----
  *
@@ -95,8 +99,14 @@ static bool is_due(const struct node *node, const struct node_member *member)
     const bool pins =
         first != UINT64_MAX && log_segment_now(node->log) >= first + SEGMENTS_BEHIND_MAX;
     const uint64_t pause_us = node->space.is_low ? CHECKPOINT_LOW_US : node->settings.checkpoint_us;
-    return cut->wanted || pins || cut->log_bytes >= node->settings.checkpoint_bytes ||
-           (cut->log_bytes > 0 && kv_instant_reached(kv_instant_add(cut->at, pause_us), node->now));
+    const uint64_t period = node->settings.checkpoint_bytes;
+    const uint64_t lead = node_stagger_lead(raft_config(raft), node->self, period);
+    const uint64_t lead_us =
+        cut->count > 0 ? 0 : node_stagger_lead(raft_config(raft), node->self, pause_us);
+    return cut->wanted || pins ||
+           node_stagger_is_due(lead, period, cut->log_bytes_before, cut->log_bytes) ||
+           (cut->log_bytes > 0 &&
+            kv_instant_reached(kv_instant_add(cut->at, pause_us - lead_us), node->now));
 }
 
 void node_checkpoint_freeze(struct node *node, struct node_member *member)
@@ -111,6 +121,8 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
     kv_buffer_close(&order);
     kv_buffer_close(&mark);
     cut->wanted = false;
+    cut->hurries = true;
+    cut->log_bytes_before += cut->log_bytes;
     cut->at = node->now;
     cut->log_bytes = 0;
 }
@@ -119,7 +131,10 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 {
     struct node_cut *cut = &member->cut;
     if (is_due(node, member)) {
+        const bool hurries = cut->wanted || node->space.is_low ||
+                             cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;
         node_checkpoint_freeze(node, member);
+        cut->hurries = hurries;
         node_writer_start(node, member, NODE_JOB_WRITE);
     } else if (cut->shrinks && member->application.ops->shrink != NULL &&
                !node_backup_holds(node, member)) {
@@ -249,7 +264,7 @@ void node_checkpoint_prune(struct node *node)
     }
     struct file_error error = {{0}};
     if (status == STATUS_OK) {
-        status = log_prune(node->log, first, &error);
+        status = log_give_up(node->log, first, &error);
     }
     if (status != STATUS_OK) {
         node->failure = status;

@@ -15,10 +15,12 @@ struct node_member;
 
 /* A member's checkpoints. */
 struct node_cut {
-    kv_index last;                    /* of the last one that is durable */
-    kv_instant at;                    /* when it, or the node, began */
-    uint64_t log_bytes;               /* appended since */
-    bool wanted;                      /* somebody has asked for one */
+    kv_index last;             /* of the last one that is durable */
+    kv_instant at;             /* when it, or the node, began */
+    uint64_t log_bytes;        /* appended since */
+    uint64_t log_bytes_before; /* appended before, in this life */
+    bool hurries;              /* somebody waits for the one under way, or they do not keep up */
+    bool wanted;               /* somebody has asked for one */
     struct raft_snapshot_point point; /* of the one that is under way, or was last */
     kv_instant not_before;            /* the last one failed */
     kv_instant scrub_at;              /* when it is read through next */

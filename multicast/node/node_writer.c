@@ -4,9 +4,22 @@
  *   free -> running -> done -> free     `running` is the thread's, the others are the node's */
 #include "multicast/node/node_writer.h"
 
+#include <malloc.h>
 #include <pthread.h>
+#include <unistd.h>
 
 #include "multicast/node/node_internal.h"
+
+/* Of a thread whose job can wait: it gets a tenth of a CPU that the node's thread wants, too. */
+#define GENTLE_NICENESS 10
+
+/* A node is at rest when it has written no checkpoint for so long, and holds so little log. Only then is free memory given back: that
+ * stops all who allocate, and a busy node would need it again. */
+#define REST_US            15000000
+#define REST_LOG_BYTES_MAX (1024 * 1024)
+
+/* Spare segments are kept only while the disk has so much above its reserve. */
+#define SPARES_FREE_BYTES_MIN (UINT64_C(4) * LOG_SPARES_MAX * LOG_SEGMENT_BYTES)
 
 enum writer_state { WRITER_FREE, WRITER_RUNNING, WRITER_DONE, WRITER_END };
 
@@ -17,15 +30,25 @@ struct node_writer {
     enum writer_state state;
     enum node_job job;
     struct node_member *member;
+    bool gentle;
     enum status result; /* DONE */
+    struct log *log;
+    kv_instant trim_at;
 };
 
-static enum status run_job(enum node_job job, struct node_member *member)
+static enum status run_job(const struct node_writer *writer)
 {
-    const struct node_application *application = &member->application;
-    switch (job) {
+    struct node_member *member = writer->member;
+    const struct node_application *application = member == NULL ? NULL : &member->application;
+    switch (writer->job) {
     case NODE_JOB_NONE:
         break;
+    case NODE_JOB_PRUNE:
+        log_sweep_run(writer->log);
+        return STATUS_OK;
+    case NODE_JOB_TRIM:
+        (void)malloc_trim(0);
+        return STATUS_OK;
     case NODE_JOB_WRITE:
         return application->ops->write(application->state);
     case NODE_JOB_SCRUB:
@@ -45,6 +68,25 @@ static enum status run_job(enum node_job job, struct node_member *member)
     KV_UNREACHABLE();
 }
 
+static void *run_niced(void *context)
+{
+    struct node_writer *writer = context;
+    (void)!nice(GENTLE_NICENESS); /* on Linux: of this thread */
+    writer->result = run_job(writer);
+    return NULL;
+}
+
+/* A gentle job has a thread of its own, since none gets its priority back without privileges. */
+static void run_as_wanted(struct node_writer *writer)
+{
+    pthread_t thread;
+    if (writer->gentle && pthread_create(&thread, NULL, run_niced, writer) == 0) {
+        pthread_join(thread, NULL);
+    } else {
+        writer->result = run_job(writer);
+    }
+}
+
 static void *run_writer(void *context)
 {
     struct node_writer *writer = context;
@@ -54,12 +96,9 @@ static void *run_writer(void *context)
             pthread_cond_wait(&writer->changed, &writer->mutex);
             continue;
         }
-        const enum node_job job = writer->job;
-        struct node_member *member = writer->member;
         pthread_mutex_unlock(&writer->mutex);
-        const enum status result = run_job(job, member);
+        run_as_wanted(writer);
         pthread_mutex_lock(&writer->mutex);
-        writer->result = result;
         writer->state = WRITER_DONE;
         pthread_cond_broadcast(&writer->changed);
     }
@@ -87,6 +126,8 @@ void node_writer_open(struct node *node)
         return;
     }
     node->writer = kv_alloc_zero(1, sizeof *node->writer);
+    node->writer->log = node->log;
+    node->writer->trim_at = KV_INSTANT_NEVER;
     pthread_mutex_init(&node->writer->mutex, NULL);
     pthread_cond_init(&node->writer->changed, NULL);
     const int failed = pthread_create(&node->writer->thread, NULL, run_writer, node->writer);
@@ -130,6 +171,7 @@ void node_writer_start(struct node *node, struct node_member *member, enum node_
     pthread_mutex_lock(&writer->mutex);
     KV_ASSERT(writer->state == WRITER_FREE);
     writer->job = job;
+    writer->gentle = job == NODE_JOB_WRITE && !member->cut.hurries;
     writer->member = member;
     writer->state = WRITER_RUNNING;
     pthread_cond_broadcast(&writer->changed);
@@ -155,6 +197,13 @@ static void on_done(struct node *node)
         node_checkpoint_on_scrubbed(node, member, result);
         return;
     case NODE_JOB_SWEEP:
+        writer->trim_at = kv_instant_add(node->now, REST_US);
+        return;
+    case NODE_JOB_PRUNE:
+        node->failure = log_sweep_end(node->log, &node->failure_text);
+        return;
+    case NODE_JOB_TRIM:
+        writer->trim_at = KV_INSTANT_NEVER;
         return;
     case NODE_JOB_SHRINK:
         node_checkpoint_on_shrunk(node, member, result);
@@ -168,6 +217,22 @@ static void on_done(struct node *node)
     case NODE_JOB_BACKUP:
         node_backup_on_dumped(node, member, result);
         return;
+    }
+}
+
+/* The jobs of the node as a whole. */
+static void maybe_tidy(struct node *node)
+{
+    const bool roomy =
+        node->space.free_bytes >= node->settings.reserve_bytes + SPARES_FREE_BYTES_MIN;
+    if (!node_writer_is_free(node)) {
+        return;
+    }
+    if (log_sweep_begin(node->log, roomy ? LOG_SPARES_MAX : 0)) {
+        node_writer_start(node, /* member */ NULL, NODE_JOB_PRUNE);
+    } else if (kv_instant_reached(node->writer->trim_at, node->now) &&
+               node->entry_bytes <= REST_LOG_BYTES_MAX) {
+        node_writer_start(node, /* member */ NULL, NODE_JOB_TRIM);
     }
 }
 
@@ -187,6 +252,7 @@ void node_writer_turn(struct node *node)
         node_backup_begin_due(node,
                               &node->members[i]); /* first: their live layers grow meanwhile */
     }
+    maybe_tidy(node);
     for (uint32_t i = 0; i < node->member_count && node_writer_is_free(node); i++) {
         /* In turn: a busy member must not keep the others from theirs. */
         struct node_member *member = &node->members[(node->writer_next + i) % node->member_count];

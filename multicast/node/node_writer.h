@@ -15,6 +15,8 @@ struct node_writer;
 
 enum node_job {
     NODE_JOB_NONE,
+    NODE_JOB_PRUNE,   /* files of the log that were given up; of no member */
+    NODE_JOB_TRIM,    /* free memory goes back to the system; of no member */
     NODE_JOB_WRITE,   /* a checkpoint                                  node_checkpoint.c */
     NODE_JOB_SCRUB,   /* read it through */
     NODE_JOB_SWEEP,   /* what the checkpoint before has left */

@@ -313,6 +313,7 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
     case RAFT_EVENT_TRANSFER:
         return raft_on_transfer(raft, event->node);
     case RAFT_EVENT_FLUSH:
+        raft_log_sweep(&raft->log);
         raft_flush(raft);
         return STATUS_OK;
     case RAFT_EVENT_SNAPSHOT_SAVED:

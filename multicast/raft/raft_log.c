@@ -8,6 +8,22 @@
  * never again. */
 #define RAFT_LOG_SLOTS_MIN 64
 
+/* Dropped entries are freed in so many slices, which a quiet group has within seconds; and so many take some microseconds. */
+#define RAFT_LOG_SLICES    128
+#define RAFT_LOG_SLICE_MIN 256
+
+static void raft_log_free_dropped(struct raft_log *log, uint64_t most)
+{
+    for (; most > 0 && log->dropped > 0; most--) {
+        wire_entry_drop(&raft_log_slot(log, log->base.value - --log->dropped)->entry);
+    }
+}
+
+void raft_log_sweep(struct raft_log *log)
+{
+    raft_log_free_dropped(log, log->slice);
+}
+
 void raft_log_init(struct raft_log *log)
 {
     *log = (struct raft_log){.capacity = RAFT_LOG_SLOTS_MIN};
@@ -16,6 +32,7 @@ void raft_log_init(struct raft_log *log)
 
 void raft_log_close(struct raft_log *log)
 {
+    raft_log_free_dropped(log, UINT64_MAX);
     for (uint64_t i = log->base.value + 1; i <= log->last.value; i++) {
         wire_entry_drop(&raft_log_slot(log, i)->entry);
     }
@@ -40,6 +57,7 @@ void raft_log_append(struct raft_log *log, struct wire_entry *entry, uint64_t se
     KV_ASSERT(entry->index.value == log->last.value + 1);
     KV_ASSERT(entry->term.value >= raft_log_term(log, log->last).value);
     KV_ASSERT(entry->reach.value >= raft_log_reach(log, log->last).value); /* R10 */
+    raft_log_free_dropped(log, 1); /* the oldest: it may have the slot */
     if (log->last.value - log->base.value == log->capacity) {
         raft_log_grow(log);
     }
@@ -63,10 +81,10 @@ void raft_log_truncate(struct raft_log *log, kv_index from)
 void raft_log_drop_prefix(struct raft_log *log, kv_index index, kv_term term, kv_clock reach)
 {
     KV_ASSERT(index.value >= log->base.value && index.value <= log->last.value);
-    for (uint64_t i = log->base.value + 1; i <= index.value; i++) {
-        wire_entry_drop(&raft_log_slot(log, i)->entry);
-    }
+    log->dropped += index.value - log->base.value;
+    log->slice = RAFT_LOG_SLICE_MIN + log->dropped / RAFT_LOG_SLICES;
     log->base = index;
+    raft_log_sweep(log);
     log->base_term = term;
     log->base_reach = reach;
     if (log->durable.value < index.value) {
@@ -76,6 +94,7 @@ void raft_log_drop_prefix(struct raft_log *log, kv_index index, kv_term term, kv
 
 void raft_log_reset(struct raft_log *log, kv_index index, kv_term term, kv_clock reach)
 {
+    raft_log_free_dropped(log, UINT64_MAX);
     for (uint64_t i = log->base.value + 1; i <= log->last.value; i++) {
         wire_entry_drop(&raft_log_slot(log, i)->entry);
     }

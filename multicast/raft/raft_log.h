@@ -26,6 +26,8 @@ struct raft_log {
     kv_clock base_reach;
     kv_index last;
     kv_index durable;
+    uint64_t dropped; /* entries up to the base that are still in their slots */
+    uint64_t slice;   /* of them, freed at once */
     uint64_t
         truncations; /* since the start; tells the invariant checks that a suffix was removed */
 };
@@ -42,6 +44,9 @@ void raft_log_truncate(struct raft_log *log, kv_index from);
 
 /* A snapshot covers the log up to `index`: drop the entries up to there, keep those above. */
 void raft_log_drop_prefix(struct raft_log *log, kv_index index, kv_term term, kv_clock reach);
+
+/* Free some of the entries that were dropped: hundreds of thousands at once would stop the thread for tens of milliseconds. */
+void raft_log_sweep(struct raft_log *log);
 
 /* A snapshot replaces the whole log. */
 void raft_log_reset(struct raft_log *log, kv_index index, kv_term term, kv_clock reach);

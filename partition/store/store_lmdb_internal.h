@@ -80,7 +80,6 @@ struct store_lmdb_write {
     MDB_txn *txn;
     enum status failure; /* the first one */
     struct store_lmdb_head head;
-    struct kv_buffer record; /* scratch */
 };
 
 /* ---- store_lmdb.c ---- */
@@ -143,9 +142,8 @@ enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
 
 /* ---- store_lmdb_record.c ---- */
 
-/* The value of a record; *ret is cleared first. */
-void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice value,
-                              struct kv_buffer *ret);
+/* The value of a record; ret has STORE_LMDB_RECORD_OVERHEAD + value.size bytes. */
+void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice value, uint8_t *ret);
 
 /* A record as a row, which borrows from it. CORRUPT: it is not what was written. */
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret);

@@ -7,17 +7,17 @@
 
 #include "partition/store/store_lmdb_internal.h"
 
-void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice value,
-                              struct kv_buffer *ret)
+void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice value, uint8_t *ret)
 {
     const uint64_t words[] = {htole64(hash), htole64(version.clock.value)};
     const uint16_t group = htole16(version.group.value);
     _Static_assert(sizeof(words) + sizeof(group) == STORE_LMDB_RECORD_OVERHEAD,
                    "as the limit says");
-    kv_buffer_clear(ret);
-    kv_buffer_append(ret, words, sizeof(words));
-    kv_buffer_append(ret, &group, sizeof(group));
-    kv_buffer_append(ret, value.data, value.size);
+    memcpy(ret, words, sizeof(words));
+    memcpy(ret + sizeof(words), &group, sizeof(group));
+    if (value.size > 0) {
+        memcpy(ret + STORE_LMDB_RECORD_OVERHEAD, value.data, value.size);
+    }
 }
 
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret)

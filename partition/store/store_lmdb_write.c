@@ -77,9 +77,13 @@ static int write_record(struct store_lmdb_write *write, uint32_t table, kv_slice
                         kv_timestamp version, kv_slice value, unsigned flags)
 {
     MDB_val at = store_lmdb_val(key);
-    store_lmdb_record_encode(hash, version, value, &write->record);
-    MDB_val record = store_lmdb_val(kv_buffer_slice(&write->record));
-    return mdb_put(write->txn, write->handles.tables[table], &at, &record, flags);
+    MDB_val record = {.mv_size = STORE_LMDB_RECORD_OVERHEAD + value.size};
+    const int code =
+        mdb_put(write->txn, write->handles.tables[table], &at, &record, flags | MDB_RESERVE);
+    if (code == MDB_SUCCESS) {
+        store_lmdb_record_encode(hash, version, value, record.mv_data);
+    }
+    return code;
 }
 
 static enum status write_row(struct store_lmdb_write *write, uint32_t table,
@@ -212,7 +216,7 @@ static void write_close(struct store_lmdb_write **write)
         mdb_env_close((*write)->env);
     }
     pthread_mutex_unlock(&(*write)->lmdb->writing);
-    kv_buffer_close(&(*write)->record);
+
     kv_free(*write);
     *write = NULL;
 }

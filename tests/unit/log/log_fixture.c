@@ -167,7 +167,11 @@ enum status fixture_append(struct log_fixture *fixture, uint8_t life)
 enum status fixture_prune(struct log_fixture *fixture, uint64_t first)
 {
     fixture->begin_next = first;
-    const enum status status = log_prune(fixture->log, first, &fixture->error);
+    enum status status = log_give_up(fixture->log, first, &fixture->error);
+    if (status == STATUS_OK && log_sweep_begin(fixture->log, fixture->spares)) {
+        log_sweep_run(fixture->log);
+        status = log_sweep_end(fixture->log, &fixture->error);
+    }
     if (status == STATUS_OK) {
         fixture->begin = first;
         assert_int_equal(log_segment_first(fixture->log), first);

@@ -27,6 +27,7 @@ struct log_fixture {
     uint64_t segments[FIXTURE_RECORDS_MAX]; /* that they stand in */
     uint64_t begin;                         /* segments before it were given up, 0: none */
     uint64_t begin_next;                    /* or before this one: nobody knows after a crash */
+    uint32_t spares;                        /* that fixture_prune keeps */
 };
 
 /* In memory. segment_bytes 0: as in production. */

@@ -43,6 +43,7 @@ static enum status run(struct log_fixture *fixture, uint8_t life, int batches)
     for (int i = 0; status == STATUS_OK && i < batches; i++) {
         status = fixture_batch(fixture, life, (size_t)kv_prng_between(&prng, 1, 4));
         if (status == STATUS_OK && i % 11 == 10) {
+            fixture->spares = 1; /* so that some files are removed and some are used again */
             status = fixture_prune(
                 fixture, log_segment_now(fixture->log) -
                              (log_segment_now(fixture->log) > log_segment_first(fixture->log)));
@@ -272,6 +273,41 @@ static void test_without_syncs_a_power_cut_leaves_a_beginning_of_the_log(void **
     }
 }
 
+static bool has_file(struct log_fixture *fixture, const char *path)
+{
+    size_t size;
+    return file_io_fault_bytes(fixture->fault, path, &size) != NULL;
+}
+
+static void fill_until(struct log_fixture *fixture, uint64_t segment)
+{
+    while (log_segment_now(fixture->log) < segment) {
+        assert_int_equal(fixture_batch(fixture, 1, 1), STATUS_OK);
+    }
+}
+
+static void test_what_a_recycled_file_had_is_neither_read_nor_taken_for_a_torn_tail(void **state)
+{
+    (void)state;
+    struct log_fixture fixture;
+    fixture_init(&fixture, 1, 4 * CRASH_SEGMENT_BYTES);
+    assert_int_equal(run(&fixture, 1, 0), STATUS_OK);
+    fill_until(&fixture, 4);
+    fixture.spares = 2;
+    assert_int_equal(fixture_prune(&fixture, 4), STATUS_OK);
+    assert_true(has_file(&fixture, "/data/wal/00000002.new"));
+    assert_false(has_file(&fixture, "/data/wal/00000003.new"));
+    fill_until(&fixture, 5);
+    assert_false(has_file(&fixture, "/data/wal/00000002.new"));
+    fixture.spares = 0; /* as on a disk that gets full */
+    assert_int_equal(fixture_prune(&fixture, 4), STATUS_OK);
+    assert_false(has_file(&fixture, "/data/wal/00000001.new"));
+    fixture_kill(&fixture);
+    check_recovery(&fixture);
+    assert_int_equal(log_counters(fixture.log).cut_bytes, 0);
+    fixture_close(&fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -284,6 +320,7 @@ int main(void)
         cmocka_unit_test(
             test_a_failed_sync_is_not_believed_after_a_restart_because_the_cache_shows_it),
         cmocka_unit_test(test_without_syncs_a_power_cut_leaves_a_beginning_of_the_log),
+        cmocka_unit_test(test_what_a_recycled_file_had_is_neither_read_nor_taken_for_a_torn_tail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,6 +10,7 @@
 #include "multicast/base/prng.h"
 #include "multicast/node/node_checkpoint.h"
 #include "multicast/node/node_retention.h"
+#include "multicast/node/node_stagger.h"
 
 #define RUNS    300
 #define RECORDS 200
@@ -76,11 +77,31 @@ static void a_mark_comes_back_as_it_was_and_nothing_else_is_one(void **state)
     kv_buffer_close(&mark);
 }
 
+static void
+test_members_take_turns_at_checkpoints_also_behind_one_that_all_were_asked_for(void **state)
+{
+    (void)state;
+    const struct wire_config members = {3, {{{4}, true}, {{7}, true}, {{9}, true}}};
+    uint64_t last[3] = {0};
+    for (uint64_t bytes = 1; bytes <= 300; bytes++) {
+        unsigned writing = 0;
+        for (uint32_t i = 0; i < 3; i++) {
+            const uint64_t lead = node_stagger_lead(&members, members.members[i].node, 30);
+            const bool due = node_stagger_is_due(lead, 30, last[i], bytes - last[i]);
+            writing += due;
+            last[i] = due || bytes == 95 ? bytes : last[i];
+        }
+        assert_int_equal(writing, bytes % 10 == 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_first_needed_segment_is_that_of_the_first_needed_entry),
         cmocka_unit_test(a_mark_comes_back_as_it_was_and_nothing_else_is_one),
+        cmocka_unit_test(
+            test_members_take_turns_at_checkpoints_also_behind_one_that_all_were_asked_for),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -137,6 +137,32 @@ static void the_last_index_of_a_term_is_found_as_by_a_linear_search(void **state
     raft_log_close(&log);
 }
 
+static void test_a_long_prefix_is_freed_in_slices_while_its_slots_are_used_again(void **state)
+{
+    (void)state;
+    enum { DROPPED = 4096, ALL = 5000 };
+    static struct wire_entry *entries[ALL];
+    struct raft_log log;
+    raft_log_init(&log);
+    for (uint64_t i = 0; i < ALL; i++) {
+        if (i == DROPPED) {
+            raft_log_drop_prefix(&log, (kv_index){i}, (kv_term){0}, (kv_clock){0});
+        }
+        entries[i] = wire_entry_new(WIRE_ENTRY_NOOP, (kv_slice){0});
+        entries[i]->index.value = i + 1;
+        raft_log_append(&log, entries[i], 0);
+    }
+    assert_int_equal(entries[DROPPED - 1]->references, 2);
+    for (int i = 0; i < 128; i++) {
+        raft_log_sweep(&log);
+    }
+    for (uint64_t i = 0; i < ALL; i++) {
+        assert_int_equal(entries[i]->references, i < DROPPED ? 1 : 2);
+        wire_entry_drop(&entries[i]);
+    }
+    raft_log_close(&log);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -147,6 +173,7 @@ int main(void)
         cmocka_unit_test(durable_follows_the_records_and_falls_back_on_truncation),
         cmocka_unit_test(a_reset_log_begins_behind_the_snapshot),
         cmocka_unit_test(the_last_index_of_a_term_is_found_as_by_a_linear_search),
+        cmocka_unit_test(test_a_long_prefix_is_freed_in_slices_while_its_slots_are_used_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
