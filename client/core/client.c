@@ -263,6 +263,7 @@ enum status client_step(struct client *client, const struct client_event *event,
         client_on_message(client, event->slot, event->message);
         break;
     case CLIENT_EVENT_TIME:
+        client->slow = event->slow;
         client_recycle(client);
         client_on_time(client);
         break;

@@ -131,6 +131,8 @@ struct client_event {
     struct client_submit submit;
     uint32_t slot;
     const struct wire_message *message;
+    const bool *
+        slow; /* TIME: by node id, whether bytes are still on their way to or from it; NULL: none are */
 };
 
 /* What became of an operation. */

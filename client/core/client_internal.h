@@ -89,6 +89,7 @@ struct client_response {
 
 struct client {
     kv_instant now;
+    const bool *slow;     /* of the TIME event that is being handled */
     kv_instant next_wake; /* not after the earliest time at which anything is due */
     struct kv_prng prng;
     struct trace *trace;

@@ -38,6 +38,9 @@
 #define CLIENT_TIMEOUT_US     (200 * 1000)
 #define CLIENT_TIMEOUT_US_MAX (2 * 1000 * 1000)
 
+/* How long a slow link excuses a sending: the largest frame at 1 Mbit/s. What moves there may be of other operations. */
+#define CLIENT_SLOW_US_MAX (64 * 1000 * 1000)
+
 /* Pause before asking again who leads, and before the next attempt after PINNED: first, and at most. */
 #define CLIENT_PAUSE_US     (10 * 1000)
 #define CLIENT_PAUSE_US_MAX (200 * 1000)

@@ -81,6 +81,7 @@ struct client_leg {
     uint32_t pauses;
     uint32_t busy;
     bool no_space; /* the last refusal said so */
+    bool slow;     /* its link was, when the time of this sending was up last */
     uint32_t
         unknown; /* sendings that were not ordered because its group does not know the session */
     uint32_t hops;

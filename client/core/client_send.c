@@ -202,6 +202,7 @@ void client_send(struct client *client, struct client_operation *operation, stru
     leg->state = CLIENT_LEG_SENT;
     leg->target = node;
     leg->sent_at = client->now;
+    leg->slow = false;
     leg->wake = kv_instant_add(client->now,
                                leg->timeout_us + kv_prng_below(&client->prng, leg->timeout_us / 4));
     client_book(operation, leg, node);
@@ -278,6 +279,21 @@ static void client_on_timeout(struct client *client, struct client_operation *op
     client_send(client, operation, leg);
 }
 
+/* Nothing is sent again while it, or its answer, is on the way. Behind that the node gets as long again, for it has links, too. */
+static bool client_maybe_wait_on(struct client *client, struct client_leg *leg)
+{
+    const uint64_t waited_us = client->now.us - leg->sent_at.us;
+    const bool was_slow = leg->slow;
+    leg->slow =
+        client->slow != NULL && client->slow[leg->target.value] && waited_us < CLIENT_SLOW_US_MAX;
+    if (!leg->slow && !was_slow) {
+        return false;
+    }
+    leg->wake = kv_instant_add(client->now, leg->slow ? CLIENT_TIMEOUT_US : waited_us);
+    client_wake_at(client, leg->wake);
+    return true;
+}
+
 void client_on_legs_time(struct client *client, struct client_operation *operation)
 {
     for (uint32_t i = 0; i < operation->leg_count; i++) {
@@ -288,7 +304,9 @@ void client_on_legs_time(struct client *client, struct client_operation *operati
         }
         switch (leg->state) {
         case CLIENT_LEG_SENT:
-            client_on_timeout(client, operation, leg);
+            if (!client_maybe_wait_on(client, leg)) {
+                client_on_timeout(client, operation, leg);
+            }
             break;
         case CLIENT_LEG_PAUSED:
             client_send(client, operation, leg);

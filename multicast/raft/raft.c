@@ -312,6 +312,9 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
         return raft_on_read(raft, event->token);
     case RAFT_EVENT_TRANSFER:
         return raft_on_transfer(raft, event->node);
+    case RAFT_EVENT_LINK:
+        raft_on_link(raft, event->node, event->link);
+        return STATUS_OK;
     case RAFT_EVENT_FLUSH:
         raft_log_sweep(&raft->log);
         raft_flush(raft);

@@ -86,6 +86,13 @@ struct raft_snapshot_point {
     struct wire_config config;
 };
 
+/* What the driver sees of the link to another member. It decides when things are sent and how long they are waited for, never what is true. */
+struct raft_link {
+    bool full;   /* no entries and no pieces are to be sent there, until an event says otherwise */
+    bool behind; /* what was sent there is still leaving */
+    bool arriving; /* something from there is on its way in */
+};
+
 enum raft_event_kind {
     RAFT_EVENT_TICK,    /* time has passed: at the latest at raft_deadline() */
     RAFT_EVENT_MESSAGE, /* a raft message for this group and node */
@@ -93,8 +100,9 @@ enum raft_event_kind {
     RAFT_EVENT_PROPOSE, /* leader: append `entry` (kind, reach, ... set; index and term are set here) */
     RAFT_EVENT_CHANGE, /* leader: append a CONFIG entry with `config`: one voter more or less, or learners; a learner votes only with the one in force */
     RAFT_EVENT_READ,   /* leader: confirm leadership for read `token` */
-    RAFT_EVENT_TRANSFER,       /* leader: hand over to `node`, or to the best voter if none */
-    RAFT_EVENT_FLUSH,          /* end of a batch: send what is new */
+    RAFT_EVENT_TRANSFER, /* leader: hand over to `node`, or to the best voter if none */
+    RAFT_EVENT_LINK,  /* the link to `node` is as `link` says; repeated while any of it is true */
+    RAFT_EVENT_FLUSH, /* end of a batch: send what is new */
     RAFT_EVENT_SNAPSHOT_SAVED, /* a local snapshot at `point` is durable: drop the log up to it */
     RAFT_EVENT_SNAPSHOT_RECEIVED, /* `offset` contiguous bytes of the incoming snapshot `point.index` are stored */
     RAFT_EVENT_SNAPSHOT_INSTALLED /* the incoming snapshot is complete, verified, durable and loaded */
@@ -109,6 +117,7 @@ struct raft_event {
     uint64_t token;
     uint64_t offset;
     kv_node_id node;
+    struct raft_link link;
     const struct wire_config *config;
     const struct raft_snapshot_point *point;
 };

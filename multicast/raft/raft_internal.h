@@ -37,6 +37,7 @@ struct raft_peer {
     bool vote_granted; /* in the running election or pre-election */
     /* Leader. */
     enum raft_progress progress;
+    bool full;      /* its link: raft_link */
     bool probing;   /* PROBE: one append is under way, wait for its answer or the next heartbeat */
     kv_index next;  /* the first entry to send; match < next */
     kv_index match; /* durable there and equal to ours up to here; never decreases in a term */
@@ -219,6 +220,7 @@ void raft_on_snapshot_saved(struct raft *raft, const struct raft_event *event);
 void raft_replicate_begin(struct raft *raft); /* a term of leadership begins */
 void raft_peer_begin(struct raft *raft, struct raft_peer *peer);
 void raft_flush(struct raft *raft);
+void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link);
 void raft_replicate_tick(struct raft *raft);
 kv_instant raft_replicate_deadline(const struct raft *raft);
 void raft_maybe_commit(struct raft *raft);

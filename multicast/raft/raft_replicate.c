@@ -10,8 +10,13 @@
  *    Heartbeats are rounds, too. If only the commit index has risen, it waits for the next entries, at most news_us: nobody needs a
  *    follower's delivery for an answer, and under load every second message would say nothing else.
  * 3. Entries leave before they are durable here (10.2.1): our own disk is one voter among
- *    others. */
+ *    others.
+ * 4. A member whose link is full gets nothing but bare heartbeats, which may overtake what waits there. One whose link is slow is not
+ *    silent, so nothing is sent to it twice. */
 #include "multicast/raft/raft_internal.h"
+
+/* How long bytes from the leader's node stand for the leader: the largest frame at 1 Mbit/s. They may be of another group. */
+#define RAFT_ARRIVING_US_MAX (64 * 1000 * 1000)
 
 /* The entries of the last APPEND of one flush: followers that are equally far share one array. */
 struct raft_range {
@@ -97,7 +102,7 @@ static struct raft_range raft_take_range(struct raft *raft, kv_index first,
 static bool raft_has_news(const struct raft *raft, const struct raft_peer *peer)
 {
     const uint64_t end = peer->next.value - 1;
-    return peer->progress == RAFT_PROGRESS_PIPELINE &&
+    return peer->progress == RAFT_PROGRESS_PIPELINE && !peer->full &&
            peer->commit_sent.value < (raft->commit.value < end ? raft->commit.value : end);
 }
 
@@ -172,6 +177,12 @@ static void raft_flush_peer(struct raft *raft, struct raft_peer *peer, struct ra
         peer->snapshot = (kv_index){0};
         peer->inflight_count = 0;
     }
+    if (peer->full) {
+        if (peer->round_sent < raft->round) {
+            raft_send_bare_heartbeat(raft, peer);
+        }
+        return;
+    }
     if (peer->progress == RAFT_PROGRESS_SNAPSHOT) {
         raft_flush_snapshot(raft, peer);
         return;
@@ -202,6 +213,19 @@ void raft_flush(struct raft *raft)
         }
     }
     raft_reads_serve(raft); /* a sole voter confirms itself */
+}
+
+void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link)
+{
+    struct raft_peer *peer = raft_find_peer(raft, node);
+    if (raft->role == RAFT_LEADER && peer != NULL) {
+        peer->full = link.full;
+        peer->heard_at = link.behind || link.arriving ? raft->now : peer->heard_at;
+        peer->chunk_at = link.behind ? raft->now : peer->chunk_at;
+    } else if (raft->role == RAFT_FOLLOWER && link.arriving && kv_node_equal(node, raft->leader) &&
+               raft->now.us - raft->heard_at.us < RAFT_ARRIVING_US_MAX) {
+        raft->election_at = kv_instant_add(raft->now, raft->patience_us);
+    }
 }
 
 void raft_replicate_tick(struct raft *raft)

@@ -9,6 +9,9 @@
 /* Delays of the liveness phase: a good network is not a point in time. */
 #define HEALED_DELAY_US_MAX 2000
 
+/* How long a link stays as it is: about an election timeout. */
+#define SPELL_US 250000
+
 void sim_net_init(struct sim_net *net, const struct sim_net_settings *settings,
                   struct sim_queue *queue)
 {
@@ -79,6 +82,18 @@ void sim_net_send(struct sim_net *net, uint64_t now, uint32_t from, uint32_t to,
 {
     const bool framed = net->settings.framed || message->kind == WIRE_MESSAGE_WELCOME;
     send_packet(net, now, sim_packet_new(from, to, message, framed), comes_once(message));
+}
+
+struct raft_link sim_net_link(const struct sim_net *net, uint64_t now, uint32_t from, uint32_t to)
+{
+    struct kv_prng spell;
+    struct raft_link link;
+    kv_prng_init(&spell, net->settings.seed +
+                             (now / SPELL_US * SIM_ENDPOINTS_MAX + from) * SIM_ENDPOINTS_MAX + to);
+    link.full = kv_prng_chance(&spell, net->settings.straggle_permille, 1000);
+    link.behind = kv_prng_chance(&spell, net->settings.straggle_permille, 1000);
+    link.arriving = kv_prng_chance(&spell, net->settings.straggle_permille, 1000);
+    return link;
 }
 
 void sim_net_set_cut(struct sim_net *net, uint32_t from, uint32_t to, bool cut)

@@ -249,6 +249,17 @@ static void handle_inbox(struct sim *sim, struct sim_node *node)
     node->inbox_count = 0;
 }
 
+static void tell_links(struct sim *sim, struct sim_node *node, struct sim_member *member)
+{
+    for (uint16_t to = 1; to <= sim->parameters.nodes && sim->parameters.straggle_permille > 0;
+         to++) {
+        const struct raft_link link = sim_net_link(&sim->net, sim->now, node->id.value, to);
+        (void)sim_member_step_raft(
+            sim, node, member,
+            (struct raft_event){.kind = RAFT_EVENT_LINK, .node = {to}, .link = link});
+    }
+}
+
 static void handle_timers(struct sim *sim, struct sim_node *node)
 {
     for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
@@ -257,6 +268,7 @@ static void handle_timers(struct sim *sim, struct sim_node *node)
             continue;
         }
         if (kv_instant_reached(order_deadline(member->order), sim_node_now(sim, node))) {
+            tell_links(sim, node, member);
             (void)sim_member_step_raft(sim, node, member,
                                        (struct raft_event){.kind = RAFT_EVENT_TICK});
         }

@@ -158,6 +158,7 @@ static void bench_keep_completion(struct bench *bench, const struct client_compl
 static enum status bench_step(struct bench *bench, struct client_event event)
 {
     event.now = bench->now;
+    event.slow = bench->slow;
     const enum status status = client_step(bench->client, &event, &bench->effects);
     for (uint32_t i = 0; i < bench->effects.count; i++) {
         const struct client_effect *effect = &bench->effects.effects[i];

@@ -83,6 +83,7 @@ struct bench {
     struct trace trace;
     kv_instant now;
     uint64_t next_session;
+    bool slow[KV_NODES_MAX + 1];
     uint32_t send_count, send_next;
     struct bench_send sends[BENCH_SENDS_MAX];
     uint32_t connects, disconnects;

@@ -503,9 +503,27 @@ static void many_legs_have_one_deadline_and_each_its_own_patience(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
 
+static void nothing_is_sent_again_while_its_link_is_slow_and_deadlines_hold(void **state)
+{
+    (void)state;
+    struct bench *slow = bench_new(1, 8);
+    (void)bench_begin_session(slow, 1);
+    assert_int_equal(bench_submit(slow, 101, WIRE_OP_GET, "a", 3000000), STATUS_OK);
+    assert_int_equal(bench_submit(slow, 102, WIRE_OP_PUT, "b", 60000000), STATUS_OK);
+    slow->slow[bench_expect_send(slow).to.value] = true;
+    bench_skip(slow);
+    bench_advance(slow, 3000000);
+    bench_expect_nothing(slow);
+    bench_assert_completed(slow, 101, CLIENT_UNAVAILABLE);
+    memset(slow->slow, 0, sizeof slow->slow);
+    assert_int_equal(bench_next_request(slow, 4000000).op, WIRE_OP_PUT);
+    bench_destroy(&slow);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(nothing_is_sent_again_while_its_link_is_slow_and_deadlines_hold),
         TEST(all_legs_carry_the_same_message),
         TEST(there_are_as_many_legs_as_groups),
         TEST(the_answer_of_any_leg_completes_the_operation_once),

@@ -406,9 +406,51 @@ static void acknowledged_entries_survive_a_crash_of_everybody(void **state)
     cluster_close(&cluster);
 }
 
+static void tell_link(uint32_t at, uint16_t of, struct raft_link link)
+{
+    (void)cluster_step(&cluster, at,
+                       (struct raft_event){.kind = RAFT_EVENT_LINK, .node = {of}, .link = link});
+}
+
+static void a_full_link_carries_heartbeats_and_no_entries_until_it_is_free(void **state)
+{
+    (void)state;
+    open_led(0);
+    tell_link(1, 3, (struct raft_link){.full = true});
+    assert_int_equal(cluster_propose(&cluster, 1, 5), STATUS_OK);
+    cluster_run(&cluster, 5 * CLUSTER_ELECTION_US);
+    assert_int_equal(commit_of(2), 2);
+    assert_int_equal(raft_last(cluster_raft(&cluster, 3)).value, 1);
+    assert_int_equal(raft_leader(cluster_raft(&cluster, 3)).value, 1);
+    tell_link(1, 3, (struct raft_link){0});
+    cluster_settle(&cluster);
+    assert_int_equal(commit_of(3), 2);
+    cluster_close(&cluster);
+}
+
+static void bytes_that_move_keep_a_leader_and_only_while_they_do(void **state)
+{
+    (void)state;
+    open_led(0);
+    cluster_isolate(&cluster, 1, true);
+    for (int i = 0; i < 20; i++) {
+        for (uint16_t node = 2; node <= 3; node++) {
+            tell_link(1, node, (struct raft_link){.behind = true});
+            tell_link(node, 1, (struct raft_link){.arriving = true});
+        }
+        cluster_run(&cluster, CLUSTER_ELECTION_US / 4);
+    }
+    assert_int_equal(cluster_leader(&cluster), 1);
+    cluster_run(&cluster, 10 * CLUSTER_ELECTION_US);
+    assert_in_range(cluster_leader(&cluster), 2, 3);
+    cluster_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_full_link_carries_heartbeats_and_no_entries_until_it_is_free),
+        cmocka_unit_test(bytes_that_move_keep_a_leader_and_only_while_they_do),
         cmocka_unit_test(an_entry_of_an_old_term_is_not_committed_by_counting),
         cmocka_unit_test(an_append_leaves_before_it_is_durable_and_the_leader_counts_itself_after),
         cmocka_unit_test(two_followers_commit_without_the_leaders_disk),
