@@ -51,7 +51,7 @@ format: ## format all code in place
 bank: all ## BANK_SECONDS=600 of transfers while keys move and nodes die
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=$(BANK_SECONDS) bash tests/system/bank.sh
 
-bench: all ## YCSB-A and pure puts at 1 and 64 clients on a 3-node cluster
+bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with the released version and a bare program
 	@bench/run.sh $(BUILD)/bin
 
 scaling: all ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)

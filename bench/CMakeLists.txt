@@ -84,6 +84,8 @@ kv_test(unit bench_options ${tests}/test_bench_options.c LIBS kv_bench_model)
 kv_test(unit bench_run ${tests}/test_bench_run.c ${tests}/scripted_client.c LIBS kv_bench_loop)
 kv_test(unit bench_loop ${tests}/test_bench_loop.c ${tests}/scripted_client.c LIBS kv_bench_loop)
 
+kv_program(kvbare bare.c)
+
 # The cores and codecs of a put or a get, for counting instructions (budget.sh).
 kv_program(kvbudget budget.c LIBS kv_client_core kv_node kv_machine)
 kv_program(kvworkers workers.c ${PROJECT_SOURCE_DIR}/tests/unit/engine/mill.c LIBS kv_engine kv_node_workers)
@@ -91,4 +93,6 @@ if(KV_TESTS AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL
   # The figures of BUDGET.md are of the release build.
   add_test(NAME unit.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/budget.sh ${PROJECT_BINARY_DIR}/bin --check)
   set_tests_properties(unit.budget PROPERTIES LABELS unit TIMEOUT 300)
+  add_test(NAME system.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/budget_calls.sh ${PROJECT_BINARY_DIR}/bin --check)
+  set_tests_properties(system.budget PROPERTIES LABELS system TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()

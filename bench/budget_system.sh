@@ -14,7 +14,7 @@ kvctl cluster start --nodes 3 --partitions 1 >/dev/null
 kvbench run -w put -n 1000 --load-only >/dev/null 2>&1
 
 events=context-switches,raw_syscalls:sys_enter
-for call in getpid poll ppoll epoll_wait epoll_ctl sendto recvfrom read write pwrite64 fdatasync futex; do
+for call in epoll_wait epoll_pwait2 sendmsg recvfrom recvmsg read write pwrite64 fdatasync futex; do
     events="$events,syscalls:sys_enter_$call"
 done
 

@@ -6,7 +6,7 @@ set -euo pipefail
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
 libjansson-dev libbsd-dev uthash-dev"
 tests="libcmocka-dev jq libnghttp2-dev"
-checks="clang clang-format clang-tidy valgrind"
+checks="clang clang-format clang-tidy valgrind strace iproute2"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;
