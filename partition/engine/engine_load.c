@@ -400,6 +400,8 @@ static void engine_load_reads(struct engine *engine)
     struct engine_run *run;
     TAILQ_FOREACH(run, &engine->reads, link)
     {
+        run->timestamp = engine->cursor; /* it will show what was loaded */
+        run->position = engine->delivered;
         engine->opened = NULL;
         engine_run_open(engine, run);
         engine_queue_enter(engine, run);

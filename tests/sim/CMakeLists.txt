@@ -45,6 +45,7 @@ if(KV_TESTS)
   endif()
   add_test(NAME sim.fresh_seeds COMMAND kvsim --seeds ${fresh_seeds} --jobs 2)
   add_test(NAME sim.same_seeds COMMAND kvsim --seeds 100 --first 1 --jobs 2)
+  add_test(NAME sim.parked_read_across_image COMMAND kvsim --seed 1797621793938006)
   add_test(NAME sim.membership COMMAND kvsim --seeds 150 --profile membership --jobs 2)
   add_test(NAME sim.locks COMMAND kvsim --seeds 150 --profile locks --jobs 2)
   add_test(NAME sim.lives COMMAND kvsim --seeds 150 --profile lives --jobs 2)
@@ -54,7 +55,7 @@ if(KV_TESTS)
     -P ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.cmake)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.
   set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.lives sim.driver_mutants_are_found
-    sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
+    sim.parked_read_across_image sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
 endif()
 
 set(sim_tests ${PROJECT_SOURCE_DIR}/tests/unit/sim)
