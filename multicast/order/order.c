@@ -145,12 +145,18 @@ static bool hear_speaker(struct order *order, const struct wire_message *message
         return false;
     }
     struct order_peer_group *peer = &order->peers[speaker->group.value];
-    if (!own && (speaker->term.value > peer->term.value ||
+    if (!own && (peer->doubted || speaker->term.value > peer->term.value ||
                  (speaker->term.value == peer->term.value && peer->leader.value == 0))) {
-        peer->term = speaker->term;
-        peer->leader = speaker->leader;
+        *peer = (struct order_peer_group){.term = speaker->term, .leader = speaker->leader};
     }
     return true;
+}
+
+void order_doubt_leaders(struct order *order, const struct order_message *message)
+{
+    for (uint32_t i = 0; i < message->fact_count; i++) {
+        order->peers[message->facts[i].group.value].doubted = true;
+    }
 }
 
 bool order_hear(struct order *order, const struct wire_message *message)

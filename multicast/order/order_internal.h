@@ -62,6 +62,7 @@ struct order {
     struct order_peer_group {
         kv_term term;      /* highest heard of */
         kv_node_id leader; /* believed; none: unknown */
+        bool doubted; /* it has not answered: the next speaker is believed, whatever its term */
     } peers[KV_GROUPS_MAX];
     struct order_question questions[ORDER_QUESTIONS_MAX];
     uint32_t question_next;
@@ -88,6 +89,10 @@ enum status order_append(struct order *order, struct wire_entry *entry);
 bool order_leads(const struct order *order);
 kv_clock order_now(const struct order *order); /* physical clock plus offset */
 kv_clock order_tail_reach(const struct order *order);
+
+/* order.c: the other groups of a message have kept it waiting. A term that one of them has named may never come again (the group began
+ * anew, or its speaker was wrong), and would keep all later leaders from being believed. */
+void order_doubt_leaders(struct order *order, const struct order_message *message);
 
 /* order_submit.c */
 enum status order_on_submit(struct order *order, const struct order_submit *submit);

@@ -36,10 +36,12 @@ static void retry(struct order *order, struct order_message *message)
     message->retry_at = KV_INSTANT_NEVER;
     if (message->resolve_committed) {
         if (!order_message_all_done(message)) {
+            order_doubt_leaders(order, message);
             order_send_done_requests(order, message);
             schedule_with_backoff(order, message);
         }
     } else if (leads && !message->has_final) {
+        order_doubt_leaders(order, message);
         order_send_soft(order, message, true);
         schedule_with_backoff(order, message);
     } else if (leads) {

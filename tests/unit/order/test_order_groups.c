@@ -180,6 +180,22 @@ static void that_a_message_is_unresolved_is_said_once_the_leadership_is_confirme
     assert_int_equal(f->effects.raft.read_count, 0); /* the caller asked for no read */
 }
 
+static void a_term_that_never_comes_again_does_not_hide_later_leaders(void **state)
+{
+    struct fixture *f = *state;
+    kv_node_id to[KV_MEMBERS_MAX];
+    struct wire_message wrong = say(WIRE_MESSAGE_DONE, 7);
+    wrong.as.done.speaker = (struct wire_speaker){OTHER_GROUP, {UINT64_MAX}, {99}};
+    lead(f);
+    hear(f, wrong);
+    submit(f, 1, 0, BOTH);
+    f->now = kv_instant_add(f->now, ORDER_RETRY_US);
+    step_raft(f, (struct raft_event){.kind = RAFT_EVENT_TICK});
+    hear(f, soft(1));
+    assert_int_equal(order_receivers(f->order, OTHER_GROUP, false, to), 1);
+    assert_int_equal(to[0].value, OTHER_NODE.value);
+}
+
 static void a_member_that_does_not_lead_says_nothing_about_unresolved_messages(void **state)
 {
     struct fixture *f = *state;
@@ -534,6 +550,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         ORDER_TEST(that_a_message_is_unresolved_is_said_once_the_leadership_is_confirmed),
+        ORDER_TEST(a_term_that_never_comes_again_does_not_hide_later_leaders),
         ORDER_TEST(a_member_that_does_not_lead_says_nothing_about_unresolved_messages),
         ORDER_TEST(what_is_below_the_floor_is_done_only_if_a_confirmed_leader_says_so),
         ORDER_TEST(a_message_below_the_floor_is_proposed_only_if_its_group_still_waits_for_it),
