@@ -192,14 +192,22 @@ static void lease_extend(struct oracle_machine *machine, struct oracle_lease *le
     lease_stay(&machine->leases, lease);
 }
 
+static void lease_end(struct oracle_leases *leases, struct oracle_lease *lease)
+{
+    lease_stay(leases, lease); /* an end that no renewal beats is another message */
+    lease->ending = true;
+    TAILQ_INSERT_TAIL(&leases->ending[lease->locks], lease, link);
+}
+
 enum wire_verdict oracle_lease_vote(struct oracle_machine *machine)
 {
     const struct wire_command *command = &machine->command;
     struct oracle_leases *leases = &machine->leases;
     if (begins(command->op)) {
         if (lease_find(leases, machine->context.timestamp) == NULL) {
-            (void)lease_new(leases, machine->context.timestamp, machine->context.id.session,
-                            command->op, machine->body);
+            lease_new(leases, machine->context.timestamp, machine->context.id.session, command->op,
+                      machine->body)
+                ->sequence = machine->context.id.sequence;
         }
         return WIRE_VERDICT_OK;
     }
@@ -229,6 +237,9 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
         }
         lease_hold(machine, lease);
         lease_extend(machine, lease, &machine->command);
+        if (lease->withdrawn) {
+            lease_end(leases, lease);
+        }
         return;
     }
     struct oracle_lease *lease = lease_find(leases, machine->command.token);
@@ -237,11 +248,17 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
     }
 }
 
-static void lease_end(struct oracle_leases *leases, struct oracle_lease *lease)
+/* [T10] */
+static void withdraw(struct oracle_leases *leases, kv_session_id client, uint64_t sequence)
 {
-    lease_stay(leases, lease); /* an end that no renewal beats is another message */
-    lease->ending = true;
-    TAILQ_INSERT_TAIL(&leases->ending[lease->locks], lease, link);
+    for (struct oracle_lease *lease = leases->by_token; lease != NULL; lease = lease->hh.next) {
+        if (lease->sequence == sequence && kv_session_compare(lease->session, client) == 0) {
+            lease->withdrawn = true;
+            if (lease->held && !lease->ending) {
+                lease_end(leases, lease);
+            }
+        }
+    }
 }
 
 /* [T2] Whether time that was measured from there on counts. */
@@ -272,6 +289,10 @@ void oracle_lease_alone(struct oracle_machine *machine, struct wire_answer *ret)
                 pass_time(leases, lease, (uint64_t)command->number);
             }
         }
+        return;
+    }
+    if (command->number != 0) {
+        withdraw(leases, (kv_session_id){command->token}, (uint64_t)command->number);
         return;
     }
     lease = lease_find(leases, command->token);

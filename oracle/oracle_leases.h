@@ -36,6 +36,8 @@ struct oracle_lease {
     kv_session_id session;         /* whose client asked */
     bool held;                     /* else it waits: only to be shown, no part of the state */
     bool unlocked;                 /* its end was asked for: no renewal counts any more */
+    uint64_t sequence; /* of its LOCK; 0: not known. No part of the state, and neither is: */
+    bool withdrawn;    /* nobody waits for it [T10] */
     uint64_t renewals;
     uint64_t since; /* ordered time, as this member has executed it: of the last change of `held` */
     uint64_t left;  /* us that it lasts; as this member has executed it, so no part of the state */

@@ -74,6 +74,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     client->hello_us = CLIENT_HELLO_US;
     client->trace = settings->trace;
     client->policy = settings->policy;
+    client->level.number = WIRE_LEVEL_FIRST;
     client->outstanding_max = settings->outstanding_max;
     client->limits =
         (struct client_limits){KV_KEY_BYTES_MAX, KV_VALUE_BYTES_MAX, KV_COMMAND_KEYS_MAX};
@@ -178,17 +179,17 @@ static void client_on_time(struct client *client)
     }
 }
 
-static void client_on_message(struct client *client, uint32_t slot,
-                              const struct wire_message *message)
+static void client_on_message(struct client *client, const struct client_event *event)
 {
+    const struct wire_message *message = event->message;
     client_heard(client, message->from);
     /* Enumerated so that a new kind makes the compiler ask whether clients hear it. */
     switch (message->kind) {
     case WIRE_MESSAGE_WELCOME:
-        client_on_welcome(client, slot, message->from, &message->as.welcome);
+        client_on_welcome(client, event);
         return;
     case WIRE_MESSAGE_REFUSAL:
-        client_on_refusal(client, slot, &message->as.refusal);
+        client_on_refusal(client, event->slot, &message->as.refusal);
         return;
     case WIRE_MESSAGE_REPLY:
         client_on_reply(client, &(struct client_response){.group = message->group,
@@ -213,6 +214,9 @@ static void client_on_message(struct client *client, uint32_t slot,
 
 static void client_on_close(struct client *client)
 {
+    for (uint32_t i = 0; i < client->pool_end; i++) {
+        client_withdraw(client, client->pool[i]);
+    }
     client->closed = true;
     client->hello_at = KV_INSTANT_NEVER;
     for (uint32_t i = 0; i < client->pool_end; i++) {
@@ -260,7 +264,7 @@ enum status client_step(struct client *client, const struct client_event *event,
         break;
     case CLIENT_EVENT_MESSAGE:
         client_recycle(client);
-        client_on_message(client, event->slot, event->message);
+        client_on_message(client, event);
         break;
     case CLIENT_EVENT_TIME:
         client->slow = event->slow;

@@ -27,6 +27,7 @@
  *             What is in doubt is resent in the background for CLIENT_ABANDONED_US, so that the floor can pass it; after that
  *             the client takes a new session. The floor of the old one stands for ever, so nothing of it is forgotten too early.
  *             A LOCK that may wait is resent until it has been granted, and unlocked then, since nobody knows that it is held.
+ *             It is withdrawn at once, too, so that it ends even if this client is gone by then [locks.md, T10].
  * Unknown.    SESSION_UNKNOWN for a write of which no other sending can have been ordered means that it was not executed: it
  *             starts again, in a new session, under a new id. If another leg may still answer, that is awaited. Otherwise it
  *             is IN_DOUBT. A read starts again in any case.
@@ -131,6 +132,7 @@ struct client_event {
     struct client_submit submit;
     uint32_t slot;
     const struct wire_message *message;
+    kv_epoch epoch; /* of its frame */
     const bool *
         slow; /* TIME: by node id, whether bytes are still on their way to or from it; NULL: none are */
 };
@@ -224,6 +226,9 @@ bool client_is_idle(const struct client *client);
 
 /* The cluster's name; empty until it is set or learnt. */
 kv_slice client_cluster_name(const struct client *client);
+
+/* In which the cluster is spoken to: the highest level that a node has told, and the first epoch. */
+struct wire_level client_level(const struct client *client);
 
 /* Partitions of the cluster, 0 until a node has answered; and where a key is, as far as this client knows. */
 uint32_t client_partitions(const struct client *client);

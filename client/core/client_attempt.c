@@ -25,8 +25,8 @@ void client_pause_attempt(struct client *client, struct client_operation *operat
 
 bool client_can_exec(const struct client_operation *operation)
 {
-    return wire_op_is_access(operation->op) || wire_op_is_per_key(operation->op) ||
-           operation->op == WIRE_OP_LOCK;
+    return (wire_op_is_access(operation->op) && !operation->never_ordered) ||
+           wire_op_is_per_key(operation->op) || operation->op == WIRE_OP_LOCK;
 }
 
 void client_try_again(struct client *client, struct client_operation *operation, bool no,

@@ -61,6 +61,7 @@ struct client_endpoint {
 
 struct client_node {
     bool known;
+    bool foreign; /* its last word was that it is of another cluster */
     bool connected;
     kv_instant heard;
     kv_instant silent_until;
@@ -100,7 +101,9 @@ struct client {
     bool map_known;
     uint32_t partitions;
     uint64_t map_version;
-    uint32_t window; /* of new sessions */
+    struct wire_level level;
+    kv_instant gone_at; /* since when most nodes are of another cluster; 0: they are not */
+    uint32_t window;    /* of new sessions */
     struct client_limits limits;
     struct kv_buffer cluster_name;
     struct client_node nodes[KV_NODES_MAX + 1];
@@ -169,6 +172,9 @@ void client_tell(struct client *client, struct client_operation *operation,
 void client_give_up(struct client *client, struct client_operation *operation);
 /* Unlock what a LOCK has got whose caller had given up. */
 void client_give_back(struct client *client, kv_timestamp token);
+/* If this is a LOCK that may yet be granted, tell the oracle that nobody waits for it. */
+void client_withdraw(struct client *client, const struct client_operation *operation);
+
 /* End with this result: tell the user, if there is one, and release. */
 void client_fail(struct client *client, struct client_operation *operation,
                  enum client_result result, const char *why);
@@ -266,8 +272,7 @@ struct client_session *client_session_of(const struct client *client, kv_session
 /* client_map.c */
 void client_say_hello(struct client *client);
 void client_refresh(struct client *client);
-void client_on_welcome(struct client *client, uint32_t slot, kv_node_id from,
-                       const struct wire_welcome *welcome);
+void client_on_welcome(struct client *client, const struct client_event *event);
 void client_on_refusal(struct client *client, uint32_t slot, const struct wire_refusal *refusal);
 bool client_is_silent(const struct client *client, kv_node_id node);
 void client_heard(struct client *client, kv_node_id node);

@@ -21,6 +21,7 @@ void client_heard(struct client *client, kv_node_id node)
 {
     if (node.value >= 1 && node.value <= KV_NODES_MAX) {
         client->nodes[node.value].heard = client->now;
+        client->nodes[node.value].foreign = false;
         client->nodes[node.value].silent_until = (kv_instant){0};
     }
 }
@@ -156,6 +157,35 @@ static void client_learn_limits(struct client *client, const struct wire_welcome
     }
 }
 
+/* When most nodes are of another cluster, ours is gone: waiting is of no use. */
+static void client_on_foreign(struct client *client, uint32_t slot)
+{
+    uint32_t known = 0, foreign = 0;
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        struct client_node *node = &client->nodes[id];
+        node->foreign = node->foreign || client_slot_of((kv_node_id){id}) == slot;
+        known += node->known;
+        foreign += node->known && node->foreign;
+    }
+    if (2 * foreign <= known) {
+        client->gone_at.us = 0;
+        return;
+    }
+    if (client->gone_at.us == 0) {
+        client->gone_at = client->now;
+    }
+    for (uint32_t i = 0; i < client->pool_end; i++) {
+        struct client_operation *operation = client->pool[i];
+        if (operation->state != CLIENT_OPERATION_FREE &&
+            (operation->role == CLIENT_ROLE_USER || operation->role == CLIENT_ROLE_SCAN)) {
+            const bool earlier =
+                client_is_in_doubt(operation) && operation->began.us <= client->gone_at.us;
+            client_fail(client, operation, earlier ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
+                        client->refusal);
+        }
+    }
+}
+
 static void client_set_refusal(struct client *client, uint32_t slot, const char *reason,
                                kv_slice text)
 {
@@ -196,6 +226,9 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
         break;
     }
     client_set_refusal(client, slot, reason, refusal->text);
+    if (refusal->reason == WIRE_REFUSAL_CLUSTER && client->map_known) {
+        client_on_foreign(client, slot);
+    }
 }
 
 static void client_begin(struct client *client)
@@ -212,9 +245,10 @@ static void client_begin(struct client *client)
     }
 }
 
-void client_on_welcome(struct client *client, uint32_t slot, kv_node_id from,
-                       const struct wire_welcome *welcome)
+void client_on_welcome(struct client *client, const struct client_event *event)
 {
+    const struct wire_welcome *welcome = &event->message->as.welcome;
+    const uint32_t slot = event->slot;
     const kv_slice expected = kv_buffer_slice(&client->cluster_name);
     if (expected.size > 0 && !kv_slice_equal(expected, welcome->cluster_name)) {
         client_set_refusal(client, slot, "the node belongs to another cluster",
@@ -235,13 +269,15 @@ void client_on_welcome(struct client *client, uint32_t slot, kv_node_id from,
                          welcome->cluster_name.size);
     }
     CLIENT_TRACE(client, TRACE_DECISION, "node %u welcomes us, %u partitions on %u nodes -> %s",
-                 from.value, welcome->partitions, welcome->node_count,
+                 event->message->from.value, welcome->partitions, welcome->node_count,
                  client->map_known ? "refreshed" : "begin");
     if (client->partitions != welcome->partitions) {
         client_places_clear(&client->places); /* homes have changed with it */
     }
     client->partitions = welcome->partitions;
     client->map_version = welcome->map_version;
+    client->level =
+        wire_level_raised(client->level, (struct wire_level){welcome->version, event->epoch});
     client_learn_nodes(client, welcome);
     client_learn_groups(client, welcome);
     client_learn_limits(client, welcome);
@@ -254,6 +290,11 @@ void client_on_welcome(struct client *client, uint32_t slot, kv_node_id from,
 kv_slice client_cluster_name(const struct client *client)
 {
     return kv_buffer_slice(&client->cluster_name);
+}
+
+struct wire_level client_level(const struct client *client)
+{
+    return client->level;
 }
 
 uint32_t client_partitions(const struct client *client)

@@ -239,19 +239,34 @@ static void client_abandon(struct client *client, struct client_operation *opera
     }
 }
 
-void client_give_back(struct client *client, kv_timestamp token)
+static void client_unlock(struct client *client, kv_timestamp token, uint64_t sequence)
 {
-    KV_ASSERT(client->abandoned < CLIENT_ABANDONED_MAX); /* the LOCK was one of them */
+    KV_ASSERT(client->abandoned < CLIENT_ABANDONED_MAX);
     struct client_operation *operation = client_acquire(client, CLIENT_ROLE_GIVE_BACK);
     client->abandoned++;
-    client->counters.given_back++;
     wire_command_begin(&client->command, WIRE_OP_UNLOCK);
     client->command.token = token;
+    client->command.number = (int64_t)sequence;
     wire_command_encode(&client->command, &operation->command);
     operation->op = WIRE_OP_UNLOCK;
     operation->deadline = kv_instant_add(client->now, CLIENT_ABANDONED_US);
     client_route_alone(operation, KV_GROUP_ORACLE);
     client_start(client, operation);
+}
+
+void client_give_back(struct client *client, kv_timestamp token)
+{
+    client->counters.given_back++;
+    client_unlock(client, token, 0); /* in the room of the LOCK that was abandoned */
+}
+
+void client_withdraw(struct client *client, const struct client_operation *operation)
+{
+    if (operation->state == CLIENT_OPERATION_SENT && operation->role == CLIENT_ROLE_USER &&
+        client_may_wait(operation) && client->level.number >= WIRE_LEVEL_EPOCH &&
+        client->abandoned + 1 < CLIENT_ABANDONED_MAX) {
+        client_unlock(client, operation->id.session.registered, operation->id.sequence);
+    }
 }
 
 /* Let go of an operation of which nothing more is wanted: its sequence counts as done if nothing of
@@ -371,6 +386,7 @@ void client_give_up(struct client *client, struct client_operation *operation)
     const char *why = client_why(client, operation);
     if (operation->role == CLIENT_ROLE_USER && client_is_in_doubt(operation)) {
         client_tell(client, operation, CLIENT_IN_DOUBT, NULL, why);
+        client_withdraw(client, operation);
         client_abandon(client, operation);
         return;
     }

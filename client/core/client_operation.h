@@ -108,6 +108,7 @@ struct client_operation {
     bool in_order;  /* ordered even if it only reads: it is about a lock, or runs under one */
     bool read_only; /* changes no value: never in doubt for its caller */
     bool stale_ok;
+    bool never_ordered; /* not by the oracle either */
     enum wire_policy policy;
     kv_group_id target; /* of the policy; 0: choose */
     enum client_target_choice choice;

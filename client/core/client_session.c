@@ -226,6 +226,9 @@ void client_on_opened(struct client *client, struct client_operation *operation,
                  (unsigned long long)id.registered.clock.value, "writes go on");
     client_release(client, operation);
     client->counters.sessions_opened++;
+    if (client->level.epoch.value == 0) {
+        client_refresh(client); /* a new cluster has one before its first client */
+    }
     client->session = client_session_new(client, id);
     client_pump(client);
 }

@@ -135,6 +135,7 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     operation->in_order = wire_command_has_token(command) || command->no_wait;
     operation->read_only = client_only_reads(command);
     operation->stale_ok = submit->stale_ok;
+    operation->never_ordered = command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL;
     operation->policy = client_policy_of(client, submit);
     operation->target = submit->target;
     operation->deadline = submit->deadline;

@@ -440,12 +440,12 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
                 cluster->local.directory);
         }
     }
-    const bool healthy = health.healthy;
+    const enum kvctl_exit verdict = kvctl_health_exit(&health);
     if (answered) {
         kvctl_health_close(&health);
         kv_cluster_status_free(status);
     }
-    return healthy ? KVCTL_EXIT_OK : KVCTL_EXIT_UNHEALTHY;
+    return verdict;
 }
 
 enum kvctl_exit kvctl_run_cluster_status(const struct kvctl_command *command,

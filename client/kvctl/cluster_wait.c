@@ -20,6 +20,9 @@
 #define ASK_TIMEOUT_MS 250
 #define ASK_PAUSE_MS   20
 
+/* For so long a start waits for all members, so that a status right behind it is 0; then a cluster that serves is enough. */
+#define SETTLE_MS 5000
+
 struct kvctl_cluster *kvctl_cluster_new(const struct kvctl_command *command,
                                         const struct kvctl_options *options)
 {
@@ -171,7 +174,19 @@ static bool has_stranger(const struct kvctl_cluster *cluster, const kv_cluster_s
     return false;
 }
 
-static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uint32_t node)
+/* All members vote, and the level is the highest that all nodes know. */
+static bool is_settled(const kv_cluster_status *status, const struct kvctl_health *health)
+{
+    bool may_rise = true;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        may_rise =
+            may_rise && kv_cluster_status_node_level(status, i) > kv_cluster_status_level(status);
+    }
+    return !may_rise && !health->degraded && !health->recovering;
+}
+
+static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uint32_t node,
+                     bool settled)
 {
     kv_cluster_status *status = NULL;
     bool ready = false;
@@ -183,7 +198,7 @@ static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uin
     } else {
         struct kvctl_health health;
         kvctl_health_of(status, &cluster->file, &health);
-        ready = true;
+        ready = !settled || is_settled(status, &health);
         for (uint32_t group = 0; group < health.group_count; group++) {
             ready = ready && health.groups[group].leader != 0 &&
                     health.groups[group].reachable * 2 > health.groups[group].members;
@@ -202,6 +217,8 @@ enum kvctl_wait kvctl_cluster_wait(struct kvctl_cluster *cluster, uint32_t node,
     kv_client *client = NULL;
     enum kvctl_wait wait = KVCTL_WAIT_TIMEOUT;
     const uint64_t end_us = kv_now_us() + timeout_ms * 1000;
+    const uint64_t settle_us =
+        kv_now_us() + (timeout_ms / 2 < SETTLE_MS ? timeout_ms / 2 : SETTLE_MS) * 1000;
     if (kvctl_target_of_path(cluster->options, cluster->local.directory, &target) !=
             KVCTL_EXIT_OK ||
         kvctl_connect(cluster->options, &target, &client) != KVCTL_EXIT_OK) {
@@ -219,7 +236,7 @@ enum kvctl_wait kvctl_cluster_wait(struct kvctl_cluster *cluster, uint32_t node,
         if (wait == KVCTL_WAIT_ENDED) {
             break;
         }
-        if (is_ready(cluster, client, node)) {
+        if (is_ready(cluster, client, node, kv_now_us() < settle_us)) {
             wait = KVCTL_WAIT_READY;
             break;
         }

@@ -205,6 +205,12 @@ static const struct kvctl_command commands[] = {
      "  kvctl status\n"
      "  kvctl status -w --interval 500ms\n"
      "  kvctl status -o json\n"},
+    {"ttl", "KEY", 1, 1, CLIENT | KVCTL_BIT(ENCODING), KV_OP_TTL, kvctl_run_ttl,
+     "print how long a key still lives",
+     "In the form that --ttl takes; 'none' if it has no ttl, 'session' if it lasts as long as one. "
+     "Exit code 3 if there is no such key.\n"
+     "\n"
+     "  kvctl ttl code:7\n"},
     {"where", "KEY...", 1, MANY, CLIENT | KVCTL_BIT(ENCODING), KV_OP_WHERE, kvctl_run_where,
      "ask the oracle which partition keys live in",
      "A line for each key: key, tab, partition; with -q and one key only the partition. -o table "

@@ -106,3 +106,27 @@ enum kvctl_exit kvctl_run_data(const struct kvctl_command *command,
 {
     return kvctl_run_request(command, options, print_result);
 }
+
+static enum kvctl_exit print_ttl(const struct kvctl_request *request, kv_status status,
+                                 const kv_result *result)
+{
+    const long long ms = kv_result_number(result);
+    if (request->options->output == KVCTL_OUTPUT_JSON) {
+        json_t *json = kvctl_request_json(request, status, result);
+        json_object_set_new(json, "op", json_string("ttl"));
+        json_object_set_new(json, "ttl_ms", ms < 0 ? json_null() : json_integer(ms));
+        json_object_set_new(json, "session", json_boolean(ms < -1));
+        kvctl_print_json(stdout, json);
+    } else if (ms < 0) {
+        puts(ms == -1 ? "none" : "session");
+    } else {
+        printf("%lldms\n", ms);
+    }
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_run_ttl(const struct kvctl_command *command,
+                              const struct kvctl_options *options)
+{
+    return kvctl_run_request(command, options, print_ttl);
+}

@@ -54,6 +54,7 @@ bool kvctl_is_write(kv_op_code code)
 {
     switch (code) {
     case KV_OP_GET:
+    case KV_OP_TTL:
     case KV_OP_MGET:
     case KV_OP_WHERE:
     case KV_OP_PARTITIONS:

@@ -21,6 +21,8 @@
     X(AUTH, 7, "the cluster does not accept this client")                                          \
     X(LIMIT, 8, "a limit is exceeded, or a disk is full; not executed")                            \
     X(UNHEALTHY, 9, "the cluster is not healthy: a group has no leader or no quorum")              \
+    X(DEGRADED, 10, "the cluster serves, but a group survives no further loss")                    \
+    X(RECOVERING, 11, "a node has not all of its data back: replace no other disk now")            \
     X(INTERRUPTED, 130, "interrupted")
 
 enum kvctl_exit {

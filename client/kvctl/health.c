@@ -50,6 +50,17 @@ static uint32_t members_assumed(const kv_cluster_status *status, uint32_t heard)
     return heard > placed ? heard : placed;
 }
 
+static bool is_learner(kv_member_status member)
+{
+    return strcmp(member.role, "learner") == 0;
+}
+
+/* Whether a majority is left when so many more are lost. */
+static bool has_quorum(const struct kvctl_group_health *group, uint32_t lost)
+{
+    return 2 * (group->reachable - group->learners) > group->members + 2 * lost;
+}
+
 static void judge_group(const kv_cluster_status *status, const struct node_config *config,
                         uint32_t group, struct kvctl_health *health)
 {
@@ -60,6 +71,7 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
             continue;
         }
         judged->reachable++;
+        judged->learners += is_learner(member);
         if (member.term > judged->term) {
             judged->term = member.term;
             judged->leader = 0;
@@ -78,10 +90,22 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
         add_problem(health,
                     kvctl_text_json("%s has no quorum: %u of %u members are reachable",
                                     group_sentence(group), judged->reachable, judged->members));
+    } else if (!has_quorum(judged, 0)) {
+        add_problem(health, kvctl_text_json("%s has no quorum: %u of %u members have their data",
+                                            group_sentence(group),
+                                            judged->reachable - judged->learners, judged->members));
+    } else if (judged->reachable < judged->members && !has_quorum(judged, 1)) {
+        health->degraded = true;
+        json_array_append_new(
+            health->warnings,
+            kvctl_text_json(
+                "%s is degraded: survives no further loss; %u of %u members are reachable",
+                group_sentence(group), judged->reachable, judged->members));
     }
 }
 
-/* Digests are comparable where two members of a group have delivered the same prefix. */
+/* Digests are comparable where two members of a group have executed the same prefix. Nodes of version 0.1 tell figures of different moments;
+ * their members compare themselves all the same. */
 static void judge_digests(const kv_cluster_status *status, struct kvctl_health *health)
 {
     const uint32_t count = kv_cluster_status_members(status);
@@ -90,11 +114,34 @@ static void judge_digests(const kv_cluster_status *status, struct kvctl_health *
         for (uint32_t j = i + 1; j < count; j++) {
             const kv_member_status b = kv_cluster_status_member(status, j);
             if (a.group == b.group && a.delivered == b.delivered && a.applied == b.applied &&
-                a.digest != b.digest) {
+                a.waiting == 0 && b.waiting == 0 && a.digest != b.digest) {
                 add_problem(health, kvctl_text_json("%s: nodes %u and %u have delivered the same "
                                                     "commands and have different states",
                                                     group_sentence(a.group), a.node, b.node));
             }
+        }
+    }
+}
+
+static void judge_nodes(const kv_cluster_status *status, struct kvctl_health *health)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const uint32_t node = kv_cluster_status_node(status, i).node;
+        const char *alarm = kv_cluster_status_node_alarm(status, i);
+        bool learns = false;
+        for (uint32_t m = 0; m < kv_cluster_status_members(status); m++) {
+            const kv_member_status member = kv_cluster_status_member(status, m);
+            learns = learns || (member.node == node && is_learner(member));
+        }
+        if (learns) {
+            health->recovering = true;
+            json_array_append_new(
+                health->warnings,
+                kvctl_text_json("node %u has not all of its data back: replace no other disk now",
+                                node));
+        }
+        if (alarm[0] != '\0') {
+            add_problem(health, kvctl_text_json("node %u: ALARM: %s", node, alarm));
         }
     }
 }
@@ -119,6 +166,7 @@ void kvctl_health_of(const kv_cluster_status *status, const struct node_config *
     memset(health, 0, sizeof(*health));
     health->healthy = true;
     health->problems = json_array();
+    health->warnings = json_array();
     /* The nodes know; the cluster file may have been changed since the cluster was made. */
     uint32_t partitions = kv_cluster_status_partitions(status);
     if (partitions == 0 && config != NULL) {
@@ -131,14 +179,34 @@ void kvctl_health_of(const kv_cluster_status *status, const struct node_config *
     for (uint32_t group = 0; group < health->group_count; group++) {
         judge_group(status, config, group, health);
     }
-    judge_digests(status, health);
+    if (kv_cluster_status_level(status) >= WIRE_LEVEL_EPOCH) {
+        judge_digests(status, health);
+    }
+    judge_nodes(status, health);
     judge_disks(status, health);
 }
 
 void kvctl_health_close(struct kvctl_health *health)
 {
     json_decref(health->problems);
-    health->problems = NULL;
+    json_decref(health->warnings);
+    health->problems = health->warnings = NULL;
+}
+
+enum kvctl_exit kvctl_health_exit(const struct kvctl_health *health)
+{
+    return !health->healthy     ? KVCTL_EXIT_UNHEALTHY
+           : health->recovering ? KVCTL_EXIT_RECOVERING
+           : health->degraded   ? KVCTL_EXIT_DEGRADED
+                                : KVCTL_EXIT_OK;
+}
+
+static const char *state_of(const struct kvctl_health *health)
+{
+    return !health->healthy     ? "NOT HEALTHY"
+           : health->recovering ? "recovering"
+           : health->degraded   ? "degraded: survives no further loss"
+                                : "healthy";
 }
 
 /* ---- JSON ---- */
@@ -179,7 +247,7 @@ static json_t *group_json(const kv_cluster_status *status, const struct kvctl_he
     json_object_set_new(json, "leader",
                         judged->leader == 0 ? json_null() : json_integer(judged->leader));
     set_number(json, "term", judged->term);
-    json_object_set_new(json, "quorum", json_boolean(judged->reachable * 2 > judged->members));
+    json_object_set_new(json, "quorum", json_boolean(has_quorum(judged, 0)));
     kv_member_status member = {.node = 0};
     while (next_member(status, group, member.node, &member)) {
         json_array_append_new(members, member_json(member));
@@ -229,8 +297,16 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct kvctl_he
     set_number(json, "partitions", health->group_count - 1);
     json_object_set_new(json, "healthy", json_boolean(health->healthy));
     json_object_set(json, "problems", health->problems);
+    json_object_set_new(json, "degraded", json_boolean(health->degraded));
+    json_object_set_new(json, "recovering", json_boolean(health->recovering));
+    json_object_set(json, "warnings", health->warnings);
+    const unsigned long long id = kv_cluster_status_id(status);
+    json_object_set_new(json, "id", id == 0 ? json_null() : kvctl_text_json("%016llx", id));
+    set_number(json, "level", kv_cluster_status_level(status));
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        json_array_append_new(nodes, node_json(kv_cluster_status_node(status, i)));
+        json_t *node = node_json(kv_cluster_status_node(status, i));
+        set_number(node, "level_max", kv_cluster_status_node_level(status, i));
+        json_array_append_new(nodes, node);
     }
     for (uint32_t group = 0; group < health->group_count; group++) {
         json_array_append_new(groups, group_json(status, health, group));
@@ -294,18 +370,28 @@ static void print_members(const kv_cluster_status *status, const struct kvctl_he
     kvctl_table_print(&table, file);
 }
 
+static void print_sentences(const json_t *sentences, FILE *file)
+{
+    for (size_t i = 0; i < json_array_size(sentences); i++) {
+        fprintf(file, "%s! %s\n", i == 0 ? "\n" : "",
+                json_string_value(json_array_get(sentences, i)));
+    }
+}
+
 void kvctl_health_print(const kv_cluster_status *status, const struct kvctl_health *health,
                         FILE *file)
 {
     const char *name = kv_cluster_status_name(status);
     fprintf(file, "cluster %s: %u nodes, %u partitions, %s\n\n", name == NULL ? "?" : name,
-            kv_cluster_status_nodes(status), health->group_count - 1,
-            health->healthy ? "healthy" : "NOT HEALTHY");
+            kv_cluster_status_nodes(status), health->group_count - 1, state_of(health));
     print_nodes(status, file);
     fputc('\n', file);
     print_members(status, health, file);
-    for (size_t i = 0; i < json_array_size(health->problems); i++) {
-        fprintf(file, "%s! %s\n", i == 0 ? "\n" : "",
-                json_string_value(json_array_get(health->problems, i)));
+    fprintf(file, "\nfeature level %u", kv_cluster_status_level(status));
+    if (kv_cluster_status_id(status) != 0) {
+        fprintf(file, ", cluster id %016llx", (unsigned long long)kv_cluster_status_id(status));
     }
+    fputc('\n', file);
+    print_sentences(health->problems, file);
+    print_sentences(health->warnings, file);
 }

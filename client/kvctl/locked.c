@@ -58,6 +58,7 @@ static bool is_write_on_keys(const kv_op *op)
     case KV_OP_MOVE:
         return op->count <= 1;
     case KV_OP_GET:
+    case KV_OP_TTL:
     case KV_OP_MGET:
     case KV_OP_SCAN:
     case KV_OP_WHERE:

@@ -38,6 +38,7 @@ const char *kvctl_op_name(kv_op_code code)
 #undef X
     case KV_OP_MARK: /* a step of a backup: nothing to ask for by its name */
     case KV_OP_LOCK: /* by commands of their own */
+    case KV_OP_TTL:
     case KV_OP_UNLOCK:
     case KV_OP_KEEPALIVE:
     case KV_OP_LOCKS:
@@ -284,6 +285,7 @@ static bool fields_parse(struct kvctl_operation *operation)
     kv_op *op = &operation->op;
     switch (op->code) {
     case KV_OP_GET:
+    case KV_OP_TTL:
         return field_parse(operation, "key", &op->key);
     case KV_OP_DELETE:
     case KV_OP_WHERE:

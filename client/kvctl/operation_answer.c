@@ -133,6 +133,7 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
 {
     switch (code) {
     case KV_OP_GET:
+    case KV_OP_TTL:
         return kv_result_count(result) > 0 && kv_result_present(result, 0)
                    ? kvctl_bytes_json(encoding, kv_result_value(result, 0))
                    : json_null();

@@ -295,6 +295,7 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
         op->limit = request->options->limit;
         return KVCTL_EXIT_OK;
     case KV_OP_GET:
+    case KV_OP_TTL:
     case KV_OP_PUT:
     case KV_OP_PUT_IF_ABSENT:
     case KV_OP_CAS:

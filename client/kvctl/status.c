@@ -44,7 +44,7 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
     } else {
         kvctl_health_print(status, &health, stdout);
     }
-    const enum kvctl_exit code = health.healthy ? KVCTL_EXIT_OK : KVCTL_EXIT_UNHEALTHY;
+    const enum kvctl_exit code = kvctl_health_exit(&health);
     kvctl_health_close(&health);
     kv_cluster_status_free(status);
     return kvctl_flush(options, code);

@@ -152,7 +152,9 @@ typedef enum kv_op_code {
     KV_OP_LOCKS,      /* ask the oracle who holds keys, or waits for them, up to limit */
     KV_OP_SESSION,    /* begin a session for keys: kv_op.ttl_ms; see kv_session_open */
     KV_OP_SESSIONS,   /* ask the oracle which sessions and clients there are, up to limit */
-    KV_OP_CLIENT_END  /* no command of the client kv_op.token runs any more, at any partition */
+    KV_OP_CLIENT_END, /* no command of the client kv_op.token runs any more, at any partition */
+    /* As GET, without token and no_wait. The result number is how many ms the key still lives; -1: it has no ttl; -2: as long as a session. */
+    KV_OP_TTL
 } kv_op_code;
 
 /* What a transaction asks of a key first. Values are compared as unsigned bytes. An absent key holds only ABSENT and NE, but counts as 0
@@ -396,6 +398,12 @@ uint32_t kv_cluster_status_nodes(const kv_cluster_status *status);
 kv_node_status kv_cluster_status_node(const kv_cluster_status *status, uint32_t i);
 uint32_t kv_cluster_status_members(const kv_cluster_status *status);
 kv_member_status kv_cluster_status_member(const kv_cluster_status *status, uint32_t i);
+/* The cluster's random id (0: it has none yet), and the feature level in force (docs/compatibility.md). */
+uint64_t kv_cluster_status_id(const kv_cluster_status *status);
+uint32_t kv_cluster_status_level(const kv_cluster_status *status);
+/* Of node i: the level to which it lets the cluster rise (0: not reachable); what a person has to look at, or "". */
+uint32_t kv_cluster_status_node_level(const kv_cluster_status *status, uint32_t i);
+const char *kv_cluster_status_node_alarm(const kv_cluster_status *status, uint32_t i);
 void kv_cluster_status_free(kv_cluster_status *status);
 
 /* Ask the leader of a group to hand over to `node` (0: any). KV_OK: the hand-over has begun. KV_UNAVAILABLE: no leader was found, or it
@@ -447,7 +455,7 @@ void kv_backup_drop(kv_client *client, uint64_t cut);
 typedef struct kv_watch kv_watch;
 
 /* Where a watch goes on: the index that the next change of the partition (group) has at least. Indexes ascend, with holes, and belong to
- * one cluster: one that was restored from a backup counts anew, and does not notice. 0: from now on. */
+ * one cluster: one that was restored from a backup tells a gap for a position of before. 0: from now on. */
 typedef struct kv_watch_position {
     uint32_t group;
     uint64_t index;

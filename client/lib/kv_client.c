@@ -199,6 +199,7 @@ static void kv_begin_frame(kv_client *client, uint32_t slot)
         client->writers[slot] = kv_alloc_zero(1, sizeof *client->writers[slot]);
     }
     wire_frame_begin(client->writers[slot], client->cluster, KV_NODE_NONE, kv_node_of_slot(slot));
+    wire_frame_set_level(client->writers[slot], client_level(client->core));
 }
 
 static void kv_finish_frame(kv_client *client, uint32_t slot)
@@ -328,9 +329,11 @@ static void kv_on_message(kv_client *client, uint32_t slot)
         }
         return;
     }
-    kv_feed(client,
-            &(struct client_event){
-                .kind = CLIENT_EVENT_MESSAGE, .now = kv_now(), .slot = slot, .message = message});
+    kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_MESSAGE,
+                                           .now = kv_now(),
+                                           .slot = slot,
+                                           .message = message,
+                                           .epoch = client->reader.epoch});
     if (client->cluster.value == 0 && client_cluster_name(client->core).size > 0) {
         client->cluster = wire_cluster_id(client_cluster_name(client->core));
     }

@@ -31,6 +31,11 @@ struct kv_cluster_status {
     uint32_t partitions;
     uint32_t node_count;
     kv_node_status nodes[KV_NODES_MAX];
+    struct kv_node_more {
+        uint32_t level_max;
+        char *alarm; /* NULL: none */
+    } more[KV_NODES_MAX];
+    struct wire_level level;
     uint32_t member_count, member_capacity;
     kv_member_status *members;
 };
@@ -139,6 +144,19 @@ static const char *kv_workers_state_name(enum wire_workers_state state)
     return "?";
 }
 
+static void kv_add_more(kv_cluster_status *status, uint32_t i,
+                        const struct wire_status_reply *reply)
+{
+    struct kv_node_more *more = &status->more[i];
+    status->level = wire_level_raised(status->level, reply->level);
+    more->level_max = reply->level_max;
+    if (reply->alarm.size > 0) {
+        more->alarm = kv_alloc_zero(reply->alarm.size + 1, 1);
+        memcpy(more->alarm, reply->alarm.data, reply->alarm.size);
+        kv_text_tame(more->alarm);
+    }
+}
+
 static void kv_hear_status(struct kv_listener *base, uint32_t slot,
                            const struct wire_message *message)
 {
@@ -154,6 +172,7 @@ static void kv_hear_status(struct kv_listener *base, uint32_t slot,
             continue;
         }
         node->reachable = true;
+        kv_add_more(listener->status, i, reply);
         node->uptime_ms = reply->uptime_ms;
         node->log_syncs = reply->log_syncs;
         node->log_bytes = reply->log_bytes;
@@ -213,7 +232,7 @@ static void kv_ask_status(kv_client *client, const struct kv_nodes *nodes,
         question->group = KV_GROUP_ORACLE;
         question->from = KV_NODE_NONE;
         question->to = (kv_node_id){id};
-        question->as.status_request = (struct wire_status_request){0};
+        question->as.status_request = (struct wire_status_request){.detail = WIRE_VERSION};
         (void)kv_ask(client, question->to, question);
     }
 }
@@ -275,6 +294,26 @@ const char *kv_cluster_status_name(const kv_cluster_status *status)
 {
     return status->name;
 }
+uint64_t kv_cluster_status_id(const kv_cluster_status *status)
+{
+    return status->level.epoch.value;
+}
+
+uint32_t kv_cluster_status_level(const kv_cluster_status *status)
+{
+    return status->level.number;
+}
+
+uint32_t kv_cluster_status_node_level(const kv_cluster_status *status, uint32_t i)
+{
+    return i < status->node_count ? status->more[i].level_max : 0;
+}
+
+const char *kv_cluster_status_node_alarm(const kv_cluster_status *status, uint32_t i)
+{
+    return i < status->node_count && status->more[i].alarm != NULL ? status->more[i].alarm : "";
+}
+
 uint32_t kv_cluster_status_partitions(const kv_cluster_status *status)
 {
     return status->partitions;
@@ -309,6 +348,7 @@ void kv_cluster_status_free(kv_cluster_status *status)
             char *owned;
         } endpoint = {status->nodes[i].endpoint};
         kv_free(endpoint.owned);
+        kv_free(status->more[i].alarm);
     }
     kv_free(status->name);
     kv_free(status->members);

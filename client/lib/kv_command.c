@@ -312,7 +312,13 @@ static kv_status kv_add_one(kv_client *client, const kv_op *op)
     if (status == KV_OK && has_value) {
         status = kv_add_value(client, op->value);
     }
-    client->command.number = op->code == KV_OP_INCR ? op->number : 0;
+    if (op->code == KV_OP_TTL && (op->token.clock != 0 || op->no_wait)) {
+        kv_set_error(client, "a ttl is asked for without token and no_wait");
+        return KV_INVALID;
+    }
+    client->command.number = op->code == KV_OP_INCR  ? op->number
+                             : op->code == KV_OP_TTL ? WIRE_GET_TTL
+                                                     : 0;
     return status;
 }
 
@@ -330,6 +336,7 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
 {
     switch (op->code) {
     case KV_OP_GET:
+    case KV_OP_TTL:
     case KV_OP_PUT:
     case KV_OP_PUT_IF_ABSENT:
     case KV_OP_CAS:
@@ -460,6 +467,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
 {
     static const enum wire_op ops[] = {
         [KV_OP_GET] = WIRE_OP_GET,
+        [KV_OP_TTL] = WIRE_OP_GET,
         [KV_OP_PUT] = WIRE_OP_PUT,
         [KV_OP_DELETE] = WIRE_OP_DELETE,
         [KV_OP_PUT_IF_ABSENT] = WIRE_OP_PUT_IF_ABSENT,
@@ -484,7 +492,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
         [KV_OP_SESSIONS] = WIRE_OP_SESSIONS,
         [KV_OP_CLIENT_END] = WIRE_OP_SESSION_CLOSE,
     };
-    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code > KV_OP_CLIENT_END) {
+    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code > KV_OP_TTL) {
         kv_set_error(client, "there is no operation %d", (int)op->code);
         return KV_INVALID;
     }

@@ -74,6 +74,11 @@ typedef struct {
     uint64_t value;
 } kv_cluster_id;
 
+/* The random id of a cluster, drawn when it is founded or restored: tells clusters of one name apart. 0: not known. */
+typedef struct {
+    uint64_t value;
+} kv_epoch;
+
 #define KV_NODE_NONE     ((kv_node_id){0})
 #define KV_GROUP_ORACLE  ((kv_group_id){0})
 #define KV_INSTANT_NEVER ((kv_instant){UINT64_MAX})

@@ -253,6 +253,16 @@ enum status log_sync(struct log *log, struct file_error *error)
     return status == STATUS_OK ? STATUS_OK : file_fail(error, status, "%s", log->error.text);
 }
 
+uint64_t log_synced(const struct log *log)
+{
+    return log->durable;
+}
+
+uint64_t log_recovered(const struct log *log)
+{
+    return log->chain.sequence - log->counters.batches;
+}
+
 struct log_counters log_counters(const struct log *log)
 {
     return log->counters;

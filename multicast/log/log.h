@@ -50,6 +50,9 @@ struct log;
 /* Version of all files of a node. */
 #define LOG_FORMAT_VERSION 1
 
+/* Version of META alone, behind log_fence. */
+#define LOG_FORMAT_FENCED 2
+
 enum log_record_kind {
     LOG_RECORD_HARD_STATE = 1,
     LOG_RECORD_ENTRY = 2,
@@ -98,6 +101,14 @@ KV_MUST_CHECK enum status log_sync(struct log *log, struct file_error *error);
 
 /* The random number that was made with the directory: another one means another directory. Not 0. */
 uint64_t log_id(const struct log *log);
+
+/* How many batches have been made durable since the directory was made: until now, and before this opening. */
+uint64_t log_synced(const struct log *log);
+uint64_t log_recovered(const struct log *log);
+
+/* Keep programs that know no feature levels out of the directory, durably: they look at the version of META before anything else, and would
+ * take what they cannot read for damage. A failure leaves the log as it is. */
+KV_MUST_CHECK enum status log_fence(struct log *log, struct file_error *error);
 
 /* The number of the segment that the next batch goes to, unless it does not fit any more; and of the first one that there is.
  * A record that is appended now and synced in between stands in a segment from the one before to the one after. */

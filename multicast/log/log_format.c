@@ -90,7 +90,8 @@ static enum log_header_state prefix_check(kv_slice data, uint64_t magic, uint32_
         return LOG_HEADER_DAMAGED;
     }
     *ret_version = get_u32(data.data + 8);
-    if (*ret_version != LOG_FORMAT_VERSION) {
+    if (*ret_version != LOG_FORMAT_VERSION &&
+        !(magic == META_MAGIC && *ret_version == LOG_FORMAT_FENCED)) {
         return LOG_HEADER_VERSION;
     }
     return bytes == expected_bytes ? LOG_HEADER_GOOD : LOG_HEADER_DAMAGED;
@@ -114,6 +115,13 @@ void log_meta_encode(const struct log_identity *identity, uint8_t data[LOG_META_
 {
     prefix_encode(data, META_MAGIC, LOG_META_BYTES);
     identity_encode(identity, data + 16);
+    prefix_finish(data, LOG_META_BYTES);
+}
+
+void log_meta_encode_fenced(const struct log_identity *identity, uint8_t data[LOG_META_BYTES])
+{
+    log_meta_encode(identity, data);
+    put_u32(data + 8, LOG_FORMAT_FENCED);
     prefix_finish(data, LOG_META_BYTES);
 }
 

@@ -91,6 +91,7 @@ static inline uint64_t log_batch_space(uint64_t payload_bytes)
 bool log_is_zero(const uint8_t *data, size_t size);
 
 void log_meta_encode(const struct log_identity *identity, uint8_t data[LOG_META_BYTES]);
+void log_meta_encode_fenced(const struct log_identity *identity, uint8_t data[LOG_META_BYTES]);
 
 /* *ret_version is set unless DAMAGED, *ret when GOOD. */
 enum log_header_state log_meta_decode(kv_slice data, struct log_identity *ret,

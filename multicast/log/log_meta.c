@@ -386,3 +386,14 @@ enum status log_owner(const char *directory, kv_cluster_id *ret_cluster, kv_node
     }
     return status;
 }
+
+enum status log_fence(struct log *log, struct file_error *error)
+{
+    struct file_path path;
+    uint8_t data[LOG_META_BYTES];
+    log_meta_encode_fenced(&log->directory.identity, data);
+    const enum status status = file_path_join(&path, log->directory.path.text, "META", error);
+    return status != STATUS_OK
+               ? status
+               : file_replace(log->directory.io, path.text, kv_slice_of(data, sizeof data), error);
+}

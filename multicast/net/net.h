@@ -43,6 +43,7 @@ enum net_lane { NET_PROMPT, NET_BULK };
 struct net_route {
     uint8_t size;
     uint8_t bytes[NET_ROUTE_BYTES_MAX];
+    uint16_t version; /* in which it is to be answered: a note of the caller, not looked at here */
 };
 
 /* What tells a slow link from a dead one: both are false once no byte has moved for a second. */

@@ -63,7 +63,9 @@ static void keep_identity(struct node *node)
     struct node_identity found, made;
     struct node_error error = {{0}};
     enum status status = node_identity_read(node->settings.directory, &found, &error);
-    if (status == STATUS_NOT_FOUND) {
+    if (status == STATUS_OK) {
+        node->level.written = found.level;
+    } else if (status == STATUS_NOT_FOUND) {
         node_identity_of(node->config, node->self, &made);
         status = node_identity_write(node->settings.directory, &made, &error);
     }
@@ -119,6 +121,11 @@ static enum status open_net(struct node *node, struct node_error *error)
     if (status == STATUS_OK) {
         node_outbox_open(&node->outbox, node->net, node->cluster, node->self);
     }
+    if (status == STATUS_OK && node->settings.level_max != 0) {
+        node_peers_open(node);
+        snprintf(error->text, sizeof error->text, "%s", node->failure_text.text);
+        status = node->failure;
+    }
     return status;
 }
 
@@ -138,6 +145,8 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     node->cluster = wire_cluster_id(kv_slice_of_text(node->config->name));
     node->now = node->started = node_clock();
     node->stop_by = KV_INSTANT_NEVER;
+    node->level.in_force.number = WIRE_LEVEL_FIRST;
+    node->peers.file = -1;
     if (node->settings.election_timeout_us == 0) {
         node->settings.election_timeout_us = NODE_ELECTION_TIMEOUT_US;
     }
@@ -259,6 +268,7 @@ void node_close(struct node **node)
         return;
     }
     node_writer_close(closed);
+    node_peers_close(closed);
     node_crew_close(closed);
     for (uint32_t i = 0; i < closed->member_count; i++) {
         struct node_member *member = &closed->members[i];

@@ -67,7 +67,8 @@ struct node_application_status {
     uint64_t digest;
     uint64_t keys;
     uint64_t sessions;
-    uint64_t waiting; /* delivered messages that have not executed */
+    uint64_t waiting;        /* delivered messages that have not executed */
+    struct wire_level level; /* behind the last LEVEL that it was given; zero: it knows of none */
 };
 
 /* A mark cuts what is delivered before it from what is delivered behind, in all groups at one timestamp. */
@@ -222,6 +223,8 @@ struct node_settings {
     int (*free_bytes)(const char *directory,
                       uint64_t *ret); /* NULL: file_free_bytes; tests say what they want */
     bool oracle_first;                /* order.h */
+    uint16_t
+        level_max; /* to which the feature level may rise (node_level.h); 0: the application has no levels */
     bool workers_fixed; /* else the node begins with none and finds out itself (node_tuner.h) */
     uint32_t workers;   /* fixed: threads that compute; 0: the node's own thread does */
     struct node_application (*application)(kv_group_id group,
@@ -255,7 +258,8 @@ struct node_settings {
 KV_MUST_CHECK enum status node_open(const struct node_settings *settings, struct node **ret,
                                     struct node_error *error);
 
-/* Serve until stop_fd is readable, hand leaderships over, sync, and return STATUS_OK; or the status of a failed disk, at once. */
+/* Serve until stop_fd is readable, hand leaderships over, sync, and return STATUS_OK; or the status of a failed disk, at once.
+ * STATUS_CORRUPT (damage), STATUS_END (a doubt): members begin anew when it is opened again. STATUS_FOREIGN: the others are of another cluster. */
 KV_MUST_CHECK enum status node_run(struct node *node, struct node_error *error);
 
 void node_close(struct node **node);

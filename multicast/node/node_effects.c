@@ -63,6 +63,7 @@ static void sync_and_send(struct node *node)
         fail(node, status);
         return;
     }
+    node->outbox.stamp.synced = log_synced(node->log);
     node_outbox_send(&node->outbox, true);
 }
 
@@ -108,6 +109,9 @@ static void execute_deliveries(struct node *node, struct node_member *member,
         member->position = delivery->position;
         ops->deliver(member->application.state, &port, delivery->entry, delivery->timestamp,
                      delivery->position);
+        if (wire_is_level_id(delivery->entry->id)) {
+            node_level_look(node);
+        }
         if (delivery->position % NODE_COMPARE_EVERY == 0) {
             node_sample_state(member, delivery->position);
         }
@@ -184,7 +188,13 @@ void node_carry_out(struct node *node, struct node_member *member)
     member->effects = spare;
     const struct order_effects *effects = &member->handled;
     if (node->failure == STATUS_OK) {
+        node->peers.changed = node->peers.changed || effects->raft.commit_advanced;
+        if (effects->raft.contradicted) {
+            node_doubt_contradicted(node, member);
+        }
         if (effects->raft.role_changed) {
+            member->doubt.took_part =
+                member->doubt.took_part || raft_leader(order_raft(member->order)).value != 0;
             report_role(node, member);
             node_tick_application(node, member);
         }
@@ -212,6 +222,7 @@ void node_sync(struct node *node)
     if (node->failure != STATUS_OK) {
         return;
     }
+    node->outbox.stamp.synced = log_synced(node->log);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         if (member->appended > member->durable) {

@@ -73,6 +73,10 @@ static void encode(const struct node_identity *identity, struct kv_buffer *ret)
     line(ret, "node: %u\n", (unsigned)identity->node.value);
     line(ret, "log-version: %u\ncheckpoint-version: %u\n", identity->log_version,
          identity->state_version);
+    if (identity->level.number > WIRE_LEVEL_FIRST) {
+        line(ret, "level: %u\ncluster-id: %016" PRIx64 "\n", (unsigned)identity->level.number,
+             identity->level.epoch.value);
+    }
     if (identity->partitions > 0) {
         line(ret, "partitions: %u\n", identity->partitions);
     }
@@ -148,6 +152,11 @@ static bool read_fact(struct node_identity *ret, const char *name, const char *v
         snprintf(ret->name, sizeof ret->name, "%s", value);
     } else if (strcmp(name, "cluster-number") == 0) {
         good = read_number(value, 16, UINT64_MAX, &ret->cluster.value);
+    } else if (strcmp(name, "cluster-id") == 0) {
+        good = read_number(value, 16, UINT64_MAX, &ret->level.epoch.value);
+    } else if (strcmp(name, "level") == 0) {
+        good = read_number(value, 10, UINT16_MAX, &number);
+        ret->level.number = (uint16_t)number;
     } else if (strcmp(name, "node") == 0) {
         good = read_number(value, 10, KV_NODES_MAX, &number);
         ret->node.value = (uint16_t)number;
@@ -219,6 +228,7 @@ static enum status check_versions(const char *path, uint64_t version,
         const char *what;
         uint64_t has, knows;
     } forms[] = {{"this file", version, IDENTITY_VERSION},
+                 {"the feature level", identity->level.number, WIRE_VERSION},
                  {"the log", identity->log_version, LOG_FORMAT_VERSION},
                  {"the checkpoints", identity->state_version, IDENTITY_STATE_VERSION}};
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {

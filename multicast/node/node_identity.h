@@ -26,6 +26,7 @@ struct node_identity {
     uint32_t log_version, state_version;      /* forms of the log and of checkpoints */
     uint32_t partitions;                      /* 0: not known */
     struct wire_config groups[KV_GROUPS_MAX]; /* members; none: not known */
+    struct wire_level level;                  /* in force, as far as this node has heard */
     char others[NODE_IDENTITY_OTHERS_BYTES];  /* lines */
 };
 

@@ -11,7 +11,10 @@
 #include "multicast/node/node_checkpoint.h"
 #include "multicast/node/node_compare.h"
 #include "multicast/node/node_crew.h"
+#include "multicast/node/node_doubt.h"
+#include "multicast/node/node_level.h"
 #include "multicast/node/node_outbox.h"
+#include "multicast/node/node_peers.h"
 #include "multicast/node/node_records.h"
 #include "multicast/node/node_retention.h"
 #include "multicast/node/node_space.h"
@@ -74,6 +77,7 @@ struct node_member {
     struct node_backup backup;       /* an image for a client */
     char state_path[NODE_PATH_BYTES], image_path[NODE_PATH_BYTES], incoming_path[NODE_PATH_BYTES];
     char backup_path[NODE_PATH_BYTES];
+    struct node_doubt doubt;
     wire_tag tag;        /* of its life: who begins anew is somebody else */
     bool lost;           /* it had data that cannot be trusted */
     uint64_t held_bytes; /* of entries that its raft holds */
@@ -93,6 +97,8 @@ struct node {
     struct log *log;
     struct net_server *net;
     struct node_outbox outbox;
+    struct node_level level;
+    struct node_peers peers;
     struct node_waiters waiters;
     struct node_watches watches;
     struct node_space space;
@@ -137,6 +143,13 @@ enum status node_recover(struct node *node, struct node_error *error);
 
 /* node_recover.c: the member's checkpoint is not to be used again; it is kept under another name. IO: it still has its name. */
 enum status node_set_aside(struct node *node, const struct node_member *member);
+
+/* node_recover.c: all of the member's records in the log are void, durably; it has a new tag. */
+enum status node_void_records(struct node *node, struct node_member *member,
+                              struct node_error *error);
+
+/* node_recover.c: a random number, not 0. */
+uint64_t node_random(const struct node *node);
 
 /* Nothing that this member says may be believed any more: the node ends. */
 void node_distrust(struct node *node, const struct node_member *member, const char *why);
@@ -185,7 +198,8 @@ void node_reads_close(struct node_member *member);
 /* node_status.c */
 void node_on_hello(struct node *node, const struct net_route *route,
                    const struct wire_hello *hello);
-void node_on_status_request(struct node *node, const struct net_route *route);
+void node_on_status_request(struct node *node, const struct net_route *route,
+                            const struct wire_status_request *request);
 void node_refuse(struct node *node, const struct net_route *route, enum wire_refusal_reason reason,
                  const char *text);
 

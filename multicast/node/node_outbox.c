@@ -26,10 +26,18 @@ void node_outbox_close(struct node_outbox *outbox)
     }
 }
 
+static void begin_to_peer(const struct node_outbox *outbox, kv_node_id peer,
+                          struct wire_frame_writer *frame)
+{
+    wire_frame_begin(frame, outbox->cluster, outbox->self, peer);
+    wire_frame_set_level(frame, outbox->level);
+}
+
 static void send_to_peer(struct node_outbox *outbox, kv_node_id peer,
                          struct wire_frame_writer *frame)
 {
     if (frame->count > 0) {
+        frame->stamp = outbox->stamped[peer.value] ? outbox->stamp : (struct wire_stamp){0};
         net_server_send_peer(outbox->net, peer, NET_PROMPT, wire_frame_finish(frame));
         frame->count = 0;
     }
@@ -44,15 +52,21 @@ enum status node_outbox_add(struct node_outbox *outbox, const struct wire_messag
     struct wire_frame_writer *frame =
         after_sync ? &outbox->after_sync[peer.value] : &outbox->at_once[peer.value];
     if (frame->count == 0) {
-        wire_frame_begin(frame, outbox->cluster, outbox->self, peer);
+        begin_to_peer(outbox, peer, frame);
     }
     enum status status = wire_frame_add(frame, message);
     if (status == STATUS_FULL && !after_sync && !kv_node_equal(peer, outbox->self)) {
         send_to_peer(outbox, peer, frame);
-        wire_frame_begin(frame, outbox->cluster, outbox->self, peer);
+        begin_to_peer(outbox, peer, frame);
         status = wire_frame_add(frame, message);
     }
     return status;
+}
+
+static void begin_to_route(const struct node_outbox *outbox, struct node_outbox_route *to)
+{
+    wire_frame_begin(&to->frame, outbox->cluster, outbox->self, KV_NODE_NONE);
+    wire_frame_set_level(&to->frame, (struct wire_level){to->route.version, outbox->told_epoch});
 }
 
 static void send_to_route(struct node_outbox *outbox, struct node_outbox_route *route)
@@ -70,7 +84,7 @@ static struct node_outbox_route *route_for(struct node_outbox *outbox,
     /* Newest first: answers to one client come in runs. */
     for (uint32_t i = outbox->route_count; i > 0; i--) {
         struct node_outbox_route *known = &outbox->routes[i - 1];
-        if (known->route.size == route->size &&
+        if (known->route.size == route->size && known->route.version == route->version &&
             memcmp(known->route.bytes, route->bytes, route->size) == 0) {
             return known;
         }
@@ -91,11 +105,11 @@ void node_outbox_answer(struct node_outbox *outbox, const struct net_route *rout
 {
     struct node_outbox_route *to = route_for(outbox, route);
     if (to->frame.count == 0) {
-        wire_frame_begin(&to->frame, outbox->cluster, outbox->self, KV_NODE_NONE);
+        begin_to_route(outbox, to);
     }
     if (wire_frame_add(&to->frame, message) == STATUS_FULL) {
         send_to_route(outbox, to);
-        wire_frame_begin(&to->frame, outbox->cluster, outbox->self, KV_NODE_NONE);
+        begin_to_route(outbox, to);
         enum status status = wire_frame_add(&to->frame, message);
         KV_ASSERT(status == STATUS_OK);
     }

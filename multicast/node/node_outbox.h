@@ -16,6 +16,10 @@ struct node_outbox {
     struct net_server *net;
     kv_cluster_id cluster;
     kv_node_id self;
+    struct wire_level level; /* of frames to peers */
+    kv_epoch told_epoch;     /* to clients */
+    struct wire_stamp stamp;
+    bool stamped[KV_NODES_MAX + 1];                     /* peers whose frames carry it */
     uint32_t peer_last;                                 /* highest node id added to so far */
     struct wire_frame_writer at_once[KV_NODES_MAX + 1]; /* by node id */
     struct wire_frame_writer after_sync[KV_NODES_MAX + 1];

@@ -265,8 +265,7 @@ enum status node_set_aside(struct node *node, const struct node_member *member)
     return STATUS_IO;
 }
 
-/* A random number that is no tag of before. */
-static uint64_t new_tag(const struct node *node)
+uint64_t node_random(const struct node *node)
 {
     uint64_t tag = 0;
     if (getrandom(&tag, sizeof tag, 0) != sizeof tag || tag == 0) {
@@ -275,18 +274,24 @@ static uint64_t new_tag(const struct node *node)
     return tag;
 }
 
-/* Nothing that this member has on disk can be trusted, and so nobody knows what it has promised. It begins anew as a member with an
- * empty disk (docs/decisions/0009-roll-call.md): its peers have what it needs, and it does not vote before it has. */
-static enum status discard(struct node *node, struct node_member *member, struct node_error *error)
+enum status node_void_records(struct node *node, struct node_member *member,
+                              struct node_error *error)
 {
-    node_report(node, "group %u: ALARM: %s", (unsigned)member->group.value, error->text);
-    member->tag.value = new_tag(node);
+    member->tag.value = node_random(node);
     member->lost = true;
     const uint64_t tag = htole64(member->tag.value);
     const struct log_record record = {.kind = LOG_RECORD_DISCARD,
                                       .group = member->group,
                                       .payload = kv_slice_of(&tag, sizeof tag)};
-    enum status status = append_now(node, &record, error);
+    return append_now(node, &record, error);
+}
+
+/* Nothing that this member has on disk can be trusted, and so nobody knows what it has promised. It begins anew as a member with an
+ * empty disk (docs/decisions/0009-roll-call.md): its peers have what it needs, and it does not vote before it has. */
+static enum status discard(struct node *node, struct node_member *member, struct node_error *error)
+{
+    node_report(node, "group %u: ALARM: %s", (unsigned)member->group.value, error->text);
+    enum status status = node_void_records(node, member, error);
     if (status != STATUS_OK) {
         return status;
     }

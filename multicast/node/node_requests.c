@@ -58,6 +58,9 @@ static bool order_request(struct node *node, struct node_member *member,
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
         return true;
     }
+    if (kv_session_is_none(request->id.session) && order_delivered(member->order) == 0) {
+        node_level_maybe_raise(node); /* a new cluster has its level before its first client */
+    }
     member->touched = true;
     enum status status = order_step(member->order, &event, &member->effects);
     if (status == STATUS_OK || status == STATUS_EXISTS) {
@@ -155,7 +158,7 @@ static void on_stale_read(struct node *node, struct node_member *member,
                           const struct net_route *route, const struct wire_request *request)
 {
     struct node_read_answer answer = {0};
-    if (raft_is_blank(order_raft(member->order))) {
+    if (raft_is_blank(order_raft(member->order)) || member->doubt.doubted) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
         return; /* it has no state at all yet, not an old one */
     }
@@ -230,7 +233,7 @@ void node_on_client(struct node *node, const struct net_route *route,
         on_request(node, route, message->group, &message->as.request);
         return;
     case WIRE_MESSAGE_STATUS_REQUEST:
-        node_on_status_request(node, route);
+        node_on_status_request(node, route, &message->as.status_request);
         return;
     case WIRE_MESSAGE_TRANSFER_REQUEST:
         on_transfer_request(node, route, message->group, &message->as.transfer_request);

@@ -40,9 +40,13 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
             .leader = believed_leader(node, group),
         };
     }
+    /* What is in force, not what this node knows: the client speaks it to all nodes. */
+    const uint16_t level = node->level.in_force.number;
+    struct net_route back = *route;
+    back.version = hello->version_max < level ? hello->version_max : level;
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
     message.as.welcome = (struct wire_welcome){
-        .version = hello->version_max < WIRE_VERSION ? hello->version_max : WIRE_VERSION,
+        .version = back.version,
         .cluster_name = kv_slice_of_text(node->config->name),
         .map_version = MAP_VERSION,
         .partitions = node->config->partitions,
@@ -55,7 +59,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .command_keys_max = KV_COMMAND_KEYS_MAX,
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
     };
-    node_outbox_answer(&node->outbox, route, &message);
+    node_outbox_answer(&node->outbox, &back, &message);
 }
 
 static struct wire_member_status status_of(const struct node_member *member)
@@ -65,13 +69,14 @@ static struct wire_member_status status_of(const struct node_member *member)
         member->application.ops->status(member->application.state);
     return (struct wire_member_status){
         .group = member->group,
-        .role = (enum wire_role)raft_role(raft),
+        .role = member->doubt.doubted ? WIRE_ROLE_LEARNER : (enum wire_role)raft_role(raft),
         .term = raft_term(raft),
         .leader = raft_leader(raft),
         .last = raft_last(raft),
         .commit = raft_commit(raft),
         .applied = order_delivered_index(member->order),
-        .delivered = order_delivered(member->order),
+        .delivered = order_delivered(member->order) -
+                     member->effects.delivery_count, /* those are not in the digest yet */
         .digest = application.digest,
         .keys = application.keys,
         .sessions = application.sessions,
@@ -83,8 +88,15 @@ static struct wire_member_status status_of(const struct node_member *member)
     };
 }
 
-void node_on_status_request(struct node *node, const struct net_route *route)
+void node_on_status_request(struct node *node, const struct net_route *route,
+                            const struct wire_status_request *request)
 {
+    struct kv_buffer alarm = {0};
+    struct net_route back = *route;
+    if (request->detail > back.version) {
+        back.version = request->detail < WIRE_VERSION ? request->detail : WIRE_VERSION;
+    }
+    node_doubts_alarm(node, &alarm);
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {
         members[i] = status_of(&node->members[i]);
@@ -104,6 +116,12 @@ void node_on_status_request(struct node *node, const struct net_route *route)
         .workers = node_crew_status(node),
         .member_count = node->member_count,
         .members = members,
+        .level = node->level.in_force,
+        .level_max = node->settings.level_max > node->level.in_force.number
+                         ? node->settings.level_max
+                         : node->level.in_force.number,
+        .alarm = kv_buffer_slice(&alarm),
     };
-    node_outbox_answer(&node->outbox, route, &message);
+    node_outbox_answer(&node->outbox, &back, &message);
+    kv_buffer_close(&alarm);
 }

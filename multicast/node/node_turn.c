@@ -112,6 +112,10 @@ static bool on_peer(struct node *node, const struct wire_message *message)
     if (member == NULL) {
         return false;
     }
+    if (member->doubt.doubted) {
+        node_doubt_on_message(&member->doubt, message, node->now);
+        return true;
+    }
     switch (message->kind) {
     case WIRE_MESSAGE_VOTE_REQUEST:
     case WIRE_MESSAGE_VOTE_REPLY:
@@ -135,11 +139,25 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         return true;
         WIRE_CASES_OF(APPLICATION)
         return on_application_message(node, member, message);
+    case WIRE_MESSAGE_GREETING:
         WIRE_CASES_OF(ASKED)
         WIRE_CASES_OF(ANSWERED)
         return false;
     }
     return false;
+}
+
+/* A message of another node; `heard`: node_peers_on_frame. */
+static void on_node(struct node *node, const struct wire_message *message, bool heard)
+{
+    if (message->kind == WIRE_MESSAGE_GREETING) {
+        node_peers_on_greeting(node, &node->reader, &message->as.greeting);
+    } else if (heard && message->kind == WIRE_MESSAGE_HELLO) {
+        node_level_on_hello(node, message->from, &message->as.hello);
+    } else if (heard) {
+        node->peers.has_heard = true;
+        node->frames_dropped += on_peer(node, message) ? 0 : 1;
+    }
 }
 
 /* Whether a frame is meant for this node and comes from a client or a peer of this cluster. */
@@ -155,6 +173,14 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
         }
         return false;
     }
+    if (from_client && frame->epoch.value != 0 &&
+        frame->epoch.value != node->level.in_force.epoch.value) {
+        if (node->outbox.told_epoch.value != 0) { /* else it may be this node that has to learn */
+            node_refuse(node, route, WIRE_REFUSAL_CLUSTER,
+                        "it has the same name and another id, as after a restore");
+        }
+        return false;
+    }
     if (from_client) {
         return frame->to.value == 0 || kv_node_equal(frame->to, node->self);
     }
@@ -162,10 +188,11 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
            node_config_find(node->config, frame->from) != NULL;
 }
 
-static void on_frame(struct node *node, const struct net_route *route, kv_slice bytes)
+static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
 {
     struct wire_frame_reader *reader = &node->reader;
     enum status status = wire_frame_open(reader, bytes);
+    route->version = status == STATUS_OK ? reader->version : WIRE_LEVEL_FIRST;
     if (status == STATUS_VERSION && reader->from.value == 0) {
         node_refuse(node, route, WIRE_REFUSAL_VERSION,
                     "this version of the protocol is not spoken");
@@ -174,12 +201,17 @@ static void on_frame(struct node *node, const struct net_route *route, kv_slice 
         node->frames_dropped++;
         return;
     }
+    bool heard = reader->from.value != 0 && node_peers_on_frame(node, reader);
     struct wire_message message;
     while ((status = wire_frame_next(reader, &message)) == STATUS_OK) {
         if (reader->from.value == 0) {
             node_on_client(node, route, &message);
-        } else if (!on_peer(node, &message)) {
-            node->frames_dropped++;
+        } else {
+            on_node(node, &message, heard);
+            if (!heard && message.kind == WIRE_MESSAGE_GREETING) {
+                heard =
+                    node_peers_on_frame(node, reader); /* it may be the one that was waited for */
+            }
         }
     }
     if (status != STATUS_END) {
@@ -320,6 +352,7 @@ bool node_turn(struct node *node)
     bool busy = receive(node);
     busy = node_crew_collect(node) || busy;
     tick(node);
+    node_peers_turn(node);
     busy = settle(node, false) || busy;
     node_crew_flush(node);
     node_outbox_send(&node->outbox, false);
@@ -342,6 +375,7 @@ bool node_turn(struct node *node)
 kv_instant node_deadline(const struct node *node)
 {
     kv_instant deadline = kv_instant_min(node->stop_by, node_watch_deadline(&node->watches));
+    deadline = kv_instant_min(deadline, node_peers_deadline(&node->peers));
     for (uint32_t i = 0; i < node->member_count; i++) {
         deadline = kv_instant_min(deadline, order_deadline(node->members[i].order));
         deadline = kv_instant_min(deadline, application_deadline(&node->members[i]));

@@ -56,6 +56,15 @@ void node_watch_on_request(struct node *node, const struct net_route *route, kv_
     kv_buffer_append(&watch->prefix, request->prefix.data, request->prefix.size);
 }
 
+/* Whether a position lies behind all that the member's log could bring: it lags, or the position is of another cluster. */
+static bool is_beyond(const struct node_member *member, uint64_t from)
+{
+    const struct raft *raft = order_raft(member->order);
+    const uint64_t to_come =
+        order_undelivered(member->order) + raft_last(raft).value - raft_commit(raft).value;
+    return from > wire_watch_index(order_delivered(member->order) + to_come + 1);
+}
+
 /* What there is to say to it; its changes are in node->watches.changes. NONE: it may wait, unless more is to be looked at. */
 static struct wire_watch_reply look(struct node *node, struct node_watch *watch, bool *ret_more)
 {
@@ -73,15 +82,19 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
         raft_leader(order_raft(member->order)).value == 0) {
         return reply; /* cut off, it does not know what it does not know */
     }
+    const bool beyond = is_beyond(member, watch->from);
+    if (beyond && !raft_can_serve(order_raft(member->order))) {
+        return reply; /* only a leader can tell which */
+    }
     if (!member->application.ops->changes(
             member->application.state, member->position,
             &(struct node_watching){.prefix = kv_buffer_slice(&watch->prefix),
-                                    .from = watch->from,
+                                    .from = beyond ? 0 : watch->from,
                                     .bytes = watch->bytes},
             &node->watches.changes, &found)) {
         return reply;
     }
-    reply.state = found.gap                        ? WIRE_WATCH_GAP
+    reply.state = found.gap || beyond              ? WIRE_WATCH_GAP
                   : node->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
                                                    : WIRE_WATCH_NONE;
     *ret_more = found.more;

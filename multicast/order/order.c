@@ -131,6 +131,11 @@ enum status order_restore(struct order *order, const struct raft_persist *record
     return STATUS_OK;
 }
 
+void order_restore_commit(struct order *order, kv_index index, kv_term term)
+{
+    raft_restore_commit(order->raft, index, term);
+}
+
 /* Who leads the other group, as far as a message tells (rule 38). False: the message cannot be genuine. */
 static bool hear_speaker(struct order *order, const struct wire_message *message,
                          bool from_own_group)

@@ -125,6 +125,9 @@ void order_destroy(struct order **order);
 /* As raft_restore. A SNAPSHOT record is followed by order_load. */
 KV_MUST_CHECK enum status order_restore(struct order *order, const struct raft_persist *record);
 
+/* As raft_restore_commit. */
+void order_restore_commit(struct order *order, kv_index index, kv_term term);
+
 /* Feed one event; effects are appended.
  * Statuses of raft_step, for REMOTE those of a proposal; for SUBMIT also
  * STATUS_EXISTS     the message is known and will be delivered; nothing changed.
@@ -154,8 +157,11 @@ kv_instant order_deadline(const struct order *order);
 void order_save(const struct order *order, struct kv_buffer *ret);
 
 /* Append the state of an order that begins behind `cut`: nothing is under way, everything up to it counts as delivered, and messages of
- * sessions up to it are not ordered. It goes with a point whose reach is cut.clock. */
-void order_save_clean(kv_timestamp cut, struct kv_buffer *ret);
+ * sessions up to it are not ordered. Positions go on behind `delivered`. It goes with a point whose reach is cut.clock. */
+void order_save_clean(kv_timestamp cut, uint64_t delivered, struct kv_buffer *ret);
+
+/* The length of the delivered sequence in what order_save gave. False: the bytes are something else. */
+bool order_saved_delivered(kv_slice bytes, uint64_t *ret);
 
 /* The state that goes on from a snapshot: what order_save gave. STATUS_CORRUPT: *order must be destroyed. */
 KV_MUST_CHECK enum status order_load(struct order *order, kv_slice bytes);

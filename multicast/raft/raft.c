@@ -166,6 +166,14 @@ enum status raft_restore(struct raft *raft, const struct raft_persist *record)
     return status;
 }
 
+void raft_restore_commit(struct raft *raft, kv_index index, kv_term term)
+{
+    const struct wire_entry *entry = raft_entry(raft, index);
+    if (entry != NULL && entry->term.value == term.value) {
+        raft->commit_before = index;
+    }
+}
+
 void raft_append_entry(struct raft *raft, struct wire_entry *entry)
 {
     uint64_t sequence = raft_emit_entry(raft, entry);

@@ -172,6 +172,8 @@ struct raft_effects {
     bool has_chunk_received;
     struct raft_chunk_received chunk_received;
     bool commit_advanced;
+    bool
+        contradicted; /* a leader lacks what this member knows as committed: somebody has forgotten a promise. It was ignored */
     bool role_changed; /* role, term or leader */
     kv_index
         truncated_from; /* 0, or the lowest index whose entry was removed from the log since the last clear */
@@ -192,6 +194,9 @@ void raft_destroy(struct raft **raft);
 /* Restore what was persisted, in the order it was written, before the first step; everything restored is durable.
  * STATUS_CORRUPT: the record does not continue what was restored before (a gap in the log, reach or term going down). */
 KV_MUST_CHECK enum status raft_restore(struct raft *raft, const struct raft_persist *record);
+
+/* Behind raft_restore: an earlier life knew the entry of this term at this index as committed. If the log has it, it is never cut off. */
+void raft_restore_commit(struct raft *raft, kv_index index, kv_term term);
 
 /* Feed one event; effects are appended.
  * STATUS_OK          carry the effects out: persists in order, sends as `after` allows.

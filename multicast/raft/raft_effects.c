@@ -33,6 +33,7 @@ void raft_effects_clear(struct raft_effects *effects)
     effects->chunk_wanted_count = 0;
     effects->has_chunk_received = false;
     effects->commit_advanced = false;
+    effects->contradicted = false;
     effects->role_changed = false;
     effects->truncated_from = (kv_index){0};
 }

@@ -127,6 +127,7 @@ struct raft {
     kv_node_id leader;       /* believed */
     kv_node_id term_leader;  /* whoever led or leads this term, once known; never another one */
     kv_index commit;
+    kv_index commit_before;     /* of an earlier life; only what a leader tells is delivered */
     uint64_t uncommitted_bytes; /* bodies of the entries above commit */
     kv_instant heard_at;        /* follower: last message from the leader */
     kv_instant election_at;     /* follower, candidate: when patience ends */

@@ -63,13 +63,30 @@ static bool raft_can_append(const struct raft *raft, const struct wire_append *a
     return good;
 }
 
+/* Whether a leader with an entry of this term at this index lacks something that is committed. No leader can (Leader Completeness), unless
+ * one of its voters has forgotten what it had acknowledged. */
+static bool raft_is_contradicted(struct raft *raft, kv_index index, kv_term term)
+{
+    const struct raft_log *log = &raft->log;
+    if (index.value > raft->commit.value && index.value > raft->commit_before.value) {
+        return false;
+    }
+    const bool differs =
+        index.value < log->base.value
+            ? term.value > raft_log_term(log, log->base).value
+            : index.value <= log->last.value && term.value != raft_log_term(log, index).value;
+    raft->effects->contradicted = raft->effects->contradicted || differs;
+    return differs;
+}
+
 static struct raft_append_plan raft_plan_append(struct raft *raft, const struct wire_append *append)
 {
     const struct raft_log *log = &raft->log;
     struct raft_append_plan ignore = {RAFT_APPEND_IGNORE, append->count};
     struct raft_append_plan plan = {RAFT_APPEND_ACCEPT, append->count};
     kv_index previous = append->previous_index;
-    if (!raft_is_append_sound(append)) {
+    if (!raft_is_append_sound(append) ||
+        raft_is_contradicted(raft, previous, append->previous_term)) {
         return ignore;
     }
     if (previous.value > log->last.value) {
@@ -77,21 +94,19 @@ static struct raft_append_plan raft_plan_append(struct raft *raft, const struct 
     }
     if (previous.value >= log->base.value &&
         raft_log_term(log, previous).value != append->previous_term.value) {
-        return previous.value <= raft->commit.value
-                   ? ignore
-                   : (struct raft_append_plan){RAFT_APPEND_REJECT, append->count};
+        return (struct raft_append_plan){RAFT_APPEND_REJECT, append->count};
     }
     for (uint32_t i = 0; i < append->count && plan.first_new == append->count; i++) {
         kv_index index = append->entries[i]->index;
+        if (raft_is_contradicted(raft, index, append->entries[i]->term)) {
+            return ignore;
+        }
         if (index.value < log->base.value) {
             continue; /* committed, and in the snapshot */
         }
         if (index.value <= log->last.value &&
             raft_log_term(log, index).value == append->entries[i]->term.value) {
             continue; /* R3: the same entry */
-        }
-        if (index.value <= raft->commit.value) {
-            return ignore; /* no leader can have another entry here (Leader Completeness) */
         }
         plan.first_new = i;
     }

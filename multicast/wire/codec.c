@@ -37,8 +37,11 @@ enum {
     CHECKSUM_AT = 32
 };
 
-/* Elements of the longest message; a longer array is refused before its kind is looked at. */
-#define MESSAGE_ELEMENTS_MAX 16
+/* And those in front of the messages, from WIRE_LEVEL_EPOCH on. */
+enum { EPOCH_AT = 40, START_AT = 48, SYNCED_AT = 56, MESSAGES_AT = 64 };
+
+/* Elements of a message, with room for later levels; a longer array is refused before its kind is looked at. */
+#define MESSAGE_ELEMENTS_MAX 64
 
 /* Bytes of any other message without what its limits name, at most. */
 #define MESSAGE_HEAD_BYTES 4096
@@ -114,14 +117,53 @@ void wire_frame_begin(struct wire_frame_writer *writer, kv_cluster_id cluster, k
     writer->from = from;
     writer->to = to;
     writer->count = 0;
+    writer->version = WIRE_LEVEL_FIRST;
 }
 
-static void pack_message(struct kv_buffer *packer, const struct wire_message *message)
+void wire_frame_set_level(struct wire_frame_writer *writer, struct wire_level level)
+{
+    KV_ASSERT(writer->bytes.size == WIRE_FRAME_HEADER_BYTES && level.number <= WIRE_VERSION);
+    if (level.number < WIRE_LEVEL_EPOCH) {
+        return;
+    }
+    kv_buffer_reserve(&writer->bytes, MESSAGES_AT);
+    store64(writer->bytes.data + EPOCH_AT, level.epoch.value);
+    writer->bytes.size = MESSAGES_AT;
+    writer->version = level.number;
+    writer->stamp = (struct wire_stamp){0};
+}
+
+/* Fields in the tail of a message. */
+static inline uint32_t tail_of(enum wire_message_kind kind, uint16_t version)
+{
+#define X(NAME, name, level, fields)                                                               \
+    if (kind == WIRE_MESSAGE_##NAME && version >= (level)) {                                       \
+        return fields;                                                                             \
+    }
+    WIRE_TAIL_MAP(X)
+#undef X
+    return 0;
+}
+
+static void pack_tail(struct kv_buffer *packer, const struct wire_message *message,
+                      uint16_t version)
+{
+#define X(NAME, name, level, fields)                                                               \
+    if (message->kind == WIRE_MESSAGE_##NAME && version >= (level)) {                              \
+        wire_pack_##name##_tail(packer, &message->as.name);                                        \
+    }
+    WIRE_TAIL_MAP(X)
+#undef X
+}
+
+static void pack_message(struct kv_buffer *packer, const struct wire_message *message,
+                         uint16_t version)
 {
     switch (message->kind) {
 #define X(NAME, name, number, from, to, purpose)                                                   \
     case WIRE_MESSAGE_##NAME:                                                                      \
-        wire_pack_array(packer, WIRE_FIELDS_COMMON + WIRE_FIELDS_##NAME);                          \
+        wire_pack_array(packer, WIRE_FIELDS_COMMON + WIRE_FIELDS_##NAME +                          \
+                                    tail_of(WIRE_MESSAGE_##NAME, version));                        \
         wire_pack_uint(packer, number);                                                            \
         wire_pack_group(packer, message->group);                                                   \
         wire_pack_##name(packer, &message->as.name);                                               \
@@ -141,7 +183,8 @@ enum status wire_frame_add(struct wire_frame_writer *writer, const struct wire_m
         return STATUS_FULL;
     }
     size_t before = writer->bytes.size;
-    pack_message(&writer->bytes, message);
+    pack_message(&writer->bytes, message, writer->version);
+    pack_tail(&writer->bytes, message, writer->version);
     if (writer->bytes.size > KV_FRAME_BYTES_MAX) {
         KV_ASSERT(writer->count > 0);
         writer->bytes.size = before;
@@ -156,12 +199,16 @@ kv_slice wire_frame_finish(struct wire_frame_writer *writer)
     KV_ASSERT(writer->bytes.size >= WIRE_FRAME_HEADER_BYTES);
     uint8_t *header = writer->bytes.data;
     store32(header + MAGIC_AT, FRAME_MAGIC);
-    store16(header + VERSION_AT, WIRE_VERSION);
+    store16(header + VERSION_AT, writer->version);
     store16(header + COUNT_AT, (uint16_t)writer->count);
     store32(header + SIZE_AT, (uint32_t)(writer->bytes.size - WIRE_FRAME_HEADER_BYTES));
     store64(header + CLUSTER_AT, writer->cluster.value);
     store16(header + FROM_AT, writer->from.value);
     store16(header + TO_AT, writer->to.value);
+    if (writer->version >= WIRE_LEVEL_EPOCH) {
+        store64(header + START_AT, writer->stamp.start);
+        store64(header + SYNCED_AT, writer->stamp.synced);
+    }
     store64(header + CHECKSUM_AT, checksum_of(kv_buffer_slice(&writer->bytes)));
     return kv_buffer_slice(&writer->bytes);
 }
@@ -211,10 +258,37 @@ enum status wire_frame_open(struct wire_frame_reader *reader, kv_slice frame)
     if (reader->version < WIRE_VERSION_MIN || reader->version > WIRE_VERSION) {
         return STATUS_VERSION;
     }
-    reader->body =
-        kv_slice_of(frame.data + WIRE_FRAME_HEADER_BYTES, frame.size - WIRE_FRAME_HEADER_BYTES);
+    size_t at = WIRE_FRAME_HEADER_BYTES;
+    reader->epoch = (kv_epoch){0};
+    reader->stamp = (struct wire_stamp){0};
+    if (reader->version >= WIRE_LEVEL_EPOCH) {
+        at = MESSAGES_AT;
+        if (frame.size < at) {
+            return STATUS_CORRUPT;
+        }
+        reader->epoch.value = load64(frame.data + EPOCH_AT);
+        reader->stamp =
+            (struct wire_stamp){load64(frame.data + START_AT), load64(frame.data + SYNCED_AT)};
+    }
+    reader->body = kv_slice_of(frame.data + at, frame.size - at);
     reader->left = load16(frame.data + COUNT_AT);
     return STATUS_OK;
+}
+
+/* What stands behind the first `known` elements: the tail, and what later programs have put behind it. */
+static void read_rest(struct wire_reader *reader, uint32_t elements, uint32_t known,
+                      struct wire_message *ret)
+{
+    const uint16_t version = reader->frame->version;
+    const uint32_t tail = tail_of(ret->kind, version);
+    wire_reader_require(reader, version >= WIRE_LEVEL_EPOCH && elements >= known + tail);
+#define X(NAME, name, level, fields)                                                               \
+    if (ret->kind == WIRE_MESSAGE_##NAME && tail > 0) {                                            \
+        wire_read_##name##_tail(reader, &ret->as.name);                                            \
+    }
+    WIRE_TAIL_MAP(X)
+#undef X
+    wire_read_skip(reader, elements - known - tail);
 }
 
 static void read_message(struct wire_reader *reader, struct wire_message *ret)
@@ -226,8 +300,10 @@ static void read_message(struct wire_reader *reader, struct wire_message *ret)
     switch (ret->kind) {
 #define X(NAME, name, number, from, to, purpose)                                                   \
     case WIRE_MESSAGE_##NAME:                                                                      \
-        wire_reader_require(reader, elements == WIRE_FIELDS_COMMON + WIRE_FIELDS_##NAME);          \
         wire_read_##name(reader, &ret->as.name);                                                   \
+        if (elements != WIRE_FIELDS_COMMON + WIRE_FIELDS_##NAME) {                                 \
+            read_rest(reader, elements, WIRE_FIELDS_COMMON + WIRE_FIELDS_##NAME, ret);             \
+        }                                                                                          \
         return;
         WIRE_MESSAGE_MAP(X)
 #undef X

@@ -10,6 +10,8 @@
  *   8  u32  bytes of the body            32 u64  XXH3-64 of header (this field 0) and body
  *   12 u32  0                                    all little endian
  *
+ * From version 3 on the body begins with u64 epoch, u64 start, u64 synced (level.h, struct wire_stamp).
+ *
  * Hostile input: decoding reads straight from the bytes with a cursor that checks type, range and rest at each step, so
  * it allocates at most a small multiple of the input's size and never trusts a count. Trailing bytes are refused. */
 #ifndef KV_WIRE_CODEC_H
@@ -30,11 +32,16 @@ struct wire_frame_writer {
     kv_node_id from;
     kv_node_id to;
     uint32_t count;
+    uint16_t version;
+    struct wire_stamp stamp; /* may be set until the frame is finished */
 };
 
-/* Start an empty frame. */
+/* Start an empty frame of the first version, which every program reads. */
 void wire_frame_begin(struct wire_frame_writer *writer, kv_cluster_id cluster, kv_node_id from,
                       kv_node_id to);
+
+/* Make a frame that was just begun one of this level. */
+void wire_frame_set_level(struct wire_frame_writer *writer, struct wire_level level);
 
 /* Append one message. Sender and addressee are the frame's: those of the message are either the same or none, and
  * whoever reads it finds the frame's. A message that breaks a limit of its struct is a bug (asserted).
@@ -54,6 +61,8 @@ struct wire_frame_reader {
     size_t at;
     uint32_t left;
     uint16_t version;
+    kv_epoch epoch; /* 0: not told */
+    struct wire_stamp stamp;
     kv_cluster_id cluster;
     kv_node_id from;
     kv_node_id to;

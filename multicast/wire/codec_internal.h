@@ -3,8 +3,8 @@
  * message.
  *
  * A message is one msgpack array: kind, group, then the fields of its struct in order, nested
- * structs flattened into it and lists nested as arrays. A field added to a struct changes
- * WIRE_FIELDS_<NAME> and with it the version. */
+ * structs flattened into it and lists nested as arrays. Fields that a later level
+ * adds stand behind them: the tail of the message. */
 #ifndef KV_WIRE_CODEC_INTERNAL_H
 #define KV_WIRE_CODEC_INTERNAL_H
 
@@ -49,6 +49,7 @@ enum {
     WIRE_FIELDS_CHECKPOINT_REQUEST = 1,
     WIRE_FIELDS_CHECKPOINT_REPLY = 1,
     WIRE_FIELDS_COMPARE = 1,
+    WIRE_FIELDS_GREETING = 5,
     WIRE_FIELDS_ROLL_CALL = 2,
     WIRE_FIELDS_ROLL_REPLY = 6,
     WIRE_FIELDS_ADMITTED = 3,
@@ -67,6 +68,16 @@ enum {
     void wire_pack_##name(struct kv_buffer *packer, const struct wire_##name *message);            \
     void wire_read_##name(struct wire_reader *reader, struct wire_##name *ret);
 WIRE_MESSAGE_MAP(X)
+#undef X
+
+/* X(NAME, name, level, fields) Messages that have a tail in frames of this level and above. */
+#define WIRE_TAIL_MAP(X) X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 4)
+
+/* The reader of the message itself leaves the fields of the tail as they are for a frame without one. */
+#define X(NAME, name, level, fields)                                                               \
+    void wire_pack_##name##_tail(struct kv_buffer *packer, const struct wire_##name *message);     \
+    void wire_read_##name##_tail(struct wire_reader *reader, struct wire_##name *ret);
+WIRE_TAIL_MAP(X)
 #undef X
 
 /* Bytes of an entry without its body, at most: 8 numbers of 9 bytes, the rest smaller. */

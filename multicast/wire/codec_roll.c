@@ -78,3 +78,21 @@ void wire_read_admitted(struct wire_reader *reader, struct wire_admitted *ret)
     ret->term.value = wire_read_u64(reader);
     ret->index.value = wire_read_u64(reader);
 }
+
+void wire_pack_greeting(struct kv_buffer *packer, const struct wire_greeting *message)
+{
+    wire_pack_uint(packer, message->tag.value);
+    wire_pack_bool(packer, message->asks);
+    wire_pack_uint(packer, message->your_tag.value);
+    wire_pack_uint(packer, message->your_stamp.start);
+    wire_pack_uint(packer, message->your_stamp.synced);
+}
+
+void wire_read_greeting(struct wire_reader *reader, struct wire_greeting *ret)
+{
+    ret->tag.value = wire_read_u64(reader);
+    ret->asks = wire_read_bool(reader);
+    ret->your_tag.value = wire_read_u64(reader);
+    ret->your_stamp.start = wire_read_u64(reader);
+    ret->your_stamp.synced = wire_read_u64(reader);
+}

@@ -87,6 +87,9 @@ void wire_read_status_reply(struct wire_reader *reader, struct wire_status_reply
         frame->members = kv_alloc(KV_GROUPS_MAX * sizeof *frame->members);
     }
     ret->members = frame->members;
+    ret->level = (struct wire_level){.number = WIRE_LEVEL_FIRST};
+    ret->level_max = WIRE_LEVEL_FIRST;
+    ret->alarm = (kv_slice){0};
     ret->node = wire_read_node(reader);
     ret->uptime_ms = wire_read_u64(reader);
     ret->log_syncs = wire_read_u64(reader);
@@ -101,6 +104,23 @@ void wire_read_status_reply(struct wire_reader *reader, struct wire_status_reply
     for (uint32_t i = 0; i < ret->member_count; i++) {
         read_member(reader, &frame->members[i]);
     }
+}
+
+void wire_pack_status_reply_tail(struct kv_buffer *packer, const struct wire_status_reply *message)
+{
+    KV_ASSERT(message->alarm.size <= WIRE_ALARM_BYTES_MAX);
+    wire_pack_uint(packer, message->level.number);
+    wire_pack_uint(packer, message->level.epoch.value);
+    wire_pack_uint(packer, message->level_max);
+    wire_pack_text(packer, message->alarm);
+}
+
+void wire_read_status_reply_tail(struct wire_reader *reader, struct wire_status_reply *ret)
+{
+    ret->level.number = wire_read_u16(reader);
+    ret->level.epoch.value = wire_read_u64(reader);
+    ret->level_max = wire_read_u16(reader);
+    ret->alarm = wire_read_text(reader, WIRE_ALARM_BYTES_MAX);
 }
 
 void wire_pack_transfer_request(struct kv_buffer *packer,

@@ -7,15 +7,12 @@
 #define KV_WIRE_MESSAGE_H
 
 #include "multicast/wire/entry.h"
+#include "multicast/wire/level.h"
 #include "multicast/wire/message_backup.h"
 #include "multicast/wire/message_order.h"
 #include "multicast/wire/message_operator.h"
 #include "multicast/wire/message_roll.h"
 #include "multicast/wire/message_watch.h"
-
-/* Version of everything on the network; a peer must share at least one of the range it names in its hello. */
-#define WIRE_VERSION     2
-#define WIRE_VERSION_MIN 2
 
 /* X(NAME, name, number, FROM, TO, "purpose")
  * One table for each layer: whoever handles the messages of one names those of the others by WIRE_CASES_OF_..., so a new message is
@@ -59,7 +56,8 @@
 
 /* Nodes among themselves. */
 #define WIRE_NODE_MESSAGES(X)                                                                      \
-    X(COMPARE, compare, 31, MEMBER, MEMBER, "digests of the state at positions of the sequence")
+    X(COMPARE, compare, 31, MEMBER, MEMBER, "digests of the state at positions of the sequence")   \
+    X(GREETING, greeting, 43, NODE, NODE, "who I am, and what I last saw of you")
 
 /* What clients ask of a node. */
 #define WIRE_ASKED_MESSAGES(X)                                                                     \

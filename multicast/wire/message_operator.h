@@ -4,7 +4,7 @@
 #ifndef KV_WIRE_MESSAGE_OPERATOR_H
 #define KV_WIRE_MESSAGE_OPERATOR_H
 
-#include "multicast/base/ids.h"
+#include "multicast/wire/level.h"
 
 /* Numbers of enum raft_role, in the order of a member's life. */
 enum wire_role {
@@ -15,7 +15,7 @@ enum wire_role {
 };
 
 struct wire_status_request {
-    uint8_t detail; /* 0; room for more */
+    uint8_t detail; /* the highest version in which the answer may come; 0: that of the question */
 };
 
 enum wire_workers_change {
@@ -65,6 +65,9 @@ struct wire_member_status {
     kv_index checkpoint; /* of the last one that is durable */
 };
 
+/* A few sentences. */
+#define WIRE_ALARM_BYTES_MAX 1024
+
 struct wire_status_reply {
     kv_node_id node;
     uint64_t uptime_ms;
@@ -77,6 +80,9 @@ struct wire_status_reply {
     struct wire_workers_reply workers;
     uint32_t member_count;                    /* at most KV_GROUPS_MAX */
     const struct wire_member_status *members; /* borrowed */
+    struct wire_level level;                  /* in force at this node */
+    uint16_t level_max;                       /* to which it lets it rise */
+    kv_slice alarm; /* what a person has to look at; at most WIRE_ALARM_BYTES_MAX */
 };
 
 struct wire_transfer_request {

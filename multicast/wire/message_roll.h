@@ -49,4 +49,18 @@ struct wire_admitted {
     kv_index index; /* of that configuration: the member votes when its log has it */
 };
 
+/* How far a node has come: all that it has promised to anybody is in its log up to here (node/node_witness.h). */
+struct wire_stamp {
+    uint64_t start;  /* names a start of the node; ascends from one to the next. 0: no stamp */
+    uint64_t synced; /* batches of its log that are durable */
+};
+
+/* Between nodes, before they believe each other. */
+struct wire_greeting {
+    wire_tag tag;      /* of the sender's directory */
+    bool asks;         /* it has had no greeting of the addressee yet */
+    wire_tag your_tag; /* what it remembers of the addressee; 0: nothing */
+    struct wire_stamp your_stamp;
+};
+
 #endif

@@ -230,3 +230,23 @@ kv_slice wire_read_text(struct wire_reader *reader, size_t max)
         return content(reader, corrupt(reader), max);
     }
 }
+
+void wire_read_skip(struct wire_reader *reader, uint32_t count)
+{
+    for (uint64_t left = count; left > 0 && reader->status == STATUS_OK; left--) {
+        const int type = next_type(reader);
+        if (type == NIL || type == FALSE || type == TRUE) {
+            reader->at++;
+        } else if ((type >= FIX_ARRAY && type < FIX_TEXT) || type == ARRAY_16 || type == ARRAY_32) {
+            left += wire_read_array(reader, UINT32_MAX);
+        } else if ((type >= FIX_TEXT && type < NIL) || (type >= TEXT_8 && type <= TEXT_32)) {
+            (void)wire_read_text(reader, SIZE_MAX);
+        } else if (type >= BYTES_8 && type <= BYTES_32) {
+            (void)wire_read_bytes(reader, SIZE_MAX);
+        } else if (type == UINT_64) {
+            (void)wire_read_uint_wide(reader);
+        } else {
+            (void)wire_read_int(reader);
+        }
+    }
+}

@@ -2,7 +2,7 @@
 /* reader: a strict cursor over hostile msgpack.
  *
  * 1. It reads what the caller expects next: type, range and rest are checked at each step; nothing
- *    is ever skipped, so the depth of what it accepts is that of the code that calls it. It
+ *    is skipped unasked, so the depth of what it accepts is that of the code that calls it. It
  *    allocates nothing.
  * 2. The first failure is kept: every later read returns zero, so a caller reads straight through
  *    and looks once, at wire_reader_finish or at a count before it loops.
@@ -92,5 +92,8 @@ static inline void wire_read_arity(struct wire_reader *reader, uint32_t count)
  * STATUS_TOO_LARGE: above max. */
 kv_slice wire_read_bytes(struct wire_reader *reader, size_t max);
 kv_slice wire_read_text(struct wire_reader *reader, size_t max);
+
+/* Pass over `count` values of the types above, arrays with all that is in them; without recursion. STATUS_CORRUPT: another type. */
+void wire_read_skip(struct wire_reader *reader, uint32_t count);
 
 #endif

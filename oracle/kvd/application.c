@@ -273,6 +273,7 @@ static struct node_application_status application_status(const void *state)
         .keys = engine_keys(application->engine),
         .sessions = engine_sessions(application->engine),
         .waiting = engine_unfinished(application->engine),
+        .level = engine_level(application->engine),
     };
 }
 

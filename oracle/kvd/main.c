@@ -100,6 +100,7 @@ static const char usage_text[] =
     "  --version, --help\n"
     "\n"
     "options are also taken from $KVD_OPTIONS, before those of the command line\n"
+    "$KV_LEVEL_MAX=N keeps the feature level from rising above N (docs/compatibility.md)\n"
     "\n"
     "exit status: 0 told to stop; 1 failed; 2 usage; 65 files corrupt, foreign or of another "
     "version;\n"
@@ -307,6 +308,17 @@ static void arm_failpoints(void)
     }
 }
 
+/* To which feature level this node lets its cluster rise. */
+static uint16_t level_max(void)
+{
+    const char *text = getenv("KV_LEVEL_MAX");
+    if (text == NULL || text[0] == '\0') {
+        return WIRE_VERSION;
+    }
+    const unsigned long level = number_option(text, "KV_LEVEL_MAX", UINT16_MAX);
+    return level < WIRE_VERSION ? (uint16_t)level : WIRE_VERSION;
+}
+
 static void check_options(const struct options *options)
 {
     if (options->restore_file == NULL && options->restore_clock != 0) {
@@ -415,6 +427,7 @@ static int run_node(const struct options *options, struct node_config *config,
         .segment_bytes = options->segment_bytes,
         .reserve_bytes = options->reserve_bytes,
         .oracle_first = true, /* docs/decisions/0006-oracle-first.md */
+        .level_max = level_max(),
         .application = application_new,
         .application_context = &context,
         .checkpoint_bytes = options->checkpoint_bytes,
@@ -426,14 +439,15 @@ static int run_node(const struct options *options, struct node_config *config,
     };
     enum status status = STATUS_CORRUPT;
     bool again = true;
-    for (uint32_t lives = 0; again && lives < LIVES_MAX; lives++) {
+    for (uint32_t lives = 0; again && lives < LIVES_MAX; lives += status == STATUS_CORRUPT) {
         struct node *node = NULL;
         struct node_error error = {{0}};
         status = node_open(&settings, &node, &error);
         again = status == STATUS_OK; /* what is damaged at the start is for a person to look at */
         if (again) {
             status = node_run(node, &error);
-            again = status == STATUS_CORRUPT; /* what cannot be trusted is set aside by then */
+            /* What cannot be trusted is set aside by then. */
+            again = status == STATUS_CORRUPT || status == STATUS_END;
         }
         if (status != STATUS_OK) {
             report(error.text, NULL);

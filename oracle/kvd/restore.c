@@ -20,6 +20,11 @@
 
 #define RESTORE_PATH_BYTES 4096
 
+/* Positions of a restored group begin this far behind those of its backup, and up to as much again by the time of the restore. So a watcher
+ * of the cluster before, which has gone on behind the backup, or of another restore, names a position that this one does not have, and is
+ * told of a gap. 64 restores, one of the other, keep indexes below 2^53, which every reader of JSON holds. */
+#define RESTORE_POSITIONS_APART (UINT64_C(1) << 36)
+
 struct restore {
     const struct restore_settings *settings;
     struct node_error *error;
@@ -48,18 +53,29 @@ static enum status fail_file(struct restore *restore, enum status status,
 
 /* ---- One group ---- */
 
-/* Where the log of a group begins: as if one entry had been applied. */
-static void mark_of(const struct restore *restore, kv_group_id group, struct kv_buffer *ret)
+/* Where the log of a group begins: as if one entry had been applied. It takes the place of the backup's mark. */
+static enum status renew_mark(const struct restore *restore, kv_group_id group,
+                              struct kv_buffer *mark)
 {
+    struct raft_snapshot_point before;
+    kv_slice saved;
+    uint64_t delivered;
+    if (!node_mark_decode(kv_buffer_slice(mark), &before, &saved) ||
+        !order_saved_delivered(saved, &delivered)) {
+        return STATUS_CORRUPT;
+    }
+    delivered += RESTORE_POSITIONS_APART + restore->anew.clock.value % RESTORE_POSITIONS_APART;
     const struct raft_snapshot_point point = {.index = {1},
                                               .term = {1},
                                               .reach = restore->anew.clock,
                                               .config =
                                                   restore->settings->config->groups[group.value]};
     struct kv_buffer order = {0};
-    order_save_clean(restore->anew, &order);
-    node_mark_encode(&point, kv_buffer_slice(&order), ret);
+    order_save_clean(restore->anew, delivered, &order);
+    kv_buffer_clear(mark);
+    node_mark_encode(&point, kv_buffer_slice(&order), mark);
     kv_buffer_close(&order);
+    return STATUS_OK;
 }
 
 /* The image becomes the state; then everything of it that belongs to the old cluster is left out, and the rest is written. */
@@ -87,8 +103,9 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
         status = engine_begin_anew(engine, restore->head.cut, restore->anew);
     }
     if (status == STATUS_OK) {
-        kv_buffer_clear(&mark);
-        mark_of(restore, group, &mark);
+        status = renew_mark(restore, group, &mark);
+    }
+    if (status == STATUS_OK) {
         state_freeze(state, kv_buffer_slice(&mark));
         status = state_write(state);
         status = status == STATUS_OK ? state_thaw(state, true) : status;

@@ -75,6 +75,9 @@ enum wire_op {
 #undef X
 };
 
+/* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered. The answer's is ms, or one of the other two. */
+enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
+
 /* What a step of a TXN has beside its key. */
 enum wire_operands {
     WIRE_OPERANDS_NONE,
@@ -154,8 +157,9 @@ struct wire_command {
     uint8_t owners[KV_COMMAND_KEYS_MAX];
     uint32_t value_count;                 /* key_count * values per key */
     kv_slice values[KV_COMMAND_KEYS_MAX]; /* at most KV_VALUE_BYTES_MAX each */
-    int64_t
-        number; /* INCR: what to add; TICK: us; REVOKE, SESSION_END: renewals that it knows of; else 0 */
+    /* INCR: what to add; TICK: us; REVOKE, SESSION_END: renewals that it knows of; UNLOCK: 0, or the sequence of a LOCK that is withdrawn,
+     * whose client is `token` [locks.md, T10]; else 0. */
+    int64_t number;
     uint32_t limit; /* SCAN, HISTORY, LOCKS, SESSIONS: rows wanted, 1..KV_SCAN_ROWS_MAX; else 0 */
     /* [locks.md] The lock or session that it is about, or the lock under which it runs: then it touches only keys that this one
      * holds. {0,0}: none. TICK: what its leader had delivered when it began to measure. EXPIRE: a version. SESSION_CLOSE: a client. */

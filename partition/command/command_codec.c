@@ -86,9 +86,10 @@ static bool numbers_fit(const struct wire_command *command)
     const bool limited = command->op == WIRE_OP_SCAN || command->op == WIRE_OP_HISTORY ||
                          command->op == WIRE_OP_LOCKS || command->op == WIRE_OP_SESSIONS;
     const bool counts = command->op == WIRE_OP_TICK || command->op == WIRE_OP_REVOKE ||
-                        command->op == WIRE_OP_SESSION_END;
+                        command->op == WIRE_OP_SESSION_END || command->op == WIRE_OP_UNLOCK;
     return (command->number == 0 || command->op == WIRE_OP_INCR ||
-            (counts && command->number > 0)) &&
+            (counts && command->number > 0) ||
+            (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }
 

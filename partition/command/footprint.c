@@ -316,7 +316,8 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
     const bool on_keys = wire_op_is_access(command->op) || wire_op_is_per_key(command->op) ||
                          wire_op_is_lock(command->op);
     const bool expires = command->op == WIRE_OP_EXPIRE;
-    if (command->target.value != 0 && !is_partition(command->target, partitions)) {
+    if ((command->target.value != 0 && !is_partition(command->target, partitions)) ||
+        (command->op == WIRE_OP_GET && command->number != 0)) {
         return false;
     }
     if (wire_command_goes_to_all(command)) {

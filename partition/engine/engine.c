@@ -17,6 +17,7 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     struct engine *engine = kv_alloc_zero(1, sizeof(*engine));
     engine->group = group;
     engine->machine = machine;
+    engine->level.number = WIRE_LEVEL_FIRST;
     engine->wake = KV_INSTANT_NEVER;
     engine->dispatch_at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->expected);
@@ -117,7 +118,14 @@ uint64_t engine_digest(const struct engine *engine)
         sessions->floor.registered.group.value,
         engine->clock.now_us,
     };
-    return engine_hash(parts, sizeof(parts));
+    /* The first level adds nothing: its digests are those of programs that know no levels. */
+    return engine_hash(parts, sizeof(parts)) + engine->level.epoch.value +
+           (uint64_t)(engine->level.number - WIRE_LEVEL_FIRST);
+}
+
+struct wire_level engine_level(const struct engine *engine)
+{
+    return engine->level;
 }
 
 kv_timestamp engine_cursor(const struct engine *engine)

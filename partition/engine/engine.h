@@ -202,6 +202,9 @@ bool engine_changes(const struct engine *engine, uint64_t delivered, struct mach
 /* A parked read is not wanted any more. */
 void engine_drop_read(struct engine *engine, uint64_t token);
 
+/* The feature level behind the last delivery: part of the replicated state (wire/level.h). */
+struct wire_level engine_level(const struct engine *engine);
+
 /* Digest of machine, sessions and records (E4). */
 uint64_t engine_digest(const struct engine *engine);
 
@@ -247,7 +250,7 @@ struct engine_cut engine_cut(const struct engine *engine);
 void engine_cut_end(struct engine *engine, bool taken);
 
 /* Of an engine that was loaded from the state of a cut: forget what was under way, the sessions and everything else that clients of
- * before could go on with, and begin behind `anew`, which is not below the cut. CORRUPT: something delivered before the
+ * before could go on with, the epoch included, and begin behind `anew`, which is not below the cut. CORRUPT: something delivered before the
  * cut had not executed, so the state is not that of a cut; nothing changed. */
 KV_MUST_CHECK enum status engine_begin_anew(struct engine *engine, kv_timestamp cut,
                                             kv_timestamp anew);

@@ -99,5 +99,6 @@ enum status engine_begin_anew(struct engine *engine, kv_timestamp cut, kv_timest
     engine->sessions.floor.registered = anew;
     engine->machine.ops->renew(engine->machine.state);
     engine->cursor = anew;
+    engine->level.epoch = (kv_epoch){0};
     return STATUS_OK;
 }

@@ -184,6 +184,15 @@ static void engine_deliver_time(struct engine *engine, kv_timestamp timestamp)
     clock->last = timestamp;
 }
 
+/* It touches no variable and nobody votes on it, so it holds from its delivery on: at one place of the order in all groups. */
+static void engine_deliver_level(struct engine *engine, kv_slice body)
+{
+    struct wire_level wanted;
+    if (wire_level_decode(body, &wanted)) {
+        engine->level = wire_level_raised(engine->level, wanted);
+    }
+}
+
 void engine_on_deliver(struct engine *engine, const struct engine_event *event)
 {
     struct wire_entry *entry = event->entry;
@@ -191,6 +200,10 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
     KV_ASSERT(kv_timestamp_compare(timestamp, engine->cursor) > 0);
     engine->cursor = timestamp;
     engine_deliver_count(engine, event->position);
+    if (wire_is_level_id(entry->id)) {
+        engine_deliver_level(engine, wire_entry_body(entry));
+        return;
+    }
     struct engine_reply reply = {.id = entry->id, .timestamp = timestamp, .index = entry->index};
     struct engine_session *session = engine_deliver_session(engine, entry, timestamp);
     struct engine_record *record;

@@ -119,6 +119,7 @@ struct engine {
     struct engine_sessions sessions;
     kv_timestamp cursor; /* final timestamp of the last delivery */
     struct engine_clock clock;
+    struct wire_level level;
     uint64_t
         delivered; /* position of the last delivery, or counted since this engine began: orders runs and reads */
     uint64_t

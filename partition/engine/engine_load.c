@@ -39,6 +39,7 @@ void engine_clear(struct engine *engine)
     engine_sessions_clear(&engine->sessions);
     engine->cursor = (kv_timestamp){0};
     engine->clock = (struct engine_clock){0};
+    engine->level = (struct wire_level){.number = WIRE_LEVEL_FIRST};
     engine->delivered = 0;
     engine->begun = 0;
     engine->gate = (struct engine_gate){.at = KV_INSTANT_NEVER};
@@ -370,6 +371,18 @@ static bool engine_load_runs(struct engine *engine, struct state_reader *reader)
 
 /* ---- All of it ---- */
 
+static bool engine_load_level(struct engine *engine, struct state_reader *reader)
+{
+    struct state_reader behind = *reader;
+    if (state_read_u32(&behind) != ENGINE_SAVE_MAGIC_LEVEL) {
+        return true;
+    }
+    engine->level.number = state_read_u16(&behind);
+    engine->level.epoch.value = state_read_u64(&behind);
+    *reader = behind;
+    return engine->level.number > WIRE_LEVEL_FIRST && engine->level.number <= WIRE_VERSION;
+}
+
 static bool engine_load_all(struct engine *engine, kv_slice bytes, const struct store_base *bases)
 {
     const uint32_t magic = bases == NULL ? ENGINE_SAVE_MAGIC : ENGINE_SAVE_MAGIC_HEAD;
@@ -382,7 +395,8 @@ static bool engine_load_all(struct engine *engine, kv_slice bytes, const struct 
         return false;
     }
     struct state_reader reader = {{bytes.data, size}, false};
-    if (!engine_load_sessions(engine, magic, &reader) || !engine_load_runs(engine, &reader)) {
+    if (!engine_load_level(engine, &reader) || !engine_load_sessions(engine, magic, &reader) ||
+        !engine_load_runs(engine, &reader)) {
         return false;
     }
     const uint64_t digest = state_read_u64(&reader);
@@ -401,6 +415,7 @@ static void engine_load_reads(struct engine *engine)
     TAILQ_FOREACH(run, &engine->reads, link)
     {
         run->timestamp = engine->cursor; /* it will show what was loaded */
+        run->time_us = engine->clock.now_us;
         run->position = engine->delivered;
         engine->opened = NULL;
         engine_run_open(engine, run);

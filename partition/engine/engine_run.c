@@ -48,6 +48,7 @@ struct engine_run *engine_run_new_read(struct engine *engine, uint64_t token, kv
     run->local = true;
     run->token = token;
     run->everything = everything;
+    run->time_us = engine->clock.now_us;
     run->timestamp = engine->cursor;
     run->position = engine->delivered;
     run->no = (struct kv_buffer){0}; /* the copy of the body */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_save: the state as bytes, with or without the rows of the machine's stores.
  *
+ *   above the first feature level: u32 magic "KVL1"  u16 level  u64 epoch
  *   u32 magic "KVE3", without rows "KVH3"  u16 group  u64+u16 cursor
  *   u64 ordered time  u64+u16 last TICK  u64+u16 the one before  u64+u16 session floor
  *   u32 sessions, then for each, oldest delivery first:
@@ -134,6 +135,11 @@ static void engine_save_state(const struct engine *engine, bool rows, struct kv_
 {
     const struct engine_sessions *sessions = &engine->sessions;
     const size_t start = ret->size;
+    if (engine->level.number > WIRE_LEVEL_FIRST) {
+        state_write_u32(ret, ENGINE_SAVE_MAGIC_LEVEL);
+        state_write_u16(ret, engine->level.number);
+        state_write_u64(ret, engine->level.epoch.value);
+    }
     state_write_u32(ret, rows ? ENGINE_SAVE_MAGIC : ENGINE_SAVE_MAGIC_HEAD);
     state_write_u16(ret, engine->group.value);
     state_write_timestamp(ret, engine->cursor);

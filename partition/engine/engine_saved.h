@@ -9,6 +9,9 @@
 #define ENGINE_SAVE_MAGIC_HEAD                                                                     \
     UINT32_C(0x3348564b) /* "KVH3": without the rows of the machine's stores */
 
+/* "KVL1": level and epoch stand in front of the rest. */
+#define ENGINE_SAVE_MAGIC_LEVEL UINT32_C(0x314c564b)
+
 /* Flags of a run. */
 #define ENGINE_SAVED_HAS_SESSION 1u
 #define ENGINE_SAVED_ANSWERS     2u

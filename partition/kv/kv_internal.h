@@ -172,6 +172,9 @@ kv_group_id kv_home_of(const struct kv_machine *machine, kv_slice key);
 /* What the command that is open binds keys to, and the session's own queue if it is about one or binds to one. [K3] */
 void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footprint);
 
+/* How long a key that is here lives at least; or WIRE_TTL_NONE, WIRE_TTL_SESSION. */
+int64_t kv_lives_left_ms(const struct kv_machine *machine, kv_slice key);
+
 /* OK, or that there is no such session (any more). */
 enum wire_verdict kv_lives_vote(const struct kv_machine *machine);
 

@@ -16,6 +16,10 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
         kv_branch_reset(machine);
         kv_alone_execute(machine, ret); /* nothing is written: every step only reads */
     }
+    if (machine->command.op == WIRE_OP_GET && machine->command.number == WIRE_GET_TTL &&
+        ret->verdict == WIRE_VERDICT_OK) {
+        ret->number = kv_lives_left_ms(machine, machine->command.keys[0]);
+    }
     return true;
 }
 

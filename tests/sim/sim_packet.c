@@ -60,6 +60,7 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_ROLL_CALL:
     case WIRE_MESSAGE_ROLL_REPLY:
     case WIRE_MESSAGE_ADMITTED:
+    case WIRE_MESSAGE_GREETING:
     case WIRE_MESSAGE_FIX:
     case WIRE_MESSAGE_ACK:
     case WIRE_MESSAGE_DONE_REQUEST:

@@ -29,7 +29,7 @@ expect 0 kvctl cluster kill 1
 expect 1 kvctl cluster kill 1; has "killed twice" "not running" "$err"
 await 15 kvctl put during 1
 for i in $(seq 20); do expect 0 kvctl get "key$i"; same "key$i" "$i" "$out"; done
-await 15 kvctl status
+await 15 exits 10 kvctl status
 expect 0 kvctl cluster restart 1
 expect 0 kvctl cluster status -o json
 same "all run" '["running","running","running"]' "$(jq -c '[.processes[].state]' <<<"$out")"

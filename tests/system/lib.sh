@@ -75,6 +75,12 @@ await() {
     done
 }
 
+# status_is FILTER: whether jq finds it true of the status, whatever the exit code of that is.
+status_is() { { kvctl status -o json || true; } | jq -en "input | $1"; }
+
+# exits CODE COMMAND...: for await.
+exits() { "${@:2}"; [ $? = "$1" ]; }
+
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 
 # A wall clock for nodes that are started with LD_PRELOAD="$shim", which is empty where there is none; it goes right until write_clock.

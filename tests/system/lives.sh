@@ -37,6 +37,9 @@ expect 0 kvctl put-if-absent t1 again --ttl 1h
 expect 0 kvctl get t2
 expect 0 kvctl put t3 v --ttl 1s
 expect 0 kvctl put t3 "for ever"
+same "no ttl" none "$(kvctl ttl t3)"
+same "what is left of an hour" true "$(kvctl ttl t2 -o json | jq '.ttl_ms > 3500000 and .ttl_ms < 3600000')"
+expect 3 kvctl ttl nothing -o json
 expect 0 kvctl incr t4 5 --ttl 1s
 expect 0 kvctl incr t4
 expect 0 kvctl mput t5 a t6 b t7 c t8 d --ttl 1s

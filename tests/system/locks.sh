@@ -29,6 +29,16 @@ holder() {
 make_clock
 LD_PRELOAD="$shim" start --nodes 3 --partitions 2
 
+say "who has stopped waiting does not get the lock later"
+token="$(kvctl lock wish --ttl 60s)"
+kvctl lock wish --ttl 60s -- true 2>/dev/null &
+await 5 waits wish
+kill -TERM $!
+wait $!
+kvctl lock wish --ttl 60s --timeout 300ms -- true 2>/dev/null
+expect 0 kvctl unlock "$token"
+expect 0 kvctl lock wish --timeout 5s -- true
+
 say "a command runs under a lock, and its token is what counts"
 expect 0 kvctl lock a b --ttl 5s -- sh -c 'kvctl put a 1 && kvctl mput a 2 b 3 && kvctl get b'
 has "the command's output" 3 "$out"

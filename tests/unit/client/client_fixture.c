@@ -199,8 +199,9 @@ void bench_advance(struct bench *bench, uint64_t us)
 void bench_message(struct bench *bench, uint32_t slot, uint16_t from, struct wire_message *message)
 {
     message->from = (kv_node_id){from};
-    (void)bench_step(bench, (struct client_event){
-                                .kind = CLIENT_EVENT_MESSAGE, .slot = slot, .message = message});
+    (void)bench_step(
+        bench, (struct client_event){
+                   .kind = CLIENT_EVENT_MESSAGE, .slot = slot, .message = message, .epoch = {1}});
 }
 
 static void bench_fill_welcome(struct wire_message *message, const char *name, uint32_t partitions,
@@ -222,7 +223,7 @@ static void bench_fill_welcome(struct wire_message *message, const char *name, u
     }
     message->kind = WIRE_MESSAGE_WELCOME;
     message->as.welcome = (struct wire_welcome){
-        .version = WIRE_VERSION,
+        .version = WIRE_LEVEL_FIRST,
         .cluster_name = kv_slice_of_text(name),
         .map_version = 1,
         .partitions = partitions,

@@ -591,6 +591,21 @@ static void the_same_seed_and_events_give_the_same_sendings(void **state)
     bench_destroy(&runs[1]);
 }
 
+static void operations_end_when_most_nodes_are_of_another_cluster(void **state)
+{
+    struct bench *bench = *state;
+    struct wire_message refusal = {.kind = WIRE_MESSAGE_REFUSAL,
+                                   .as.refusal.reason = WIRE_REFUSAL_CLUSTER};
+    (void)bench_begin_session(bench, 1);
+    assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, "k", SECOND), STATUS_OK);
+    assert_int_equal(bench_submit(bench, 2, WIRE_OP_GET, "k", SECOND), STATUS_OK);
+    bench_message(bench, CLIENT_ENDPOINTS_MAX, 1, &refusal);
+    bench_assert_open(bench, 2);
+    bench_message(bench, CLIENT_ENDPOINTS_MAX + 1, 2, &refusal);
+    bench_assert_completed(bench, 1, CLIENT_IN_DOUBT);
+    bench_assert_completed(bench, 2, CLIENT_REFUSED);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
@@ -619,6 +634,7 @@ int main(void)
         TEST(a_part_of_a_scan_that_is_lost_is_asked_for_again),
         TEST(a_scan_fails_as_a_whole_at_its_deadline_or_by_a_bad_page),
         TEST(the_same_seed_and_events_give_the_same_sendings),
+        TEST(operations_end_when_most_nodes_are_of_another_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -483,6 +483,7 @@ static kv_status execute(const kv_op *op, kv_result *result)
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
     case KV_OP_CLIENT_END:
+    case KV_OP_TTL:
     case KV_OP_LOCK:
     case KV_OP_UNLOCK:
     case KV_OP_KEEPALIVE:
@@ -692,6 +693,31 @@ kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_clust
     }
     *ret = kv_alloc_zero(1, sizeof(**ret));
     return KV_OK;
+}
+
+uint64_t kv_cluster_status_id(const kv_cluster_status *status)
+{
+    (void)status;
+    return 0x1d;
+}
+
+uint32_t kv_cluster_status_level(const kv_cluster_status *status)
+{
+    (void)status;
+    return 3;
+}
+
+uint32_t kv_cluster_status_node_level(const kv_cluster_status *status, uint32_t i)
+{
+    (void)i;
+    return kv_cluster_status_level(status);
+}
+
+const char *kv_cluster_status_node_alarm(const kv_cluster_status *status, uint32_t i)
+{
+    (void)status;
+    (void)i;
+    return "";
 }
 
 const char *kv_cluster_status_name(const kv_cluster_status *status)

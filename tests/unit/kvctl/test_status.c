@@ -88,14 +88,15 @@ static void a_healthy_cluster_ends_with_0_and_shows_every_member(void **state)
     assert_string_equal(json_string_value(json_object_get(first, "digest")), "fedcba9876543210");
 }
 
-static void one_silent_follower_of_three_does_no_harm(void **state)
+static void one_silent_follower_of_three_is_the_last_that_may_be(void **state)
 {
     (void)state;
     silence(1);
     member(2, 0)->role = "leader";
     const struct captured got = run("status");
-    assert_int_equal(got.code, 0);
+    assert_int_equal(got.code, 10);
     assert_non_null(strstr(got.out, "unreachable"));
+    assert_non_null(strstr(got.out, "degraded: survives no further loss"));
 }
 
 static void a_group_without_a_leader_ends_with_9(void **state)
@@ -256,11 +257,33 @@ static void a_watch_prints_a_line_for_each_change_and_where_to_go_on(void **stat
     assert_int_equal(run("watch", "--from", "1:2,").code, 2);
 }
 
+static void a_learner_is_told_and_makes_no_quorum(void **state)
+{
+    (void)state;
+    member(1, 1)->role = "learner";
+    const struct captured got = run("status");
+    assert_int_equal(got.code, 11);
+    assert_non_null(
+        strstr(got.out, "node 1 has not all of its data back: replace no other disk now"));
+    member(3, 0)->group = 9; /* the oracle is degraded, too */
+    assert_int_equal(run("status").code, 11);
+    member(3, 1)->role = "learner";
+    assert_int_equal(run("status").code, 9);
+}
+
+static void a_member_that_waits_for_votes_is_not_compared(void **state)
+{
+    (void)state;
+    member(1, 1)->digest = 1;
+    member(1, 1)->waiting = 1;
+    assert_int_equal(run("status").code, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_healthy_cluster_ends_with_0_and_shows_every_member, set_up),
-        cmocka_unit_test_setup(one_silent_follower_of_three_does_no_harm, set_up),
+        cmocka_unit_test_setup(one_silent_follower_of_three_is_the_last_that_may_be, set_up),
         cmocka_unit_test_setup(a_group_without_a_leader_ends_with_9, set_up),
         cmocka_unit_test_setup(a_leader_of_an_older_term_does_not_count, set_up),
         cmocka_unit_test_setup(a_leader_that_is_alone_has_no_quorum, set_up),
@@ -270,6 +293,8 @@ int main(void)
         cmocka_unit_test_setup(workers_are_shown_and_set_on_all_nodes_or_on_one, set_up),
         cmocka_unit_test_setup(a_watch_prints_a_line_for_each_change_and_where_to_go_on, set_up),
         cmocka_unit_test_setup(a_transfer_waits_until_the_other_node_leads, set_up),
+        cmocka_unit_test_setup(a_learner_is_told_and_makes_no_quorum, set_up),
+        cmocka_unit_test_setup(a_member_that_waits_for_votes_is_not_compared, set_up),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -163,7 +163,7 @@ static void lines_of_later_versions_are_kept(void **state)
     (void)state;
     struct node_identity made, found, again;
     make(&made);
-    strcpy(made.others, "cluster-id: 0123456789abcdef\nsomething: else: with: colons\n");
+    strcpy(made.others, "later: 0123456789abcdef\nsomething: else: with: colons\n");
     assert_int_equal(node_identity_write(directory, &made, &error), STATUS_OK);
     assert_int_equal(node_identity_read(directory, &found, &error), STATUS_OK);
     assert_string_equal(found.others, made.others);

@@ -22,12 +22,12 @@
 #define CLIENTS 2
 
 /* Indexes that the application knows: nothing below, nothing above, one change in the middle. */
-#define FIRST  UINT64_C(1000)
-#define CHANGE UINT64_C(2000)
-#define END    UINT64_C(3000)
+#define FIRST  UINT64_C(100)
+#define CHANGE UINT64_C(200)
+#define END    UINT64_C(300)
 
 /* Where a look ends before everything has been looked at. */
-#define CUT UINT64_C(2500)
+#define CUT UINT64_C(250)
 
 struct rig {
     struct node_rig node;
@@ -186,6 +186,7 @@ static void what_there_is_is_told_at_once(void **state)
     assert_int_equal(rig->answer.first, FIRST);
     assert_int_equal(answer_to(rig, 1, 0), WIRE_WATCH_NONE);
     assert_int_equal(rig->answer.next, END);
+    assert_int_equal(answer_to(rig, 1, UINT64_C(1) << 40), WIRE_WATCH_GAP); /* of another cluster */
     assert_int_equal(answer_to(rig, 9, FIRST), WIRE_WATCH_NOT_HERE);
 }
 

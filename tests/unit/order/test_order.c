@@ -360,7 +360,7 @@ static void a_clean_state_begins_behind_the_cut(void **state)
                                                  .reach = cut.clock,
                                                  .config = settings_of(1).raft.bootstrap}};
     struct kv_buffer saved = {0};
-    order_save_clean(cut, &saved);
+    order_save_clean(cut, 0, &saved);
     assert_int_equal(order_restore(f->order, &point), STATUS_CORRUPT); /* its log was lost */
     assert_int_equal(order_restore(f->order, &hard), STATUS_OK);
     assert_int_equal(order_restore(f->order, &point), STATUS_OK);
@@ -383,7 +383,7 @@ static void a_clean_state_begins_behind_the_cut(void **state)
 
     /* It saves and loads like any other. */
     kv_buffer_clear(&saved);
-    order_save_clean(cut, &saved);
+    order_save_clean(cut, 0, &saved);
     saved.size--;
     assert_int_equal(order_load(f->order, kv_buffer_slice(&saved)), STATUS_CORRUPT);
     kv_buffer_close(&saved);

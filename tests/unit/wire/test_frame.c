@@ -64,7 +64,7 @@ static void messages_of_a_frame_come_out_in_order_with_its_sender_and_addressee(
         kv_slice frame = small_frame(&writer, count);
         assert_int_equal(wire_frame_open(&reader, frame), STATUS_OK);
         assert_true(reader.cluster.value == CLUSTER.value);
-        assert_int_equal(reader.version, WIRE_VERSION);
+        assert_int_equal(reader.version, WIRE_LEVEL_FIRST);
         struct wire_message message;
         for (uint32_t i = 0; i < count; i++) {
             assert_int_equal(wire_frame_next(&reader, &message), STATUS_OK);
@@ -351,6 +351,29 @@ static void the_id_of_a_cluster_is_fixed_for_ever(void **state)
                 wire_cluster_id(kv_slice_of_text("demo2")).value);
 }
 
+static void from_level_3_on_fields_behind_the_known_ones_are_skipped(void **state)
+{
+    (void)state;
+    static const uint8_t longer[] = {0x95, 7, 5, 42, 0x92, 0xc0, 0xa1, 'x', 0xff};
+    for (uint16_t level = WIRE_VERSION_MIN; level <= WIRE_VERSION; level++) {
+        struct wire_frame_writer writer = {0};
+        struct wire_frame_reader reader = {0};
+        struct wire_message message;
+        wire_frame_begin(&writer, CLUSTER, (kv_node_id){7}, (kv_node_id){9});
+        wire_frame_set_level(&writer, (struct wire_level){level, {77}});
+        kv_buffer_append(&writer.bytes, longer, sizeof longer);
+        writer.count = 1;
+        assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
+        const bool skips = level >= WIRE_LEVEL_EPOCH;
+        assert_int_equal(reader.epoch.value, skips ? 77 : 0);
+        assert_int_equal(wire_frame_next(&reader, &message), skips ? STATUS_OK : STATUS_CORRUPT);
+        assert_true(!skips || (message.as.timeout_now.term.value == 42 &&
+                               wire_frame_next(&reader, &message) == STATUS_END));
+        wire_frame_reader_close(&reader);
+        wire_frame_writer_close(&writer);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -366,6 +389,7 @@ int main(void)
         cmocka_unit_test(the_largest_append_fits_an_empty_frame),
         cmocka_unit_test(a_frame_above_the_limit_is_refused_unread),
         cmocka_unit_test(the_id_of_a_cluster_is_fixed_for_ever),
+        cmocka_unit_test(from_level_3_on_fields_behind_the_known_ones_are_skipped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

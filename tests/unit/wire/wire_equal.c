@@ -283,6 +283,12 @@ static bool equal_compare(const struct wire_compare *a, const struct wire_compar
     return same;
 }
 
+static bool equal_greeting(const struct wire_greeting *a, const struct wire_greeting *b)
+{
+    return SAME(tag.value) && SAME(asks) && SAME(your_tag.value) && SAME(your_stamp.start) &&
+           SAME(your_stamp.synced);
+}
+
 static bool equal_refusal(const struct wire_refusal *a, const struct wire_refusal *b)
 {
     return SAME(reason) && SAME(version_min) && SAME(version_max) && SAME_BYTES(text);

@@ -514,6 +514,12 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
     case WIRE_MESSAGE_CHECKPOINT_REPLY:
         ret->as.checkpoint_reply.members = (uint32_t)wire_random_number(random, KV_GROUPS_MAX);
         return;
+    case WIRE_MESSAGE_GREETING:
+        ret->as.greeting = (struct wire_greeting){{any64(random)},
+                                                  wire_random_number(random, 1) == 1,
+                                                  {any64(random)},
+                                                  {any64(random), any64(random)}};
+        return;
     case WIRE_MESSAGE_COMPARE:
         ret->as.compare.count = (uint32_t)wire_random_number(random, WIRE_COMPARE_SAMPLES_MAX);
         for (uint32_t i = 0; i < ret->as.compare.count; i++) {

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_level: the feature level at a node, and who raises it (wire/level.h, docs/compatibility.md).
+ *
+ * 1. A node that knows more than is in force says so to the oracle's members, again and again, by HELLO.
+ * 2. The oracle's leader orders LEVEL when all nodes have just said so; a cluster without an epoch gets one by it.
+ * 3. A node takes the level from its members or from its peers, whoever is first, and writes it into its directory.
+ *
+ * Threads. The node's own. */
+#ifndef KV_NODE_NODE_LEVEL_H
+#define KV_NODE_NODE_LEVEL_H
+
+#include "multicast/wire/message.h"
+
+struct node;
+
+struct node_level {
+    struct wire_level in_force;
+    struct wire_level written; /* in the directory */
+    kv_instant hello_at;
+    struct node_knows {
+        uint16_t level;
+        kv_instant said_at;
+    } knows[KV_NODES_MAX + 1];
+    uint16_t common; /* what all nodes know, and since when that is so */
+    kv_instant common_since;
+    struct wire_level wanted; /* by this node as the oracle's leader */
+    kv_message_id id;         /* of that LEVEL */
+};
+
+/* This level has been ordered in the node's cluster. The node fails if it is one that it does not know, or of another epoch. */
+void node_level_learn(struct node *node, struct wire_level level);
+
+/* Learn what the members have been given; before a checkpoint of theirs is written. */
+void node_level_look(struct node *node);
+
+void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_hello *hello);
+
+/* At the oracle's leader: order LEVEL, if it is due. */
+void node_level_maybe_raise(struct node *node);
+
+/* Now and then: all of the above that depends on time. */
+void node_level_tick(struct node *node);
+
+#endif

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* level: the one feature level of a cluster, which is also the version of its frames (docs/compatibility.md).
+ *
+ * A message, entry or saved field is used from its level on and never before. The level in force only rises, by LEVEL: an ordered message of
+ * the oracle's leader to all groups. Pure. */
+#ifndef KV_WIRE_LEVEL_H
+#define KV_WIRE_LEVEL_H
+
+#include "multicast/base/bytes.h"
+#include "multicast/base/ids.h"
+
+/* What each level brings. */
+enum {
+    /* Version 0.1. */
+    WIRE_LEVEL_FIRST = 2,
+    /* Epoch, stamps, GREETING, fields that readers skip; a LOCK can be withdrawn. */
+    WIRE_LEVEL_EPOCH = 3,
+};
+
+/* The levels that this program knows. */
+#define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
+#define WIRE_VERSION     WIRE_LEVEL_EPOCH
+
+/* A level, and the cluster that has it. */
+struct wire_level {
+    uint16_t number;
+    kv_epoch epoch;
+};
+
+/* The id of a LEVEL that is decided at this time. It is a group's own (ids.h), so no client can send one. */
+kv_message_id wire_level_id(kv_clock now);
+
+static inline bool wire_is_level_id(kv_message_id id)
+{
+    return id.sequence == UINT64_MAX && id.attempt == KV_ATTEMPT_OWN;
+}
+
+/* Append the body of a LEVEL: [number, epoch]. */
+void wire_level_encode(struct wire_level level, struct kv_buffer *ret);
+
+/* False: it is none. Levels above those of this program are read, too. */
+bool wire_level_decode(kv_slice body, struct wire_level *ret);
+
+/* What is in force behind `wanted`: the number never falls, and the first epoch stays. */
+struct wire_level wire_level_raised(struct wire_level level, struct wire_level wanted);
+
+static inline bool wire_level_equal(struct wire_level a, struct wire_level b)
+{
+    return a.number == b.number && a.epoch.value == b.epoch.value;
+}
+
+#endif

@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# What was written against the released version runs unchanged: its example, its scripts, its binaries.
+. "$(dirname "$0")/../system/lib.sh"
+
+source="$KV_RELEASED/released"
+here="$(dirname "$0")/../.."
+
+say "the library has every function, and every struct but the options has its size"
+same "functions that are gone" "" "$(grep -vxFf <(nm -D --defined-only "$KV_LIBRARY" | sed 's/.* //; s/@.*//') "$source/client/lib/libkv.symbols")"
+{
+    printf '#include <stdio.h>\n#include <kv.h>\nint main(void) {\n'
+    sed -n 's/^} \(kv_[a-z_]*\);.*/printf("\1 %zu ", sizeof(\1));/p' "$source/client/lib/kv.h" | grep -v kv_client_options
+    grep -oE '^    KV_(OP|STEP|GUARD|POLICY|CHANGE)_[A-Z_]+' "$source/client/lib/kv.h" | sed 's/.*/printf("& %d", (int)&);/'
+    echo '}'
+} >"$work/sizes.c"
+expect 0 cc -I"$source/client/lib" "$work/sizes.c" -o "$work/then"
+expect 0 cc -I"$here/client/lib" "$work/sizes.c" -o "$work/now"
+same "sizes and numbers" "$("$work/then")" "$("$work/now")"
+
+say "its example, with either header and this library"
+start --nodes 3 --partitions 2
+endpoints="$(kvctl status -o json | jq -r '[.nodes[].endpoint] | join(",")')"
+for tree in "$source" "$here"; do
+    expect 0 cc ${KV_SANITIZE:+-fsanitize=$KV_SANITIZE} -I"$tree/client/lib" -I"$tree" "$source/docs/examples/client_hello.c" "$KV_LIBRARY" \
+        -Wl,-rpath,"$(dirname "$KV_LIBRARY")" -o "$work/hello"
+    expect 0 "$work/hello" "$endpoints"
+done
+
+say "its binaries against these nodes"
+expect 0 "$KV_RELEASED/bin/kvbench" bank --accounts 20 --clients 4 --moves 20 --seconds 1
+expect 0 "$KV_RELEASED/bin/kvctl" lock a -- "$KV_RELEASED/bin/kvctl" put a 1
+await 10 "$KV_RELEASED/bin/kvctl" status
+fields() { "$1" status -o json | jq -r '[paths | map(strings) | join(".")] | unique[]'; }
+same "fields that are gone" "" "$(fields "$KV_RELEASED/bin/kvctl" | grep -vxFf <(fields kvctl))"
+
+say "its scripts with these programs"
+for script in pipe_shapes placement; do expect 0 bash "$source/tests/system/$script.sh"; done
+done_

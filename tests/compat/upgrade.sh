@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# Nodes of the released version and of this one serve a bank together: forwards, back and forwards again, and then the level rises.
+. "$(dirname "$0")/../system/lib.sh"
+
+old="$KV_RELEASED/bin"
+
+# Rounds of the bank, by the clients of each version in turn, until told to stop.
+bank() {
+    until [ -e "$work/stop" ]; do
+        for bin in "$old" "$KV_BIN"; do
+            "$bin/kvbench" bank --accounts 40 --clients 4 --moves 20 --seconds "${KV_BANK_SECONDS:-4}" --timeout 20s -o json || return 1
+        done
+    done
+}
+
+# roll DIRECTORY_OF_KVD: each node writes a checkpoint for the next program to read.
+roll() {
+    for node in 1 2 3; do
+        expect 0 kvctl checkpoint "$node"
+        expect 0 kvctl cluster restart "$node" --kvd "$1/kvd" --timeout 60s
+        await 60 kvctl status
+    done
+}
+
+start --nodes 3 --partitions 3 --kvd "$old/kvd"
+bank >"$work/bank.json" 2>"$work/bank.err" &
+banker=$!
+for bin in "$KV_BIN" "$old" "$KV_BIN"; do
+    say "node by node to $bin"
+    KV_LEVEL_MAX=2 roll "$bin"
+    expect 0 status_is '.level == 2 and .id == null'
+done
+
+say "nobody holds the level any more"
+roll "$KV_BIN"
+await 20 status_is '.level > 2 and .level == .nodes[0].level_max and .id != null'
+touch "$work/stop"
+wait "$banker"
+ended=$?
+same "the bank ends well: $(cat "$work/bank.err")" 0 "$ended"
+expect 0 jq -es 'length >= 2 and all(.correct) and (map(.transfers.ok) | add > 0)' "$work/bank.json"
+await 60 kvctl status
+done_

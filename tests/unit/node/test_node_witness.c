@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a peer has seen of a node tells an older copy of its directory from the right one. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "multicast/node/node_witness.h"
+
+static const wire_tag TAG = {7};
+
+/* One start of the node, at whose end its log is synced up to here. */
+static void live(struct node_witness *witness, struct wire_stamp until)
+{
+    struct kv_buffer saved = {0};
+    assert_int_equal(node_witness_start(witness, until.start), until.start);
+    node_witness_save(witness, &saved);
+    node_witness_init(witness, TAG, until.synced, kv_buffer_slice(&saved));
+    kv_buffer_close(&saved);
+}
+
+static enum node_copy judge(const struct node_witness *witness, uint64_t start, uint64_t synced)
+{
+    return node_witness_judge(witness, (struct node_seen){TAG, {start, synced}});
+}
+
+static void a_directory_is_older_iff_it_lacks_what_was_seen(void **state)
+{
+    (void)state;
+    struct node_witness witness = {.tag = TAG};
+    live(&witness, (struct wire_stamp){100, 10});
+    live(&witness, (struct wire_stamp){200, 20});
+    assert_int_equal(judge(&witness, 0, 0), NODE_COPY_CURRENT);
+    assert_int_equal(judge(&witness, 100, 10), NODE_COPY_CURRENT);
+    assert_int_equal(judge(&witness, 200, 20), NODE_COPY_CURRENT);
+    assert_int_equal(judge(&witness, 200, 21), NODE_COPY_OLDER);
+    assert_int_equal(judge(&witness, 300, 1), NODE_COPY_OLDER);
+    assert_int_equal(judge(&witness, 100, 11), NODE_COPY_USED);
+    assert_int_equal(judge(&witness, 150, 1), NODE_COPY_USED);
+}
+
+static void a_damaged_file_accuses_nobody(void **state)
+{
+    (void)state;
+    struct node_witness witness = {.tag = TAG};
+    struct kv_buffer saved = {0};
+    live(&witness, (struct wire_stamp){100, 10});
+    node_witness_save(&witness, &saved);
+    for (size_t bit = 0; bit < 8 * saved.size; bit++) {
+        saved.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
+        node_witness_init(&witness, TAG, 10, kv_buffer_slice(&saved));
+        assert_int_equal(judge(&witness, 100, 10), NODE_COPY_CURRENT);
+        assert_int_equal(witness.doubted.bits, 0);
+        saved.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
+    }
+    kv_buffer_close(&saved);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_directory_is_older_iff_it_lacks_what_was_seen),
+        cmocka_unit_test(a_damaged_file_accuses_nobody),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
