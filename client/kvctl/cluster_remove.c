@@ -20,11 +20,11 @@ static const char *const ours[] = {
     "",
     "/@(log|pid|pid.new)",
     DATA,
-    DATA "/@(IDENTITY|META|LOCK)?(.new)",
+    DATA "/@(IDENTITY|META|LOCK|PEERS|ALARM)?(.new)",
     DATA "/@(wal|state)",
     DATA "/wal/+([0-9]).@(seg|new)",
     STATE,
-    STATE "/@(data|lock).mdb",
+    STATE "/@(data.mdb|lock.mdb|entries?(.new))",
 };
 
 static bool is_ours(const char *below)

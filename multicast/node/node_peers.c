@@ -151,6 +151,11 @@ static void ask_around(struct node *node)
     node->outbox.stamp.start = node_peers_sync(node) ? start : 0;
     node->outbox.told_epoch =
         epoch_of(node); /* not before: clients would stay with a foreign node */
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (node->outbox.stamped[id]) {
+            greet(node, (kv_node_id){id}); /* followers have nothing else to say to each other */
+        }
+    }
 }
 
 void node_peers_on_level(struct node *node)
