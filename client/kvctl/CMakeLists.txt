@@ -4,7 +4,7 @@ kv_library(kvctl_commands
   operation_answer.c operation_txn.c options.c pipe.c placement.c process.c progress.c report.c request.c request_report.c restore.c session.c status.c
   target.c txn.c txn_command.c txn_text.c watch.c workers.c
   cluster_remove.c guess.c input.c range.c shown.c
-  LIBS kv_base kv_backup kv_endpoints kv_file kv_node_config PkgConfig::JANSSON)
+  LIBS kv_base kv_backup kv_endpoints kv_file kv_net kv_node_config PkgConfig::JANSSON)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
 kv_program(kvctl main.c LIBS kvctl_commands kv_client)

@@ -146,6 +146,32 @@ static void judge_nodes(const kv_cluster_status *status, struct kvctl_health *he
     }
 }
 
+/* A node that has been up for so long has been found by all who can find it. */
+#define FOUND_MS 3000
+
+static void judge_links_to(const kv_cluster_status *status, uint32_t i, struct kvctl_health *health)
+{
+    const kv_node_status to = kv_cluster_status_node(status, i);
+    const char *why = kv_cluster_status_node_note(status, i, "why");
+    char name[sizeof "link.4294967295"];
+    if (why[0] != '\0') {
+        json_array_append_new(health->warnings,
+                              kvctl_text_json("node %u (%s): %s", to.node, to.endpoint, why));
+    }
+    snprintf(name, sizeof name, "link.%u", to.node);
+    for (uint32_t k = 0; k < kv_cluster_status_nodes(status) && to.uptime_ms >= FOUND_MS; k++) {
+        const kv_node_status from = kv_cluster_status_node(status, k);
+        why = kv_cluster_status_node_note(status, k, name);
+        if (why[0] != '\0' && from.uptime_ms >= FOUND_MS) {
+            health->degraded = true;
+            json_array_append_new(
+                health->warnings,
+                kvctl_text_json("node %u does not reach node %u at %s; trying again", from.node,
+                                to.node, why));
+        }
+    }
+}
+
 static void judge_disks(const kv_cluster_status *status, struct kvctl_health *health)
 {
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
@@ -184,6 +210,9 @@ void kvctl_health_of(const kv_cluster_status *status, const struct node_config *
     }
     judge_nodes(status, health);
     judge_disks(status, health);
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        judge_links_to(status, i, health);
+    }
 }
 
 void kvctl_health_close(struct kvctl_health *health)

@@ -17,12 +17,13 @@
 
 /* Nobody answered: no group has a leader that can be reached. */
 static enum kvctl_exit report_silence(const struct kvctl_options *options,
-                                      const struct kvctl_target *target)
+                                      const struct kvctl_target *target, const kv_client *client)
 {
+    const char *reasons = strchr(kv_client_error(client), ';');
     return kvctl_fail(options, KVCTL_EXIT_UNHEALTHY,
-                      "status: no node answered; asked %s; are they running? ('kvctl cluster "
+                      "status: no node answered; asked %s%s; are they running? ('kvctl cluster "
                       "start' starts a local cluster)",
-                      target->endpoints.list);
+                      target->endpoints.list, reasons == NULL ? "" : reasons);
 }
 
 static enum kvctl_exit print_status(const struct kvctl_options *options,
@@ -33,7 +34,7 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
     const kv_status got =
         kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &status);
     if (got == KV_UNAVAILABLE) {
-        return report_silence(options, target);
+        return report_silence(options, target, client);
     }
     if (got != KV_OK) {
         return kvctl_fail_status(options, client, got, "status");

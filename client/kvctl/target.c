@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/kvctl/locked.h"
+#include "multicast/net/net.h"
 
 /* How long an interrupt may wait to be seen. */
 #define INTERRUPT_POLL_MS 100
@@ -71,6 +72,9 @@ enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
     client_timeout_ms = client_options.timeout_ms;
     *ret = NULL;
     const kv_status status = kv_client_open(target->endpoints.list, &client_options, ret);
+    if (status == KV_INVALID && !net_transport_named(NULL, &(enum net_transport){0})) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "KV_TRANSPORT takes direct or zeromq");
+    }
     if (status == KV_INVALID) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "'%s' is not a list of endpoints; give HOST:PORT,HOST:PORT,...",

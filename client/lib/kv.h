@@ -104,10 +104,12 @@ typedef struct kv_client_options {
     uint32_t outstanding_max; /* operations in flight; 0: 1024, which is also the most */
     const char *cluster_name; /* refuse any other cluster; NULL: take what the endpoints say */
     kv_policy policy;         /* of commands on keys of several partitions */
+    const char
+        *transport; /* "direct" or "zeromq" (docs/links.md); NULL: $KV_TRANSPORT, else direct */
 } kv_client_options;
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;
- * "tcp://" in front is fine). Connects in the background: a cluster that is down shows in the first operation. options may be NULL.
+ * "tcp://" in front is fine). Connects when it is first used: a cluster that is down shows in the first operation. options may be NULL.
  * KV_INVALID, KV_NETWORK, KV_CLOSED (no memory): *ret is NULL. */
 kv_status kv_client_open(const char *endpoints, const kv_client_options *options, kv_client **ret);
 
@@ -404,6 +406,9 @@ uint32_t kv_cluster_status_level(const kv_cluster_status *status);
 /* Of node i: the level to which it lets the cluster rise (0: not reachable); what a person has to look at, or "". */
 uint32_t kv_cluster_status_node_level(const kv_cluster_status *status, uint32_t i);
 const char *kv_cluster_status_node_alarm(const kv_cluster_status *status, uint32_t i);
+/* A note on node i, or "". "why": why this client does not reach it. "link.N": why it does not reach node N. */
+const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_t i,
+                                        const char *name);
 void kv_cluster_status_free(kv_cluster_status *status);
 
 /* Ask the leader of a group to hand over to `node` (0: any). KV_OK: the hand-over has begun. KV_UNAVAILABLE: no leader was found, or it

@@ -42,7 +42,7 @@ static bool ask(kv_client *client, struct backup_listener *listener, kv_node_id 
 {
     struct wire_message *question = &client->message_out;
     const uint64_t patience_us = kv_now_us() + BACKUP_ANSWER_US;
-    const uint64_t answer_us = patience_us < until_us ? patience_us : until_us;
+    uint64_t answer_us = patience_us < until_us ? patience_us : until_us;
     question->kind = WIRE_MESSAGE_BACKUP_REQUEST;
     question->group = (kv_group_id){(uint16_t)listener->group};
     question->from = KV_NODE_NONE;
@@ -56,6 +56,11 @@ static bool ask(kv_client *client, struct backup_listener *listener, kv_node_id 
     while (!listener->answered && kv_may_wait(client, answer_us)) {
         kv_wait(client, answer_us);
         kv_turn(client);
+        if (kv_is_slow(client, node)) {
+            answer_us =
+                kv_instant_min(kv_instant_add(kv_now(), BACKUP_ANSWER_US), (kv_instant){until_us})
+                    .us;
+        }
     }
     client->listener = NULL;
     return listener->answered && !client->spent;

@@ -141,7 +141,7 @@ static bool kv_read_options(const kv_client_options *given, kv_client_options *r
 
 static void kv_open_work(kv_client *client, void *settings)
 {
-    if (net_client_open(NET_TRANSPORT_DEFAULT, &client->net) == STATUS_OK) {
+    if (net_client_open(client->transport, &client->net) == STATUS_OK) {
         client_make(settings, kv_now(), &client->core);
     } else if (errno == ENOMEM) {
         kv_spend(client);
@@ -151,10 +151,12 @@ static void kv_open_work(kv_client *client, void *settings)
 kv_status kv_client_open(const char *endpoints, const kv_client_options *options, kv_client **ret)
 {
     kv_client_options wanted;
+    enum net_transport transport;
     struct kv_endpoint_texts texts;
     struct client_settings settings = {.endpoint_count = 0};
     *ret = NULL;
     if (endpoints == NULL || !kv_read_options(options, &wanted) ||
+        !net_transport_named(wanted.transport, &transport) ||
         !kv_read_endpoints(endpoints, &texts, &settings)) {
         return KV_INVALID;
     }
@@ -169,6 +171,7 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     if (client == NULL) {
         return KV_CLOSED;
     }
+    client->transport = transport;
     if (!kv_try(client, kv_open_work, &settings) || client->core == NULL) {
         const kv_status status = client->spent ? KV_CLOSED : KV_NETWORK;
         client_destroy(&client->core);
@@ -220,7 +223,8 @@ void kv_send(kv_client *client, uint32_t slot, const struct wire_message *messag
         client->dirty[slot] = true;
         client->dirty_slots[client->dirty_count++] = slot;
     }
-    if (wire_frame_add(client->writers[slot], message) == STATUS_OK) {
+    if (client->writers[slot]->bytes.size < NET_FRAME_BYTES_WANTED &&
+        wire_frame_add(client->writers[slot], message) == STATUS_OK) {
         return;
     }
     kv_finish_frame(client, slot);
@@ -374,7 +378,12 @@ static void kv_turn_work(kv_client *client, void *unused)
     }
     const kv_instant now = kv_now();
     if (kv_instant_reached(client_deadline(client->core), now)) {
-        kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_TIME, .now = now});
+        bool slow[KV_NODES_MAX + 1] = {false};
+        for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+            slow[id] = kv_is_slow(client, (kv_node_id){id});
+        }
+        kv_feed(client,
+                &(struct client_event){.kind = CLIENT_EVENT_TIME, .now = now, .slow = slow});
     }
     kv_flush(client);
 }

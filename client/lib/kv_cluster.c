@@ -34,6 +34,8 @@ struct kv_cluster_status {
     struct kv_node_more {
         uint32_t level_max;
         char *alarm; /* NULL: none */
+        char *why;   /* NULL: it has answered */
+        char *notes; /* texts NAME=TEXT one behind the other, then an empty one; NULL: none */
     } more[KV_NODES_MAX];
     struct wire_level level;
     uint32_t member_count, member_capacity;
@@ -51,6 +53,7 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
         const char *refusal = client_refusal(client->core);
         kv_set_error(client, "%s",
                      refusal[0] != '\0' ? refusal : "no node of the cluster has answered");
+        kv_explain_silence(client);
         return false;
     }
     return true;
@@ -150,6 +153,13 @@ static void kv_add_more(kv_cluster_status *status, uint32_t i,
     struct kv_node_more *more = &status->more[i];
     status->level = wire_level_raised(status->level, reply->level);
     more->level_max = reply->level_max;
+    more->notes = kv_alloc_zero(reply->notes.size + 2, 1);
+    for (size_t at = 0; at < reply->notes.size; at++) {
+        more->notes[at] = reply->notes.data[at] == '\n' ? '\0' : (char)reply->notes.data[at];
+    }
+    for (char *note = more->notes; *note != '\0'; note += strlen(note) + 1) {
+        kv_text_tame(note);
+    }
     if (reply->alarm.size > 0) {
         more->alarm = kv_alloc_zero(reply->alarm.size + 1, 1);
         memcpy(more->alarm, reply->alarm.data, reply->alarm.size);
@@ -259,6 +269,13 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
         kv_turn(client);
     }
     client->listener = NULL;
+    for (uint32_t i = 0; i < status->node_count && !client->spent; i++) {
+        const kv_node_id node = {(uint16_t)status->nodes[i].node};
+        status->more[i].why =
+            status->nodes[i].reachable
+                ? NULL
+                : kv_copy_text(client, kv_slice_of_text(kv_link_why(client, node)));
+    }
     if (client->spent || listener.left == asked) {
         if (asked == 0) {
             kv_set_error(client, "there is no such node");
@@ -267,6 +284,7 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
         } else {
             kv_set_error(client, "none of %u nodes has answered", asked);
         }
+        kv_explain_silence(client);
         kv_cluster_status_free(status);
         return kv_no_answer(client);
     }
@@ -314,6 +332,22 @@ const char *kv_cluster_status_node_alarm(const kv_cluster_status *status, uint32
     return i < status->node_count && status->more[i].alarm != NULL ? status->more[i].alarm : "";
 }
 
+const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_t i,
+                                        const char *name)
+{
+    if (i >= status->node_count) {
+        return "";
+    }
+    const struct kv_node_more *more = &status->more[i];
+    const size_t size = strlen(name);
+    for (const char *note = more->notes; note != NULL && *note != '\0'; note += strlen(note) + 1) {
+        if (strncmp(note, name, size) == 0 && note[size] == '=') {
+            return note + size + 1;
+        }
+    }
+    return strcmp(name, "why") == 0 && more->why != NULL ? more->why : "";
+}
+
 uint32_t kv_cluster_status_partitions(const kv_cluster_status *status)
 {
     return status->partitions;
@@ -349,6 +383,8 @@ void kv_cluster_status_free(kv_cluster_status *status)
         } endpoint = {status->nodes[i].endpoint};
         kv_free(endpoint.owned);
         kv_free(status->more[i].alarm);
+        kv_free(status->more[i].why);
+        kv_free(status->more[i].notes);
     }
     kv_free(status->name);
     kv_free(status->members);

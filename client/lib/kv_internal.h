@@ -23,7 +23,7 @@ _Static_assert(CLIENT_SLOTS_MAX <= NET_CLIENT_SLOTS_MAX, "each slot of the core 
 /* How long closing waits for the end of the session to be confirmed. */
 #define KV_CLOSE_WAIT_US   (50 * 1000)
 
-#define KV_ERROR_BYTES_MAX 256
+#define KV_ERROR_BYTES_MAX 512
 #define KV_STATS_BYTES_MAX 2048
 
 struct kv_held;
@@ -70,6 +70,7 @@ struct kv_listener {
 
 struct kv_client {
     struct client *core;
+    enum net_transport transport;
     struct net_client *net;
     struct client_effects effects;
     struct wire_frame_writer *writers[CLIENT_SLOTS_MAX]; /* NULL: never sent to */
@@ -135,6 +136,14 @@ static inline kv_status kv_no_answer(const kv_client *client)
 {
     return client->spent ? KV_CLOSED : KV_UNAVAILABLE;
 }
+
+/* kv_links.c */
+/* Whether bytes are still on their way to or from a node, so that asking again would only add to them. */
+bool kv_is_slow(kv_client *client, kv_node_id node);
+/* Why a node is not connected; "" if it is, or if that is not known. */
+const char *kv_link_why(const kv_client *client, kv_node_id node);
+/* Add that to the last error, for as many links as it has room. */
+void kv_explain_silence(kv_client *client);
 
 /* kv_operation.c */
 void kv_call_free(kv_client *client, struct kv_call *call);

@@ -137,6 +137,9 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         }
     } else {
         kv_set_error(client, "%s (%u sendings)", completion->why, completion->attempts);
+        if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
+            kv_explain_silence(client);
+        }
     }
     kv_call_back(client, call, status, result);
 }

@@ -198,6 +198,10 @@ static void step(kv_watch *watch)
         if (group->left.size > 0 || group->gap) {
             continue; /* the caller has something to take first */
         }
+        if (group->number != 0 && kv_is_slow(watch->client, group->node)) {
+            group->asked_us = kv_now_us();
+            group->until_us = group->asked_us + WATCH_ANSWER_US;
+        }
         if (group->number != 0 && group->until_us <= kv_now_us()) {
             group->silent = true;
             ask_another(watch, group);

@@ -26,6 +26,9 @@
 /* A peer for which more bytes wait is full: enough to keep a fast link busy for a turn. */
 #define NET_FULL_BYTES ((size_t)1024 * 1024)
 
+/* Who gathers messages ends a frame at this size: nothing overtakes one that has begun to leave. */
+#define NET_FRAME_BYTES_WANTED ((size_t)256 * 1024)
+
 enum net_transport {
     NET_TRANSPORT_DEFAULT, /* what $KV_TRANSPORT names, else the next one */
     NET_TRANSPORT_DIRECT,  /* sockets of our own, in the caller's thread */

@@ -3,7 +3,7 @@ kv_core(kv_node_tuner node_tuner.c LIBS kv_base)
 kv_core(kv_node_witness node_witness.c LIBS kv_wire)
 kv_library(kv_node_workers node_workers.c LIBS kv_base Threads::Threads)
 kv_library(kv_node
-  node.c node_backup.c node_checkpoint.c node_compare.c node_crew.c node_doubt.c node_effects.c node_identity.c node_level.c node_outbox.c node_peers.c node_port.c node_reads.c node_records.c node_recover.c node_requests.c
+  node.c node_backup.c node_checkpoint.c node_compare.c node_crew.c node_doubt.c node_effects.c node_identity.c node_level.c node_links.c node_outbox.c node_peers.c node_port.c node_reads.c node_records.c node_recover.c node_requests.c
   node_retention.c node_space.c node_staging.c node_status.c node_transfer.c node_turn.c node_waiters.c node_watch.c node_writer.c
   LIBS kv_node_config kv_node_tuner kv_node_witness kv_node_workers kv_order kv_log kv_net PkgConfig::XXHASH)
 
@@ -21,3 +21,5 @@ kv_test(unit node_crew ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_crew.c
 kv_test(unit node_watch ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_watch.c
   ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node Threads::Threads)
 kv_test(unit node_witness ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_witness.c LIBS kv_node_witness)
+kv_test(unit node_outbox ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_outbox.c
+  LIBS kv_node -Wl,--wrap=net_server_send_peer,--wrap=net_server_waiting)

@@ -98,26 +98,7 @@ static enum status open_log(struct node *node, struct node_error *error)
 
 static enum status open_net(struct node *node, struct node_error *error)
 {
-    const struct node_config_node *self = node_config_find(node->config, node->self);
-    const struct net_settings settings = {.listen = self->endpoint,
-                                          .report = node->settings.report,
-                                          .report_context = node->settings.report_context};
-    const char *why = NULL;
-    enum status status = net_server_open(&settings, &node->net, &why);
-    if (status != STATUS_OK) {
-        snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", self->endpoint, why);
-        return status;
-    }
-    for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {
-        const struct node_config_node *peer = &node->config->nodes[i];
-        node->welcome_nodes[i] = (struct wire_node){peer->node, kv_slice_of_text(peer->endpoint)};
-        if (!kv_node_equal(peer->node, node->self)) {
-            status = net_server_connect(node->net, peer->node, peer->endpoint);
-            if (status != STATUS_OK) {
-                snprintf(error->text, sizeof error->text, "cannot connect to %s", peer->endpoint);
-            }
-        }
-    }
+    enum status status = node_links_open(node, error);
     if (status == STATUS_OK) {
         node_outbox_open(&node->outbox, node->net, node->cluster, node->self);
     }

@@ -18,6 +18,7 @@
 #define KV_NODE_NODE_H
 
 #include "multicast/base/trace.h"
+#include "multicast/net/net.h"
 #include "multicast/node/node_config.h"
 #include "multicast/node/node_workers.h"
 #include "multicast/order/order.h"
@@ -208,6 +209,10 @@ struct node_application {
 
 struct node_settings {
     const struct node_config *config; /* must outlive the node */
+    const char *config_path;          /* where it came from (node_links.h); may be NULL */
+    const char *
+        faults_path; /* for tests: a text for net_faults_parse, obeyed as it changes; may be NULL */
+    enum net_transport transport;
     kv_node_id self;
     const char *directory; /* made if it does not exist */
     bool unsafe_no_sync;   /* answers before data is durable; for measuring everything else */

@@ -80,21 +80,21 @@ static enum status read_name(struct reader *reader, const yaml_node_t *node)
     return STATUS_OK;
 }
 
-static enum status read_endpoint(struct reader *reader, const yaml_node_t *node,
-                                 struct node_config_node *ret)
+static enum status read_endpoint(struct reader *reader, const yaml_node_t *node, const char *what,
+                                 char ret[WIRE_ENDPOINT_BYTES_MAX])
 {
     const char *text = text_of(node);
     const char *colon = text == NULL ? NULL : strrchr(text, ':');
     if (text == NULL || strncmp(text, "tcp://", 6) != 0 || colon <= text + 6 ||
-        strlen(text) >= sizeof ret->endpoint) {
-        return fail(reader, node, "endpoint must look like tcp://127.0.0.1:7401");
+        strlen(text) >= WIRE_ENDPOINT_BYTES_MAX) {
+        return fail(reader, node, "%s must look like tcp://127.0.0.1:7401", what);
     }
     char *end = NULL;
     long port = strtol(colon + 1, &end, 10);
     if (*end != '\0' || end == colon + 1 || port < 1 || port > 65535) {
         return fail(reader, node, "the port of %s must be 1..65535", text);
     }
-    snprintf(ret->endpoint, sizeof ret->endpoint, "%s", text);
+    snprintf(ret, WIRE_ENDPOINT_BYTES_MAX, "%s", text);
     return STATUS_OK;
 }
 
@@ -118,7 +118,9 @@ static enum status read_node(struct reader *reader, const yaml_node_t *node)
             status = read_number(reader, value, "a node's id", 1, KV_NODES_MAX, &number);
             read.node.value = (uint16_t)number;
         } else if (name != NULL && strcmp(name, "endpoint") == 0 && read.endpoint[0] == '\0') {
-            status = read_endpoint(reader, value, &read);
+            status = read_endpoint(reader, value, name, read.endpoint);
+        } else if (name != NULL && strcmp(name, "listen") == 0 && read.listen[0] == '\0') {
+            status = read_endpoint(reader, value, name, read.listen);
         } else {
             return fail(reader, key, "unknown or repeated key '%.40s' in a node",
                         name == NULL ? "?" : name);

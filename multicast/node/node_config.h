@@ -6,6 +6,7 @@
  *     nodes:
  *       - id: 1
  *         endpoint: tcp://127.0.0.1:7401
+ *         listen: tcp://0.0.0.0:7401   # optional
  *     groups:                      # optional; default: three members each, spread over the nodes
  *       - id: 0
  *         members: [1, 2, 3]
@@ -28,7 +29,8 @@ struct node_config {
     uint32_t node_count; /* 1..KV_NODES_MAX */
     struct node_config_node {
         kv_node_id node;
-        char endpoint[WIRE_ENDPOINT_BYTES_MAX];
+        char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* what others are told */
+        char listen[WIRE_ENDPOINT_BYTES_MAX];   /* "": the same */
     } nodes[KV_NODES_MAX];
     uint32_t group_count; /* partitions + 1; groups[g] is group g */
     struct wire_config groups[KV_GROUPS_MAX];
@@ -53,6 +55,12 @@ void node_config_spread(struct node_config *config);
 
 /* The node with this id, or NULL. */
 const struct node_config_node *node_config_find(const struct node_config *config, kv_node_id node);
+
+/* What a node binds. */
+static inline const char *node_config_listen(const struct node_config_node *node)
+{
+    return node->listen[0] != '\0' ? node->listen : node->endpoint;
+}
 
 /* Whether group g has a member on node. */
 bool node_config_hosts(const struct node_config *config, kv_group_id group, kv_node_id node);

@@ -13,6 +13,7 @@
 #include "multicast/node/node_crew.h"
 #include "multicast/node/node_doubt.h"
 #include "multicast/node/node_level.h"
+#include "multicast/node/node_links.h"
 #include "multicast/node/node_outbox.h"
 #include "multicast/node/node_peers.h"
 #include "multicast/node/node_records.h"
@@ -96,6 +97,7 @@ struct node {
     kv_cluster_id cluster;
     struct log *log;
     struct net_server *net;
+    struct node_links links;
     struct node_outbox outbox;
     struct node_level level;
     struct node_peers peers;
@@ -109,7 +111,6 @@ struct node {
     uint32_t member_count;
     uint8_t member_of[KV_GROUPS_MAX]; /* group -> position in members + 1; 0: not hosted */
     struct kv_buffer record;
-    struct wire_node welcome_nodes[KV_NODES_MAX];
     kv_instant now;
     kv_instant started;
     kv_instant stop_by;         /* KV_INSTANT_NEVER until told to stop */
@@ -196,6 +197,8 @@ void node_reads_give_up(struct node *node, struct node_member *member); /* now a
 void node_reads_close(struct node_member *member);
 
 /* node_status.c */
+void node_note(struct kv_buffer *notes, const char *format, ...)
+    __attribute__((format(printf, 2, 3))); /* one more line, if there is room */
 void node_on_hello(struct node *node, const struct net_route *route,
                    const struct wire_hello *hello);
 void node_on_status_request(struct node *node, const struct net_route *route,

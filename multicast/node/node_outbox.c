@@ -3,6 +3,7 @@
 #include "multicast/node/node_outbox.h"
 
 #include <string.h>
+#include <xxhash.h>
 
 #include "multicast/base/assert.h"
 
@@ -17,6 +18,7 @@ void node_outbox_open(struct node_outbox *outbox, struct net_server *net, kv_clu
 
 void node_outbox_close(struct node_outbox *outbox)
 {
+    wire_frame_writer_close(&outbox->alone.frame);
     for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
         wire_frame_writer_close(&outbox->at_once[i]);
         wire_frame_writer_close(&outbox->after_sync[i]);
@@ -38,9 +40,99 @@ static void send_to_peer(struct node_outbox *outbox, kv_node_id peer,
 {
     if (frame->count > 0) {
         frame->stamp = outbox->stamped[peer.value] ? outbox->stamp : (struct wire_stamp){0};
-        net_server_send_peer(outbox->net, peer, NET_PROMPT, wire_frame_finish(frame));
+        net_server_send_peer(outbox->net, peer,
+                             frame == &outbox->alone.frame ? NET_BULK : NET_PROMPT,
+                             wire_frame_finish(frame));
         frame->count = 0;
     }
+}
+
+/* Of a message between groups: what makes it large, and what it is about. Empty of all others. */
+struct cargo {
+    kv_slice bytes;
+    kv_message_id id;
+    struct wire_speaker speaker;
+};
+
+static struct cargo cargo_of(const struct wire_message *message)
+{
+    if (message->kind == WIRE_MESSAGE_SOFT) {
+        return (struct cargo){message->as.soft.body, message->as.soft.id, message->as.soft.speaker};
+    }
+    if (message->kind == WIRE_MESSAGE_SIGNAL) {
+        return (struct cargo){message->as.signal.payload, message->as.signal.id,
+                              message->as.signal.speaker};
+    }
+    return (struct cargo){0};
+}
+
+static bool is_bulk(struct node_outbox *outbox, const struct wire_message *message)
+{
+    if (message->kind != WIRE_MESSAGE_APPEND) {
+        return message->kind == WIRE_MESSAGE_SNAPSHOT_CHUNK ||
+               cargo_of(message).bytes.size > NODE_OUTBOX_PROMPT_BYTES_MAX;
+    }
+    const struct wire_append *append = &message->as.append;
+    kv_group_set *groups = &outbox->bulk[message->to.value].groups;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < append->count; i++) {
+        bytes += append->entries[i]->body_size;
+    }
+    if (groups->bits != 0 && net_server_waiting(outbox->net, message->to) == 0) {
+        groups->bits = 0;
+    }
+    if (bytes > NODE_OUTBOX_PROMPT_BYTES_MAX) {
+        groups->bits |= kv_group_set_of(message->group).bits;
+    }
+    const bool bare = append->count == 0 && append->previous_index.value == 0;
+    return !bare && kv_group_set_has(*groups, message->group);
+}
+
+static uint64_t digest_of(const struct wire_message *message, const struct cargo *cargo)
+{
+    const uint64_t parts[] = {message->kind,
+                              message->to.value,
+                              message->group.value,
+                              cargo->speaker.group.value,
+                              cargo->speaker.term.value,
+                              cargo->id.session.registered.clock.value,
+                              cargo->id.sequence,
+                              cargo->id.attempt};
+    return XXH3_64bits(parts, sizeof parts);
+}
+
+static bool is_leaving(const struct node_outbox *outbox, kv_node_id peer, uint64_t digest)
+{
+    const size_t waiting = net_server_waiting(outbox->net, peer);
+    for (uint32_t i = 0; i < NODE_OUTBOX_LEAVING_MAX; i++) {
+        if (outbox->leaving[i].digest == digest &&
+            outbox->bulk[peer.value].bytes - outbox->leaving[i].end < waiting) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum status send_bulk(struct node_outbox *outbox, const struct wire_message *message)
+{
+    const kv_node_id peer = message->to;
+    const struct cargo cargo = cargo_of(message);
+    const uint64_t digest = digest_of(message, &cargo);
+    struct wire_frame_writer *frame = &outbox->alone.frame;
+    if (cargo.bytes.size > 0 && is_leaving(outbox, peer, digest)) {
+        return STATUS_OK;
+    }
+    send_to_peer(outbox, peer,
+                 &outbox->at_once[peer.value]); /* what was said before stays before */
+    begin_to_peer(outbox, peer, frame);
+    const enum status status = wire_frame_add(frame, message);
+    outbox->bulk[peer.value].bytes += frame->bytes.size;
+    if (cargo.bytes.size > 0) {
+        outbox->leaving[outbox->leaving_next++ % NODE_OUTBOX_LEAVING_MAX] =
+            (struct node_outbox_leaving){digest, outbox->bulk[peer.value].bytes};
+    }
+    send_to_peer(outbox, peer, frame);
+    return status;
 }
 
 enum status node_outbox_add(struct node_outbox *outbox, const struct wire_message *message,
@@ -51,11 +143,18 @@ enum status node_outbox_add(struct node_outbox *outbox, const struct wire_messag
     outbox->peer_last = peer.value > outbox->peer_last ? peer.value : outbox->peer_last;
     struct wire_frame_writer *frame =
         after_sync ? &outbox->after_sync[peer.value] : &outbox->at_once[peer.value];
+    const bool may_leave = !after_sync && !kv_node_equal(peer, outbox->self);
+    if (may_leave && is_bulk(outbox, message)) {
+        return send_bulk(outbox, message);
+    }
+    if (may_leave && frame->bytes.size >= NET_FRAME_BYTES_WANTED) {
+        send_to_peer(outbox, peer, frame);
+    }
     if (frame->count == 0) {
         begin_to_peer(outbox, peer, frame);
     }
     enum status status = wire_frame_add(frame, message);
-    if (status == STATUS_FULL && !after_sync && !kv_node_equal(peer, outbox->self)) {
+    if (status == STATUS_FULL && may_leave) {
         send_to_peer(outbox, peer, frame);
         begin_to_peer(outbox, peer, frame);
         status = wire_frame_add(frame, message);
@@ -72,7 +171,8 @@ static void begin_to_route(const struct node_outbox *outbox, struct node_outbox_
 static void send_to_route(struct node_outbox *outbox, struct node_outbox_route *route)
 {
     if (route->frame.count > 0) {
-        net_server_send_route(outbox->net, &route->route, NET_PROMPT,
+        net_server_send_route(outbox->net, &route->route,
+                              route == &outbox->alone ? NET_BULK : NET_PROMPT,
                               wire_frame_finish(&route->frame));
         route->frame.count = 0;
     }
@@ -103,7 +203,11 @@ static struct node_outbox_route *route_for(struct node_outbox *outbox,
 void node_outbox_answer(struct node_outbox *outbox, const struct net_route *route,
                         const struct wire_message *message)
 {
-    struct node_outbox_route *to = route_for(outbox, route);
+    const bool bulk = (message->kind == WIRE_MESSAGE_REPLY &&
+                       message->as.reply.body.size > NODE_OUTBOX_PROMPT_BYTES_MAX) ||
+                      message->kind == WIRE_MESSAGE_BACKUP_REPLY;
+    struct node_outbox_route *to = bulk ? &outbox->alone : route_for(outbox, route);
+    to->route = *route;
     if (to->frame.count == 0) {
         begin_to_route(outbox, to);
     }
@@ -112,6 +216,9 @@ void node_outbox_answer(struct node_outbox *outbox, const struct net_route *rout
         begin_to_route(outbox, to);
         enum status status = wire_frame_add(&to->frame, message);
         KV_ASSERT(status == STATUS_OK);
+    }
+    if (bulk || to->frame.bytes.size >= NET_FRAME_BYTES_WANTED) {
+        send_to_route(outbox, to);
     }
 }
 

@@ -2,7 +2,10 @@
 /* node_outbox: the messages of one turn, gathered into one frame for each receiver.
  *
  * To each peer there are two frames: what may leave at once, and what waits for the sync of this turn. Answers to clients are
- * gathered by route. Everything is encoded when it is added, so nothing borrows from effects. */
+ * gathered by route. Everything is encoded when it is added, so nothing borrows from effects.
+ *
+ * A large message leaves at once, alone, in the bulk lane. Raft wants a group's APPENDs in order, so while one of them may wait there the
+ * next ones follow it; only bare heartbeats overtake. A large message between groups, which timers repeat, is not sent while it still waits. */
 #ifndef KV_NODE_OUTBOX_H
 #define KV_NODE_OUTBOX_H
 
@@ -11,6 +14,12 @@
 
 /* Clients that one turn gathers answers for; more than that and the least recently added frame is sent early. */
 #define NODE_OUTBOX_ROUTES_MAX 64
+
+/* A message with more bytes is bulk: half a millisecond at 1 Gbit/s. */
+#define NODE_OUTBOX_PROMPT_BYTES_MAX ((size_t)64 * 1024)
+
+/* Large messages between groups that are remembered: more than fill a link. */
+#define NODE_OUTBOX_LEAVING_MAX 64
 
 struct node_outbox {
     struct net_server *net;
@@ -28,6 +37,16 @@ struct node_outbox {
         struct wire_frame_writer frame;
     } routes[NODE_OUTBOX_ROUTES_MAX];
     uint32_t route_count;
+    struct node_outbox_route alone; /* a bulk frame, to a peer or a client */
+    struct node_outbox_lane {
+        kv_group_set groups; /* whose APPENDs may wait in it */
+        uint64_t bytes;      /* that it was ever given */
+    } bulk[KV_NODES_MAX + 1];
+    struct node_outbox_leaving {
+        uint64_t digest; /* of the message and its addressee */
+        uint64_t end;    /* of it, in the bytes of its lane */
+    } leaving[NODE_OUTBOX_LEAVING_MAX];
+    uint32_t leaving_next;
 };
 
 void node_outbox_open(struct node_outbox *outbox, struct net_server *net, kv_cluster_id cluster,

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_status: what a node says of itself and of the cluster. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
 #include "multicast/node/node_internal.h"
 
 /* The bucket map of this version: home of bucket b is partition 1 + b % partitions. */
@@ -31,6 +35,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         node_refuse(node, route, WIRE_REFUSAL_VERSION, "no common version of the protocol");
         return;
     }
+    struct wire_node nodes[KV_NODES_MAX];
     struct wire_group groups[KV_GROUPS_MAX];
     for (uint32_t g = 0; g < node->config->group_count; g++) {
         kv_group_id group = {(uint16_t)g};
@@ -50,8 +55,8 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .cluster_name = kv_slice_of_text(node->config->name),
         .map_version = MAP_VERSION,
         .partitions = node->config->partitions,
-        .node_count = node->config->node_count,
-        .nodes = node->welcome_nodes,
+        .node_count = node_links_welcome(node, nodes),
+        .nodes = nodes,
         .group_count = node->config->group_count,
         .groups = groups,
         .key_bytes_max = KV_KEY_BYTES_MAX,
@@ -88,15 +93,31 @@ static struct wire_member_status status_of(const struct node_member *member)
     };
 }
 
+void node_note(struct kv_buffer *notes, const char *format, ...)
+{
+    char line[NODE_ERROR_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    kv_text_tame(line);
+    if (notes->size + strlen(line) < WIRE_NOTES_BYTES_MAX) {
+        kv_buffer_append(notes, line, strlen(line));
+        kv_buffer_append(notes, "\n", 1);
+    }
+}
+
 void node_on_status_request(struct node *node, const struct net_route *route,
                             const struct wire_status_request *request)
 {
     struct kv_buffer alarm = {0};
+    struct kv_buffer notes = {0};
     struct net_route back = *route;
     if (request->detail > back.version) {
         back.version = request->detail < WIRE_VERSION ? request->detail : WIRE_VERSION;
     }
     node_doubts_alarm(node, &alarm);
+    node_links_notes(node, &notes);
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {
         members[i] = status_of(&node->members[i]);
@@ -121,7 +142,9 @@ void node_on_status_request(struct node *node, const struct net_route *route,
                          ? node->settings.level_max
                          : node->level.in_force.number,
         .alarm = kv_buffer_slice(&alarm),
+        .notes = kv_buffer_slice(&notes),
     };
     node_outbox_answer(&node->outbox, &back, &message);
     kv_buffer_close(&alarm);
+    kv_buffer_close(&notes);
 }

@@ -185,7 +185,8 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
         return frame->to.value == 0 || kv_node_equal(frame->to, node->self);
     }
     return kv_node_equal(frame->to, node->self) && !kv_node_equal(frame->from, node->self) &&
-           node_config_find(node->config, frame->from) != NULL;
+           node_config_find(node->config, frame->from) != NULL &&
+           net_server_admit(node->net, route, frame->from);
 }
 
 static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
@@ -351,6 +352,7 @@ bool node_turn(struct node *node)
     node_look_at_space(node);
     bool busy = receive(node);
     busy = node_crew_collect(node) || busy;
+    node_links_turn(node);
     tick(node);
     node_peers_turn(node);
     busy = settle(node, false) || busy;

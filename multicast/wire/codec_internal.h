@@ -71,7 +71,7 @@ WIRE_MESSAGE_MAP(X)
 #undef X
 
 /* X(NAME, name, level, fields) Messages that have a tail in frames of this level and above. */
-#define WIRE_TAIL_MAP(X) X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 4)
+#define WIRE_TAIL_MAP(X) X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 5)
 
 /* The reader of the message itself leaves the fields of the tail as they are for a frame without one. */
 #define X(NAME, name, level, fields)                                                               \

@@ -89,7 +89,7 @@ void wire_read_status_reply(struct wire_reader *reader, struct wire_status_reply
     ret->members = frame->members;
     ret->level = (struct wire_level){.number = WIRE_LEVEL_FIRST};
     ret->level_max = WIRE_LEVEL_FIRST;
-    ret->alarm = (kv_slice){0};
+    ret->alarm = ret->notes = (kv_slice){0};
     ret->node = wire_read_node(reader);
     ret->uptime_ms = wire_read_u64(reader);
     ret->log_syncs = wire_read_u64(reader);
@@ -113,6 +113,8 @@ void wire_pack_status_reply_tail(struct kv_buffer *packer, const struct wire_sta
     wire_pack_uint(packer, message->level.epoch.value);
     wire_pack_uint(packer, message->level_max);
     wire_pack_text(packer, message->alarm);
+    KV_ASSERT(message->notes.size <= WIRE_NOTES_BYTES_MAX);
+    wire_pack_bytes(packer, message->notes);
 }
 
 void wire_read_status_reply_tail(struct wire_reader *reader, struct wire_status_reply *ret)
@@ -121,6 +123,7 @@ void wire_read_status_reply_tail(struct wire_reader *reader, struct wire_status_
     ret->level.epoch.value = wire_read_u64(reader);
     ret->level_max = wire_read_u16(reader);
     ret->alarm = wire_read_text(reader, WIRE_ALARM_BYTES_MAX);
+    ret->notes = wire_read_bytes(reader, WIRE_NOTES_BYTES_MAX);
 }
 
 void wire_pack_transfer_request(struct kv_buffer *packer,

@@ -68,6 +68,9 @@ struct wire_member_status {
 /* A few sentences. */
 #define WIRE_ALARM_BYTES_MAX 1024
 
+/* A line for each peer of a large cluster. */
+#define WIRE_NOTES_BYTES_MAX (16 * 1024)
+
 struct wire_status_reply {
     kv_node_id node;
     uint64_t uptime_ms;
@@ -83,6 +86,7 @@ struct wire_status_reply {
     struct wire_level level;                  /* in force at this node */
     uint16_t level_max;                       /* to which it lets it rise */
     kv_slice alarm; /* what a person has to look at; at most WIRE_ALARM_BYTES_MAX */
+    kv_slice notes; /* lines NAME=TEXT, as kv_cluster_status_node_note names them */
 };
 
 struct wire_transfer_request {

@@ -51,6 +51,7 @@ struct options {
     uint64_t restore_clock;
     unsigned long node;
     unsigned long partitions;
+    enum net_transport transport;
     bool dev;
     bool trace;
     bool unsafe_no_sync;
@@ -93,6 +94,7 @@ static const char usage_text[] =
     "  --clock N            with restore: begin behind it, in microseconds since 1970; the same "
     "for "
     "all nodes\n"
+    "  --transport NAME     direct (default) or zeromq; also $KV_TRANSPORT (docs/links.md)\n"
     "  --trace              print the decisions of the protocol cores\n"
     "  --unsafe-no-sync     answer before data is durable; for measurements only\n"
     "  --failpoints         list the points at which KV_FAILPOINTS can end or fail this program\n"
@@ -184,6 +186,7 @@ static void read_options(int argc, char **argv, struct options *ret)
         SCRUB_SECONDS,
         RESERVE_MIB,
         CLOCK,
+        TRANSPORT,
         TRACE,
         NO_SYNC,
         POINTS,
@@ -206,6 +209,7 @@ static void read_options(int argc, char **argv, struct options *ret)
         {"segment-mib", required_argument, NULL, SEGMENT_MIB},
         {"workers", required_argument, NULL, WORKERS},
         {"clock", required_argument, NULL, CLOCK},
+        {"transport", required_argument, NULL, TRANSPORT},
         {"trace", no_argument, NULL, TRACE},
         {"unsafe-no-sync", no_argument, NULL, NO_SYNC},
         {"failpoints", no_argument, NULL, POINTS},
@@ -213,6 +217,7 @@ static void read_options(int argc, char **argv, struct options *ret)
         {"help", no_argument, NULL, HELP},
         {NULL, 0, NULL, 0},
     };
+    const char *transport = NULL;
     int option;
     while ((option = getopt_long(argc, argv, "", long_options, NULL)) != -1) {
         switch (option) {
@@ -265,6 +270,9 @@ static void read_options(int argc, char **argv, struct options *ret)
         case CLOCK:
             ret->restore_clock = number_option(optarg, "--clock", RESTORE_CLOCK_MAX);
             break;
+        case TRANSPORT:
+            transport = optarg;
+            break;
         case TRACE:
             ret->trace = true;
             break;
@@ -284,6 +292,9 @@ static void read_options(int argc, char **argv, struct options *ret)
             fputs(usage_text, stderr);
             exit(EXIT_USAGE);
         }
+    }
+    if (!net_transport_named(transport, &ret->transport)) {
+        usage_error("%s", "--transport and KV_TRANSPORT take direct or zeromq");
     }
     if (optind < argc && strcmp(argv[optind], "check") == 0 && optind + 2 == argc) {
         ret->check_directory = argv[optind + 1];
@@ -428,6 +439,9 @@ static int run_node(const struct options *options, struct node_config *config,
         .reserve_bytes = options->reserve_bytes,
         .oracle_first = true, /* docs/decisions/0006-oracle-first.md */
         .level_max = level_max(),
+        .config_path = options->config_path,
+        .faults_path = getenv("KV_LINK_FAULTS"),
+        .transport = options->transport,
         .application = application_new,
         .application_context = &context,
         .checkpoint_bytes = options->checkpoint_bytes,

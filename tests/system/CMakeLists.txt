@@ -25,3 +25,15 @@ add_test(NAME system.failpoints_long COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/fa
 set_tests_properties(system.failpoints_long PROPERTIES LABELS "system;long" TIMEOUT 3600 ENVIRONMENT
   "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_FAILPOINT_ROUNDS=kill@1 kill@2 kill@5:lead kill@40:lead kill@100 error@1 error@7:lead \
 nospace@1 nospace@30:lead abort@3 delay:300@1 delay:1500@20+:lead")
+
+# Links: the first two in a network of their own; and some of the above once more with libzmq in every process.
+foreach(test addresses slow_links link_faults)
+  add_test(NAME system.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+  set_tests_properties(system.${test} PROPERTIES LABELS system TIMEOUT 300 SKIP_RETURN_CODE 77
+    ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+endforeach()
+foreach(test dev_store documented link_faults)
+  add_test(NAME system.zeromq.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+  set_tests_properties(system.zeromq.${test} PROPERTIES LABELS system TIMEOUT 300
+    ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_TRANSPORT=zeromq")
+endforeach()

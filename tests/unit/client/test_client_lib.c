@@ -220,8 +220,8 @@ static void without_any_server_operations_are_unavailable(void **state)
     const uint64_t start = kv_now_us();
     assert_int_equal(kv_put(client, text("k"), text("v")), KV_UNAVAILABLE);
     assert_true(kv_now_us() - start >= 100 * 1000);
-    assert_string_equal(kv_client_error(client),
-                        "no node of the cluster has answered (0 sendings)");
+    assert_non_null(strstr(kv_client_error(client),
+                           "no node of the cluster has answered (0 sendings); tcp://"));
     assert_int_equal(kv_client_partition_of(client, text("k")), 0);
     kv_cluster_status *status = NULL;
     assert_int_equal(kv_cluster_status_get(client, 50, &status), KV_UNAVAILABLE);

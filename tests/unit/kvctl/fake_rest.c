@@ -140,3 +140,12 @@ bool kv_client_is_out_of_memory(const kv_client *client)
     (void)client;
     return false;
 }
+
+const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_t i,
+                                        const char *name)
+{
+    (void)status;
+    (void)i;
+    (void)name;
+    return "";
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_links: what a client sees of its connections. */
+#include <stdio.h>
+#include <string.h>
+
+#include "client/lib/kv_internal.h"
+
+static uint32_t slot_of(kv_node_id node)
+{
+    return CLIENT_ENDPOINTS_MAX + node.value - 1U;
+}
+
+bool kv_is_slow(kv_client *client, kv_node_id node)
+{
+    const struct net_flow flow = net_client_flow(client->net, slot_of(node));
+    return flow.behind || flow.arriving;
+}
+
+const char *kv_link_why(const kv_client *client, kv_node_id node)
+{
+    return net_client_why(client->net, slot_of(node));
+}
+
+void kv_explain_silence(kv_client *client)
+{
+    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX && !client->spent; slot++) {
+        const char *why = net_client_why(client->net, slot);
+        if (why[0] == '\0') {
+            continue;
+        }
+        const char *endpoint = net_client_endpoint(client->net, slot);
+        const unsigned node = kv_node_of_slot(slot).value;
+        const size_t at = strlen(client->error);
+        const size_t room = sizeof client->error - at;
+        const int size = node == 0 ? snprintf(client->error + at, room, "; %s: %s", endpoint, why)
+                                   : snprintf(client->error + at, room, "; node %u (%s): %s", node,
+                                              endpoint, why);
+        if ((size_t)size >= room) {
+            client->error[at] = '\0';
+        }
+    }
+    kv_text_tame(client->error);
+}

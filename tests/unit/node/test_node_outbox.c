@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which lane the messages to a peer take. The test is the network. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <string.h>
+
+#include "multicast/node/node_outbox.h"
+
+enum { SMALL = 100, MIDDLE = 60000, LARGE = 100000 };
+
+static struct node_outbox outbox;
+static const uint8_t body[LARGE];
+static size_t waiting;
+static char lanes[16]; /* a letter for each frame */
+
+void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
+                                 kv_slice frame);
+size_t __wrap_net_server_waiting(const struct net_server *server, kv_node_id peer);
+
+void __wrap_net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_lane lane,
+                                 kv_slice frame)
+{
+    (void)server;
+    (void)peer;
+    lanes[strlen(lanes)] = lane == NET_BULK ? 'B' : 'p';
+    waiting += frame.size;
+}
+
+size_t __wrap_net_server_waiting(const struct net_server *server, kv_node_id peer)
+{
+    (void)server;
+    (void)peer;
+    return waiting;
+}
+
+static int begin(void **state)
+{
+    (void)state;
+    node_outbox_open(&outbox, NULL, (kv_cluster_id){1}, (kv_node_id){1});
+    waiting = 0;
+    return 0;
+}
+
+static int end(void **state)
+{
+    (void)state;
+    node_outbox_close(&outbox);
+    return 0;
+}
+
+static void assert_sent(const char *expected)
+{
+    node_outbox_send(&outbox, false);
+    assert_string_equal(lanes, expected);
+    memset(lanes, 0, sizeof lanes);
+}
+
+/* Of no bytes: a bare heartbeat. */
+static void append(uint16_t group, size_t bytes)
+{
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, kv_slice_of(body, bytes));
+    entry->index.value = entry->term.value = 1;
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_APPEND,
+        .group = {group},
+        .to = {2},
+        .as.append = {.term = {1}, .count = bytes > 0, .entries = &entry}};
+    assert_int_equal(node_outbox_add(&outbox, &message, false), STATUS_OK);
+    wire_entry_drop(&entry);
+}
+
+static void vote(uint64_t sequence)
+{
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_SIGNAL,
+        .to = {2},
+        .as.signal = {.id.sequence = sequence, .verdict = 1, .payload = {body, LARGE}}};
+    assert_int_equal(node_outbox_add(&outbox, &message, false), STATUS_OK);
+}
+
+static void appends_of_a_group_never_overtake_each_other(void **state)
+{
+    (void)state;
+    append(1, SMALL);
+    append(1, LARGE);
+    append(1, SMALL);
+    assert_sent("pBB");
+    append(1, 0);
+    append(2, SMALL);
+    assert_sent("p");
+    waiting = 0;
+    append(1, SMALL);
+    assert_sent("p");
+}
+
+static void a_long_turn_is_cut_into_frames(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 12; i++) {
+        append(1, MIDDLE);
+    }
+    assert_sent("ppp");
+}
+
+static void a_large_message_is_repeated_only_when_it_has_left(void **state)
+{
+    (void)state;
+    vote(1);
+    vote(2);
+    vote(1);
+    assert_sent("BB");
+    waiting = LARGE / 2;
+    vote(2);
+    assert_sent("");
+    vote(1);
+    assert_sent("B");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(appends_of_a_group_never_overtake_each_other, begin, end),
+        cmocka_unit_test_setup_teardown(a_long_turn_is_cut_into_frames, begin, end),
+        cmocka_unit_test_setup_teardown(a_large_message_is_repeated_only_when_it_has_left, begin,
+                                        end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
