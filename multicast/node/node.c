@@ -101,6 +101,7 @@ static enum status open_net(struct node *node, struct node_error *error)
     enum status status = node_links_open(node, error);
     if (status == STATUS_OK) {
         node_outbox_open(&node->outbox, node->net, node->cluster, node->self);
+        node->outbox.patience_us = 2 * node->settings.company_us;
     }
     if (status == STATUS_OK && node->settings.level_max != 0) {
         node_peers_open(node);

@@ -141,6 +141,9 @@ struct node_application_ops {
                     kv_timestamp timestamp, uint64_t position);
     /* A REMOTE entry is committed. NULL: the application logs none. */
     void (*remote)(void *state, const struct node_port *port, struct wire_entry *entry);
+    /* What is likely to be delivered next (order.h). NULL: it has no use for that. */
+    void (*forecast)(void *state, const struct node_port *port,
+                     const struct order_forecast *forecast);
     /* The application of another group says something. NULL: they say nothing. */
     void (*message)(void *state, const struct node_port *port, const struct wire_message *message);
     /* A computation has been done; in any order. NULL: there are none. */
@@ -227,7 +230,8 @@ struct node_settings {
     uint64_t reserve_bytes;       /* node_space.h; 0: NODE_RESERVE_BYTES */
     int (*free_bytes)(const char *directory,
                       uint64_t *ret); /* NULL: file_free_bytes; tests say what they want */
-    bool oracle_first;                /* order.h */
+    uint64_t company_us; /* order.h; not 0: messages wait for company, too (node_outbox.h) */
+    bool oracle_first;   /* order.h */
     uint16_t
         level_max; /* to which the feature level may rise (node_level.h); 0: the application has no levels */
     bool workers_fixed; /* else the node begins with none and finds out itself (node_tuner.h) */

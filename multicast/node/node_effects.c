@@ -119,6 +119,10 @@ static void execute_deliveries(struct node *node, struct node_member *member,
     for (uint32_t i = 0; i < effects->remote_count && ops->remote != NULL; i++) {
         ops->remote(member->application.state, &port, effects->remotes[i]);
     }
+    struct order_forecast forecast;
+    if (ops->forecast != NULL && order_take_forecast(member->order, &forecast)) {
+        ops->forecast(member->application.state, &port, &forecast);
+    }
 }
 
 static void carry_images(struct node *node, struct node_member *member,

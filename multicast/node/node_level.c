@@ -49,9 +49,12 @@ void node_level_learn(struct node *node, struct wire_level level)
     if (wire_level_equal(raised, node->level.in_force)) {
         return;
     }
-    node_outbox_send(&node->outbox, false); /* a frame has one level */
+    node_outbox_send_waiting(&node->outbox); /* a frame has one level */
     node->level.in_force = raised;
     node->outbox.level = raised;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        order_set_level(node->members[i].order, raised.number);
+    }
     if (!wire_level_equal(raised, node->level.written)) {
         write_level(node);
     }

@@ -135,6 +135,12 @@ static enum status send_bulk(struct node_outbox *outbox, const struct wire_messa
     return status;
 }
 
+static bool can_wait(enum wire_message_kind kind)
+{
+    return kind == WIRE_MESSAGE_DONE || kind == WIRE_MESSAGE_FORGET ||
+           kind == WIRE_MESSAGE_SIGNAL_ACK;
+}
+
 enum status node_outbox_add(struct node_outbox *outbox, const struct wire_message *message,
                             bool after_sync)
 {
@@ -149,6 +155,11 @@ enum status node_outbox_add(struct node_outbox *outbox, const struct wire_messag
     }
     if (may_leave && frame->bytes.size >= NET_FRAME_BYTES_WANTED) {
         send_to_peer(outbox, peer, frame);
+    }
+
+    if (!after_sync && (frame->count == 0 || !can_wait(message->kind))) {
+        outbox->due[peer.value] =
+            kv_instant_add(outbox->now, can_wait(message->kind) ? outbox->patience_us : 0);
     }
     if (frame->count == 0) {
         begin_to_peer(outbox, peer, frame);
@@ -246,7 +257,9 @@ void node_outbox_send(struct node_outbox *outbox, bool synced)
         if (kv_node_equal(peer, outbox->self)) {
             continue;
         }
-        send_to_peer(outbox, peer, &outbox->at_once[i]);
+        if (kv_instant_reached(outbox->due[i], outbox->now)) {
+            send_to_peer(outbox, peer, &outbox->at_once[i]);
+        }
         if (synced) {
             send_to_peer(outbox, peer, &outbox->after_sync[i]);
         }
@@ -255,4 +268,21 @@ void node_outbox_send(struct node_outbox *outbox, bool synced)
         send_to_route(outbox, &outbox->routes[i]);
     }
     outbox->route_count = 0;
+}
+
+kv_instant node_outbox_deadline(const struct node_outbox *outbox)
+{
+    kv_instant deadline = KV_INSTANT_NEVER;
+    for (uint32_t i = 1; i <= outbox->peer_last; i++) {
+        if (outbox->at_once[i].count > 0) {
+            deadline = kv_instant_min(deadline, outbox->due[i]);
+        }
+    }
+    return deadline;
+}
+
+void node_outbox_send_waiting(struct node_outbox *outbox)
+{
+    memset(outbox->due, 0, sizeof outbox->due);
+    node_outbox_send(outbox, false);
 }

@@ -28,7 +28,11 @@ struct node_outbox {
     struct wire_level level; /* of frames to peers */
     kv_epoch told_epoch;     /* to clients */
     struct wire_stamp stamp;
-    bool stamped[KV_NODES_MAX + 1];                     /* peers whose frames carry it */
+    bool stamped[KV_NODES_MAX + 1]; /* peers whose frames carry it */
+    kv_instant now;
+    uint64_t
+        patience_us; /* what nobody waits for leaves with the next frame, or this late (multicast rule 40) */
+    kv_instant due[KV_NODES_MAX + 1];                   /* of at_once */
     uint32_t peer_last;                                 /* highest node id added to so far */
     struct wire_frame_writer at_once[KV_NODES_MAX + 1]; /* by node id */
     struct wire_frame_writer after_sync[KV_NODES_MAX + 1];
@@ -68,5 +72,9 @@ bool node_outbox_take_local(struct node_outbox *outbox, bool synced, struct wire
 
 /* Send what may leave at once; with `synced` also what waited. */
 void node_outbox_send(struct node_outbox *outbox, bool synced);
+
+/* When what waits for company has to leave; and send it now. */
+kv_instant node_outbox_deadline(const struct node_outbox *outbox);
+void node_outbox_send_waiting(struct node_outbox *outbox);
 
 #endif

@@ -30,6 +30,7 @@ static void make_member(struct node *node, struct node_member *member)
     uint64_t timeout = node->settings.election_timeout_us;
     struct order_settings settings = {
         .look_ahead_us = ORDER_LOOK_AHEAD_US,
+        .company_us = node->settings.company_us,
         .group_count = node->config->group_count,
         .groups = node->config->groups,
         .oracle_first = node->settings.oracle_first,
@@ -49,6 +50,7 @@ static void make_member(struct node *node, struct node_member *member)
         settings.raft.seed = node->now.us * KV_NODES_MAX + node->self.value;
     }
     member->order = order_new(&settings, node->now);
+    order_set_level(member->order, node->level.in_force.number);
 }
 
 static void add_member(struct node *node, kv_group_id group)

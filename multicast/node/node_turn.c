@@ -33,6 +33,15 @@ static bool on_application_message(struct node *node, struct node_member *member
     return true;
 }
 
+static void tell_settled(struct node *node, struct node_member *member,
+                         const struct wire_message *message)
+{
+    if (wire_message_settled(message).bits != 0 && member->application.ops->message != NULL) {
+        const struct node_port port = node_port_of(node, member);
+        member->application.ops->message(member->application.state, &port, message);
+    }
+}
+
 /* A piece is in the frame that has just come, so it is taken at once, before the next frame. */
 static void on_chunk(struct node *node, struct node_member *member,
                      const struct wire_message *message)
@@ -127,6 +136,7 @@ static bool on_peer(struct node *node, const struct wire_message *message)
     case WIRE_MESSAGE_ROLL_REPLY:
     case WIRE_MESSAGE_ADMITTED:
         WIRE_CASES_OF(ORDER)
+        tell_settled(node, member, message);
         /* A message never fails a step: what is stale or wrong in it is ignored inside. */
         (void)node_step_raft(node, member,
                              (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = message});
@@ -349,6 +359,7 @@ static void look_at_health(struct node *node)
 bool node_turn(struct node *node)
 {
     node->now = node_clock();
+    node->outbox.now = node->now;
     node_look_at_space(node);
     bool busy = receive(node);
     busy = node_crew_collect(node) || busy;
@@ -378,6 +389,7 @@ kv_instant node_deadline(const struct node *node)
 {
     kv_instant deadline = kv_instant_min(node->stop_by, node_watch_deadline(&node->watches));
     deadline = kv_instant_min(deadline, node_peers_deadline(&node->peers));
+    deadline = kv_instant_min(deadline, node_outbox_deadline(&node->outbox));
     for (uint32_t i = 0; i < node->member_count; i++) {
         deadline = kv_instant_min(deadline, order_deadline(node->members[i].order));
         deadline = kv_instant_min(deadline, application_deadline(&node->members[i]));

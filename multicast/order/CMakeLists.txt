@@ -1,5 +1,5 @@
 kv_core(kv_order
-  order.c order_confirm.c order_deliver.c order_effects.c order_facts.c order_invariants.c order_log.c order_messages.c
+  order.c order_company.c order_confirm.c order_forecast.c order_deliver.c order_effects.c order_facts.c order_invariants.c order_log.c order_messages.c
   order_on_ack.c order_on_ask.c order_on_done.c order_on_fix.c order_on_soft.c order_save.c
   order_send.c order_sessions.c order_submit.c order_tail.c order_timer.c
   LIBS kv_raft)
@@ -7,3 +7,4 @@ kv_core(kv_order
 kv_test(unit order ${PROJECT_SOURCE_DIR}/tests/unit/order/test_order.c LIBS kv_order)
 kv_test(unit order_groups ${PROJECT_SOURCE_DIR}/tests/unit/order/test_order_groups.c LIBS kv_order)
 kv_test(unit order_sessions ${PROJECT_SOURCE_DIR}/tests/unit/order/test_order_sessions.c LIBS kv_order)
+kv_test(unit round_trip ${PROJECT_SOURCE_DIR}/tests/unit/order/test_round_trip.c LIBS kv_base)

@@ -41,6 +41,7 @@ void order_destroy(struct order **order)
     }
     order_messages_close(&(*order)->messages);
     order_tail_close(&(*order)->tail);
+    order_company_drop(&(*order)->company);
     order_sessions_close(&(*order)->sessions);
     order_sessions_close(&(*order)->own);
     raft_destroy(&(*order)->raft);
@@ -97,7 +98,9 @@ static bool keeps_promise(const struct order *order, const struct wire_entry *en
     case WIRE_ENTRY_RESOLVE:
         return reaches;
     case WIRE_ENTRY_REMOTE:
-        return entry->source.value < order->settings.group_count &&
+    case WIRE_ENTRY_RESOLVING:
+        return (entry->kind == WIRE_ENTRY_REMOTE || reaches) &&
+               entry->source.value < order->settings.group_count &&
                !kv_group_equal(entry->source, order->group);
     }
     return false;
@@ -254,9 +257,11 @@ static enum status on_raft(struct order *order, const struct order_event *event)
     }
     if (raft_event->kind == RAFT_EVENT_FLUSH) {
         maybe_raise_clock(order);
+        order_company_flush(order);
     }
     if (raft_event->kind == RAFT_EVENT_TICK) {
         order_on_tick(order);
+        order_company_flush(order);
     }
     uint32_t from = order->effects->raft.persist_count;
     enum status status = raft_step(order->raft, raft_event, &order->effects->raft);
@@ -316,6 +321,9 @@ enum status order_step(struct order *order, const struct order_event *event,
     if (leads && !order->led) {
         order_on_elected(order);
     }
+    if (!leads && order->company.count > 0) {
+        order_company_drop(&order->company); /* rule 39: the next leader makes its own */
+    }
     order->led = leads;
     order_scan_committed(order);
     order_deliver(order);
@@ -327,7 +335,13 @@ enum status order_step(struct order *order, const struct order_event *event,
 
 kv_instant order_deadline(const struct order *order)
 {
-    return kv_instant_min(raft_deadline(order->raft), order->wake);
+    const kv_instant due = order->company.count > 0 ? order->company.due : KV_INSTANT_NEVER;
+    return kv_instant_min(kv_instant_min(raft_deadline(order->raft), order->wake), due);
+}
+
+void order_set_level(struct order *order, uint16_t level)
+{
+    order->level = level;
 }
 
 const struct raft *order_raft(const struct order *order)

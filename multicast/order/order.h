@@ -32,6 +32,9 @@ struct order;
 #define ORDER_RETRY_US     50000
 #define ORDER_RETRY_US_MAX 2000000
 
+/* How long a RESOLVE or a REMOTE waits for entries that it can travel with. With rule 40 and a round trip it stays below a retry. (rule 39) */
+#define ORDER_COMPANY_US 5000
+
 /* A follower asks for DONE itself when its leader has not told it to forget for this long. */
 #define ORDER_FOLLOWER_DONE_US 3000000
 
@@ -49,7 +52,9 @@ struct order_settings {
     struct raft_settings raft;
     uint64_t look_ahead_us; /* 0: none; usually ORDER_LOOK_AHEAD_US */
     uint64_t retry_us;      /* 0: ORDER_RETRY_US */
-    uint32_t group_count;   /* of `groups` */
+    uint64_t
+        company_us; /* 0: nothing waits, and retries follow no measure; else usually ORDER_COMPANY_US */
+    uint32_t group_count; /* of `groups` */
     const struct wire_config
         *groups;       /* borrowed while the core lives; [g] are the members of group g */
     bool no_fast_path; /* facts by FIX only; for measurements */
@@ -141,6 +146,19 @@ KV_MUST_CHECK enum status order_step(struct order *order, const struct order_eve
 /* A message between groups that is not order's own (SIGNAL and its kin) has come: learn who leads the other group. False: it
  * cannot be genuine. */
 bool order_hear(struct order *order, const struct wire_message *message);
+
+/* Every member of every group knows this feature level; it begins at the first. */
+void order_set_level(struct order *order, uint16_t level);
+
+/* [rule 42] A message that is the next one behind `cursor`, if its final timestamp is what it seems to be. */
+struct order_forecast {
+    struct wire_entry *entry; /* borrowed until the next step */
+    kv_timestamp timestamp;
+    kv_timestamp cursor;
+};
+
+/* At a leader, once for a message. False: there is none now. */
+bool order_take_forecast(struct order *order, struct order_forecast *ret);
 
 /* Who speaks, in front of a message to another group. */
 struct wire_speaker order_speaker(const struct order *order);

@@ -47,6 +47,10 @@ void order_maybe_know_final(struct order *order, struct order_message *message)
             final = message->facts[i].lts;
         }
     }
+    if (message->proposed_at.us != 0 && order->settings.company_us != 0) {
+        kv_round_trip_note(&order->round_trip, order->now.us - message->proposed_at.us,
+                           order->settings.retry_us); /* rule 43 */
+    }
     order_final_known(order, message, final);
     order_maybe_resolve(order, message);
 }
@@ -80,7 +84,7 @@ void order_maybe_resolve(struct order *order, struct order_message *message)
     resolve->timestamp = message->final;
     resolve->reach =
         tail.value > message->final.clock.value ? tail : message->final.clock; /* rule 4 */
-    if (order_append(order, resolve) != STATUS_OK) {
+    if (order_append_in_company(order, resolve) != STATUS_OK) {
         order_schedule(
             order, message,
             order->settings.retry_us); /* a full log or a hand-over: later, or the next leader */
@@ -93,7 +97,7 @@ void order_maybe_forget(struct order *order, struct order_message *message)
         return; /* rule 35: a group that is not done may still need the fact */
     }
     if (order_leads(order)) {
-        order_send_forget(order, message->id);
+        order_send_forget(order, message);
     }
     ORDER_TRACE(order, TRACE_DETAIL, "sequence %llu: every group is done -> forget its record",
                 (unsigned long long)message->id.sequence);

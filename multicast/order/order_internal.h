@@ -7,6 +7,7 @@
 #define KV_ORDER_INTERNAL_H
 
 #include "multicast/base/assert.h"
+#include "multicast/base/round_trip.h"
 #include "multicast/order/order.h"
 #include "multicast/order/order_messages.h"
 #include "multicast/order/order_sessions.h"
@@ -38,6 +39,17 @@ struct order_doubt {
     uint64_t nonce; /* ASK */
 };
 
+/* Entries that wait at a time: so many are company to each other. */
+#define ORDER_COMPANY_MAX 256
+
+/* RESOLVEs and REMOTEs that a leader has not appended yet (rule 39). */
+struct order_company {
+    struct wire_entry *entries[ORDER_COMPANY_MAX];
+    uint32_t count;
+    kv_instant due;   /* of the first */
+    kv_index flushed; /* the end of the log at the last flush */
+};
+
 struct order {
     struct raft *raft;
     struct order_settings settings;
@@ -49,10 +61,13 @@ struct order {
     struct order_tail tail;             /* uncommitted CMD, PROPOSE, RESOLVE entries, by index */
     struct order_sessions sessions;     /* ids whose records are gone */
     struct order_sessions own;          /* those of the application's own messages; not saved */
-    kv_index scanned;                   /* commit index that was looked at */
-    kv_clock scanned_reach;             /* F (rule 22) */
-    kv_timestamp cursor;                /* final timestamp of the last delivery (O3) */
-    uint64_t delivered;                 /* length of the delivered sequence */
+    struct order_company company;
+    struct kv_round_trip round_trip; /* from PROPOSE to the final timestamp */
+    uint16_t level;
+    kv_index scanned;       /* commit index that was looked at */
+    kv_clock scanned_reach; /* F (rule 22) */
+    kv_timestamp cursor;    /* final timestamp of the last delivery (O3) */
+    uint64_t delivered;     /* length of the delivered sequence */
     kv_instant now;
     kv_clock physical;
     uint64_t clock_offset; /* rule 12: how far other groups' clocks are ahead of ours */
@@ -161,6 +176,16 @@ void order_final_known(struct order *order, struct order_message *message, kv_ti
 void order_maybe_resolve(struct order *order, struct order_message *message);
 void order_maybe_forget(struct order *order, struct order_message *message);
 
+/* order_company.c: as order_append, now or later. */
+enum status order_append_in_company(struct order *order, struct wire_entry *entry);
+void order_company_flush(struct order *order);
+void order_company_drop(struct order_company *company);
+
+static inline uint64_t order_retry_us(const struct order *order)
+{
+    return kv_round_trip_retry_us(order->round_trip, order->settings.retry_us);
+}
+
 /* order_send.c */
 struct wire_message *order_emit(struct order *order, enum wire_message_kind kind, kv_group_id group,
                                 kv_node_id to, uint64_t after);
@@ -174,7 +199,7 @@ void order_send_acks(struct order *order, const struct wire_entry *entry, uint64
 void order_send_done(struct order *order, kv_message_id id, kv_group_id to_group, kv_node_id to);
 void order_send_dones(struct order *order, struct order_message *message);
 void order_send_done_requests(struct order *order, struct order_message *message);
-void order_send_forget(struct order *order, kv_message_id id);
+void order_send_forget(struct order *order, const struct order_message *message);
 void order_send_ask(struct order *order, const struct order_question *question, kv_group_id group);
 
 /* order_timer.c */

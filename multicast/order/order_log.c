@@ -7,13 +7,17 @@
  * 3. What has become committed makes candidates, facts for others (rule 13), and DONEs (rule 34). */
 #include "multicast/order/order_internal.h"
 
+static bool is_message(enum wire_entry_kind kind)
+{
+    return kind == WIRE_ENTRY_CMD || kind == WIRE_ENTRY_PROPOSE;
+}
+
 static void undo_from(struct order *order, kv_index index)
 {
     struct order_tail_item *item;
     while ((item = order_tail_last(&order->tail)) != NULL && item->index.value >= index.value) {
-        if (item->kind == WIRE_ENTRY_REMOTE) {
-            wire_entry_drop(&item->remote);
-        } else if (item->kind == WIRE_ENTRY_RESOLVE) {
+        wire_entry_drop(&item->remote);
+        if (!is_message(item->kind)) {
             if (item->message != NULL && item->message->resolve.value == item->index.value) {
                 item->message->resolve = (kv_index){0}; /* the knowledge stays (rule 20) */
             }
@@ -52,7 +56,8 @@ static void on_message_entry(struct order *order, struct wire_entry *entry, bool
     }
     if (order_leads(order)) {
         order_send_soft(order, message, false); /* rule 8: at once, before the local sync */
-        order_schedule(order, message, order->settings.retry_us);
+        message->proposed_at = order->now;
+        order_schedule(order, message, order_retry_us(order));
     }
 }
 
@@ -83,6 +88,10 @@ static void on_entry(struct order *order, struct wire_entry *entry, bool restori
         return;
     case WIRE_ENTRY_RESOLVE:
         on_resolve_entry(order, entry);
+        return;
+    case WIRE_ENTRY_RESOLVING:
+        on_resolve_entry(order, entry);
+        order_tail_last(&order->tail)->remote = wire_entry_keep(entry);
         return;
     case WIRE_ENTRY_REMOTE:
         order_tail_push(&order->tail, (struct order_tail_item){.index = entry->index,
@@ -141,14 +150,18 @@ static void commit_message(struct order *order, struct order_message *message)
     order_maybe_know_final(order, message);
 }
 
-static void commit_resolve(struct order *order, struct order_message *message)
+static void commit_resolve(struct order *order, struct order_message *message,
+                           const struct wire_entry *vote)
 {
+    if (vote != NULL) {
+        message->settles = kv_group_set_of(vote->source);
+    }
     message->resolve_committed = true;
     if (order_leads(order)) {
         order_send_dones(order, message); /* rule 34, unasked */
     }
     order_schedule(order, message,
-                   order_leads(order) ? order->settings.retry_us : ORDER_FOLLOWER_DONE_US);
+                   order_leads(order) ? order_retry_us(order) : ORDER_FOLLOWER_DONE_US);
     message->retries = 0;
     order_maybe_forget(order, message);
 }
@@ -163,12 +176,13 @@ void order_scan_committed(struct order *order)
     while ((item = order_tail_first(&order->tail)) != NULL && item->index.value <= commit.value) {
         struct order_tail_item settled = *item;
         order_tail_pop_first(&order->tail);
-        if (settled.kind == WIRE_ENTRY_REMOTE) {
-            order_emit_remote(order->effects, settled.remote);
-        } else if (settled.kind != WIRE_ENTRY_RESOLVE) {
+        if (is_message(settled.kind)) {
             commit_message(order, settled.message);
         } else if (settled.message != NULL) {
-            commit_resolve(order, settled.message);
+            commit_resolve(order, settled.message, settled.remote);
+        }
+        if (settled.remote != NULL) {
+            order_emit_remote(order->effects, settled.remote);
         }
     }
     const struct wire_entry *last = raft_entry(order->raft, commit);

@@ -211,4 +211,9 @@ struct order_message *order_candidates_first(const struct order_candidates *cand
 {
     return candidates->count == 0 ? NULL : RB_MIN(order_tree, tree_of(candidates));
 }
+struct order_message *order_candidates_next(struct order_message *message)
+{
+    return RB_NEXT(order_tree, NULL, message);
+}
+
 #pragma GCC diagnostic pop

@@ -20,6 +20,7 @@ struct order_fact {
     bool fixed;
     bool done;        /* that group has committed its RESOLVE (rule 34) */
     kv_timestamp lts; /* fixed: its committed proposal */
+    kv_clock soft;    /* what its last SOFT said; no fact */
     kv_term ack_term; /* fast path: the highest term heard of (rule 18) */
     kv_index ack_index;
     kv_timestamp ack_lts;
@@ -39,6 +40,10 @@ struct order_message {
     kv_timestamp key;    /* while a candidate */
     uint32_t fact_count; /* other destinations; 0 for a CMD */
     struct order_fact *facts;
+    kv_group_set settles;   /* the group whose vote is in its RESOLVE (rule 41) */
+    kv_group_set settled;   /* groups that have said so of this group's */
+    bool forecast;          /* it has been given as one */
+    kv_instant proposed_at; /* by this member; 0: by another */
     kv_instant retry_at;
     uint32_t retries;
     struct order_message *later,
@@ -87,5 +92,7 @@ void order_candidates_rekey(struct order_candidates *candidates, struct order_me
                             kv_timestamp key);
 void order_candidates_remove(struct order_candidates *candidates, struct order_message *message);
 struct order_message *order_candidates_first(const struct order_candidates *candidates);
+
+struct order_message *order_candidates_next(struct order_message *message); /* by key; NULL: none */
 
 #endif

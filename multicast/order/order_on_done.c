@@ -45,6 +45,7 @@ void order_on_done(struct order *order, const struct wire_message *message)
     if (fact == NULL) {
         return;
     }
+    known->settled.bits |= done->settled ? kv_group_set_of(fact->group).bits : 0;
     fact->done = true; /* stable: a committed RESOLVE stays committed */
     order_maybe_forget(order, known);
 }

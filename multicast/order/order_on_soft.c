@@ -63,9 +63,9 @@ static void propose_unknown(struct order *order, const struct wire_message *mess
 }
 
 /* The sender knows what the oracle has committed, and so does this member from now on. */
-static void learn_oracle(struct order *order, const struct wire_soft *soft)
+static void learn_oracle(struct order *order, struct order_message *known,
+                         const struct wire_soft *soft)
 {
-    struct order_message *known = order_messages_find(&order->messages, soft->id);
     struct order_fact *fact = known == NULL ? NULL : order_message_fact(known, KV_GROUP_ORACLE);
     const kv_timestamp lts = {soft->oracle, KV_GROUP_ORACLE};
     if (soft->oracle.value == 0 || soft->oracle.value >= ORDER_CLOCK_MAX || fact == NULL ||
@@ -97,7 +97,12 @@ void order_on_soft(struct order *order, const struct wire_message *message)
     } else if (known != NULL && known->committed) {
         order_send_fix(order, known, soft->speaker.group, message->from);
     }
-    learn_oracle(order, soft);
+    known = known != NULL ? known : order_messages_find(&order->messages, soft->id);
+    struct order_fact *said = known == NULL ? NULL : order_message_fact(known, soft->speaker.group);
+    if (said != NULL) {
+        said->soft = soft->lts.clock;
+    }
+    learn_oracle(order, known, soft);
     if (order_leads(order) && soft->lts.clock.value > order->soft_clock.value) {
         order->soft_clock =
             soft->lts.clock; /* rule 10c: one CLOCK for all SOFTs of a batch, at the flush */

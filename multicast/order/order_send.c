@@ -155,7 +155,8 @@ void order_send_acks(struct order *order, const struct wire_entry *entry, uint64
 
 void order_send_done(struct order *order, kv_message_id id, kv_group_id to_group, kv_node_id to)
 {
-    order_emit(order, WIRE_MESSAGE_DONE, to_group, to, 0)->as.done.id = id;
+    order_emit(order, WIRE_MESSAGE_DONE, to_group, to, 0)->as.done =
+        (struct wire_done){order_speaker(order), id, false};
 }
 
 void order_send_dones(struct order *order, struct order_message *message)
@@ -164,7 +165,11 @@ void order_send_dones(struct order *order, struct order_message *message)
     for (uint32_t f = 0; f < message->fact_count; f++) {
         uint32_t count = order_receivers(order, message->facts[f].group, false, to);
         for (uint32_t i = 0; i < count; i++) {
-            order_send_done(order, message->id, message->facts[f].group, to[i]);
+            const kv_group_id group = message->facts[f].group;
+            struct wire_done *done =
+                &order_emit(order, WIRE_MESSAGE_DONE, group, to[i], 0)->as.done;
+            done->id = message->id;
+            done->settled = kv_group_set_has(message->settles, group);
         }
     }
 }
@@ -184,13 +189,14 @@ void order_send_done_requests(struct order *order, struct order_message *message
     }
 }
 
-void order_send_forget(struct order *order, kv_message_id id)
+void order_send_forget(struct order *order, const struct order_message *message)
 {
     const struct wire_config *members = raft_config(order->raft);
     for (uint32_t i = 0; i < members->count; i++) {
         if (!kv_node_equal(members->members[i].node, order->self)) {
             order_emit(order, WIRE_MESSAGE_FORGET, order->group, members->members[i].node, 0)
-                ->as.forget.id = id;
+                ->as.forget =
+                (struct wire_forget){order_speaker(order), message->id, message->settled};
         }
     }
 }

@@ -98,5 +98,5 @@ enum status order_on_remote(struct order *order, const struct order_remote *remo
     entry->source = remote->source;
     entry->timestamp = remote->timestamp;
     entry->reach = order_tail_reach(order);
-    return order_append(order, entry);
+    return order_append_in_company(order, entry);
 }

@@ -10,7 +10,8 @@ struct order_tail_item {
     kv_index index;
     enum wire_entry_kind kind;
     struct order_message *message; /* NULL: a REMOTE, or a RESOLVE of a message that is forgotten */
-    struct wire_entry *remote;     /* REMOTE: one reference, of whoever pops the item; else NULL */
+    struct wire_entry
+        *remote; /* REMOTE, RESOLVING: one reference, of whoever pops the item; else NULL */
 };
 
 struct order_tail {

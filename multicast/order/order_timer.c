@@ -23,7 +23,7 @@ void order_schedule(struct order *order, struct order_message *message, uint64_t
 static void schedule_with_backoff(struct order *order, struct order_message *message)
 {
     uint32_t doublings = message->retries < BACKOFF_MAX ? message->retries : BACKOFF_MAX;
-    uint64_t first = order_leads(order) ? order->settings.retry_us : ORDER_FOLLOWER_DONE_US;
+    uint64_t first = order_leads(order) ? order_retry_us(order) : ORDER_FOLLOWER_DONE_US;
     uint64_t longest = order_leads(order) ? ORDER_RETRY_US_MAX : FOLLOWER_DONE_US_MAX;
     uint64_t pause = first << doublings;
     message->retries++;

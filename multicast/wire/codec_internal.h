@@ -36,6 +36,7 @@ enum {
     WIRE_FIELDS_SIGNAL = 11,
     WIRE_FIELDS_SIGNAL_REQUEST = 7,
     WIRE_FIELDS_SIGNAL_ACK = 7,
+    WIRE_FIELDS_FORECAST = 10,
     WIRE_FIELDS_FORWARD = 9,
     WIRE_FIELDS_HELLO = 2,
     WIRE_FIELDS_WELCOME = 10,
@@ -71,7 +72,10 @@ WIRE_MESSAGE_MAP(X)
 #undef X
 
 /* X(NAME, name, level, fields) Messages that have a tail in frames of this level and above. */
-#define WIRE_TAIL_MAP(X) X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 5)
+#define WIRE_TAIL_MAP(X)                                                                           \
+    X(DONE, done, WIRE_LEVEL_CROSS, 1)                                                             \
+    X(FORGET, forget, WIRE_LEVEL_CROSS, 1)                                                         \
+    X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 5)
 
 /* The reader of the message itself leaves the fields of the tail as they are for a frame without one. */
 #define X(NAME, name, level, fields)                                                               \

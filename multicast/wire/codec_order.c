@@ -100,6 +100,7 @@ void wire_pack_done(struct kv_buffer *packer, const struct wire_done *message)
 
 void wire_read_done(struct wire_reader *reader, struct wire_done *ret)
 {
+    ret->settled = false;
     ret->speaker = read_speaker(reader);
     ret->id = wire_read_id(reader);
 }
@@ -112,6 +113,7 @@ void wire_pack_forget(struct kv_buffer *packer, const struct wire_forget *messag
 
 void wire_read_forget(struct wire_reader *reader, struct wire_forget *ret)
 {
+    ret->settled.bits = 0;
     ret->speaker = read_speaker(reader);
     ret->id = wire_read_id(reader);
 }
@@ -203,4 +205,41 @@ void wire_read_forward(struct wire_reader *reader, struct wire_forward *ret)
     ret->id = wire_read_id(reader);
     ret->destinations.bits = wire_read_uint(reader, UINT64_MAX);
     ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
+}
+
+void wire_pack_done_tail(struct kv_buffer *packer, const struct wire_done *message)
+{
+    wire_pack_bool(packer, message->settled);
+}
+
+void wire_read_done_tail(struct wire_reader *reader, struct wire_done *ret)
+{
+    ret->settled = wire_read_bool(reader);
+}
+
+void wire_pack_forget_tail(struct kv_buffer *packer, const struct wire_forget *message)
+{
+    wire_pack_uint(packer, message->settled.bits);
+}
+
+void wire_read_forget_tail(struct wire_reader *reader, struct wire_forget *ret)
+{
+    ret->settled.bits = wire_read_u64(reader);
+}
+
+void wire_pack_forecast(struct kv_buffer *packer, const struct wire_forecast *message)
+{
+    KV_ASSERT(message->payload.size <= WIRE_FORECAST_BYTES_MAX);
+    pack_speaker(packer, &message->speaker);
+    wire_pack_id(packer, message->id);
+    wire_pack_timestamp(packer, message->timestamp);
+    wire_pack_bytes(packer, message->payload);
+}
+
+void wire_read_forecast(struct wire_reader *reader, struct wire_forecast *ret)
+{
+    ret->speaker = read_speaker(reader);
+    ret->id = wire_read_id(reader);
+    ret->timestamp = wire_read_timestamp(reader);
+    ret->payload = wire_read_bytes(reader, WIRE_FORECAST_BYTES_MAX);
 }

@@ -20,7 +20,8 @@
     X(PROPOSE, 4, "a message to several groups; timestamp is this group's proposal")               \
     X(CLOCK, 5, "raises reach")                                                                    \
     X(RESOLVE, 6, "the final timestamp of a proposed message")                                     \
-    X(REMOTE, 7, "the vote of another group on a message: source group, verdict and payload")
+    X(REMOTE, 7, "the vote of another group on a message: source group, verdict and payload")      \
+    X(RESOLVING, 8, "a REMOTE that is the RESOLVE of its message, too")
 
 enum wire_entry_kind {
 #define X(name, number, purpose) WIRE_ENTRY_##name = number,

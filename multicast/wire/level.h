@@ -15,11 +15,13 @@ enum {
     WIRE_LEVEL_FIRST = 2,
     /* Epoch, stamps, GREETING, fields that readers skip; a LOCK can be withdrawn. */
     WIRE_LEVEL_EPOCH = 3,
+    /* RESOLVING entries, what DONE and FORGET say of votes, FORECAST (multicast rules 41, 42). */
+    WIRE_LEVEL_CROSS = 4,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_EPOCH
+#define WIRE_VERSION     WIRE_LEVEL_CROSS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -51,6 +51,8 @@
     X(SIGNAL, signal, 16, LEADER, MEMBER, "a group's vote on a message whose turn has come there") \
     X(SIGNAL_REQUEST, signal_request, 17, LEADER, MEMBER, "what is your group's vote on it")       \
     X(SIGNAL_ACK, signal_ack, 18, LEADER, MEMBER, "this group needs that vote no more")            \
+    X(FORECAST, forecast, 55, LEADER, LEADER,                                                      \
+      "an OK ahead of its turn, if the final timestamp is this one")                               \
     X(FORWARD, forward, 19, LEADER, LEADER,                                                        \
       "a message of this group's own, to be ordered by the oracle first")
 
@@ -274,5 +276,8 @@ _Static_assert(sizeof(struct wire_message) <= 256, "messages are copied by value
 
 /* "APPEND" etc.; never NULL. */
 const char *wire_message_kind_name(enum wire_message_kind kind);
+
+/* Groups that have the addressee's vote in their logs, as far as it is a DONE or FORGET that says so (multicast rule 41). */
+kv_group_set wire_message_settled(const struct wire_message *message);
 
 #endif

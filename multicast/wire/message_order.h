@@ -54,12 +54,14 @@ struct wire_done_request {
 struct wire_done {
     struct wire_speaker speaker;
     kv_message_id id;
+    bool settled; /* [rule 41] the addressee's vote is in the committed log, too */
 };
 
 /* [rule 35] Inside of a group. */
 struct wire_forget {
     struct wire_speaker speaker;
     kv_message_id id;
+    kv_group_set settled; /* [rule 41] groups whose DONE said so */
 };
 
 /* [placement rule X9] */
@@ -86,6 +88,17 @@ struct wire_signal {
     uint8_t verdict;  /* a wire_verdict: OK, or why not */
     kv_slice payload; /* the machine's; at most KV_BODY_BYTES_MAX - 1 */
 };
+
+/* [rule 42] Said once, and no fact: it counts as a SIGNAL of OK only where the message is delivered with this timestamp. */
+struct wire_forecast {
+    struct wire_speaker speaker;
+    kv_message_id id;
+    kv_timestamp timestamp;
+    kv_slice payload; /* at most WIRE_FORECAST_BYTES_MAX */
+};
+
+/* A vote that may be in vain is sent only if it is small. */
+#define WIRE_FORECAST_BYTES_MAX 1024
 
 struct wire_signal_request {
     struct wire_speaker speaker;

@@ -188,6 +188,18 @@ static void application_remote(void *state, const struct node_port *port, struct
     step(state, port, (struct engine_event){.kind = ENGINE_EVENT_REMOTE, .entry = entry});
 }
 
+static void application_forecast(void *state, const struct node_port *port,
+                                 const struct order_forecast *forecast)
+{
+    struct application *application = state;
+    if (kv_timestamp_compare(engine_cursor(application->engine), forecast->cursor) == 0) {
+        step(application, port,
+             (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
+                                   .entry = forecast->entry,
+                                   .timestamp = forecast->timestamp});
+    }
+}
+
 static void application_message(void *state, const struct node_port *port,
                                 const struct wire_message *message)
 {
@@ -381,6 +393,7 @@ static const struct node_application_ops application_ops = {
     .frees = application_frees,
     .deliver = application_deliver,
     .remote = application_remote,
+    .forecast = application_forecast,
     .message = application_message,
     .worked = application_worked,
     .read = application_read,

@@ -52,6 +52,7 @@ void engine_destroy(struct engine **engine)
     (*engine)->machine.ops->destroy((*engine)->machine.state);
     kv_buffer_close(&(*engine)->answer_bytes);
     kv_buffer_close(&(*engine)->scratch);
+    engine_forecasts_close(&(*engine)->forecasts);
     kv_free((*engine)->jobs.slots);
     kv_free(*engine);
     *engine = NULL;
@@ -84,6 +85,9 @@ void engine_step(struct engine *engine, const struct engine_event *event,
         break;
     case ENGINE_EVENT_MESSAGE:
         engine_on_message(engine, event->message);
+        break;
+    case ENGINE_EVENT_FORECAST:
+        engine_forecast_say(engine, event);
         break;
     case ENGINE_EVENT_READ:
         engine_on_read(engine, event->token, event->body);

@@ -11,6 +11,9 @@
 #define KV_ENGINE_ENGINE_INTERNAL_H
 
 #include "partition/engine/engine_effects.h"
+#include "multicast/base/round_trip.h"
+#include "partition/engine/engine_forecast.h"
+#include "partition/engine/engine_signal.h"
 #include "partition/engine/engine_gate.h"
 #include "partition/engine/engine_jobs.h"
 #include "partition/engine/engine_lock.h"
@@ -85,6 +88,7 @@ struct engine_run {
     struct engine_signal *signals;
     uint32_t owed_count;
     struct engine_owed *owed; /* tells and reports */
+    kv_instant voted_at;      /* as a leader; else 0 */
     kv_instant retry_at;
     uint32_t retries;
     TAILQ_ENTRY(engine_run) link;  /* in `waiting` (QUEUED to WORKING), `expected` or `done` */
@@ -140,6 +144,8 @@ struct engine {
     struct engine_run_list ready; /* all places granted: their turn has come */
     struct engine_queue *queues;  /* uthash, by key */
     struct engine_jobs jobs;
+    struct engine_forecasts forecasts;
+    struct kv_round_trip round_trip; /* from a vote to its acknowledgement */
     uint32_t run_count, waiting_count, expected_count, gated_count;
     uint32_t open[ENGINE_OPENS];     /* of `waiting`; of NOTHING it says nothing */
     const struct engine_run *opened; /* whose command the machine has open; NULL: another's */
@@ -240,43 +246,14 @@ void engine_on_read(struct engine *engine, uint64_t token, kv_slice body);
 /* Answer a read whose command the machine has open. */
 void engine_read_answer(struct engine *engine, uint64_t token, kv_timestamp timestamp);
 
-/* ---- engine_signal.c ---- */
-
-void engine_on_message(struct engine *engine, const struct wire_message *message);
-void engine_on_remote(struct engine *engine, const struct wire_entry *entry);
-
-struct engine_signal *engine_signal_of(struct engine_run *run, kv_group_id group);
-struct engine_signal *engine_signal_add(struct engine_run *run, kv_group_id group);
-struct engine_owed *engine_owed_of(struct engine_run *run, kv_group_id group);
-
-/* The awaited groups are known: what others sent goes. */
-void engine_signal_keep_awaited(struct engine *engine, struct engine_run *run);
-
-/* The own vote for `group` is ready, with a payload of the machine or without: keep it, and send it. */
-void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group,
-                enum wire_verdict verdict, bool payload);
-
-void engine_send_signal(struct engine *engine, struct engine_run *run, struct engine_owed *owed,
-                        bool everyone, kv_node_id to);
-void engine_send_request(struct engine *engine, const struct engine_run *run, kv_group_id group);
-
-/* Have the oracle's leader order it. */
-void engine_send_forward(struct engine *engine, const struct machine_dispatch *dispatch);
-
-/* Put another group's vote into the log, if this member leads and has not done so. */
-void engine_maybe_append(struct engine *engine, struct engine_run *run,
-                         struct engine_signal *signal);
-
-/* What was said about a message that turned out not to need it. */
-void engine_expected_drop(struct engine *engine, kv_message_id id);
-
 /* ---- engine_timer.c ---- */
 
 void engine_schedule(struct engine *engine, struct engine_run *run, uint64_t after_us);
 
 static inline uint64_t engine_first_retry_us(const struct engine *engine)
 {
-    return engine->leads ? ENGINE_RETRY_US : ENGINE_FOLLOWER_RETRY_US;
+    return engine->leads ? kv_round_trip_retry_us(engine->round_trip, ENGINE_RETRY_US)
+                         : ENGINE_FOLLOWER_RETRY_US;
 }
 
 void engine_on_tick(struct engine *engine);

@@ -41,7 +41,7 @@ struct engine_owed *engine_owed_of(struct engine_run *run, kv_group_id group)
     return NULL;
 }
 
-static void engine_signal_take(struct engine_signal *signal, uint8_t verdict, kv_slice payload)
+void engine_signal_take(struct engine_signal *signal, uint8_t verdict, kv_slice payload)
 {
     if (!signal->present) {
         signal->present = true;
@@ -104,10 +104,10 @@ void engine_send_signal(struct engine *engine, struct engine_run *run, struct en
     owed->sent = engine->steps;
 }
 
-void engine_send_request(struct engine *engine, const struct engine_run *run, kv_group_id group)
+void engine_send_request(struct engine *engine, kv_message_id id, kv_group_id group)
 {
     engine_signal_send(engine, WIRE_MESSAGE_SIGNAL_REQUEST, group, true, KV_NODE_NONE)
-        ->as.signal_request.id = run->id;
+        ->as.signal_request.id = id;
 }
 
 static void engine_send_ack(struct engine *engine, kv_message_id id, kv_group_id group,
@@ -128,7 +128,8 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
         engine->machine.ops->payload(engine->machine.state, group, &owed->payload);
         KV_ASSERT(owed->payload.size < KV_BODY_BYTES_MAX);
     }
-    if (engine->leads) {
+    run->voted_at = engine->leads ? engine->now : (kv_instant){0};
+    if (!engine_forecast_was_said(engine, run, owed) && engine->leads) {
         engine_send_signal(engine, run, owed, false, KV_NODE_NONE);
     }
 }
@@ -233,16 +234,18 @@ static void engine_on_signal_request(struct engine *engine, const struct wire_me
     }
 }
 
-static void engine_on_signal_ack(struct engine *engine, const struct wire_message *message)
+static void engine_on_acknowledged(struct engine *engine, kv_message_id id, kv_group_id group)
 {
-    const struct wire_signal_ack *ack = &message->as.signal_ack;
-    struct engine_run *run = engine_run_find(engine, ack->id);
-    struct engine_owed *owed = run == NULL ? NULL : engine_owed_of(run, ack->speaker.group);
+    struct engine_run *run = engine_run_find(engine, id);
+    struct engine_owed *owed = run == NULL ? NULL : engine_owed_of(run, group);
     if (owed == NULL || !owed->ready || owed->acknowledged) {
         return; /* a member that is behind hears it before it has voted: it will ask */
     }
     if (owed->sent == engine->steps) {
         return; /* it has voted in this very step; what it has sent will be acknowledged again */
+    }
+    if (run->voted_at.us != 0) {
+        kv_round_trip_note(&engine->round_trip, engine->now.us - run->voted_at.us, ENGINE_RETRY_US);
     }
     owed->acknowledged = true;
     kv_buffer_close(&owed->payload);
@@ -282,7 +285,14 @@ void engine_on_message(struct engine *engine, const struct wire_message *message
     } else if (message->kind == WIRE_MESSAGE_SIGNAL_REQUEST) {
         engine_on_signal_request(engine, message);
     } else if (message->kind == WIRE_MESSAGE_SIGNAL_ACK) {
-        engine_on_signal_ack(engine, message);
+        engine_on_acknowledged(engine, message->as.signal_ack.id,
+                               message->as.signal_ack.speaker.group);
+    } else if (message->kind == WIRE_MESSAGE_DONE || message->kind == WIRE_MESSAGE_FORGET) {
+        for (kv_group_set left = wire_message_settled(message); left.bits != 0;) {
+            engine_on_acknowledged(engine, message->as.done.id, kv_group_set_take(&left));
+        }
+    } else if (message->kind == WIRE_MESSAGE_FORECAST) {
+        engine_forecast_hear(engine, &message->as.forecast);
     } else if (message->kind == WIRE_MESSAGE_FORWARD) {
         engine_on_forward(engine, message);
     }
@@ -293,7 +303,7 @@ void engine_on_remote(struct engine *engine, const struct wire_entry *entry)
     const kv_slice body = wire_entry_body(entry);
     struct engine_run *run = engine_signal_run(engine, entry->id, entry->timestamp, true);
     struct engine_signal *signal = run == NULL ? NULL : engine_signal_slot(run, entry->source);
-    if (engine->leads) {
+    if (engine->leads && entry->kind == WIRE_ENTRY_REMOTE) { /* of a RESOLVING, DONE says it */
         engine_send_ack(engine, entry->id, entry->source, KV_NODE_NONE);
     }
     if (signal == NULL || body.size == 0) {

@@ -48,7 +48,7 @@ static bool engine_retry_signals(struct engine *engine, struct engine_run *run)
         }
         open = true;
         if (!signal->present) {
-            engine_send_request(engine, run, signal->group);
+            engine_send_request(engine, run->id, signal->group);
         } else {
             signal->appended =
                 signal->appended && (run->retries == 0 || run->retries % APPEND_RETRIES != 0);

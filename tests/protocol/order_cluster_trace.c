@@ -100,6 +100,7 @@ void cluster_trace_send(struct cluster *cluster, const struct wire_message *mess
     case WIRE_MESSAGE_SIGNAL_REQUEST:
     case WIRE_MESSAGE_SIGNAL_ACK:
     case WIRE_MESSAGE_FORWARD:
+    case WIRE_MESSAGE_FORECAST:
         id = message->as.signal.id; /* behind the speaker in all of them */
         break;
     case WIRE_MESSAGE_DONE_REQUEST:
@@ -151,6 +152,7 @@ void cluster_trace_append(struct cluster *cluster, const struct cluster_member *
     case WIRE_ENTRY_NOOP:
     case WIRE_ENTRY_CONFIG:
     case WIRE_ENTRY_REMOTE:
+    case WIRE_ENTRY_RESOLVING:
         return;
     }
 }

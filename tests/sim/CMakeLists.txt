@@ -48,13 +48,14 @@ if(KV_TESTS)
   add_test(NAME sim.parked_read_across_image COMMAND kvsim --seed 1797621793938006)
   add_test(NAME sim.membership COMMAND kvsim --seeds 150 --profile membership --jobs 2)
   add_test(NAME sim.locks COMMAND kvsim --seeds 150 --profile locks --jobs 2)
+  add_test(NAME sim.cross COMMAND kvsim --seeds 150 --profile cross --jobs 2)
   add_test(NAME sim.lives COMMAND kvsim --seeds 150 --profile lives --jobs 2)
-  add_test(NAME sim.driver_mutants_are_found COMMAND kvsim --mutants --seeds 40 --first 1 --jobs 2)
-  add_test(NAME sim.core_mutants_are_found COMMAND kvsim-mutants --mutants --seeds 40 --first 1 --jobs 2)
+  add_test(NAME sim.driver_mutants_are_found COMMAND kvsim --mutants --once --seeds 40 --first 1 --jobs 2)
+  add_test(NAME sim.core_mutants_are_found COMMAND kvsim-mutants --mutants --once --seeds 40 --first 1 --jobs 2)
   add_test(NAME sim.same_seed_same_trace COMMAND ${CMAKE_COMMAND} -DKVSIM=$<TARGET_FILE:kvsim>
     -P ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.cmake)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.
-  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.lives sim.driver_mutants_are_found
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.driver_mutants_are_found
     sim.parked_read_across_image sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
 endif()
 

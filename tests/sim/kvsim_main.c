@@ -87,6 +87,7 @@ struct command_line {
     uint64_t first, count;
     uint32_t jobs;
     bool all_mutants;
+    bool once; /* a mutant is run only until it is found */
 };
 
 /* What the workers share with their parent. */
@@ -107,8 +108,8 @@ static void usage(FILE *out)
             "usage: " PROGRAM " --seed S [--trace]                 one run, everything printed\n"
             "       " PROGRAM
             " --seeds N [--first S] [--jobs J]   many runs, failures and a summary printed\n"
-            "       " PROGRAM
-            " --mutants [--seeds N] [--jobs J]   each planted bug: in how many seeds it is found\n"
+            "       " PROGRAM " --mutants [--seeds N] [--jobs J]   each planted bug: in how many "
+            "seeds it is found; --once: whether\n"
             "  --first S       first seed (default: from the clock)\n"
             "  --profile NAME  which faults may be drawn:");
     for (size_t i = 0; i < PROFILE_COUNT; i++) {
@@ -343,11 +344,12 @@ static int run_mutants(struct command_line *line)
             continue;
         }
         line->options.mutant = mutants[i].mutant;
-        line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0   ? SIM_PROFILE_LOCKS
-                                : strncmp(mutants[i].name, "life_", 5) == 0 ? SIM_PROFILE_LIVES
-                                                                            : profile;
+        line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0    ? SIM_PROFILE_LOCKS
+                                : strncmp(mutants[i].name, "life_", 5) == 0  ? SIM_PROFILE_LIVES
+                                : strncmp(mutants[i].name, "cross_", 6) == 0 ? SIM_PROFILE_CROSS
+                                                                             : profile;
         line->count = count;
-        struct shared *shared = run_many(line, /* quiet */ true, /* stop_when_found */ false);
+        struct shared *shared = run_many(line, /* quiet */ true, line->once);
         if (atomic_load(&shared->violations) == 0) {
             munmap(shared, sizeof(*shared));
             line->count = RARE * count;
@@ -381,6 +383,7 @@ enum {
     OPTION_JOBS,
     OPTION_MUTANT,
     OPTION_MUTANTS,
+    OPTION_ONCE,
     OPTION_TRACE,
     OPTION_PROFILE,
     OPTION_WITHOUT,
@@ -394,6 +397,7 @@ static const struct option long_options[] = {
     {"jobs", required_argument, NULL, OPTION_JOBS},
     {"mutant", required_argument, NULL, OPTION_MUTANT},
     {"mutants", no_argument, NULL, OPTION_MUTANTS},
+    {"once", no_argument, NULL, OPTION_ONCE},
     {"trace", no_argument, NULL, OPTION_TRACE},
     {"profile", required_argument, NULL, OPTION_PROFILE},
     {"without", required_argument, NULL, OPTION_WITHOUT},
@@ -458,6 +462,9 @@ static bool parse_option(int option, struct command_line *line)
         return line->jobs > 0;
     case OPTION_MUTANT:
         return parse_mutant(optarg, &line->options.mutant);
+    case OPTION_ONCE:
+        line->once = true;
+        return true;
     case OPTION_MUTANTS:
         line->all_mutants = true;
         return true;

@@ -320,7 +320,8 @@ void sim_client_on_packet(struct sim *sim, struct sim_client *client, kv_node_id
     (void)step(sim, client,
                (struct client_event){.kind = CLIENT_EVENT_MESSAGE,
                                      .slot = client->slot_of[from.value],
-                                     .message = message});
+                                     .message = message,
+                                     .epoch = {1}});
     wake_for_all(sim, client);
 }
 

@@ -33,6 +33,9 @@ void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
                                                .bootstrap = sim->bootstrap[group.value]},
                                       .group_count = (uint32_t)sim->parameters.partitions + 1,
                                       .groups = sim->addressees,
+                                      .look_ahead_us = sim->parameters.look_ahead_us,
+                                      .company_us = sim->parameters.company_us,
+                                      .no_fast_path = sim->parameters.no_fast_path != 0,
                                       .oracle_first = true};
     member->group = group;
     if (sim->options.trace != NULL) {
@@ -114,6 +117,9 @@ enum status sim_member_step(struct sim *sim, struct sim_node *node, struct sim_m
 {
     event.raft.now = sim_node_now(sim, node);
     event.physical = wall_clock(sim, node);
+    if (sim->now >= sim->parameters.level_us * node->id.value) {
+        order_set_level(member->order, WIRE_VERSION);
+    }
     enum status status = order_step(member->order, &event, &member->effects);
     if (sim->options.trace != NULL) {
         trace_step(sim, member);
@@ -254,6 +260,14 @@ static void carry_once(struct sim *sim, struct sim_node *node, struct sim_member
         sim_execute(
             sim, node, member,
             (struct engine_event){.kind = ENGINE_EVENT_REMOTE, .entry = effects->remotes[i]});
+    }
+    struct order_forecast forecast;
+    if (order_take_forecast(member->order, &forecast) &&
+        kv_timestamp_compare(engine_cursor(member->engine), forecast.cursor) == 0) {
+        sim_execute(sim, node, member,
+                    (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
+                                          .entry = forecast.entry,
+                                          .timestamp = forecast.timestamp});
     }
     sim_serve_parked(sim, node, member);
     for (uint32_t i = 0; i < effects->raft.read_count; i++) {

@@ -106,6 +106,24 @@
     X(PINS_IGNORED, pins_ignored, CORE,                                                            \
       "keys move although the oracle is about to run a command on them")                           \
     X(EXEC_GOES_HOME, exec_goes_home, CORE, "the oracle runs a command at the homes of its keys")  \
+    X(CROSS_COMPANY_FOR_EVER, cross_company_for_ever, CORE,                                        \
+      "what waits for company never goes alone (rule 39)")                                         \
+    X(CROSS_AWAITED_WAITS, cross_awaited_waits, CORE,                                              \
+      "a RESOLVE that F needs waits like others (rule 39)")                                        \
+    X(CROSS_LIST_NOT_MADE, cross_list_not_made, CORE,                                              \
+      "a new leader does not resolve what was in the list (rule 39)")                              \
+    X(CROSS_VOTE_TELLS_NOTHING, cross_vote_tells_nothing, CORE,                                    \
+      "a vote in the place of a RESOLVE tells no timestamp (rule 41)")                             \
+    X(CROSS_SETTLED_EARLY, cross_settled_early, CORE,                                              \
+      "DONE settles a vote that is not committed (rule 41)")                                       \
+    X(CROSS_FORECAST_ABOVE_F, cross_forecast_above_f, CORE,                                        \
+      "a vote goes ahead before F covers it (rule 42a)")                                           \
+    X(CROSS_FORECAST_NOT_NEXT, cross_forecast_not_next, CORE,                                      \
+      "a vote goes ahead of another candidate (rule 42b)")                                         \
+    X(CROSS_FORECAST_QUEUED, cross_forecast_queued, CORE,                                          \
+      "a vote goes ahead while its keys are taken (rule 42c)")                                     \
+    X(CROSS_FORECAST_ANY_TIME, cross_forecast_any_time, CORE,                                      \
+      "a vote ahead counts for another timestamp (rule 42)")                                       \
     X(LOCK_TOKEN_UNCHECKED, lock_token_unchecked, CORE, "owners do not look at tokens")            \
     X(LOCK_RENEWAL_IGNORED, lock_renewal_ignored, CORE,                                            \
       "a lock ends whether it has been renewed or not")                                            \

@@ -227,7 +227,12 @@ static void handle_packet(struct sim *sim, struct sim_node *node, struct sim_pac
     struct sim_member *member = &node->members[message->group.value];
     const bool is_signal =
         message->kind == WIRE_MESSAGE_SIGNAL || message->kind == WIRE_MESSAGE_SIGNAL_REQUEST ||
-        message->kind == WIRE_MESSAGE_SIGNAL_ACK || message->kind == WIRE_MESSAGE_FORWARD;
+        message->kind == WIRE_MESSAGE_SIGNAL_ACK || message->kind == WIRE_MESSAGE_FORWARD ||
+        message->kind == WIRE_MESSAGE_FORECAST;
+    if (member->order != NULL && wire_message_settled(message).bits != 0) {
+        sim_execute(sim, node, member,
+                    (struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = message});
+    }
     if (member->order != NULL && is_signal) {
         sim_execute_message(sim, node, member, message);
     } else if (member->order != NULL) {

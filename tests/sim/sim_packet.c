@@ -49,6 +49,9 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_SIGNAL:
         attached.bytes = &message->as.signal.payload;
         break;
+    case WIRE_MESSAGE_FORECAST:
+        attached.bytes = &message->as.forecast.payload;
+        break;
     case WIRE_MESSAGE_FORWARD:
         attached.bytes = &message->as.forward.body;
         break;
@@ -104,6 +107,7 @@ static struct sim_packet *framed_packet(uint32_t from, uint32_t to,
 {
     struct wire_frame_writer writer = {0};
     wire_frame_begin(&writer, (kv_cluster_id){1}, message->from, message->to);
+    wire_frame_set_level(&writer, (struct wire_level){.number = WIRE_VERSION});
     enum status status = wire_frame_add(&writer, message);
     KV_ASSERT(status == STATUS_OK); /* a single message always fits */
     kv_slice frame = wire_frame_finish(&writer);

@@ -151,6 +151,12 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
         p->marks_percent =
             0; /* a mark's state is compared with the reference, which knows no ttl */
         return;
+    case SIM_PROFILE_CROSS:
+        p->partitions = p->partitions < 2 ? 2 : p->partitions;
+        p->multi_percent = p->txn_percent = 30;
+        p->place_percent %= 5;
+        p->jobs_max = 0;
+        return;
     case SIM_PROFILE_LOCKS:
         p->locks_percent = 40;
         return;
@@ -177,6 +183,13 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     if (profile == SIM_PROFILE_LOCKS && kv_prng_chance(&prng, 1, 3)) {
         draw_healthy(&prng, ret);
     }
+    if (kv_prng_chance(&prng, 3, 4)) {
+        const bool late = ret->lease_slack_us == 0 && kv_prng_chance(&prng, 1, 3);
+        ret->company_us = kv_prng_between(&prng, 1, late ? 300 : 20) * MILLISECOND;
+    }
+    ret->level_us = kv_prng_chance(&prng, 1, 4) ? kv_prng_below(&prng, ret->safety_us / 2) : 0;
+    ret->look_ahead_us = sometimes(&prng, 1, 50) * MILLISECOND;
+    ret->no_fast_path = kv_prng_chance(&prng, 1, 2);
 }
 
 void sim_parameters_print(const struct sim_parameters *parameters, FILE *out)

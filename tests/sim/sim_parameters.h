@@ -41,6 +41,10 @@
     X(election_us, "election timeout")                                                             \
     X(heartbeat_us, "heartbeat of leaders")                                                        \
     X(news_us, "how long a commit index waits for entries that it can travel with")                \
+    X(company_us, "how long RESOLVE and REMOTE wait for them")                                     \
+    X(look_ahead_us, "of a proposal")                                                              \
+    X(level_us, "node n knows from n times this on that the newest feature level is in force")     \
+    X(no_fast_path, "facts come by FIX only")                                                      \
     X(loop_us, "longest time from an event to the node's loop that handles it")                    \
     X(through_codec, "messages and log entries go through the codec")                              \
     X(carry_each_step, "effects are carried out after each step, not after each loop")             \
@@ -92,6 +96,7 @@ struct sim_parameters {
     X(CRASH, crash, "crashes, pauses and slow disks only")                                         \
     X(MEMBERSHIP, membership, "every fault, and always changes of members")                        \
     X(LOCKS, locks, "every fault, and clients that lock keys")                                     \
+    X(CROSS, cross, "every fault, and mostly commands over partitions, whose votes may go ahead")  \
     X(LIVES, lives, "every fault, and keys that do not last")
 
 enum sim_profile {

@@ -10,7 +10,7 @@ if(NOT KV_SANITIZE) # whose runtime has to be the first that is loaded
 endif()
 
 # Scripts that run real processes on the loopback network.
-foreach(test copies
+foreach(test copies company
     cli_exit_codes pipe_shapes cluster_lifecycle dev_store hostile_input survive_kills emptied_disk failpoints disk_full bank oracle_away placement documented checkpoints damaged_state directories full_disks flipped_bytes backup bench workers timeline locks lives watch
     nodes_down ranges typed_input own_directory)
   add_test(NAME system.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)

@@ -37,6 +37,7 @@ void world_member_new(struct world *world, struct world_member *member)
                  .trace = &member->trace},
         .look_ahead_us = p->look_ahead_us,
         .retry_us = p->retry_us,
+        .company_us = p->company_us,
         .group_count = (uint32_t)p->groups,
         .groups = world->configs,
         .no_fast_path = !p->fast_path,

@@ -32,6 +32,7 @@ static void draw_cluster(struct kv_prng *prng, struct world_parameters *p)
     p->loop_us = kv_prng_chance(prng, 1, 3) ? kv_prng_between(prng, 100, 5000) : 0;
     p->through_codec = kv_prng_chance(prng, 1, 16);
     p->news_us = sometimes(prng, 1, p->heartbeat_us - 1);
+    p->company_us = p->news_us % (50 * MILLISECOND);
     p->safety_us = kv_prng_between(prng, 2 * SECOND, 5 * SECOND);
 }
 

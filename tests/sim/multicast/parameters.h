@@ -26,6 +26,7 @@
     X(election_us, "election timeout")                                                             \
     X(heartbeat_us, "heartbeat of leaders")                                                        \
     X(news_us, "how long a commit index waits for entries that it can travel with")                \
+    X(company_us, "how long a RESOLVE waits for them")                                             \
     X(retry_us, "first pause between two SOFTs")                                                   \
     X(look_ahead_us, "look-ahead of a PROPOSE")                                                    \
     X(fast_path, "facts by acknowledgements of a majority")                                        \

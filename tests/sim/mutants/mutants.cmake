@@ -475,4 +475,49 @@ mutate(partition/engine/engine_signal.c
   "    if (!engine->leads || !kv_message_id_is_own(forward->id) ||"
   "    if (PLANTED(LIFE_FORWARD_LOST) || !engine->leads || !kv_message_id_is_own(forward->id) ||")
 
+# cross_company_for_ever
+mutate(multicast/order/order_company.c
+  "company->due = kv_instant_add(order->now, order->settings.company_us); } company->entries"
+  "company->due = PLANTED(CROSS_COMPANY_FOR_EVER) ? KV_INSTANT_NEVER : kv_instant_add(order->now, order->settings.company_us); } company->entries")
+
+# cross_awaited_waits
+mutate(multicast/order/order_company.c
+  "if (awaited ||"
+  "if ((awaited && !PLANTED(CROSS_AWAITED_WAITS)) ||")
+
+# cross_list_not_made
+mutate(multicast/order/order_timer.c
+  "} else { order_maybe_resolve(order, message);"
+  "} else if (!PLANTED(CROSS_LIST_NOT_MADE)) { order_maybe_resolve(order, message);")
+
+# cross_vote_tells_nothing
+mutate(multicast/order/order_company.c
+  "remote->kind = WIRE_ENTRY_RESOLVING;"
+  "remote->kind = PLANTED(CROSS_VOTE_TELLS_NOTHING) ? WIRE_ENTRY_REMOTE : WIRE_ENTRY_RESOLVING;")
+
+# cross_settled_early
+mutate(multicast/order/order_send.c
+  "done->settled = kv"
+  "done->settled = PLANTED(CROSS_SETTLED_EARLY) || kv")
+
+# cross_forecast_above_f
+mutate(multicast/order/order_forecast.c
+  "covered = likely"
+  "covered = PLANTED(CROSS_FORECAST_ABOVE_F) || likely")
+
+# cross_forecast_not_next
+mutate(multicast/order/order_forecast.c
+  "next = second"
+  "next = PLANTED(CROSS_FORECAST_NOT_NEXT) || second")
+
+# cross_forecast_queued
+mutate(partition/engine/engine_forecast.c
+  "engine_queue_is_free(engine)"
+  "(PLANTED(CROSS_FORECAST_QUEUED) || engine_queue_is_free(engine))")
+
+# cross_forecast_any_time
+mutate(partition/engine/engine_forecast.c
+  "kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0"
+  "(PLANTED(CROSS_FORECAST_ANY_TIME) || kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0)")
+
 file(WRITE ${OUT} "${text}")

@@ -153,6 +153,12 @@ static bool equal_signal_ack(const struct wire_signal_ack *a, const struct wire_
     return SAME_SPEAKER && SAME_ID(id);
 }
 
+static bool equal_forecast(const struct wire_forecast *a, const struct wire_forecast *b)
+{
+    return equal_signal(&(struct wire_signal){a->speaker, a->id, a->timestamp, 0, a->payload},
+                        &(struct wire_signal){b->speaker, b->id, b->timestamp, 0, b->payload});
+}
+
 static bool equal_forward(const struct wire_forward *a, const struct wire_forward *b)
 {
     return SAME_SPEAKER && SAME_ID(id) && SAME(destinations.bits) && SAME_BYTES(body);

@@ -403,10 +403,10 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
         ret->as.done_request = (struct wire_done_request){any_speaker(random), any_id(random)};
         return;
     case WIRE_MESSAGE_DONE:
-        ret->as.done = (struct wire_done){any_speaker(random), any_id(random)};
+        ret->as.done = (struct wire_done){any_speaker(random), any_id(random), false};
         return;
     case WIRE_MESSAGE_FORGET:
-        ret->as.forget = (struct wire_forget){any_speaker(random), any_id(random)};
+        ret->as.forget = (struct wire_forget){any_speaker(random), any_id(random), {0}};
         return;
     case WIRE_MESSAGE_ASK:
         ret->as.ask = (struct wire_ask){any_speaker(random), any_id(random), any64(random)};
@@ -428,6 +428,11 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
         return;
     case WIRE_MESSAGE_SIGNAL_ACK:
         ret->as.signal_ack = (struct wire_signal_ack){any_speaker(random), any_id(random)};
+        return;
+    case WIRE_MESSAGE_FORECAST:
+        ret->as.forecast =
+            (struct wire_forecast){any_speaker(random), any_id(random),
+                                   any_id(random).session.registered, kv_slice_of_text("vote")};
         return;
     case WIRE_MESSAGE_FORWARD:
         ret->as.forward =

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_forecast: see the header. */
+#include "partition/engine/engine_forecast.h"
+
+#include "multicast/base/assert.h"
+#include "partition/engine/engine_internal.h"
+
+static bool is_for(const struct engine_forecast *forecast, const struct engine_run *run)
+{
+    return kv_message_id_equal(forecast->id, run->id) &&
+           kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0;
+}
+
+/* Whether it would be opened and have its turn at its delivery, as a plain exchange of votes. */
+static bool opens_free(struct engine *engine, const struct engine_event *event)
+{
+    const struct wire_entry *entry = event->entry;
+    const struct machine_footprint *footprint = &engine->footprint;
+    const struct engine_session *session =
+        engine_session_find(&engine->sessions, entry->id.session);
+    const struct machine_context context = {.group = engine->group,
+                                            .destinations = entry->destinations,
+                                            .timestamp = event->timestamp,
+                                            .id = entry->id,
+                                            .floor = entry->floor,
+                                            .time_us = engine->clock.now_us};
+    struct engine_record *record;
+    if (session == NULL || engine->gate.closed ||
+        kv_group_set_has(entry->destinations, KV_GROUP_ORACLE) ||
+        engine_judge(&engine->sessions, session, entry->id, entry->floor, &record) !=
+            ENGINE_JUDGED_EXECUTE ||
+        !engine_open(engine, wire_entry_body(entry), &context)) {
+        return false;
+    }
+    return footprint->tells.bits != 0 && footprint->token.clock.value == 0 &&
+           !engine_job_is_possible(engine) && engine_queue_is_free(engine);
+}
+
+void engine_forecast_say(struct engine *engine, const struct engine_event *event)
+{
+    const struct machine *machine = &engine->machine;
+    /* A NO has hints, which may be others at the turn. */
+    if (!opens_free(engine, event) || machine->ops->vote(machine->state) != WIRE_VERDICT_OK) {
+        return;
+    }
+    for (kv_group_set left = engine->footprint.tells; left.bits != 0;) {
+        const kv_group_id group = kv_group_set_take(&left);
+        struct engine_forecast *said = &engine->forecasts.said[group.value];
+        kv_buffer_clear(&said->payload);
+        machine->ops->payload(machine->state, group, &said->payload);
+        if (said->payload.size > WIRE_FORECAST_BYTES_MAX) {
+            kv_buffer_close(&said->payload);
+            said->timestamp = (kv_timestamp){0};
+            continue;
+        }
+        said->id = event->entry->id;
+        said->timestamp = event->timestamp;
+        engine_emit_send(engine)->message =
+            (struct wire_message){.kind = WIRE_MESSAGE_FORECAST,
+                                  .group = group,
+                                  .as.forecast = {.id = said->id,
+                                                  .timestamp = said->timestamp,
+                                                  .payload = kv_buffer_slice(&said->payload)}};
+    }
+}
+
+bool engine_forecast_was_said(const struct engine *engine, const struct engine_run *run,
+                              const struct engine_owed *owed)
+{
+    const struct engine_forecast *said = &engine->forecasts.said[owed->group.value];
+    if (!is_for(said, run)) {
+        return false;
+    }
+    KV_ASSERT((owed->verdict == WIRE_VERDICT_OK &&
+               kv_slice_equal(kv_buffer_slice(&said->payload), kv_buffer_slice(&owed->payload))) ||
+              engine_status(engine) != STATUS_OK);
+    return true;
+}
+
+void engine_forecast_redeem(struct engine *engine, struct engine_run *run)
+{
+    for (uint32_t i = 0; i < run->signal_count; i++) {
+        struct engine_signal *signal = &run->signals[i];
+        const struct engine_forecast *heard = &engine->forecasts.heard[signal->group.value];
+        if (is_for(heard, run)) {
+            engine_signal_take(signal, WIRE_VERDICT_OK, kv_buffer_slice(&heard->payload));
+            engine_maybe_append(engine, run, signal);
+        }
+    }
+}
+
+void engine_forecast_hear(struct engine *engine, const struct wire_forecast *heard)
+{
+    struct engine_forecast *kept = &engine->forecasts.heard[heard->speaker.group.value];
+    struct engine_run *run = engine_run_find(engine, heard->id);
+    if (kv_timestamp_compare(kept->timestamp, engine->cursor) > 0) {
+        /* This group lags: the one before makes room, and is asked for as a vote, so that nobody waits for a retry. */
+        engine_send_request(engine, kept->id, heard->speaker.group);
+    }
+    kept->id = heard->id;
+    kept->timestamp = heard->timestamp;
+    kv_buffer_clear(&kept->payload);
+    kv_buffer_append(&kept->payload, heard->payload.data, heard->payload.size);
+    if (run != NULL && run->state != ENGINE_RUN_EXPECTED) {
+        engine_forecast_redeem(engine, run);
+        engine_run_maybe_finish(engine, run);
+    }
+}
+
+void engine_forecasts_close(struct engine_forecasts *forecasts)
+{
+    for (uint32_t group = 0; group < KV_GROUPS_MAX; group++) {
+        kv_buffer_close(&forecasts->said[group].payload);
+        kv_buffer_close(&forecasts->heard[group].payload);
+    }
+}
