@@ -4,7 +4,7 @@
 set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
-libjansson-dev libbsd-dev uthash-dev"
+libjansson-dev libbsd-dev uthash-dev libgnutls28-dev libsodium-dev"
 tests="libcmocka-dev jq libnghttp2-dev"
 checks="clang clang-format clang-tidy valgrind strace iproute2"
 

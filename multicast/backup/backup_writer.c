@@ -48,7 +48,7 @@ enum status backup_writer_new(const char *path, const struct backup_head *head,
 {
     struct file_writer *file;
     *ret = NULL;
-    const enum status status = file_writer_new(path, FILE_WRITER_REPLACE, &file, error);
+    const enum status status = file_writer_new(path, FILE_WRITER_SECRET, &file, error);
     if (status != STATUS_OK) {
         return status;
     }

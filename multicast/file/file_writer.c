@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -47,11 +48,24 @@ static enum status open_target(struct file_writer *writer, const char *path,
     if (status != STATUS_OK) {
         return status;
     }
-    const bool renames = kind == FILE_WRITER_REPLACE && !writer->streams;
+    const bool renames = kind != FILE_WRITER_SCRATCH && !writer->streams;
     const int size = snprintf(writer->making.text, sizeof writer->making.text, "%s%s",
                               writer->path.text, renames ? ".partial" : "");
     if (size < 0 || (size_t)size >= sizeof writer->making.text) {
         return file_fail(&writer->error, STATUS_INVALID, "the path is too long");
+    }
+    if (kind == FILE_WRITER_SECRET && renames) {
+        status = file_failpoint(FAILPOINT_FILE_OPEN, writer->making.text, &writer->error);
+        if (status != STATUS_OK) {
+            return status;
+        }
+        /* A new file: somebody may have one of that name open. */
+        (void)file_unlink(NULL, writer->making.text, NULL);
+        writer->handle =
+            open(writer->making.text, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+        return writer->handle >= 0
+                   ? STATUS_OK
+                   : file_fail_call(&writer->error, -errno, writer->making.text, "cannot be made");
     }
     return file_open(NULL, writer->making.text, writer->streams ? FILE_STREAM : FILE_CREATE,
                      &writer->handle, &writer->error);

@@ -36,21 +36,32 @@ static void direct_close(void *self)
     kv_free(direct);
 }
 
-static struct link_set *set_of(const struct direct *direct)
+struct link_set *direct_set(const void *self)
 {
+    const struct direct *direct = self;
     return direct->set;
 }
 
-static struct link *link_in(const struct direct *direct, uint32_t slot)
+struct link *direct_link_in(const void *self, uint32_t slot)
 {
+    const struct direct *direct = self;
     return direct->made[slot];
 }
 
-static struct link *link_of_route(const struct direct *direct, const struct net_route *route)
+struct link *direct_link_of(const void *self, const struct net_route *route)
 {
+    const struct direct *direct = self;
     uint64_t id;
     memcpy(&id, route->bytes, sizeof id);
     return route->size == sizeof id ? link_find(direct->set, id) : NULL;
+}
+
+struct net_route direct_route_of(const struct link *link)
+{
+    const uint64_t id = link_id(link);
+    struct net_route route = {.size = sizeof id};
+    memcpy(route.bytes, &id, sizeof id);
+    return route;
 }
 
 static void direct_disconnect(void *self, uint32_t slot)
@@ -79,7 +90,7 @@ static enum status direct_connect(void *self, uint32_t slot, const char *text)
 
 static size_t direct_waiting(const void *self, uint32_t slot)
 {
-    return link_in(self, slot) == NULL ? 0 : link_waiting(link_in(self, slot));
+    return direct_link_in(self, slot) == NULL ? 0 : link_waiting(direct_link_in(self, slot));
 }
 
 static struct net_flow direct_flow(void *self, uint32_t slot)
@@ -96,14 +107,14 @@ static struct net_flow direct_flow(void *self, uint32_t slot)
 
 static const char *direct_why(const void *self, uint32_t slot)
 {
-    return link_in(self, slot) == NULL ? "" : link_why(link_in(self, slot));
+    return direct_link_in(self, slot) == NULL ? "" : link_why(direct_link_in(self, slot));
 }
 
 /* One link for each peer is trusted, so those who claim to be one cannot take memory without end. */
 static void direct_admit(void *self, const struct net_route *route, uint32_t slot)
 {
     struct direct *direct = self;
-    struct link *link = link_of_route(direct, route);
+    struct link *link = direct_link_of(direct, route);
     if (link == NULL || link_id(link) == direct->admitted[slot]) {
         return;
     }
@@ -129,37 +140,43 @@ static void *server_open(const struct net_settings *settings, uint64_t *dropped_
     links.dropped_in = dropped_in;
     links.report = settings->report;
     links.report_context = settings->report_context;
+    links.refusal = settings->refusal;
+    links.refusal_context = settings->refusal_context;
+    links.slots_are_nodes = true;
     return direct_open(&links);
 }
 
 static int server_bind(void *self, const union names_address *address)
 {
-    return link_set_listen(set_of(self), address);
+    return link_set_listen(direct_set(self), address);
 }
 
 static bool server_send(void *self, uint32_t slot, enum net_lane lane, kv_slice frame)
 {
-    return link_in(self, slot) != NULL && link_send(link_in(self, slot), lane, frame);
+    return direct_link_in(self, slot) != NULL && link_send(direct_link_in(self, slot), lane, frame);
 }
 
 static bool server_answer(void *self, const struct net_route *route, enum net_lane lane,
                           kv_slice frame)
 {
-    struct link *link = link_of_route(self, route);
+    struct link *link = direct_link_of(self, route);
     return link != NULL && link_send(link, lane, frame);
 }
 
 static bool server_receive(void *self, struct net_route *ret_route, kv_slice *ret_frame)
 {
     struct direct *direct = self;
-    const struct link *link = link_set_receive(direct->set, ret_frame);
+    struct link *link = link_set_receive(direct->set, ret_frame);
     uint32_t slot;
-    if (link == NULL || link_is_made(link, &slot)) {
-        return false; /* no peer answers where we send; if more is there, the next wait ends at once */
+    if (link == NULL) {
+        return false;
+    }
+    if (link_is_made(link, &slot)) { /* where we send, a peer answers nothing else */
+        link_distrust(link, "turns this node away; its log says why");
+        return false;
     }
     direct->last = link_id(link);
-    *ret_route = (struct net_route){.size = sizeof direct->last};
-    memcpy(ret_route->bytes, &direct->last, sizeof direct->last);
+    *ret_route = direct_route_of(link);
     return true;
 }
 
@@ -172,12 +189,12 @@ static int server_last_socket(void *self)
 
 static void server_watch(void *self, int wake_fd)
 {
-    link_set_watch(set_of(self), wake_fd);
+    link_set_watch(direct_set(self), wake_fd);
 }
 
 static bool server_wait(void *self, uint64_t timeout_us)
 {
-    return link_set_wait(set_of(self), timeout_us);
+    return link_set_wait(direct_set(self), timeout_us);
 }
 
 const struct net_server_transport direct_server_transport = {
@@ -209,23 +226,23 @@ static void *client_open(void)
 
 static bool client_send(void *self, uint32_t slot, kv_slice frame)
 {
-    return link_send(link_in(self, slot), NET_PROMPT, frame);
+    return link_send(direct_link_in(self, slot), NET_PROMPT, frame);
 }
 
 static bool client_receive(void *self, uint32_t *ret_slot, kv_slice *ret_frame)
 {
-    const struct link *link = link_set_receive(set_of(self), ret_frame);
+    const struct link *link = link_set_receive(direct_set(self), ret_frame);
     return link != NULL && link_is_made(link, ret_slot);
 }
 
 static void client_wait(void *self, uint64_t timeout_us)
 {
-    (void)link_set_wait(set_of(self), timeout_us);
+    (void)link_set_wait(direct_set(self), timeout_us);
 }
 
 static int client_fd(void *self)
 {
-    return link_set_fd(set_of(self));
+    return link_set_fd(direct_set(self));
 }
 
 const struct net_client_transport direct_client_transport = {

@@ -55,8 +55,7 @@ static struct link_list *list_of(const struct link *link)
     return link->state == LINK_OPEN ? &link->set->accepted : &link->set->greeting;
 }
 
-/* `time_us`: how long the state may last; 0: for ever. */
-static void set_state(struct link *link, enum link_state state, uint64_t time_us)
+void link_set_state(struct link *link, enum link_state state, uint64_t time_us)
 {
     struct link_set *set = link->set;
     struct link_list *from = list_of(link);
@@ -103,6 +102,8 @@ static void hang_up(struct link *link)
     }
     link->generation = link->generation == UINT32_MAX ? 1 : link->generation + 1;
     link->hung_up = false;
+    link->steps = 0;
+    tls_destroy(&link->tls);
     link->trusted = false;
     link_forget_input(link);
 }
@@ -111,7 +112,7 @@ void link_close(struct link *link)
 {
     hang_up(link);
     link_forget_output(link);
-    set_state(link, LINK_FREE, 0);
+    link_set_state(link, LINK_FREE, 0);
     kv_free(link->target);
     link->target = NULL;
 }
@@ -140,8 +141,8 @@ static void pause_link(struct link *link)
     target->pause_us = target->pause_us == 0
                            ? NET_RECONNECT_MS * NET_US_PER_MS
                            : net_min(2 * target->pause_us, NET_RECONNECT_MS_MAX * NET_US_PER_MS);
-    set_state(link, LINK_PAUSE,
-              kv_prng_between(&link->set->prng, target->pause_us / 2, target->pause_us));
+    link_set_state(link, LINK_PAUSE,
+                   kv_prng_between(&link->set->prng, target->pause_us / 2, target->pause_us));
 }
 
 /* False: errno. */
@@ -162,8 +163,8 @@ static void try_next_address(struct link *link)
     while (target->tried < target->addresses.count) {
         if (begin_connect(link, &target->addresses.at[target->tried++])) {
             const bool hasty = target->pause_us == 0 && target->tried < target->addresses.count;
-            set_state(link, LINK_CONNECT,
-                      hasty ? FIRST_CONNECT_US : link->set->settings.patience_us);
+            link_set_state(link, LINK_CONNECT,
+                           hasty ? FIRST_CONNECT_US : link->set->settings.patience_us);
             return;
         }
         /* Usable addresses are sorted first: a family that this machine lacks is not the reason. */
@@ -198,7 +199,7 @@ static void begin_round(struct link *link)
         try_next_address(link);
         return;
     }
-    set_state(link, LINK_NAME, 0); /* the resolver has time-outs of its own */
+    link_set_state(link, LINK_NAME, 0); /* the resolver has time-outs of its own */
     target->lookup = names_lookup_new(&target->endpoint);
     if (target->lookup == NULL ||
         !link_set_add(link->set, names_lookup_fd(target->lookup), EPOLLIN, link_id(link))) {
@@ -235,16 +236,41 @@ void link_hurry(struct link *link)
 }
 
 /* A new socket has room for it; one that could not connect says why here. */
-static bool say_hello(struct link *link)
+bool link_say_hello(struct link *link)
 {
     const kv_slice hello = zmtp_hello(link->reader.role);
-    const ssize_t sent = send(link->fd, hello.data, hello.size, MSG_NOSIGNAL);
+    const ssize_t sent =
+        link->tls != NULL ? tls_send(link->tls, &(struct iovec){(void *)hello.data, hello.size}, 1)
+                          : send(link->fd, hello.data, hello.size, MSG_NOSIGNAL);
     if (sent != (ssize_t)hello.size) {
         link_fail(link, link_error_text(sent < 0 ? errno : ENOBUFS));
         return false;
     }
-    set_state(link, LINK_HELLO, link->set->settings.patience_us);
+    link_set_state(link, LINK_HELLO, link->set->settings.patience_us);
     return true;
+}
+
+/* False: the link has failed. */
+static bool on_connected(struct link *link)
+{
+    struct link_set *set = link->set;
+    const uint64_t id = link_id(link);
+    int error = 0;
+    if (link->target != NULL && link->target->plain && !set->closed) {
+        link->target->plain = !link_say_hello(link); /* a dead address does not use it up */
+        return !link->target->plain;
+    }
+    if (set->keys == NULL) {
+        return link_say_hello(link);
+    }
+    link_set_state(link, LINK_SHAKE, set->settings.patience_us);
+    if (getsockopt(link->fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error}) == 0 &&
+        error != 0) {
+        link_fail(link, link_error_text(error));
+    } else if (link->target != NULL) {
+        link_step_tls(link);
+    }
+    return link_id(link) == id;
 }
 
 void link_adopt(struct link_set *set, int fd)
@@ -256,7 +282,7 @@ void link_adopt(struct link_set *set, int fd)
     link->fd = fd;
     link->reader.role = ZMTP_ROUTER;
     set_options(fd, NET_KEEPALIVE_ACCEPTED_S, NET_SILENCE_ACCEPTED_MS);
-    if (say_hello(link) && !link_set_add(set, fd, SOCKET_EVENTS, link_id(link))) {
+    if (on_connected(link) && !link_set_add(set, fd, SOCKET_EVENTS, link_id(link))) {
         link_close(link);
     }
 }
@@ -266,9 +292,12 @@ void link_adopt(struct link_set *set, int fd)
 void link_on_ready(struct link *link)
 {
     KV_ASSERT(link->state == LINK_HELLO);
-    set_state(link, LINK_OPEN, 0);
+    link_set_state(link, LINK_OPEN, 0);
     if (link->target != NULL) {
         link->target->pause_us = 0;
+    } else if (link->set->closed && link->tls == NULL) {
+        link_turn_away(link, NULL);
+        return;
     }
     link_write_on(link);
 }
@@ -279,14 +308,22 @@ void link_on_event(struct link *link, uint32_t events)
         on_name(link);
         return;
     }
-    if (link->state == LINK_CONNECT && !say_hello(link)) {
+    if (link->state == LINK_CONNECT && !on_connected(link)) {
         return;
     }
     link->hung_up = link->hung_up || (events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+    if (link->state == LINK_DISMISSED) {
+        if (link->hung_up) {
+            link_close(link);
+        }
+        return;
+    }
     if (link->input == LINK_INPUT_NONE && (link->hung_up || (events & EPOLLIN) != 0)) {
         link_note_input(link, LINK_INPUT_READY);
     }
-    if (link->state == LINK_OPEN && (link->hung_up || (events & EPOLLOUT) != 0)) {
+    if (link->state != LINK_OPEN && link->tls != NULL) {
+        (void)tls_send(link->tls, &(struct iovec){0}, 0); /* the rest of a long handshake */
+    } else if (link->state == LINK_OPEN && (link->hung_up || (events & EPOLLOUT) != 0)) {
         link_write_on(link);
     }
 }
@@ -302,6 +339,9 @@ void link_on_time(struct link *link)
         /* It is we who are late: its hello may be there. */
         link_set_wake_at(set, set->now_us + NET_RECONNECT_MS * NET_US_PER_MS);
     } else {
+        if (link->state != LINK_DISMISSED) {
+            link_report_stranger(link, "does not finish its handshake");
+        }
         link_fail(link, link->state == LINK_CONNECT ? "no answer from the host"
                                                     : "connected, but the program does not answer");
     }

@@ -29,6 +29,9 @@ struct link_settings {
     uint64_t *dropped_in;        /* counts messages that are no frames; may be NULL */
     void (*report)(const char *line, void *context); /* of strangers; may be NULL */
     void *report_context;
+    bool slots_are_nodes; /* a link that we make has to show the certificate of that one */
+    kv_slice (*refusal)(const char *why, void *context); /* as in net_settings */
+    void *refusal_context;
 };
 
 /* Those of a node. */
@@ -83,5 +86,19 @@ size_t link_waiting(const struct link *link);
 bool link_is_behind(struct link *link);
 bool link_is_arriving(const struct link *link);
 const char *link_why(const struct link *link);
+
+/* As net_server_secure, net_server_who (takes NULL), net_server_dismiss, net_server_refuse and net_server_refused. */
+void link_set_secure(struct link_set *set, struct keys *keys, bool closed);
+const struct keys_who *link_who(const struct link *link);
+void link_dismiss(struct link *link, const char *why, kv_slice frame);
+void link_report_refusal(const struct link *link, const char *why, const char *consequence);
+uint64_t link_set_refused(const struct link_set *set);
+
+/* End the connection of a link that we made, for a reason that will not pass by itself; and whether that is why it is not open. */
+void link_distrust(struct link *link, const char *why);
+bool link_is_distrusted(const struct link *link);
+
+/* The open links that were accepted, one by one from *place = 0; then NULL. */
+struct link *link_next_accepted(const struct link_set *set, uint32_t *place);
 
 #endif

@@ -7,6 +7,7 @@
 #include <sys/epoll.h>
 #include <sys/resource.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "multicast/net/link_internal.h"
 
@@ -19,11 +20,11 @@
 /* How long accepting pauses when there are none left; connections wait in the backlog. */
 #define ACCEPT_PAUSE_US 100000
 
-/* One line for each address in this time. */
+/* One line for each address, user and reason in this time. */
 #define STRANGER_QUIET_US (60 * NET_US_PER_S)
 
 /* Bytes of such a line: a host and a sentence. */
-#define LINE_BYTES (NAMES_HOST_BYTES + 128)
+#define LINE_BYTES (NAMES_HOST_BYTES + 2 * TLS_WHY_BYTES)
 
 int link_set_listen(struct link_set *set, const union names_address *address)
 {
@@ -49,32 +50,49 @@ int link_set_listen(struct link_set *set, const union names_address *address)
     return bound.port;
 }
 
-static void report_once(struct link_set *set, const char *host, const char *line)
+static void report_once(struct link_set *set, const char *line)
 {
+    const uint64_t digest = XXH3_64bits(line, strlen(line));
     struct link_stranger *place = NULL;
     for (size_t i = 0; i < LINK_STRANGERS_MAX; i++) {
         struct link_stranger *stranger = &set->strangers[i];
         if (stranger->quiet_until_us <= set->now_us) {
             place = stranger;
-        } else if (strncmp(stranger->host, host, sizeof stranger->host - 1) == 0) {
+        } else if (stranger->digest == digest) {
             return;
         }
     }
     if (place != NULL && set->settings.report != NULL) {
-        (void)snprintf(place->host, sizeof place->host, "%.*s", (int)sizeof place->host - 1, host);
+        place->digest = digest;
         place->quiet_until_us = set->now_us + STRANGER_QUIET_US;
         set->settings.report(line, set->settings.report_context);
     }
 }
 
-void link_report_stranger(const struct link *link, const char *why)
+void link_report_refusal(const struct link *link, const char *why, const char *consequence)
 {
+    static const char *const kinds[] = {
+        [KEYS_NOBODY] = "a connection", [KEYS_NODE] = "node ", [KEYS_USER] = "user "};
     struct names_endpoint from;
     char line[LINE_BYTES];
-    if (link->target == NULL && names_of_socket(link->fd, true /* other_side */, &from)) {
-        (void)snprintf(line, sizeof line, "a connection from %s %s -> closed", from.host, why);
-        report_once(link->set, from.host, line);
+    if (link->target != NULL) {
+        return;
     }
+    const bool known = names_of_socket(link->fd, true /* other_side */, &from);
+    link->set->refused++;
+    (void)snprintf(line, sizeof line, "%s%s from %s: %s -> %s", kinds[link_who(link)->kind],
+                   link_who(link)->name, known ? from.host : "somewhere", why, consequence);
+    report_once(link->set, line);
+}
+
+void link_report_stranger(const struct link *link, const char *why)
+{
+    link_report_refusal(link, why, "closed");
+}
+
+uint64_t link_set_refused(const struct link_set *set)
+{
+    return set->refused;
 }
 
 static void watch_listeners(struct link_set *set, uint32_t events)
@@ -103,12 +121,16 @@ static void pause_accepting(struct link_set *set)
     watch_listeners(set, 0);
     set->accept_us = set->now_us + ACCEPT_PAUSE_US;
     link_set_wake_at(set, set->accept_us);
-    report_once(set, "" /* host */, "out of descriptors (ulimit -n) -> new connections wait");
+    report_once(set, "out of descriptors (ulimit -n) -> new connections wait");
 }
 
 void link_accept(struct link_set *set, int listener)
 {
     for (uint32_t i = 0; i < ACCEPTS_MAX; i++) {
+        if (set->greeting_count > ACCEPTS_MAX && !has_descriptors(listener)) {
+            link_close(
+                TAILQ_FIRST(&set->greeting)); /* those who never finish must not keep others out */
+        }
         if (!has_descriptors(listener)) {
             pause_accepting(set);
             return;

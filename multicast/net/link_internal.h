@@ -9,6 +9,7 @@
 #include "multicast/base/prng.h"
 #include "multicast/net/link.h"
 #include "multicast/net/net_internal.h"
+#include "multicast/net/tls.h"
 #include "multicast/net/zmtp.h"
 
 /* Bytes of one read: a link's share before the next one has its turn. */
@@ -18,23 +19,35 @@
 #define LINK_STALL_US NET_US_PER_S
 
 /* Strangers that are told of in one minute: a scan from many addresses must not fill the log. */
-#define LINK_STRANGERS_MAX 16
+#define LINK_STRANGERS_MAX 64
 
-/* Life of a link. One that is accepted begins with HELLO, and is FREE after any failure.
+/* Life of a link. One that is accepted begins with SHAKE or HELLO, and is FREE after any failure.
  *
  *   PAUSE   -> NAME     [begin_round]     its host is a name; else on to CONNECT
  *   NAME    -> CONNECT  [on_name]         there are addresses
- *   CONNECT -> HELLO    [say_hello]       TCP is connected; greeting and READY leave
+ *   CONNECT -> SHAKE    [on_connected]    TCP is connected, and there are keys; else on to HELLO
+ *   SHAKE   -> HELLO    [link_say_hello]  the other side is known, or plain; greeting and READY leave
  *   HELLO   -> OPEN     [link_on_ready]   the other side's READY is there; frames may leave
+ *   OPEN    -> DISMISSED [link_dismiss]   accepted, and not wanted
  *   any     -> CONNECT  [link_fail]       another address is left in this round
  *   any     -> PAUSE    [link_fail]       none is */
-enum link_state { LINK_FREE, LINK_PAUSE, LINK_NAME, LINK_CONNECT, LINK_HELLO, LINK_OPEN };
+enum link_state {
+    LINK_FREE,
+    LINK_PAUSE,
+    LINK_NAME,
+    LINK_CONNECT,
+    LINK_SHAKE,
+    LINK_HELLO,
+    LINK_OPEN,
+    LINK_DISMISSED
+};
 
 /* Whether a link has something to read, and what keeps it from that. */
 enum link_input {
     LINK_INPUT_NONE,
     LINK_INPUT_READY,  /* in the set's `ready` */
     LINK_INPUT_PARKED, /* in the set's `parked`: there is no memory for its frame */
+    LINK_INPUT_QUEUED, /* in the set's `queued`: handshakes take turns */
     LINK_INPUT_HELD    /* it has to take its answers first */
 };
 
@@ -73,6 +86,8 @@ struct link_target {
     uint32_t tried;    /* of them, in this round */
     uint64_t pause_us; /* behind the last round; 0: none has failed since the link was open */
     const char *why;
+    bool plain; /* the next connection does without TLS */
+    char distrust[TLS_WHY_BYTES];
 };
 
 struct link {
@@ -81,6 +96,8 @@ struct link {
     uint32_t place;
     uint32_t generation; /* counts connections: places and descriptors are used again */
     int fd;
+    struct tls *tls; /* NULL: plain, or not known yet */
+    uint32_t steps;  /* times that bytes of the handshake have come */
     enum link_state state;
     enum link_input input;
     bool hung_up; /* so a short read does not mean that nothing more is to be learnt */
@@ -111,7 +128,7 @@ struct link_set {
     struct link **links; /* by place */
     uint32_t link_count, link_capacity;
     struct link_list unused, made, greeting, accepted; /* by_state: each link is in one */
-    struct link_list ready, parked;                    /* by_input */
+    struct link_list ready, parked, queued;            /* by_input */
     uint32_t greeting_count;
     size_t waiting_bytes, unfinished_bytes;
 
@@ -120,11 +137,17 @@ struct link_set {
     uint8_t *buffer; /* of LINK_READ_BYTES */
     void *handed;    /* memory of the last frame, if it was not in the buffer */
 
+    struct keys *keys; /* NULL: all links are plain */
+    bool closed;       /* none is */
+    uint8_t *opened;   /* what `buffer` is decrypted into */
+    uint64_t shake_us; /* no step of a handshake before */
+    uint64_t refused;
+
     int listeners[NAMES_ADDRESSES_MAX];
     uint32_t listener_count;
     uint64_t accept_us; /* accepting pauses until then; 0: it does not */
     struct link_stranger {
-        char host[INET6_ADDRSTRLEN];
+        uint64_t digest; /* of the line */
         uint64_t quiet_until_us;
     } strangers[LINK_STRANGERS_MAX];
 };
@@ -134,11 +157,20 @@ enum { LINK_ID_TIMER = NAMES_ADDRESSES_MAX, LINK_ID_WAKE }; /* below them: the l
 
 /* link.c: the life of a link. `why` is a fixed text. */
 struct link *link_of_id(const struct link_set *set, uint64_t id); /* in any state, or NULL */
+void link_set_state(struct link *link, enum link_state state,
+                    uint64_t time_us);  /* for so long; 0: for ever */
+bool link_say_hello(struct link *link); /* false: it has failed */
 void link_on_event(struct link *link, uint32_t events);
 void link_on_ready(struct link *link);
 void link_on_time(struct link *link);
 void link_fail(struct link *link, const char *why);
 const char *link_error_text(int error);
+
+/* link_secure.c: bytes have come in SHAKE; the next step; the next of those that wait; dismiss for its key (NULL: it has none). */
+void link_shake(struct link *link);
+void link_step_tls(struct link *link);
+void link_shake_on_time(struct link_set *set);
+void link_turn_away(struct link *link, const char *why);
 
 /* link_read.c */
 void link_note_input(struct link *link, enum link_input input);

@@ -26,6 +26,8 @@ static struct link_list *list_of(const struct link *link)
         return &link->set->ready;
     case LINK_INPUT_PARKED:
         return &link->set->parked;
+    case LINK_INPUT_QUEUED:
+        return &link->set->queued;
     case LINK_INPUT_NONE:
     case LINK_INPUT_HELD:
         break;
@@ -125,10 +127,24 @@ static ssize_t read_socket(struct link *link, size_t missing)
     return recvmsg(link->fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, 0);
 }
 
+static void decrypt(struct link *link)
+{
+    struct link_set *set = link->set;
+    const ssize_t size = tls_open(link->tls, set->input, set->opened);
+    if (size < 0) {
+        link_fail(link, "has ended TLS, or its bytes were changed on the way");
+        return;
+    }
+    set->input = kv_slice_of(set->opened, (size_t)size);
+    if (zmtp_missing(&link->reader) > 0) {
+        (void)zmtp_room(&link->reader); /* all at once, not piece by piece */
+    }
+}
+
 static void read_once(struct link *link)
 {
     struct link_set *set = link->set;
-    const size_t missing = zmtp_missing(&link->reader);
+    const size_t missing = link->tls == NULL ? zmtp_missing(&link->reader) : 0;
     const ssize_t size = read_socket(link, missing);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
         link_note_input(link, errno == EINTR ? LINK_INPUT_READY : LINK_INPUT_NONE);
@@ -145,6 +161,9 @@ static void read_once(struct link *link)
     link->read_us = set->now_us;
     const bool more = set->input.size == LINK_READ_BYTES || link->hung_up;
     link_note_input(link, more ? LINK_INPUT_READY : LINK_INPUT_NONE);
+    if (link->tls != NULL) {
+        decrypt(link);
+    }
 }
 
 static void end_reading(struct link *link)
@@ -187,7 +206,7 @@ static bool take_next(struct link *link, kv_slice *ret_frame)
     case ZMTP_UNWANTED:
     case ZMTP_BROKEN:
         link_report_stranger(link, event.why);
-        if (event.kind == ZMTP_UNWANTED) {
+        if (event.kind == ZMTP_UNWANTED && link->tls == NULL) {
             (void)send(link->fd, zmtp_refusal().data, zmtp_refusal().size, MSG_NOSIGNAL);
         }
         link_fail(link, event.why);
@@ -216,7 +235,9 @@ struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame)
                              set->now_us); /* a foreign loop has only the descriptor to tell it */
             break;
         }
-        if (may_read(link)) {
+        if (link->state == LINK_SHAKE) {
+            link_shake(link);
+        } else if (may_read(link)) {
             set->reads++;
             read_once(link);
         }

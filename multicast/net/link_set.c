@@ -47,8 +47,8 @@ struct link_set *link_set_new(const struct link_settings *settings)
         errno = ENOMEM;
         return NULL;
     }
-    struct link_list *lists[] = {&set->unused,   &set->made,  &set->greeting,
-                                 &set->accepted, &set->ready, &set->parked};
+    struct link_list *lists[] = {&set->unused, &set->made,   &set->greeting, &set->accepted,
+                                 &set->ready,  &set->parked, &set->queued};
     for (size_t i = 0; i < sizeof lists / sizeof(struct link_list *); i++) {
         TAILQ_INIT(lists[i]);
     }
@@ -93,6 +93,8 @@ void link_set_destroy(struct link_set **set)
     }
     kv_free(closed->links);
     kv_free(closed->handed);
+    kv_free(closed->opened);
+    keys_drop(&closed->keys);
     kv_free(closed);
 }
 
@@ -140,6 +142,7 @@ static void on_timer(struct link_set *set)
     tell_time(&set->made);
     tell_time(&set->greeting);
     link_accept_on_time(set);
+    link_shake_on_time(set);
     link_cut_stalled(set);
 }
 

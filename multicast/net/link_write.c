@@ -69,7 +69,8 @@ static ssize_t write_socket(struct link *link, struct iovec *parts, size_t count
     const struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
     ssize_t size;
     do {
-        size = sendmsg(link->fd, &message, MSG_NOSIGNAL);
+        size = link->tls != NULL ? tls_send(link->tls, parts, count)
+                                 : sendmsg(link->fd, &message, MSG_NOSIGNAL);
     } while (size < 0 && errno == EINTR);
     if (size >= 0) {
         link->output.written += (size_t)size;
@@ -113,7 +114,7 @@ static bool write_lanes(struct link *link)
 
 void link_write_on(struct link *link)
 {
-    bool room = true;
+    bool room = link->tls == NULL || write_socket(link, &(struct iovec){0}, 0) == 0;
     while (room && link->output.frames > 0) {
         room = write_lanes(link);
     }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/net/link.h"
 #include "multicast/net/net_faults.h"
 #include "multicast/net/net_internal.h"
 
@@ -20,6 +21,7 @@ struct net_server {
     struct net_counters counters;
     struct net_faults *faults; /* by node id; NULL until the first one is set */
     char endpoint[NAMES_ENDPOINT_BYTES];
+    bool exposed; /* it listens on more than the loopback */
 };
 
 struct net_client {
@@ -46,6 +48,13 @@ bool net_transport_named(const char *name, enum net_transport *ret)
 
 /* ---- Servers ---- */
 
+static bool is_loopback(const union names_address *address)
+{
+    return address->any.sa_family == AF_INET
+               ? ntohl(address->v4.sin_addr.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET
+               : IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
+}
+
 /* Returns why not, or NULL. A name may have addresses that are not ours, as ::1 without IPv6. */
 static const char *listen_on(struct net_server *server, const char *text)
 {
@@ -63,6 +72,7 @@ static const char *listen_on(struct net_server *server, const char *text)
         if (port < 0 && errno != EADDRNOTAVAIL && errno != EAFNOSUPPORT && errno != ENODEV) {
             return strerror(errno);
         }
+        server->exposed = server->exposed || (port >= 0 && !is_loopback(&addresses.at[i]));
         if (port >= 0 && server->endpoint[0] == '\0' &&
             names_of_address(&addresses.at[i], &endpoint)) {
             endpoint.port = (uint16_t)port;
@@ -389,4 +399,79 @@ void net_client_wait(struct net_client *client, uint64_t timeout_us)
 int net_client_fd(struct net_client *client)
 {
     return client->transport->fd(client->self);
+}
+
+/* ---- Keys ---- */
+
+bool net_server_is_local(const struct net_server *server)
+{
+    return !server->exposed;
+}
+
+static bool has_links(const struct net_server *server)
+{
+    return server->transport == &direct_server_transport;
+}
+
+static struct link *link_of(const struct net_server *server, const struct net_route *route)
+{
+    return has_links(server) ? direct_link_of(server->self, route) : NULL;
+}
+
+bool net_server_secure(struct net_server *server, struct keys *keys, bool closed)
+{
+    if (has_links(server)) {
+        link_set_secure(direct_set(server->self), keys, closed);
+    }
+    return has_links(server) || keys == NULL;
+}
+
+const struct keys_who *net_server_who(const struct net_server *server,
+                                      const struct net_route *route)
+{
+    return link_who(link_of(server, route));
+}
+
+void net_server_refuse(struct net_server *server, const struct net_route *route, const char *why)
+{
+    if (link_of(server, route) != NULL) {
+        link_report_refusal(link_of(server, route), why, "refused");
+    }
+}
+
+void net_server_dismiss(struct net_server *server, const struct net_route *route, const char *why,
+                        kv_slice frame)
+{
+    if (link_of(server, route) != NULL) {
+        link_dismiss(link_of(server, route), why, frame);
+    }
+}
+
+uint64_t net_server_refused(const struct net_server *server)
+{
+    return has_links(server) ? link_set_refused(direct_set(server->self)) : 0;
+}
+
+bool net_server_next_route(const struct net_server *server, uint32_t *place, struct net_route *ret)
+{
+    const struct link *link =
+        has_links(server) ? link_next_accepted(direct_set(server->self), place) : NULL;
+    if (link != NULL) {
+        *ret = direct_route_of(link);
+    }
+    return link != NULL;
+}
+
+bool net_client_secure(struct net_client *client, struct keys *keys)
+{
+    if (client->transport == &direct_client_transport) {
+        link_set_secure(direct_set(client->self), keys, true /* closed */);
+    }
+    return client->transport == &direct_client_transport;
+}
+
+bool net_client_distrusts(const struct net_client *client, uint32_t slot)
+{
+    return insight_into(client, slot) != NULL &&
+           link_is_distrusted(direct_link_in(client->self, slot));
 }

@@ -18,6 +18,7 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/status.h"
+#include "multicast/net/keys.h"
 #include "multicast/net/names.h"
 
 /* Frames that a client keeps for a node that is not connected: several times what it has in flight. */
@@ -66,6 +67,9 @@ struct net_settings {
     enum net_transport transport;
     void (*report)(const char *line, void *context); /* for the operator's log; may be NULL */
     void *report_context;
+    /* The frame for who is turned away for what its key is (NULL: it has none); borrowed until the next call. May be NULL. */
+    kv_slice (*refusal)(const char *why, void *context);
+    void *refusal_context;
 };
 
 struct net_server;
@@ -123,6 +127,26 @@ bool net_server_wait(struct net_server *server, uint64_t timeout_us);
 
 struct net_counters net_server_counters(const struct net_server *server);
 
+/* Whether only this machine can reach it. */
+bool net_server_is_local(const struct net_server *server);
+
+/* Speak TLS with these keys from now on, which are kept; NULL: with nobody. `closed`: and nothing else. Links that do not fit that are
+ * ended. False: the transport cannot. */
+bool net_server_secure(struct net_server *server, struct keys *keys, bool closed);
+
+/* Who has proven to be at the end of a route; nobody if it is plain, or gone. Valid until the next call. */
+const struct keys_who *net_server_who(const struct net_server *server,
+                                      const struct net_route *route);
+
+/* Count a refusal, and report it once in a minute; the second also sends a last frame and ends the connection. */
+void net_server_refuse(struct net_server *server, const struct net_route *route, const char *why);
+void net_server_dismiss(struct net_server *server, const struct net_route *route, const char *why,
+                        kv_slice frame);
+uint64_t net_server_refused(const struct net_server *server); /* those at the handshake included */
+
+/* The routes of all connections, one by one from *place = 0; false: no more. */
+bool net_server_next_route(const struct net_server *server, uint32_t *place, struct net_route *ret);
+
 /* What a test does to the frames between this server and a peer, under every transport. All but
  * cut_in concern those that leave. Zero is no fault. */
 struct net_fault {
@@ -165,6 +189,12 @@ const char *net_client_why(const struct net_client *client, uint32_t slot);
 KV_MUST_CHECK enum status net_client_receive(struct net_client *client, uint32_t *ret_slot,
                                              kv_slice *ret_frame);
 void net_client_wait(struct net_client *client, uint64_t timeout_us);
+
+/* Speak only TLS from now on, and only to nodes of the keys' cluster. False: the transport cannot. */
+bool net_client_secure(struct net_client *client, struct keys *keys);
+
+/* Whether what net_client_why tells is that the other side has not proven to be such a node. */
+bool net_client_distrusts(const struct net_client *client, uint32_t slot);
 
 /* A descriptor that becomes readable when net_client_receive has something to do. Receive until
  * STATUS_END after that, and after sending. */

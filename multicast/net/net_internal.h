@@ -76,12 +76,26 @@ struct net_client_transport {
 extern const struct net_server_transport direct_server_transport, zeromq_server_transport;
 extern const struct net_client_transport direct_client_transport, zeromq_client_transport;
 
+/* Only links know keys, so the seam asks them: the set of a direct transport, the link of a route or a slot (or NULL), a link's route. */
+struct link_set *direct_set(const void *self);
+struct link *direct_link_of(const void *self, const struct net_route *route);
+struct link *direct_link_in(const void *self, uint32_t slot);
+struct net_route direct_route_of(const struct link *link);
+
 /* Microseconds of CLOCK_MONOTONIC. */
 static inline uint64_t net_now_us(void)
 {
     struct timespec now;
     (void)clock_gettime(CLOCK_MONOTONIC, &now);
     return (uint64_t)now.tv_sec * NET_US_PER_S + (uint64_t)now.tv_nsec / 1000;
+}
+
+/* Microseconds that this thread has run. */
+static inline uint64_t net_thread_us(void)
+{
+    struct timespec spent;
+    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &spent);
+    return (uint64_t)spent.tv_sec * NET_US_PER_S + (uint64_t)spent.tv_nsec / 1000;
 }
 
 static inline struct timespec net_timespec(uint64_t us)

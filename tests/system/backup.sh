@@ -151,7 +151,7 @@ expect 0 test -p "$work/pipe"
 touch "$work/target" && ln -s target "$work/link"
 expect 0 kvctl backup "$work/link"
 expect 0 test -L "$work/link"
-same "rights" 640 "$(umask 022; rm "$work/target"; touch "$work/target"; kvctl backup "$work/link" -q 2>/dev/null; stat -c %a "$work/target")"
+same "rights" 600 "$(umask 022; rm "$work/target"; touch "$work/target"; kvctl backup "$work/link" -q 2>/dev/null; stat -c %a "$work/target")"
 kvctl backup /dev/stdout 2>/dev/null | cat >"$work/from-stdout"
 for made in from-pipe target from-stdout; do
     expect 0 kvd restore --config "$old/cluster.yaml" --node 1 --dir "$work/data-$made" "$work/$made"

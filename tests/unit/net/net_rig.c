@@ -44,10 +44,17 @@ void step(const void *awaited)
     }
 }
 
+static kv_slice refusal(const char *why, void *context)
+{
+    (void)context;
+    return text(why == NULL ? "no key" : why);
+}
+
 enum status try_server(const char *endpoint, struct net_server **ret)
 {
     const char *why;
     const struct net_settings settings = {.listen = endpoint,
+                                          .refusal = refusal,
                                           .transport = open_servers[0] == NULL ? first_transport
                                                                                : other_transport};
     return net_server_open(&settings, ret, &why);

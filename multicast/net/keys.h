@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* keys: who somebody is, and the file that proves it (docs/security.md).
+ *
+ * A key file is PEM: a private key, its certificate, and behind that the certificates of the authorities that are believed. The subject
+ * of a certificate is O=<cluster>, OU=node or user, CN=<id or name>.
+ *
+ * Threads.    One at a time for keys and all links that use them.
+ * Ownership.  Keys are counted: each load or keep is ended by a drop. What they return is valid as long as they are. */
+#ifndef KV_NET_KEYS_H
+#define KV_NET_KEYS_H
+
+#include "multicast/base/bytes.h"
+#include "multicast/base/ids.h"
+#include "multicast/base/status.h"
+
+/* Of a cluster or a user, with the final NUL: what X.509 allows for O and CN. */
+#define KEYS_NAME_BYTES 65
+
+/* Where key files lie, beside a cluster file, and the one that programs take there. */
+#define KEYS_DIRECTORY  "keys"
+#define KEYS_ADMIN_FILE KEYS_DIRECTORY "/user-admin.pem"
+
+enum keys_kind { KEYS_NOBODY, KEYS_NODE, KEYS_USER };
+
+/* What a certificate says. Times are since 1970. */
+struct keys_who {
+    enum keys_kind kind;
+    kv_node_id node; /* NODE */
+    char cluster[KEYS_NAME_BYTES];
+    char name[KEYS_NAME_BYTES];
+    uint64_t made_us;
+    int64_t begins_s, ends_s;
+    uint64_t
+        authority; /* digest of its issuer's name: to choose among files, never to believe one */
+};
+
+struct keys_error {
+    char text[512]; /* names the file, and what mends it */
+};
+
+struct keys;
+
+/* STATUS_NOT_FOUND; STATUS_INVALID: others may read it, it is not whole, or not valid now. */
+KV_MUST_CHECK enum status keys_load(const char *path, struct keys **ret, struct keys_error *error);
+
+/* Both take NULL. */
+struct keys *keys_keep(struct keys *keys);
+void keys_drop(struct keys **keys);
+
+const struct keys_who *keys_who(const struct keys *keys);
+
+/* Whether both believe the same authorities. */
+bool keys_believe_alike(const struct keys *a, const struct keys *b);
+
+/* Where this person keeps the key to the cluster with this id, in ~/.config/kv; false: there is no home. */
+bool keys_path_of_id(uint64_t id, char *ret, size_t size);
+
+/* keys_make.c: write a key file with mode 0600, whole or not at all; its key is new. An authority never replaces a file (STATUS_EXISTS).
+ * Of `who`, kind, name and the times count; a certificate ends no later than its authority. */
+KV_MUST_CHECK enum status keys_make_authority(const char *path, const char *cluster,
+                                              struct keys_error *error);
+KV_MUST_CHECK enum status keys_make(const char *path, const char *authority_path,
+                                    const struct keys_who *who, struct keys_error *error);
+
+/* Somebody whose certificate is made now and lasts so long. */
+struct keys_who keys_who_new(enum keys_kind kind, const char *name, uint32_t days);
+
+#endif
