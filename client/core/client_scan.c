@@ -19,6 +19,7 @@ struct client_scan {
     uint32_t row_count;
     bool more;
     bool has_horizon;
+    uint64_t key_count; /* of all partitions, if that was asked for */
     kv_slice horizon;
     struct wire_row *rows;                         /* limit; they point into answers */
     struct client_operation *parts[KV_GROUPS_MAX]; /* NULL: answered */
@@ -117,6 +118,7 @@ static void client_scan_merge(struct client *client, struct client_scan *scan,
     }
     scan->more = scan->more || page->more || a < scan->row_count || b < page->row_count;
     scan->row_count = count;
+    scan->key_count += (uint64_t)page->number;
     memcpy(scan->rows, client->merged, count * sizeof *scan->rows);
     if (page->more) {
         const kv_slice last = page->rows[page->row_count - 1].key;
@@ -137,6 +139,7 @@ static void client_scan_finish(struct client *client, struct client_operation *o
     }
     wire_answer_begin(&client->answer, WIRE_VERDICT_OK);
     client->answer.more = scan->more;
+    client->answer.number = (int64_t)scan->key_count;
     client->answer.row_count = scan->row_count;
     memcpy(client->answer.rows, scan->rows, scan->row_count * sizeof *scan->rows);
     const bool alone = scan->part_count == 1;

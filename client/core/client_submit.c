@@ -61,8 +61,7 @@ static bool client_only_reads(const struct wire_command *command)
     const uint32_t count = command->guard_count + command->branch_count[WIRE_BRANCH_THEN] +
                            command->branch_count[WIRE_BRANCH_ELSE];
     for (uint32_t i = 0; i < count; i++) {
-        if (!wire_step_is_guard(command->steps[i].kind) &&
-            command->steps[i].kind != WIRE_STEP_GET) {
+        if (!wire_step_only_reads(command->steps[i].kind)) {
             return false;
         }
     }

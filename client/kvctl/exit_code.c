@@ -63,6 +63,7 @@ bool kvctl_is_write(kv_op_code code)
     case KV_OP_MARK: /* it is ordered, and changes nothing */
     case KV_OP_LOCKS:
     case KV_OP_SESSIONS:
+    case KV_OP_KEYS:
     case KV_OP_KEEPALIVE:
         return false;
     case KV_OP_TXN:

@@ -44,6 +44,7 @@ const char *kvctl_op_name(kv_op_code code)
     case KV_OP_LOCKS:
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
+    case KV_OP_KEYS:
     case KV_OP_CLIENT_END:
         break;
     }
@@ -323,6 +324,7 @@ static bool fields_parse(struct kvctl_operation *operation)
     case KV_OP_LOCKS:
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
+    case KV_OP_KEYS:
     case KV_OP_CLIENT_END:
         return true;
     case KV_OP_HISTORY:
@@ -432,6 +434,12 @@ static void find_ignored(struct kvctl_operation *operation)
 
 bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, size_t size)
 {
+    return kvctl_operation_parse_as(operation, /* op */ NULL, line, size);
+}
+
+bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
+                              size_t size)
+{
     memset(operation, 0, sizeof(*operation));
     operation->id = json_null();
     if (size > KVCTL_LINE_BYTES_MAX) {
@@ -455,6 +463,9 @@ bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, 
     }
     json_t *id = json_object_get(operation->request, "id");
     operation->id = id == NULL ? json_null() : json_incref(id);
+    if (op != NULL && json_object_get(operation->request, "op") == NULL) {
+        json_object_set_new(operation->request, "op", json_string(op));
+    }
     const json_t *name = json_object_get(operation->request, "op");
     if (!json_is_string(name)) {
         return REFUSE(operation, "\"op\" must be a string, as in {\"op\":\"get\",\"key\":\"a\"}");

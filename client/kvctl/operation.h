@@ -41,6 +41,9 @@ struct kvctl_operation {
 /* Read one line. False if it is not a request; error then says why, and id is what could be
  * found. Close it in any case. */
 bool kvctl_operation_parse(struct kvctl_operation *operation, const char *line, size_t size);
+/* The same where a request without "op" is one of that name. */
+bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op, const char *line,
+                              size_t size);
 void kvctl_operation_close(struct kvctl_operation *operation);
 
 /* The name of an operation's code, "put_if_absent". */

@@ -164,6 +164,7 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
     case KV_OP_LOCKS:
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
+    case KV_OP_KEYS:
     case KV_OP_CLIENT_END:
         return json_true();
     }

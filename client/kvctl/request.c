@@ -292,6 +292,7 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
     case KV_OP_HISTORY:
     case KV_OP_LOCKS:
     case KV_OP_SESSIONS:
+    case KV_OP_KEYS:
         op->limit = request->options->limit;
         return KVCTL_EXIT_OK;
     case KV_OP_GET:

@@ -156,7 +156,9 @@ typedef enum kv_op_code {
     KV_OP_SESSIONS,   /* ask the oracle which sessions and clients there are, up to limit */
     KV_OP_CLIENT_END, /* no command of the client kv_op.token runs any more, at any partition */
     /* As GET, without token and no_wait. The result number is how many ms the key still lives; -1: it has no ttl; -2: as long as a session. */
-    KV_OP_TTL
+    KV_OP_TTL,
+    /* As SCAN, without values. The result number counts the keys of the whole store, and may include some that have just ended. */
+    KV_OP_KEYS
 } kv_op_code;
 
 /* What a transaction asks of a key first. Values are compared as unsigned bytes. An absent key holds only ABSENT and NE, but counts as 0
@@ -169,6 +171,11 @@ typedef enum kv_step_code {
     KV_STEP_CAS = 5,           /* expect, value; KV_MISMATCH and KV_NOT_FOUND end the transaction */
     KV_STEP_INCR = 6,          /* number; row: the sum as text */
     KV_STEP_APPEND = 7,        /* value */
+    /* These four, and KV_GUARD_VERSION, wait for feature level 5 (docs/compatibility.md). */
+    KV_STEP_STAT = 8,     /* row: for kv_result_version and kv_result_end; or that it is absent */
+    KV_STEP_END = 9,      /* number: Unix ms from which on it is gone, 0: never; KV_NOT_FOUND */
+    KV_STEP_LAST = 10,    /* the same, number: ms from now. Both replace a ttl or session */
+    KV_STEP_REPLACE = 11, /* value; as PUT, but it lasts as long as before */
     KV_GUARD_EXISTS = 40,
     KV_GUARD_ABSENT = 41,
     KV_GUARD_EQ = 42,       /* value */
@@ -176,7 +183,8 @@ typedef enum kv_step_code {
     KV_GUARD_LT = 44,       /* value */
     KV_GUARD_GT = 45,       /* value */
     KV_GUARD_AT_LEAST = 46, /* number */
-    KV_GUARD_AT_MOST = 47   /* number */
+    KV_GUARD_AT_MOST = 47,  /* number */
+    KV_GUARD_VERSION = 48   /* value: of kv_result_version; empty: the key is absent */
 } kv_step_code;
 
 /* A guard or a step. Steps of one transaction see what the ones before them have done. */
@@ -329,6 +337,14 @@ kv_bytes kv_result_key(const kv_result *result, uint32_t row); /* GET, MGET, TXN
 kv_bytes kv_result_value(const kv_result *result, uint32_t row);
 int64_t kv_result_number(const kv_result *result); /* INCR: the sum; TXN: 1 if the guards held */
 bool kv_result_more(const kv_result *result); /* SCAN, HISTORY: there are rows behind the last */
+
+/* Of the row of a KV_STEP_STAT. The version is another one behind every change of value or end, and the same behind a move; empty if the
+ * key is absent. The end is Unix time in ms; 0: it has none.
+ *
+ * A read that is not ordered may still see a key for about 0.1 s behind its end. The number of such an MGET is the first end among its rows. */
+#define KV_VERSION_BYTES 10
+kv_bytes kv_result_version(const kv_result *result, uint32_t row);
+int64_t kv_result_end(const kv_result *result, uint32_t row);
 
 /* CREATE, DELETE, MOVE, WHERE: one for each key, in the order of the operation. The status of the operation is KV_OK if that of every key
  * is, else the first other one. HISTORY: one for each row. PARTITIONS rows have numbers of partitions as keys and counts as values, HISTORY

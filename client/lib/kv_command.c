@@ -171,21 +171,22 @@ static kv_status kv_add_all(kv_client *client, const kv_op *op)
 
 static bool kv_is_guard(kv_step_code code)
 {
-    return code >= KV_GUARD_EXISTS && code <= KV_GUARD_AT_MOST;
+    return code >= KV_GUARD_EXISTS && code <= KV_GUARD_VERSION;
 }
 
 static bool kv_is_step(kv_step_code code)
 {
-    return code >= KV_STEP_GET && code <= KV_STEP_APPEND;
+    return code >= KV_STEP_GET && code <= KV_STEP_REPLACE;
 }
 
-_Static_assert((int)KV_STEP_GET == (int)WIRE_STEP_GET && (int)KV_STEP_PUT == (int)WIRE_STEP_PUT &&
-                   (int)KV_STEP_PUT_IF_ABSENT == (int)WIRE_STEP_PUT_IF_ABSENT &&
-                   (int)KV_STEP_DELETE == (int)WIRE_STEP_DELETE &&
-                   (int)KV_STEP_CAS == (int)WIRE_STEP_CAS &&
-                   (int)KV_STEP_INCR == (int)WIRE_STEP_INCR &&
-                   (int)KV_STEP_APPEND == (int)WIRE_STEP_APPEND,
-               "steps have the numbers of the wire");
+_Static_assert(
+    (int)KV_STEP_GET == (int)WIRE_STEP_GET && (int)KV_STEP_PUT == (int)WIRE_STEP_PUT &&
+        (int)KV_STEP_PUT_IF_ABSENT == (int)WIRE_STEP_PUT_IF_ABSENT &&
+        (int)KV_STEP_DELETE == (int)WIRE_STEP_DELETE && (int)KV_STEP_CAS == (int)WIRE_STEP_CAS &&
+        (int)KV_STEP_INCR == (int)WIRE_STEP_INCR && (int)KV_STEP_APPEND == (int)WIRE_STEP_APPEND &&
+        (int)KV_STEP_STAT == (int)WIRE_STEP_STAT && (int)KV_STEP_END == (int)WIRE_STEP_END &&
+        (int)KV_STEP_LAST == (int)WIRE_STEP_LAST && (int)KV_STEP_REPLACE == (int)WIRE_STEP_REPLACE,
+    "steps have the numbers of the wire");
 _Static_assert((int)KV_GUARD_EXISTS == (int)WIRE_GUARD_EXISTS &&
                    (int)KV_GUARD_ABSENT == (int)WIRE_GUARD_ABSENT &&
                    (int)KV_GUARD_EQ == (int)WIRE_GUARD_EQ &&
@@ -193,7 +194,8 @@ _Static_assert((int)KV_GUARD_EXISTS == (int)WIRE_GUARD_EXISTS &&
                    (int)KV_GUARD_LT == (int)WIRE_GUARD_LT &&
                    (int)KV_GUARD_GT == (int)WIRE_GUARD_GT &&
                    (int)KV_GUARD_AT_LEAST == (int)WIRE_GUARD_AT_LEAST &&
-                   (int)KV_GUARD_AT_MOST == (int)WIRE_GUARD_AT_MOST,
+                   (int)KV_GUARD_AT_MOST == (int)WIRE_GUARD_AT_MOST &&
+                   (int)KV_GUARD_VERSION == (int)WIRE_GUARD_VERSION,
                "and so have guards");
 
 /* Check a step and append it; its key's number is not known yet. */
@@ -349,6 +351,8 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
     case KV_OP_MPUT:
         return kv_add_all(client, op);
     case KV_OP_SCAN:
+    case KV_OP_KEYS:
+        client->command.number = op->code == KV_OP_KEYS ? WIRE_SCAN_KEYS : 0;
         client->command.limit = kv_limit_of(op);
         return kv_add_scan(client, op);
     case KV_OP_TXN:
@@ -477,6 +481,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
         [KV_OP_MGET] = WIRE_OP_MGET,
         [KV_OP_MPUT] = WIRE_OP_MPUT,
         [KV_OP_SCAN] = WIRE_OP_SCAN,
+        [KV_OP_KEYS] = WIRE_OP_SCAN,
         [KV_OP_TXN] = WIRE_OP_TXN,
         [KV_OP_CREATE] = WIRE_OP_CREATE,
         [KV_OP_MOVE] = WIRE_OP_MOVE,
@@ -492,7 +497,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
         [KV_OP_SESSIONS] = WIRE_OP_SESSIONS,
         [KV_OP_CLIENT_END] = WIRE_OP_SESSION_CLOSE,
     };
-    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code > KV_OP_TTL) {
+    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code > KV_OP_KEYS) {
         kv_set_error(client, "there is no operation %d", (int)op->code);
         return KV_INVALID;
     }

@@ -4,6 +4,7 @@
  * 1. A callback gets the client's one result, whose rows point into the frame that has just come:
  *    nothing is copied.
  * 2. A kept result is one piece of memory: the struct, its rows, their bytes. */
+#include <endian.h>
 #include <string.h>
 #include <stdlib.h>
 
@@ -213,6 +214,24 @@ kv_bytes kv_result_value(const kv_result *result, uint32_t row)
         return kv_bytes_of(NULL, 0);
     }
     return kv_bytes_of(result->rows[row].value.data, result->rows[row].value.size);
+}
+
+_Static_assert(KV_VERSION_BYTES == WIRE_KEY_VERSION_BYTES, "versions are those of the wire");
+
+kv_bytes kv_result_version(const kv_result *result, uint32_t row)
+{
+    const kv_bytes stat = kv_result_value(result, row);
+    return kv_bytes_of(stat.data, stat.size == WIRE_STAT_BYTES ? KV_VERSION_BYTES : 0);
+}
+
+int64_t kv_result_end(const kv_result *result, uint32_t row)
+{
+    const kv_bytes stat = kv_result_value(result, row);
+    uint64_t end = 0;
+    if (stat.size == WIRE_STAT_BYTES) {
+        memcpy(&end, (const uint8_t *)stat.data + KV_VERSION_BYTES, sizeof end);
+    }
+    return (int64_t)be64toh(end);
 }
 
 int64_t kv_result_number(const kv_result *result)

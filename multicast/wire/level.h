@@ -17,11 +17,13 @@ enum {
     WIRE_LEVEL_EPOCH = 3,
     /* RESOLVING entries, what DONE and FORGET say of votes, FORECAST (multicast rules 41, 42). */
     WIRE_LEVEL_CROSS = 4,
+    /* Steps and a guard for versions and ends of keys; ends as bonds and in votes. */
+    WIRE_LEVEL_ENDS = 5,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_CROSS
+#define WIRE_VERSION     WIRE_LEVEL_ENDS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

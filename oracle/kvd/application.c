@@ -42,6 +42,13 @@ static bool is_well_formed(struct application *application, const struct wire_re
            engine_fits(application->engine, request->body, request->id, request->destinations);
 }
 
+static bool is_above_level(struct application *application, const struct wire_request *request)
+{
+    return engine_level(application->engine).number < WIRE_LEVEL_ENDS &&
+           wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           wire_command_needs_ends(&application->command);
+}
+
 static enum node_admission application_admit(void *state, const struct wire_request *request,
                                              struct node_answer *ret)
 {
@@ -49,6 +56,9 @@ static enum node_admission application_admit(void *state, const struct wire_requ
     struct engine_reply reply;
     if (!is_well_formed(application, request)) {
         return NODE_MALFORMED;
+    }
+    if (is_above_level(application, request)) {
+        return NODE_BUSY; /* not refused: LEVEL may be on its way, and other groups may have it */
     }
     switch (engine_admit(application->engine, request->id, request->floor, &reply)) {
     case ENGINE_ADMIT:
@@ -87,8 +97,7 @@ static bool application_frees(void *state, const struct wire_request *request)
             : command->guard_count + command->branch_count[0] + command->branch_count[1];
     for (uint32_t i = 0; i < steps; i++) {
         const enum wire_step_kind kind = command->steps[i].kind;
-        writes = writes ||
-                 (!wire_step_is_guard(kind) && kind != WIRE_STEP_GET && kind != WIRE_STEP_DELETE);
+        writes = writes || (!wire_step_only_reads(kind) && kind != WIRE_STEP_DELETE);
     }
     return command->op == WIRE_OP_DELETE || (command->op == WIRE_OP_TXN && !writes) ||
            command->op == WIRE_OP_SESSION_OPEN || command->op == WIRE_OP_SESSION_CLOSE ||

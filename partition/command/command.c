@@ -101,7 +101,7 @@ unsigned wire_step_by_name(kv_slice name, bool guard)
 
 static uint8_t use_of_step(enum wire_step_kind kind)
 {
-    if (wire_step_is_guard(kind) || kind == WIRE_STEP_GET) {
+    if (wire_step_only_reads(kind)) {
         return WIRE_USE_READ;
     }
     return kind == WIRE_STEP_DELETE ? WIRE_USE_WRITE | WIRE_USE_REMOVE : WIRE_USE_WRITE;
@@ -117,6 +117,19 @@ void wire_command_mark_uses(struct wire_command *command)
     for (uint32_t i = 0; i < count; i++) {
         command->uses[command->steps[i].key] |= use_of_step(command->steps[i].kind);
     }
+}
+
+bool wire_command_needs_ends(const struct wire_command *command)
+{
+    const uint32_t count =
+        command->guard_count + command->branch_count[0] + command->branch_count[1];
+    for (uint32_t i = 0; i < count; i++) {
+        const enum wire_step_kind kind = command->steps[i].kind;
+        if (kind == WIRE_GUARD_VERSION || (kind >= WIRE_STEP_STAT && kind <= WIRE_STEP_REPLACE)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void wire_command_begin(struct wire_command *command, enum wire_op op)

@@ -11,6 +11,7 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/status.h"
+#include "partition/command/step.h"
 
 /* X(NAME, name, number, keys min, keys max, values per key, READ_ONLY, "meaning")
  * values: how many values accompany each key. */
@@ -78,54 +79,8 @@ enum wire_op {
 /* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered. The answer's is ms, or one of the other two. */
 enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
-/* What a step of a TXN has beside its key. */
-enum wire_operands {
-    WIRE_OPERANDS_NONE,
-    WIRE_OPERANDS_VALUE,
-    WIRE_OPERANDS_NUMBER,
-    WIRE_OPERANDS_TWO_VALUES /* expected, value */
-};
-
-/* X(NAME, name, number, OPERANDS, "meaning") What a TXN may ask of a key first. Values are compared as unsigned bytes; an
- * absent key holds only ABSENT and NE, but counts as 0 for AT_LEAST and AT_MOST. */
-#define WIRE_GUARD_MAP(X)                                                                          \
-    X(EXISTS, exists, 40, NONE, "there is a value")                                                \
-    X(ABSENT, absent, 41, NONE, "there is none")                                                   \
-    X(EQ, eq, 42, VALUE, "the value is this")                                                      \
-    X(NE, ne, 43, VALUE, "the value is not this, or there is none")                                \
-    X(LT, lt, 44, VALUE, "the value is less than this")                                            \
-    X(GT, gt, 45, VALUE, "the value is greater than this")                                         \
-    X(AT_LEAST, at_least, 46, NUMBER, "the value is a decimal number and not less than this")      \
-    X(AT_MOST, at_most, 47, NUMBER, "the value is a decimal number and not greater than this")
-
-/* X(NAME, name, number, OPERANDS, "meaning") What a TXN may do to a key; the numbers are those of the operations of the same
- * name. A step that ends with another verdict than OK gives that verdict to the whole TXN, and nothing is done. */
-#define WIRE_STEP_MAP(X)                                                                           \
-    X(GET, get, 1, NONE, "its value, or that there is none")                                       \
-    X(PUT, put, 2, VALUE, "set it")                                                                \
-    X(PUT_IF_ABSENT, put_if_absent, 3, VALUE, "set it; EXISTS if there is a value")                \
-    X(DELETE, delete, 4, NONE, "remove it; its row says whether there was a value")                \
-    X(CAS, cas, 5, TWO_VALUES, "set it; MISMATCH or NOT_FOUND unless it is the expected value")    \
-    X(INCR, incr, 6, NUMBER, "add; its row is the sum")                                            \
-    X(APPEND, append, 7, VALUE, "append")
-
-enum wire_step_kind {
-#define X(NAME, name, number, operands, meaning) WIRE_GUARD_##NAME = number,
-    WIRE_GUARD_MAP(X)
-#undef X
-#define X(NAME, name, number, operands, meaning) WIRE_STEP_##NAME = number,
-        WIRE_STEP_MAP(X)
-#undef X
-};
-
-/* A guard or a step; unused operands are zero. */
-struct wire_step {
-    enum wire_step_kind kind;
-    uint32_t key; /* which of the command's */
-    kv_slice value;
-    kv_slice expected;
-    int64_t number;
-};
+/* `number` of a SCAN whose rows have no values; the answer's is how many keys the partition has. */
+enum { WIRE_SCAN_KEYS = 1 };
 
 /* The two lists of steps of a command. Every other command on keys has its steps in the first. */
 enum wire_branch { WIRE_BRANCH_THEN, WIRE_BRANCH_ELSE };
@@ -248,6 +203,9 @@ KV_MUST_CHECK enum status wire_command_decode(kv_slice bytes, struct wire_comman
 /* The same for an answer: at most KV_BODY_BYTES_MAX (asserted), so a machine answers TOO_LARGE before it comes to that. */
 void wire_answer_encode(const struct wire_answer *answer, struct kv_buffer *ret);
 KV_MUST_CHECK enum status wire_answer_decode(kv_slice bytes, struct wire_answer *ret);
+
+/* Whether it may be ordered only from WIRE_LEVEL_ENDS on. */
+bool wire_command_needs_ends(const struct wire_command *command);
 
 /* Fill command->uses of a TXN from its steps. */
 void wire_command_mark_uses(struct wire_command *command);

@@ -89,6 +89,7 @@ static bool numbers_fit(const struct wire_command *command)
                         command->op == WIRE_OP_SESSION_END || command->op == WIRE_OP_UNLOCK;
     return (command->number == 0 || command->op == WIRE_OP_INCR ||
             (counts && command->number > 0) ||
+            (command->op == WIRE_OP_SCAN && command->number == WIRE_SCAN_KEYS) ||
             (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }

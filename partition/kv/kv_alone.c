@@ -69,6 +69,10 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
 static void alone_delete(struct kv_machine *machine, struct wire_answer *ret)
 {
     const kv_slice key = machine->command.keys[0];
+    if (kv_is_hidden(machine, key)) {
+        wire_answer_begin(ret, WIRE_VERDICT_NOT_FOUND);
+        return;
+    }
     if (kv_remove_row(machine, key)) {
         return;
     }

@@ -13,7 +13,7 @@
 #include "partition/engine/state_bytes.h"
 #include "partition/kv/kv_bonds.h"
 
-enum kind { KIND_ALIVE = 'A', KIND_SESSION = 'S', KIND_TIME = 'T' };
+enum kind { KIND_ALIVE = 'A', KIND_SESSION = 'S', KIND_TIME = 'T', KIND_END = 'U' };
 
 /* A timestamp in a name. */
 #define TIMESTAMP_BYTES 10
@@ -60,14 +60,24 @@ static struct kv_bond_place name_of_session(enum kind kind, kv_timestamp session
     return name;
 }
 
+static enum kind kind_of(const struct kv_bond *bond)
+{
+    return bond->session.clock.value != 0 ? KIND_SESSION : bond->end_ms != 0 ? KIND_END : KIND_TIME;
+}
+
+static uint64_t time_of(const struct kv_bond *bond)
+{
+    return bond->end_ms != 0 ? bond->end_ms : bond->until_us;
+}
+
 static struct kv_bond_place name_of_bond(const struct kv_bond *bond, kv_slice key,
                                          kv_timestamp version)
 {
     const bool timed = bond->session.clock.value == 0;
     struct kv_bond_place name =
-        timed ? name_of_kind(KIND_TIME) : name_of_session(KIND_SESSION, bond->session);
+        timed ? name_of_kind(kind_of(bond)) : name_of_session(KIND_SESSION, bond->session);
     if (timed) {
-        add_u64(&name, bond->until_us);
+        add_u64(&name, time_of(bond));
     }
     add_timestamp(&name, version);
     if (key.size <= WHOLE_BYTES_MAX) {
@@ -101,12 +111,14 @@ static kv_timestamp session_in(kv_slice name)
 static struct kv_bond bond_in(kv_slice value)
 {
     struct state_reader reader = {value, false};
-    struct kv_bond bond = {{{0}, {0}}, 0};
+    struct kv_bond bond = KV_BOND_NONE;
     const uint8_t kind = state_read_u8(&reader);
     if (kind == KIND_SESSION) {
         bond.session = state_read_timestamp(&reader);
     } else if (kind == KIND_TIME) {
         bond.until_us = state_read_u64(&reader);
+    } else if (kind == KIND_END) {
+        bond.end_ms = state_read_u64(&reader);
     }
     return reader.failed ? KV_BOND_NONE : bond;
 }
@@ -126,10 +138,10 @@ static void put_bond(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
     const bool timed = bond->session.clock.value == 0;
     uint8_t bytes[BOND_BYTES_MAX];
     const struct kv_bond_place name = name_of_bond(bond, key, version);
-    bytes[0] = timed ? KIND_TIME : KIND_SESSION;
+    bytes[0] = (uint8_t)kind_of(bond);
     size_t size = 1;
     if (timed) {
-        const uint64_t until = htole64(bond->until_us);
+        const uint64_t until = htole64(time_of(bond));
         memcpy(bytes + size, &until, sizeof(until));
         size += sizeof(until);
     } else {
@@ -205,6 +217,7 @@ bool kv_bond_is_end(const struct kv_map_row *row)
         return name.size > 1 + 2 * TIMESTAMP_BYTES && has_key &&
                session_in(name).group.value < KV_GROUPS_MAX;
     case KIND_TIME:
+    case KIND_END:
         return name.size > 1 + sizeof(uint64_t) + TIMESTAMP_BYTES && has_key;
     default: /* a byte, not an enum */
         return false;
@@ -276,23 +289,37 @@ enum kv_due_found kv_bond_next_of(const struct kv_bonds *bonds, kv_timestamp ses
     return KV_DUE_FOUND;
 }
 
-enum kv_due_found kv_bond_next_timed(const struct kv_bonds *bonds, uint64_t now_us,
-                                     struct kv_bond_place *place, struct kv_due *ret,
-                                     uint64_t *ret_next_us)
+static enum kv_due_found next_of_kind(const struct kv_bonds *bonds, enum kind kind, uint64_t now,
+                                      struct kv_bond_place *place, struct kv_due *ret,
+                                      uint64_t *ret_next)
 {
     struct kv_map_row row;
-    *ret_next_us = UINT64_MAX;
+    *ret_next = UINT64_MAX;
     if (place->size == 0) {
-        *place = name_of_kind(KIND_TIME);
+        *place = name_of_kind(kind);
     }
-    if (!row_behind(bonds, place, KIND_TIME, &row)) {
+    if (!row_behind(bonds, place, kind, &row)) {
         return KV_DUE_NONE;
     }
     const uint64_t until = session_in(row.key).clock.value; /* a time stands where a session does */
-    if (until > now_us) {
-        *ret_next_us = until;
+    if (until > now) {
+        *ret_next = until;
         return KV_DUE_NONE;
     }
     take_row(&row, place, ret);
     return KV_DUE_FOUND;
+}
+
+enum kv_due_found kv_bond_next_timed(const struct kv_bonds *bonds, uint64_t now_us,
+                                     struct kv_bond_place *place, struct kv_due *ret,
+                                     uint64_t *ret_next_us)
+{
+    return next_of_kind(bonds, KIND_TIME, now_us, place, ret, ret_next_us);
+}
+
+enum kv_due_found kv_bond_next_hidden(const struct kv_bonds *bonds, uint64_t now_ms,
+                                      struct kv_bond_place *place, struct kv_due *ret,
+                                      uint64_t *ret_next_ms)
+{
+    return next_of_kind(bonds, KIND_END, now_ms, place, ret, ret_next_ms);
 }

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_bonds: which keys do not last for ever, and which sessions there are. [locks.md, K1-K7]
  *
- * A key is bound to a session, or to a moment of ordered time, or to nothing. Two stores know it: one by key; and `ends`, which is in the
+ * A key is bound to a session, or to a moment of ordered time, or to its end in Unix time, or to nothing. Two stores know it: one by key; and `ends`, which is in the
  * order in which bonds are looked for when their keys are to go:
  *
  *   'A' session                  -> nothing   the session has begun and not ended
  *   'S' session, version, key    -> key       a key that is bound to it
  *   'T' time, version, key       -> key       a key that lasts until then
+ *   'U' end, version, key        -> key       a key that no command sees from then on [docs/gate.md, R17]
  *
  * All of it is replicated state. Whether a key is to go is derived from it, and so is the same whatever happened first: the end of
  * a session here, or the arrival of a key that is bound to it. */
@@ -17,13 +18,14 @@
 #include "multicast/base/limits.h"
 #include "partition/store/store.h"
 
-/* What a key is bound to: one of the two, or nothing (zeros). */
+/* What a key is bound to: one of the three, or nothing (zeros). */
 struct kv_bond {
     kv_timestamp session;
     uint64_t until_us; /* ordered time of this partition */
+    uint64_t end_ms;   /* Unix time, by the timestamps of commands */
 };
 
-#define KV_BOND_NONE ((struct kv_bond){{{0}, {0}}, 0})
+#define KV_BOND_NONE ((struct kv_bond){.until_us = 0})
 
 struct kv_bonds {
     struct store *of_keys;
@@ -32,7 +34,18 @@ struct kv_bonds {
 
 static inline bool kv_bond_is_none(const struct kv_bond *bond)
 {
-    return bond->session.clock.value == 0 && bond->until_us == 0;
+    return bond->session.clock.value == 0 && bond->until_us == 0 && bond->end_ms == 0;
+}
+
+static inline uint64_t kv_unix_ms(kv_timestamp timestamp)
+{
+    return timestamp.clock.value / 1000;
+}
+
+/* Whether a command with this timestamp takes the key for gone. Its row stays, and keeps its place, until EXPIRE. */
+static inline bool kv_bond_hides(const struct kv_bond *bond, kv_timestamp timestamp)
+{
+    return bond->end_ms != 0 && bond->end_ms <= kv_unix_ms(timestamp);
 }
 
 /* What the key is bound to. */
@@ -78,6 +91,11 @@ enum kv_due_found kv_bond_next_of(const struct kv_bonds *bonds, kv_timestamp ses
 enum kv_due_found kv_bond_next_timed(const struct kv_bonds *bonds, uint64_t now_us,
                                      struct kv_bond_place *place, struct kv_due *ret,
                                      uint64_t *ret_next_us);
+
+/* The same for ends. */
+enum kv_due_found kv_bond_next_hidden(const struct kv_bonds *bonds, uint64_t now_ms,
+                                      struct kv_bond_place *place, struct kv_due *ret,
+                                      uint64_t *ret_next_ms);
 
 /* Whether the key may go, by this bond, at this time. */
 bool kv_bond_is_over(const struct kv_bonds *bonds, const struct kv_bond *bond, uint64_t now_us);

@@ -40,7 +40,7 @@ bool kv_branch_guards(struct kv_machine *machine, const bool *mine)
     for (uint32_t i = 0; i < command->guard_count; i++) {
         const struct wire_step *guard = &command->steps[i];
         if (mine == NULL || mine[guard->key]) {
-            hold = hold && kv_guard_holds(guard, kv_branch_state(machine, guard->key));
+            hold = hold && kv_guard_holds(machine, guard, kv_branch_state(machine, guard->key));
         }
     }
     return hold;

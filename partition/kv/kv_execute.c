@@ -218,7 +218,7 @@ static struct placement_bond bond_returned(const struct kv_machine *machine, uin
     const struct kv_bond lent = kv_bond_received(machine, &machine->tally.keys[i].bond);
     const struct kv_bond *after = &machine->pending[i].state.bond;
     if (!kv_bond_is_none(after) && kv_timestamp_compare(lent.session, after->session) == 0 &&
-        lent.until_us == after->until_us) {
+        lent.until_us == after->until_us && lent.end_ms == after->end_ms) {
         return (struct placement_bond){.kept = true};
     }
     return kv_bond_sent(machine, after);

@@ -24,6 +24,7 @@ void kv_expires_clear(struct kv_expires *expires)
     expires->all = true;
     expires->away_done_us = 0;
     expires->next_us = 0; /* not known: it is looked for */
+    expires->next_end_ms = 0;
     expires->again_us = UINT64_MAX;
 }
 
@@ -41,6 +42,9 @@ void kv_expires_bound(struct kv_machine *machine, const struct kv_bond *bond)
     struct kv_expires *expires = &machine->expires;
     if (bond->until_us != 0) {
         expires->next_us = bond->until_us < expires->next_us ? bond->until_us : expires->next_us;
+    } else if (bond->end_ms != 0) {
+        expires->next_end_ms =
+            bond->end_ms < expires->next_end_ms ? bond->end_ms : expires->next_end_ms;
     } else if (!kv_session_is_alive(&machine->bonds, bond->session)) {
         /* it came from elsewhere, where the session had not ended */
         kv_expires_ended(expires, bond->session);
@@ -55,7 +59,7 @@ static bool is_work_left(const struct kv_expires *expires)
 bool kv_expires_wait(const struct kv_expires *expires)
 {
     return expires->count > 0 || is_work_left(expires) || expires->next_us != UINT64_MAX ||
-           expires->again_us != UINT64_MAX;
+           expires->next_end_ms != UINT64_MAX || expires->again_us != UINT64_MAX;
 }
 
 static uint64_t hash_of(kv_slice key)
@@ -223,7 +227,8 @@ static enum kv_due_found next_of_ended(struct kv_machine *machine, struct kv_due
 }
 
 /* The next key of the stage that is under way; none: the stage is over. */
-static enum kv_due_found next_due(struct kv_machine *machine, uint64_t time_us, struct kv_due *ret)
+static enum kv_due_found next_due(struct kv_machine *machine, const struct machine_moment *now,
+                                  struct kv_due *ret)
 {
     struct kv_expires *expires = &machine->expires;
     switch (expires->stage) {
@@ -232,8 +237,11 @@ static enum kv_due_found next_due(struct kv_machine *machine, uint64_t time_us, 
     case KV_EXPIRES_ENDED:
         return next_of_ended(machine, ret);
     case KV_EXPIRES_TIMES:
-        return kv_bond_next_timed(&machine->bonds, time_us, &expires->place, ret,
+        return kv_bond_next_timed(&machine->bonds, now->time_us, &expires->place, ret,
                                   &expires->next_us);
+    case KV_EXPIRES_ENDS:
+        return kv_bond_next_hidden(&machine->bonds, kv_unix_ms(now->cursor), &expires->place, ret,
+                                   &expires->next_end_ms);
     case KV_EXPIRES_REST:
         break;
     }
@@ -256,13 +264,14 @@ static void search(struct kv_machine *machine, const struct machine_moment *now)
     struct kv_expires *expires = &machine->expires;
     struct kv_due due;
     uint32_t looks = KV_EXPIRES_LOOKS_MAX;
-    if (expires->stage == KV_EXPIRES_REST && is_time_for_a_round(expires, now->time_us)) {
+    if (expires->stage == KV_EXPIRES_REST && (is_time_for_a_round(expires, now->time_us) ||
+                                              kv_unix_ms(now->cursor) >= expires->next_end_ms)) {
         begin_round(expires, now->time_us);
     }
     while (expires->stage != KV_EXPIRES_REST && expires->count < KV_EXPIRES_MAX && looks > 0) {
         const struct kv_bond_place before = expires->place;
         looks--;
-        switch (next_due(machine, now->time_us, &due)) {
+        switch (next_due(machine, now, &due)) {
         case KV_DUE_FOUND:
             if (!want(machine, &due, now)) {
                 expires->place = before;

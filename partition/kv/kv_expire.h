@@ -42,6 +42,7 @@ enum kv_expires_stage {
     KV_EXPIRES_ALL_SESSIONS, /* those that are not alive; only if `all` */
     KV_EXPIRES_ENDED,        /* those in `ended` */
     KV_EXPIRES_TIMES,
+    KV_EXPIRES_ENDS,
     KV_EXPIRES_REST /* no round is under way */
 };
 
@@ -57,7 +58,8 @@ struct kv_expires {
     bool all;
     kv_timestamp ended[KV_EXPIRES_ENDED_MAX];
     uint32_t ended_count;
-    uint64_t next_us;  /* when a key's time comes; UINT64_MAX: none */
+    uint64_t next_us;     /* when a key's time comes; UINT64_MAX: none */
+    uint64_t next_end_ms; /* the same for ends */
     uint64_t again_us; /* when to look for those that could not go; UINT64_MAX: there were none */
 };
 

@@ -87,8 +87,9 @@ struct kv_machine {
 
 /* What INCR and APPEND make is in the arena. */
 void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
-                 const struct kv_state *before, struct kv_outcome *ret);
-bool kv_guard_holds(const struct wire_step *guard, const struct kv_state *state);
+                 const struct kv_state *stored, struct kv_outcome *ret);
+bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *guard,
+                    const struct kv_state *stored);
 
 /* ---- kv_branch.c ---- */
 
@@ -146,6 +147,9 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret);
 void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_timestamp version,
                 const struct kv_bond *bond);
 bool kv_remove_row(struct kv_machine *machine, kv_slice key);
+
+/* Whether the key is here and has passed its end, for the command that is open. */
+bool kv_is_hidden(const struct kv_machine *machine, kv_slice key);
 
 /* The bond of a row that stays as it is. */
 void kv_bind(struct kv_machine *machine, kv_slice key, kv_timestamp version,

@@ -29,12 +29,11 @@ static uint64_t time_after(const struct kv_machine *machine, uint64_t us)
     return us < UINT64_MAX - SLACK_US - now ? now + us + SLACK_US : UINT64_MAX;
 }
 
-/* What changes a part of a value, brings it elsewhere, or ends it. */
+/* All but what replaces a value where it is, whatever it was. */
 static bool keeps_bonds(const struct wire_command *command)
 {
-    const uint64_t keeping = WIRE_OP_BIT(INCR) | WIRE_OP_BIT(APPEND) | WIRE_OP_BIT(TXN) |
-                             WIRE_OP_BIT(MOVE) | WIRE_OP_BIT(EXPIRE);
-    return wire_op_is_in(command->op, keeping) || command->policy != WIRE_POLICY_EXCHANGE;
+    return !wire_op_is_in(command->op, WIRE_OP_BIT(PUT) | WIRE_OP_BIT(MPUT)) ||
+           command->policy != WIRE_POLICY_EXCHANGE;
 }
 
 void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footprint)
@@ -61,6 +60,9 @@ int64_t kv_lives_left_ms(const struct kv_machine *machine, kv_slice key)
 {
     const struct kv_bond bond = kv_bond_of(&machine->bonds, key);
     const uint64_t now = time_after(machine, 0);
+    if (bond.end_ms != 0) {
+        return (int64_t)(bond.end_ms - kv_unix_ms(machine->context.timestamp));
+    }
     if (bond.until_us == 0) {
         return bond.session.clock.value == 0 ? WIRE_TTL_NONE : WIRE_TTL_SESSION;
     }
@@ -93,12 +95,14 @@ struct placement_bond kv_bond_sent(const struct kv_machine *machine, const struc
     const uint64_t now = machine->context.time_us;
     const uint64_t left = bond->until_us > now ? bond->until_us - now : 1;
     return (struct placement_bond){.session = bond->session,
+                                   .end_ms = bond->end_ms,
                                    .left_us = bond->until_us == 0 ? 0 : left};
 }
 
 struct kv_bond kv_bond_received(const struct kv_machine *machine, const struct placement_bond *bond)
 {
     return (struct kv_bond){.session = bond->session,
+                            .end_ms = bond->end_ms,
                             .until_us =
                                 bond->left_us == 0 ? 0 : time_after(machine, bond->left_us)};
 }

@@ -37,6 +37,7 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         return false;
     }
     if (context->read) {
+        machine->keeps = true;
         return opens_read(machine, ret);
     }
     const bool ticks = command->op == WIRE_OP_TICK;

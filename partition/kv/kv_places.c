@@ -33,6 +33,12 @@ enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
                : KV_ELSEWHERE;
 }
 
+bool kv_is_hidden(const struct kv_machine *machine, kv_slice key)
+{
+    const struct kv_bond bond = kv_bond_of(&machine->bonds, key);
+    return kv_bond_hides(&bond, machine->context.timestamp);
+}
+
 struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key)
 {
     struct wire_place place = {.verdict = WIRE_VERDICT_STALE, .group = kv_home_of(machine, key)};

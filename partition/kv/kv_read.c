@@ -8,6 +8,17 @@ _Static_assert(KV_SCAN_BYTES_MAX + KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX +
                    KV_BODY_BYTES_MAX,
                "a page fits a body");
 
+/* [docs/gate.md, R18] A read has the time of the last delivery. So its reader is told how long the answer holds at most; 0: for ever. */
+static int64_t first_end_ms(const struct kv_machine *machine, const struct wire_answer *answer)
+{
+    uint64_t first = 0;
+    for (uint32_t i = 0; i < answer->row_count; i++) {
+        const uint64_t end = answer->rows[i].present ? machine->pending[i].state.bond.end_ms : 0;
+        first = end != 0 && (first == 0 || end < first) ? end : first;
+    }
+    return (int64_t)first;
+}
+
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
 {
     if (machine->command.op == WIRE_OP_SCAN) {
@@ -19,6 +30,9 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
     if (machine->command.op == WIRE_OP_GET && machine->command.number == WIRE_GET_TTL &&
         ret->verdict == WIRE_VERDICT_OK) {
         ret->number = kv_lives_left_ms(machine, machine->command.keys[0]);
+    }
+    if (machine->command.op == WIRE_OP_MGET && ret->verdict == WIRE_VERDICT_OK) {
+        ret->number = first_end_ms(machine, ret);
     }
     return true;
 }
@@ -32,11 +46,18 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
     struct store_cursor cursor;
     struct kv_map_row row;
     size_t bytes = 0;
+    const bool keys_only = command->number == WIRE_SCAN_KEYS;
+    ret->number = keys_only ? (int64_t)store_count(machine->rows) : 0;
     store_seek(machine->rows, command->keys[0], &cursor);
     while (store_next(&cursor, &row)) {
         if (to.size > 0 && kv_slice_compare(row.key, to) >= 0) {
             return;
         }
+        if (kv_is_hidden(machine, row.key)) {
+            ret->number -= keys_only;
+            continue;
+        }
+        row.value.size = keys_only ? 0 : row.value.size;
         bytes += row.key.size + row.value.size;
         const bool full = ret->row_count >= command->limit || bytes > KV_SCAN_BYTES_MAX;
         if (full && ret->row_count > 0) {

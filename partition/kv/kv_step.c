@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_step: what one guard or step does to one value. Pure: it decides, and changes nothing. */
+#include <endian.h>
 #include <string.h>
 
 #include "partition/kv/kv_internal.h"
@@ -89,9 +90,57 @@ static void step_append(struct kv_machine *machine, const struct wire_step *step
     step_change(machine, ret, kv_slice_of(whole, head.size + step->value.size));
 }
 
-void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
-                 const struct kv_state *before, struct kv_outcome *ret)
+static void write_stat(const struct kv_state *state, uint8_t ret[WIRE_STAT_BYTES])
 {
+    const uint64_t clock = htobe64(state->version.clock.value), end = htobe64(state->bond.end_ms);
+    const uint16_t group = htobe16(state->version.group.value);
+    memcpy(ret, &clock, sizeof(clock));
+    memcpy(ret + sizeof(clock), &group, sizeof(group));
+    memcpy(ret + WIRE_KEY_VERSION_BYTES, &end, sizeof(end));
+}
+
+static void step_stat(struct kv_machine *machine, const struct kv_state *before,
+                      struct kv_outcome *ret)
+{
+    if (before->present) {
+        uint8_t *row = kv_arena_take(&machine->arena, WIRE_STAT_BYTES);
+        write_stat(before, row);
+        ret->row_present = true;
+        ret->row = kv_slice_of(row, WIRE_STAT_BYTES);
+    }
+}
+
+/* END and LAST. The row is set anew, so that it gets another version; not from its own bytes (store.h). */
+static void step_end(struct kv_machine *machine, const struct wire_step *step,
+                     const struct kv_state *before, struct kv_outcome *ret)
+{
+    const bool lasts = step->kind == WIRE_STEP_LAST;
+    int64_t end_ms;
+    if (!before->present) {
+        ret->verdict = WIRE_VERDICT_NOT_FOUND;
+        return;
+    }
+    if (__builtin_add_overflow(step->number, lasts ? kv_unix_ms(machine->context.timestamp) : 0,
+                               &end_ms)) {
+        end_ms = INT64_MAX;
+    }
+    step_set(ret, kv_arena_copy(&machine->arena, before->value));
+    ret->after.bond = !lasts && end_ms == 0
+                          ? KV_BOND_NONE
+                          : (struct kv_bond){.end_ms = end_ms < 1 ? 1 : (uint64_t)end_ms};
+}
+
+/* [docs/gate.md, R17] */
+static const struct kv_state *seen(const struct kv_machine *machine, const struct kv_state *stored)
+{
+    static const struct kv_state absent = {.present = false};
+    return kv_bond_hides(&stored->bond, machine->context.timestamp) ? &absent : stored;
+}
+
+void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
+                 const struct kv_state *stored, struct kv_outcome *ret)
+{
+    const struct kv_state *before = seen(machine, stored);
     *ret = (struct kv_outcome){.verdict = WIRE_VERDICT_OK, .after = *before};
     switch (step->kind) {
     case WIRE_STEP_GET:
@@ -111,7 +160,7 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
         return;
     case WIRE_STEP_DELETE:
         ret->verdict = before->present ? WIRE_VERDICT_OK : WIRE_VERDICT_NOT_FOUND;
-        ret->changed = before->present;
+        ret->changed = stored->present; /* its home counts on the row being gone */
         ret->after = (struct kv_state){.present = false};
         ret->row_present = before->present; /* without the value */
         return;
@@ -124,6 +173,17 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
     case WIRE_STEP_APPEND:
         step_append(machine, step, before, ret);
         return;
+    case WIRE_STEP_STAT:
+        step_stat(machine, before, ret);
+        return;
+    case WIRE_STEP_END:
+    case WIRE_STEP_LAST:
+        step_end(machine, step, before, ret);
+        return;
+    case WIRE_STEP_REPLACE:
+        step_change(machine, ret, step->value);
+        return;
+    case WIRE_GUARD_VERSION:
     case WIRE_GUARD_EXISTS:
     case WIRE_GUARD_ABSENT:
     case WIRE_GUARD_EQ:
@@ -144,8 +204,11 @@ static bool guard_number(const struct kv_state *state, int64_t *ret)
     return !state->present || kv_number_parse(state->value, ret);
 }
 
-bool kv_guard_holds(const struct wire_step *guard, const struct kv_state *state)
+bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *guard,
+                    const struct kv_state *stored)
 {
+    const struct kv_state *state = seen(machine, stored);
+    uint8_t stat[WIRE_STAT_BYTES];
     int64_t number;
     switch (guard->kind) {
     case WIRE_GUARD_EXISTS:
@@ -164,6 +227,14 @@ bool kv_guard_holds(const struct wire_step *guard, const struct kv_state *state)
         return guard_number(state, &number) && number >= guard->number;
     case WIRE_GUARD_AT_MOST:
         return guard_number(state, &number) && number <= guard->number;
+    case WIRE_GUARD_VERSION:
+        write_stat(state, stat);
+        return kv_slice_equal(guard->value,
+                              kv_slice_of(stat, state->present ? WIRE_KEY_VERSION_BYTES : 0));
+    case WIRE_STEP_STAT:
+    case WIRE_STEP_END:
+    case WIRE_STEP_LAST:
+    case WIRE_STEP_REPLACE:
     case WIRE_STEP_GET:
     case WIRE_STEP_PUT:
     case WIRE_STEP_PUT_IF_ABSENT:

@@ -108,6 +108,17 @@ static enum wire_verdict vote_access(struct kv_machine *machine)
     return WIRE_VERDICT_OK;
 }
 
+/* [K5] EXPIRE finds only the row that it is about, when that may go; others do not find one that has passed its end. */
+static bool is_there_for(const struct kv_machine *machine, const struct kv_state *state)
+{
+    const bool hidden = kv_bond_hides(&state->bond, machine->context.timestamp);
+    if (machine->command.op != WIRE_OP_EXPIRE) {
+        return !hidden;
+    }
+    return kv_timestamp_compare(state->version, machine->command.token) == 0 &&
+           (hidden || kv_bond_is_over(&machine->bonds, &state->bond, machine->context.time_us));
+}
+
 /* CREATE, DELETE, MOVE: a verdict for each key that is this partition's to judge. */
 static void vote_keys(struct kv_machine *machine)
 {
@@ -134,10 +145,8 @@ static void vote_keys(struct kv_machine *machine)
             } else {
                 vote_stale(machine, i);
             }
-        } else if (command->op == WIRE_OP_EXPIRE &&
-                   (kv_timestamp_compare(state->version, command->token) != 0 ||
-                    !kv_bond_is_over(&machine->bonds, &state->bond, machine->context.time_us))) {
-            placement_vote_item(&machine->own, i, WIRE_VERDICT_NOT_FOUND); /* K5 */
+        } else if (!is_there_for(machine, state)) {
+            placement_vote_item(&machine->own, i, WIRE_VERDICT_NOT_FOUND);
         } else if (command->op == WIRE_OP_MOVE &&
                    !kv_group_equal(command->target, machine->group)) {
             if (state->value.size > room) {

@@ -27,6 +27,7 @@ struct placement_branch {
 struct placement_bond {
     kv_timestamp session;
     uint64_t left_us;
+    uint64_t end_ms; /* instead of both: Unix time, which is the same everywhere */
     bool kept;
 };
 

@@ -165,7 +165,7 @@ bool placement_present_after(const struct placement_tally *tally, uint32_t i)
     const uint32_t steps = wire_command_steps(command, branch);
     for (uint32_t s = 0; s < steps; s++) {
         const struct wire_step step = wire_command_step(command, branch, s);
-        if (step.key == i && step.kind != WIRE_STEP_GET) {
+        if (step.key == i && !wire_step_only_reads(step.kind)) {
             present = step.kind != WIRE_STEP_DELETE;
         }
     }

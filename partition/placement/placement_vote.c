@@ -4,7 +4,7 @@
  *   vote    [guards hold, then, else, [item ...], [row ...]]
  *   branch  [verdict, step, bytes]
  *   item    [key, verdict, present, value or nil, group, version clock, version group, bond or nil]
- *   bond    [session clock, session group, left], zeros: the receiver's own
+ *   bond    [session clock, session group, left], zeros: the receiver's own; or [end]
  *   row     [branch, step, value or nil] */
 #include "multicast/base/assert.h"
 #include "multicast/wire/packer.h"
@@ -54,6 +54,11 @@ static void pack_value(struct kv_buffer *packer, bool present, kv_slice value)
 
 static void pack_bond(struct kv_buffer *packer, const struct placement_bond *bond)
 {
+    if (bond->end_ms != 0) {
+        wire_pack_array(packer, 1);
+        wire_pack_uint(packer, bond->end_ms);
+        return;
+    }
     if (!bond->kept && bond->session.clock.value == 0 && bond->left_us == 0) {
         wire_pack_nil(packer);
         return;
@@ -136,7 +141,13 @@ static void read_bond(struct wire_reader *reader, struct placement_bond *ret)
     if (wire_read_nil(reader)) {
         return;
     }
-    wire_read_arity(reader, BOND_FIELDS);
+    const uint32_t fields = wire_read_array(reader, UINT32_MAX);
+    if (fields == 1) {
+        ret->end_ms = wire_read_uint(reader, INT64_MAX);
+        wire_reader_require(reader, ret->end_ms != 0);
+        return;
+    }
+    wire_reader_require(reader, fields == BOND_FIELDS);
     ret->session.clock.value = wire_read_uint(reader, UINT64_MAX);
     ret->session.group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     ret->left_us = wire_read_uint(reader, UINT64_MAX);

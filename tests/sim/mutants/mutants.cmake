@@ -466,9 +466,8 @@ mutate(partition/engine/engine_run.c
 
 # life_ends_unchecked [locks.md, K5]
 mutate(partition/kv/kv_vote.c
-  "                    !kv_bond_is_over(&machine->bonds, &state->bond, machine->context.time_us))) {"
-  "                    (!PLANTED(LIFE_ENDS_UNCHECKED) &&
-                     !kv_bond_is_over(&machine->bonds, &state->bond, machine->context.time_us)))) {")
+  "(hidden || kv_bond_is_over("
+  "(hidden || PLANTED(LIFE_ENDS_UNCHECKED) || kv_bond_is_over(")
 
 # life_forward_lost [locks.md, K6]
 mutate(partition/engine/engine_signal.c

@@ -49,7 +49,7 @@ static void random_placement(struct wire_random *random, struct wire_command *co
 static void random_step(struct wire_random *random, bool guard, struct wire_step *ret)
 {
     const uint64_t first = guard ? WIRE_GUARD_EXISTS : WIRE_STEP_GET;
-    const uint64_t last = guard ? WIRE_GUARD_AT_MOST : WIRE_STEP_APPEND;
+    const uint64_t last = guard ? WIRE_GUARD_VERSION : WIRE_STEP_REPLACE;
     *ret = (struct wire_step){.kind =
                                   (enum wire_step_kind)kv_prng_between(&random->prng, first, last)};
     switch (wire_step_operands(ret->kind)) {

@@ -354,8 +354,8 @@ static void the_steps_of_a_txn_are_held_to_their_form(void **state)
     assert_int_equal(decode_steps(1, 0, 1, 2, WIRE_STEP_GET, 0), STATUS_CORRUPT);
     assert_int_equal(decode_steps(1, 0, 1, 2, WIRE_GUARD_EXISTS, 0), STATUS_OK);
     assert_int_equal(decode_steps(0, 1, 1, 2, WIRE_GUARD_EXISTS, 0), STATUS_CORRUPT);
-    assert_int_equal(decode_steps(0, 1, 1, 2, WIRE_STEP_APPEND + 1, 0), STATUS_CORRUPT);
-    assert_int_equal(decode_steps(1, 0, 1, 2, WIRE_GUARD_AT_MOST + 1, 0), STATUS_CORRUPT);
+    assert_int_equal(decode_steps(0, 1, 1, 2, WIRE_STEP_REPLACE + 1, 0), STATUS_CORRUPT);
+    assert_int_equal(decode_steps(1, 0, 1, 2, WIRE_GUARD_VERSION + 1, 0), STATUS_CORRUPT);
 }
 
 static void keys_with_a_verdict_of_their_own_ascend(void **state)
