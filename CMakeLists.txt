@@ -2,7 +2,7 @@ cmake_minimum_required(VERSION 3.22)
 project(kv VERSION 0.1.0 LANGUAGES C)
 
 # Inside of another project (FetchContent, add_subdirectory) this is the client library, kv::kv, and nothing else.
-option(KV_PROGRAMS "build kvd, kvctl, kvbench and the simulator, not only the client library" ${PROJECT_IS_TOP_LEVEL})
+option(KV_PROGRAMS "build kvd, kvctl, kvgate, kvbench and the simulator, not only the client library" ${PROJECT_IS_TOP_LEVEL})
 set(KV_TESTS AUTO CACHE STRING "build the tests: ON, OFF, or AUTO: if cmocka is there")
 option(KV_FUZZ "build the fuzzers (clang)" OFF)
 option(KV_COVERAGE "measure coverage" OFF)
@@ -38,4 +38,4 @@ add_subdirectory(bench)
 add_subdirectory(tests)
 
 # What `make install` builds: all that has an install rule.
-add_custom_target(kv_installed DEPENDS kvd kvctl kvbench kv_shared kv_static)
+add_custom_target(kv_installed DEPENDS kvd kvctl kvgate kvbench kv_shared kv_static)

@@ -6,7 +6,7 @@ SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
-.PHONY: all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
+.PHONY: redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
 
 all: deps ## build everything into build/bin
 	@cmake --preset release >/dev/null
@@ -56,6 +56,9 @@ bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with the released ve
 
 scaling: all ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
 	@bench/scaling.sh $(BUILD)/bin
+
+redis-suite: all ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
+	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 
 compare: all ## beside etcd, ZooKeeper and Redis of Debian, in interleaved rounds (root)
 	@bench/compare.sh $(BUILD)/bin

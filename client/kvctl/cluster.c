@@ -13,6 +13,7 @@
 
 #include "client/kvctl/cluster.h"
 #include "client/kvctl/cluster_file.h"
+#include "client/kvctl/cluster_gate.h"
 #include "client/kvctl/health.h"
 #include "client/kvctl/target.h"
 
@@ -58,6 +59,7 @@ void kvctl_cluster_print_nodes(const struct kvctl_cluster *cluster)
         kvctl_table_add(&table, "%s", kvctl_node_path(&cluster->local, node->node.value, "log"));
     }
     kvctl_table_print(&table, stdout);
+    kvctl_gate_print(&cluster->local);
 }
 
 json_t *kvctl_cluster_nodes_json(const struct kvctl_cluster *cluster)
@@ -91,6 +93,7 @@ static void print_result(const struct kvctl_cluster *cluster, bool with_export)
         json_object_set_new(json, "cluster", json_string(cluster->file.name));
         json_object_set_new(json, "partitions", json_integer(cluster->file.partitions));
         json_object_set_new(json, "nodes", kvctl_cluster_nodes_json(cluster));
+        json_object_set_new(json, "gate", kvctl_gate_json(&cluster->local));
         kvctl_print_json(stdout, json);
         return;
     }
@@ -308,6 +311,7 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
         code = kvctl_cluster_fail_wait(cluster, wait, place);
     }
     if (code == KVCTL_EXIT_OK) {
+        kvctl_gate_ensure(cluster);
         print_result(cluster, true);
     }
     return code;
@@ -329,6 +333,7 @@ static enum kvctl_exit stop_all(struct kvctl_cluster *cluster, uint64_t grace_ms
 {
     const struct kvctl_local *local = &cluster->local;
     const uint64_t end_us = kv_now_us() + grace_ms * 1000;
+    kvctl_gate_stop(cluster);
     for (uint32_t i = 0; i < cluster->file.node_count && grace_ms > 0; i++) {
         const pid_t pid = kvctl_process_of(local, cluster->file.nodes[i].node.value);
         if (pid != 0) {
@@ -426,6 +431,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
                                 json_pack("[s]", taken ? other.text : "no node answered"));
         }
         json_object_set_new(json, "processes", kvctl_cluster_nodes_json(cluster));
+        json_object_set_new(json, "gate", kvctl_gate_json(&cluster->local));
         kvctl_print_json(stdout, json);
     } else {
         kvctl_cluster_print_nodes(cluster);
@@ -470,12 +476,19 @@ enum kvctl_exit kvctl_run_cluster_status(const struct kvctl_command *command,
 
 /* ---- kill, pause, resume, restart ---- */
 
+/* In the place of a node. */
+#define PLACE_OF_GATE KV_NODES_MAX
+
 /* The place of a node that a word names. */
 static enum kvctl_exit place_of(const struct kvctl_cluster *cluster, const char *word,
                                 uint32_t *ret_place)
 {
     uint64_t id = 0;
     const bool number = kvctl_number_parse(word, KV_NODES_MAX, &id);
+    if (strcmp(word, "gate") == 0) {
+        *ret_place = PLACE_OF_GATE;
+        return KVCTL_EXIT_OK;
+    }
     for (uint32_t i = 0; i < cluster->file.node_count && number; i++) {
         if (cluster->file.nodes[i].node.value == id) {
             *ret_place = i;
@@ -522,8 +535,10 @@ enum kvctl_exit kvctl_run_cluster_signal(const struct kvctl_command *command,
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_lock(cluster) : code;
     for (uint32_t i = 0; i < arguments.count && code == KVCTL_EXIT_OK; i++) {
         code = place_of(cluster, arguments.words[i], &place);
-        code = code == KVCTL_EXIT_OK ? signal_node(cluster, cluster->file.nodes[place].node.value)
-                                     : code;
+        code = code != KVCTL_EXIT_OK ? code
+               : place == PLACE_OF_GATE
+                   ? kvctl_gate_act(cluster)
+                   : signal_node(cluster, cluster->file.nodes[place].node.value);
     }
     kvctl_cluster_close(cluster);
     return kvctl_flush(options, code);
@@ -531,6 +546,9 @@ enum kvctl_exit kvctl_run_cluster_signal(const struct kvctl_command *command,
 
 static enum kvctl_exit restart_node(struct kvctl_cluster *cluster, uint32_t place)
 {
+    if (place == PLACE_OF_GATE) {
+        return kvctl_gate_act(cluster);
+    }
     const uint32_t node = cluster->file.nodes[place].node.value;
     bool killed = false;
     if (!kvctl_process_stop(&cluster->local, node, STOP_GRACE_MS, &killed)) {
@@ -564,6 +582,9 @@ enum kvctl_exit kvctl_run_cluster_restart(const struct kvctl_command *command,
     kvctl_cluster_unlock(cluster);
     for (uint32_t i = 0; i < arguments.count && code == KVCTL_EXIT_OK; i++) {
         code = place_of(cluster, arguments.words[i], &place);
+        if (place == PLACE_OF_GATE) {
+            continue;
+        }
         const uint32_t node = cluster->file.nodes[place].node.value;
         const enum kvctl_wait wait =
             kvctl_cluster_wait(cluster, node, kvctl_timeout_ms(options, SERVE_TIMEOUT_MS), &place);

@@ -15,10 +15,10 @@
 #define DATA  "/data?(.restoring)"
 #define STATE DATA "/state/+([0-9])?(.next|.old|.image|.incoming|.backup|.damaged-+([0-9]))"
 
-/* Below node-N. */
+/* Below node-N and gate. */
 static const char *const ours[] = {
     "",
-    "/@(log|pid|pid.new)",
+    "/@(log|pid|pid.new|addresses|addresses.new)",
     DATA,
     DATA "/@(IDENTITY|META|LOCK|PEERS|ALARM)?(.new)",
     DATA "/@(wal|state)",
@@ -73,6 +73,7 @@ enum kvctl_exit kvctl_cluster_remove(const struct kvctl_cluster *cluster)
 {
     struct file_error error = {""};
     struct file_path path;
+    remove_node(cluster, KVCTL_GATE, &error);
     for (uint32_t i = 0; i < cluster->file.node_count; i++) {
         remove_node(cluster, cluster->file.nodes[i].node.value, &error);
     }

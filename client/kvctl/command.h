@@ -37,6 +37,9 @@ const struct kvctl_command *kvctl_command_find(const char *const *words, uint32_
 #define KVCTL_OPTIONS_ALL                                                                          \
     (KVCTL_BIT(OUTPUT) | KVCTL_BIT(QUIET) | KVCTL_BIT(VERBOSE) | KVCTL_BIT(HELP))
 
+/* Read commands from a person until he ends it. */
+enum kvctl_exit kvctl_prompt(const struct kvctl_options *options);
+
 /* The whole of kvctl behind main: parse, check, run. */
 enum kvctl_exit kvctl_main(int argc, char *const *argv);
 
@@ -55,6 +58,8 @@ enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
                                const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_delete(const struct kvctl_command *command,
                                  const struct kvctl_options *options);
+enum kvctl_exit kvctl_run_demo(const struct kvctl_command *command,
+                               const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_pipe(const struct kvctl_command *command,
                                const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_status(const struct kvctl_command *command,

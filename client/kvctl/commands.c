@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/kvctl/command.h"
 #include "client/kvctl/report.h"
@@ -350,7 +351,8 @@ static const struct kvctl_command commands[] = {
      LOCAL | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) | KVCTL_BIT(NAME) |
          KVCTL_BIT(KVD),
      0, kvctl_run_cluster_start, "start a local cluster, make it if there is none",
-     "Real kvd processes on 127.0.0.1. A new cluster gets free ports and D/cluster.yaml; of one "
+     "Real kvd processes on 127.0.0.1, and a kvgate for Redis clients and HTTP, which kill, pause, "
+     "resume and restart know as 'gate'. A new cluster gets free ports and D/cluster.yaml; of one "
      "that exists the nodes that do not run "
      "are started. Waits until every group has a leader, --timeout (15s) at most. With -q only the "
      "export line is printed.\n"
@@ -391,6 +393,11 @@ static const struct kvctl_command commands[] = {
      "at a terminal it asks first, unless --yes or -q; in a script it does not.\n"
      "\n"
      "  kvctl cluster destroy --dir /tmp/kv\n"},
+    {"demo", "", 0, 0, KVCTL_BIT(YES), 0, kvctl_run_demo, "make a cluster and lead through it",
+     "On a cluster of its own, which is removed in the end. At a terminal it waits for Enter "
+     "between the steps, unless --yes.\n"
+     "\n"
+     "  kvctl demo\n"},
     {"version", "", 0, 0, 0, 0, kvctl_run_version, "print the version", ""},
     {"help", "[COMMAND]", 0, 2, 0, 0, kvctl_run_help, "print the commands, or all about one", ""},
     {"completion", "bash", 1, 1, 0, 0, kvctl_run_completion, "print a completion script for bash",
@@ -461,6 +468,11 @@ static enum kvctl_exit run(const struct kvctl_options *options, const char *erro
     }
     if (kvctl_given(options, KVCTL_BIT(VERSION))) {
         return kvctl_run_version(command, options);
+    }
+    if (options->argument_count == 0 &&
+        (options->given & ~(KVCTL_BIT(CLUSTER) | KVCTL_BIT(ENDPOINTS))) == 0 &&
+        isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1) {
+        return kvctl_prompt(options);
     }
     if (options->argument_count == 0) {
         kvctl_help_all(help ? stdout : stderr);

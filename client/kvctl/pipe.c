@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/command.h"
-#include "client/kvctl/operation.h"
+#include "client/kvctl/flight.h"
 #include "client/kvctl/target.h"
 #include "client/kvctl/input.h"
 
@@ -59,124 +59,21 @@ struct pipeline {
     bool has_parked;
 };
 
-/* What an answer needs of its request. */
-struct flight {
-    struct pipeline *pipeline;
-    kv_op_code code;
-    json_t *id, *ignored;
-    /* A scan with a limit takes as many pages as that needs. */
-    uint32_t rows_left;
-    size_t bytes; /* of its rows so far */
-    bool stale_ok;
-    uint64_t deadline_us;
-    struct kv_buffer to;
-    json_t *pages;
-};
-
-static int append_output(const char *data, size_t size, void *context)
+static void on_landed(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
-    kv_buffer_append(context, data, size);
-    return 0;
-}
-
-/* Append an answer line: id first, then the rest. Frees answer. */
-static void answer(struct pipeline *pipeline, json_t *id, json_t *ignored, json_t *rest)
-{
-    json_t *line = json_object();
-    json_object_set(line, "id", id);
-    json_object_update(line, rest);
-    if (ignored != NULL) {
-        json_object_set(line, "ignored", ignored);
-    }
-    json_dump_callback(line, append_output, &pipeline->output, JSON_COMPACT);
-    kv_buffer_append(&pipeline->output, "\n", 1);
-    json_decref(line);
-    json_decref(rest);
-}
-
-static void flight_free(struct flight *flight)
-{
-    json_decref(flight->id);
-    json_decref(flight->ignored);
-    kv_buffer_close(&flight->to);
-    kv_free(flight);
-}
-
-static void on_done(void *context, kv_status status, kv_result *result);
-
-/* False: the scan ends with this page, whose "more" says whether there are rows behind it. */
-static bool ask_next_page(struct flight *flight, const kv_result *page)
-{
-    const uint32_t count = kv_result_count(page);
-    struct kv_buffer from = {0};
-    for (uint32_t i = 0; i < count; i++) {
-        flight->bytes += kv_result_key(page, i).size + kv_result_value(page, i).size;
-    }
-    if (count == 0 || count >= flight->rows_left || !kv_result_more(page) ||
-        flight->bytes >= OUTPUT_BYTES_MAX ||
-        !kvctl_key_after(kv_result_key(page, count - 1), &from)) {
-        return false;
-    }
-    flight->rows_left -= count;
-    const kv_op op = {.code = KV_OP_SCAN,
-                      .from = kv_bytes_of(from.data, from.size),
-                      .to = kv_bytes_of(flight->to.data, flight->to.size),
-                      .limit = flight->rows_left,
-                      .stale_ok = flight->stale_ok,
-                      .deadline_us = flight->deadline_us};
-    const kv_status status = kv_submit(flight->pipeline->client, &op, on_done, flight);
-    kv_buffer_close(&from);
-    return status == KV_OK;
-}
-
-static void on_done(void *context, kv_status status, kv_result *result)
-{
-    struct flight *flight = context;
-    struct pipeline *pipeline = flight->pipeline;
-    json_t *json = kvctl_answer_json(flight->code, status, result, KVCTL_ENCODING_UTF8, true);
-    if (flight->code == KV_OP_SCAN) {
-        flight->pages = json = kvctl_pages_join(flight->pages, json);
-        if (status == KV_OK && ask_next_page(flight, result)) {
-            return;
-        }
-    }
-    if (status == KV_TOO_LARGE && pipeline->client != NULL) {
-        json_object_set_new(
-            json, "text",
-            kvctl_text_json("%s: %s", kv_status_text(status), kv_client_error(pipeline->client)));
-    }
-    if (kvctl_is_write(flight->code) && kv_status_in_doubt(status)) {
-        pipeline->any_in_doubt = true;
-    }
-    answer(pipeline, flight->id, flight->ignored, json);
-    flight_free(flight);
+    struct pipeline *pipeline = context;
+    (void)status;
+    pipeline->any_in_doubt = pipeline->any_in_doubt || in_doubt;
+    kvctl_line_append(&pipeline->output, answer);
 }
 
 /* Submit what is parked. False: the library is busy, and something in flight will make room. */
 static bool submit_parked(struct pipeline *pipeline)
 {
-    struct kvctl_operation *operation = &pipeline->parked;
-    if (operation->timeout_ms > 0 && operation->op.deadline_us == 0) {
-        operation->op.deadline_us = kv_now_us() + (uint64_t)operation->timeout_ms * 1000;
-    }
-    struct flight *flight = kv_alloc(sizeof(*flight));
-    *flight = (struct flight){.pipeline = pipeline,
-                              .code = operation->op.code,
-                              .id = json_incref(operation->id),
-                              .ignored = json_incref(operation->ignored),
-                              .rows_left = operation->op.limit,
-                              .stale_ok = operation->op.stale_ok,
-                              .deadline_us = operation->op.deadline_us};
-    kv_buffer_append(&flight->to, operation->op.to.data, operation->op.to.size);
-    const kv_status status = kv_submit(pipeline->client, &operation->op, on_done, flight);
-    if (status == KV_BUSY && kv_client_outstanding(pipeline->client) > 0) {
-        flight_free(flight);
+    if (!kvctl_flight_start(pipeline->client, &pipeline->parked, on_landed, pipeline)) {
         return false;
     }
-    if (status != KV_OK) {
-        on_done(flight, status, NULL);
-    }
-    kvctl_operation_close(operation);
+    kvctl_operation_close(&pipeline->parked);
     pipeline->has_parked = false;
     return true;
 }
@@ -205,27 +102,17 @@ static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *opera
 
 static void take_line(struct pipeline *pipeline, const char *line, size_t size)
 {
-    const size_t mark = kvctl_input_mark(line, size);
-    line += mark;
-    size -= mark;
-    while (size > 0 && line[size - 1] == '\r') {
-        size--;
-    }
-    size_t blank = 0;
-    while (blank < size && (line[blank] == ' ' || line[blank] == '\t')) {
-        blank++;
-    }
-    if (blank == size) {
+    const kv_slice text = kvctl_line_trim(kv_slice_of(line, size));
+    if (text.size == 0) {
         return;
     }
-    if (kvctl_operation_parse(&pipeline->parked, line, size) &&
+    if (kvctl_operation_parse(&pipeline->parked, (const char *)text.data, text.size) &&
         passes_over(pipeline, &pipeline->parked)) {
         pipeline->has_parked = true;
         return;
     }
     pipeline->any_refused = true;
-    answer(pipeline, pipeline->parked.id, pipeline->parked.ignored,
-           kvctl_bad_request_json(pipeline->parked.error));
+    kvctl_line_append(&pipeline->output, kvctl_flight_refusal(&pipeline->parked));
     kvctl_operation_close(&pipeline->parked);
 }
 
@@ -264,12 +151,11 @@ static void drop_long_line(struct pipeline *pipeline)
         return;
     }
     if (!pipeline->skipping) {
-        char text[64];
-        snprintf(text, sizeof(text), "a line has at most %d bytes", KVCTL_LINE_BYTES_MAX);
-        json_t *id = json_null();
+        struct kvctl_operation line = {0};
+        snprintf(line.error, sizeof(line.error), "a line has at most %d bytes",
+                 KVCTL_LINE_BYTES_MAX);
         pipeline->any_refused = true;
-        answer(pipeline, id, /* ignored */ NULL, kvctl_bad_request_json(text));
-        json_decref(id);
+        kvctl_line_append(&pipeline->output, kvctl_flight_refusal(&line));
         pipeline->skipping = true;
     }
     pipeline->input_start = input->size;

@@ -44,8 +44,12 @@
 const char *kvctl_node_path(const struct kvctl_local *local, uint32_t node, const char *name)
 {
     static char path[PATH_MAX];
-    snprintf(path, sizeof(path), "%s/node-%u%s%s", local->directory, node,
-             name[0] == '\0' ? "" : "/", name);
+    char home[32] = "gate";
+    if (node != KVCTL_GATE) {
+        snprintf(home, sizeof(home), "node-%u", node);
+    }
+    snprintf(path, sizeof(path), "%s/%s%s%s", local->directory, home, name[0] == '\0' ? "" : "/",
+             name);
     return path;
 }
 
@@ -99,6 +103,9 @@ static bool is_ours(const struct kvctl_local *local, uint32_t node, pid_t pid)
     snprintf(config, sizeof(config), "%s/" KVCTL_FILE_NAME, local->directory);
     snprintf(number, sizeof(number), "%u", node);
     const size_t size = read_file(path, words, sizeof(words)); /* empty for a zombie */
+    if (node == KVCTL_GATE) {
+        return has_option(words, size, "--addresses", kvctl_node_path(local, node, "addresses"));
+    }
     return size > 0 && has_option(words, size, "--config", config) &&
            has_option(words, size, "--node", number);
 }
@@ -238,16 +245,42 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
 {
     char config[PATH_MAX];
     char data[PATH_MAX];
-    char log[PATH_MAX];
     char kvd[PATH_MAX];
     char number[16];
-    struct stat status;
     snprintf(kvd, sizeof(kvd), "%s", local->kvd);
     snprintf(config, sizeof(config), "%s/" KVCTL_FILE_NAME, local->directory);
     snprintf(data, sizeof(data), "%s", kvctl_node_path(local, node, "data"));
-    snprintf(log, sizeof(log), "%s", kvctl_node_path(local, node, "log"));
     snprintf(number, sizeof(number), "%u", node);
     char *words[] = {kvd, "--config", config, "--node", number, "--dir", data, NULL};
+    return kvctl_process_start_with(local, node, words, ret_log, error, error_size);
+}
+
+int kvctl_process_run_self(const char *const *words)
+{
+    char *all[KVCTL_ARGUMENTS_MAX + 2] = {"kvctl"};
+    int status = 0;
+    pid_t pid;
+    for (size_t i = 0; words[i] != NULL; i++) {
+        if (i == KVCTL_ARGUMENTS_MAX) {
+            return KVCTL_EXIT_USAGE;
+        }
+        all[i + 1] = (char *)words[i];
+    }
+    fflush(stdout);
+    if (posix_spawn(&pid, "/proc/self/exe", NULL, NULL, all, environ) != 0) {
+        return KVCTL_EXIT_FAILURE;
+    }
+    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    return WIFEXITED(status) ? WEXITSTATUS(status) : KVCTL_EXIT_INTERRUPTED;
+}
+
+pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, char *const *words,
+                               off_t *ret_log, char *error, size_t error_size)
+{
+    char log[PATH_MAX];
+    struct stat status;
+    snprintf(log, sizeof(log), "%s", kvctl_node_path(local, node, "log"));
     const char *home = kvctl_node_path(local, node, "");
     if (mkdir(home, 0755) != 0 && errno != EEXIST) {
         snprintf(error, error_size, "cannot make %s: %s", home, strerror(errno));
@@ -257,7 +290,7 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
     pid_t pid;
     const int failure = spawn(words, log, &pid);
     if (failure != 0) {
-        snprintf(error, error_size, "cannot start node %u (%s, log %s): %s", node, kvd, log,
+        snprintf(error, error_size, "cannot start node %u (%s, log %s): %s", node, words[0], log,
                  strerror(failure));
         return 0;
     }

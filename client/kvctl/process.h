@@ -5,6 +5,7 @@
  *   D/node-N/pid      the process of node N, as kvctl started it last
  *   D/node-N/log      its stdout and stderr, appended
  *   D/node-N/data     what kvd keeps
+ *   D/gate            pid, log and addresses of its kvgate
  *
  * A pid file is only a hint: a process is ours if its command line has our "--config
  * D/cluster.yaml --node N". Nothing else is ever signalled. */
@@ -18,6 +19,9 @@
 
 /* Bytes of the directory; what is appended to it still fits PATH_MAX. */
 #define KVCTL_DIRECTORY_BYTES_MAX 3072
+
+/* In the place of a node: the gate, which is ours by "--addresses D/gate/addresses". */
+#define KVCTL_GATE 0
 
 enum kvctl_process_state {
     KVCTL_PROCESS_DOWN,
@@ -46,6 +50,13 @@ bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, s
  * (error says why). *ret_log is the size of its log before. */
 pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t *ret_log,
                           char *error, size_t error_size);
+
+/* The same with this command line. */
+pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, char *const *words,
+                               off_t *ret_log, char *error, size_t error_size);
+
+/* Run kvctl with these words behind its name, up to a NULL, on our terminal, and wait. Returns its exit code. */
+int kvctl_process_run_self(const char *const *words);
 
 /* Make the data of a node from a backup; waits for it. False: error says why not. `clock`: kvd's --clock. */
 bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node, const char *file,

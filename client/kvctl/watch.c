@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/kvctl/change.h"
 #include "client/kvctl/command.h"
 #include "client/kvctl/request.h"
 #include "client/kvctl/target.h"
@@ -16,86 +17,25 @@
 /* A partition that has not answered for so long is told of: a dead node and an election take less. */
 #define WATCH_SILENCE_MS 5000
 
-/* "1:10,2:20" as positions. False: it has another form. */
-static bool parse_positions(const char *text, kv_watch_position *ret, uint32_t *ret_count)
-{
-    *ret_count = 0;
-    while (*text != '\0') {
-        char group[24], index[24];
-        int size = 0;
-        uint64_t numbers[2];
-        if (*ret_count == KV_GROUPS_MAX ||
-            sscanf(text, "%23[0-9]:%23[0-9]%n", group, index, &size) != 2 ||
-            !kvctl_number_parse(group, KV_GROUPS_MAX - 1, &numbers[0]) || numbers[0] == 0 ||
-            !kvctl_number_parse(index, UINT64_MAX, &numbers[1])) {
-            return false;
-        }
-        ret[(*ret_count)++] = (kv_watch_position){(uint32_t)numbers[0], numbers[1]};
-        text += size;
-        if (*text == ',' && text[1] != '\0') {
-            text++;
-        } else if (*text != '\0') {
-            return false;
-        }
-    }
-    return *ret_count > 0;
-}
-
-static json_t *event_json(const char *event)
-{
-    json_t *json = json_object();
-    json_object_set_new(json, "schema", json_integer(KVCTL_JSON_SCHEMA));
-    json_object_set_new(json, "event", json_string(event));
-    return json;
-}
-
 /* Where to go on, as --from takes it. */
 static void tell_positions(const struct kvctl_options *options, const kv_watch *watch,
                            const char *event)
 {
-    kv_watch_position positions[KV_GROUPS_MAX];
-    struct kv_buffer text = {0};
-    const uint32_t count = kv_watch_positions(watch, positions, KV_GROUPS_MAX);
-    for (uint32_t i = 0; i < count; i++) {
-        char position[64];
-        const int size = snprintf(position, sizeof position, "%s%u:%llu", i == 0 ? "" : ",",
-                                  positions[i].group, (unsigned long long)positions[i].index);
-        kv_buffer_append(&text, position, (size_t)size);
-    }
-    kv_buffer_append(&text, "", 1);
+    json_t *positions = kvctl_positions_json(watch);
     if (options->output == KVCTL_OUTPUT_JSON) {
-        json_t *json = event_json(event);
-        json_object_set_new(json, "positions", json_string((const char *)text.data));
+        json_t *json = kvctl_event_json(event);
+        json_object_set(json, "positions", positions);
         kvctl_print_json(stdout, json);
     } else {
-        kvctl_note(options, "watch: %s; --from %s", event, (const char *)text.data);
+        kvctl_note(options, "watch: %s; --from %s", event, json_string_value(positions));
     }
-    kv_buffer_close(&text);
-}
-
-static void print_json(const struct kvctl_options *options, const kv_change *change)
-{
-    const bool gap = change->kind == KV_CHANGE_GAP;
-    json_t *json = event_json(gap ? "gap" : change->kind == KV_CHANGE_PUT ? "put" : "deleted");
-    json_object_set_new(json, "group", json_integer(change->group));
-    json_object_set_new(json, "index", json_integer((json_int_t)change->index));
-    if (gap) {
-        json_object_set_new(json, "first", json_integer((json_int_t)change->first));
-    } else {
-        json_object_set_new(json, "key", kvctl_bytes_json(options->encoding, change->key));
-        json_object_set_new(json, "version", json_integer((json_int_t)change->version));
-        json_object_set_new(json, "version_group", json_integer(change->version_group));
-    }
-    if (change->kind == KV_CHANGE_PUT) {
-        json_object_set_new(json, "value", kvctl_bytes_json(options->encoding, change->value));
-    }
-    kvctl_print_json(stdout, json);
+    json_decref(positions);
 }
 
 static void print_change(const struct kvctl_options *options, const kv_change *change)
 {
     if (options->output == KVCTL_OUTPUT_JSON) {
-        print_json(options, change);
+        kvctl_print_json(stdout, kvctl_change_json(options->encoding, change));
         return;
     }
     if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
@@ -128,7 +68,7 @@ static void tell_silence(const struct kvctl_options *options, const kv_watch *wa
         }
         *told ^= UINT64_C(1) << group;
         if (options->output == KVCTL_OUTPUT_JSON) {
-            json_t *json = event_json(silent ? "silent" : "back");
+            json_t *json = kvctl_event_json(silent ? "silent" : "back");
             json_object_set_new(json, "group", json_integer(group));
             kvctl_print_json(stderr, json);
         }
@@ -180,7 +120,7 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     struct kv_buffer prefix = {0};
     kv_client *client = NULL;
     kv_watch *watch = NULL;
-    if (options->from != NULL && !parse_positions(options->from, positions, &count)) {
+    if (options->from != NULL && !kvctl_positions_parse(options->from, positions, &count)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "watch: --from takes GROUP:INDEX,..., as in 1:2048,2:4096, not '%s'",
                           options->from);

@@ -31,9 +31,14 @@ for bin in "$KV_BIN" "$old" "$KV_BIN"; do
     expect 0 status_is '.level == 2 and .id == null'
 done
 
+say "a key gets no end that a node which goes back could not read"
+gate=(redis-cli -u "redis://$(kvctl cluster status -o json | jq -r .gate.redis)")
+has "below the level" TRYAGAIN "$("${gate[@]}" setex ending 1000 v)"
+
 say "nobody holds the level any more"
 roll "$KV_BIN"
 await 20 status_is '.level > 2 and .level == .nodes[0].level_max and .id != null'
+same "at the level" OK "$("${gate[@]}" setex ending 1000 v)"
 touch "$work/stop"
 wait "$banker"
 ended=$?

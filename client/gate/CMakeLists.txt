@@ -1,0 +1,38 @@
+pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
+find_library(KV_EV_LIBRARY ev REQUIRED)
+
+# The protocol and its commands: no I/O, no clock, no client.
+kv_library(gate_redis
+  redis/call.c redis/collections.c redis/hashes.c redis/keys.c redis/lcs.c redis/lists.c redis/messages.c redis/pattern.c redis/reply.c
+  redis/request.c redis/sets.c redis/sorted.c redis/strings.c redis/value.c redis/view.c
+  LIBS kv_base kv_wire m)
+
+# The program serves its own description.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS http/openapi.json)
+file(READ http/openapi.json openapi HEX)
+string(REGEX REPLACE "(..)" "0x\\1," openapi "${openapi}")
+file(GENERATE OUTPUT openapi.inc CONTENT "${openapi}\n")
+
+kv_library(gate_doors
+  account.c address.c zeromq.c
+  batch/bundle.c batch/direct.c batch/queue.c batch/round.c batch/task.c
+  door/channels.c door/connection.c door/door.c door/errands.c door/greeting.c door/keyspace.c door/server.c door/session.c
+  http/http.c http/http_exchange.c http/http_keys.c http/http_lines.c
+  LIBS gate_redis kvctl_commands kv_client PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
+target_compile_definitions(gate_doors PUBLIC GATE_VERSION="${PROJECT_VERSION}")
+target_include_directories(gate_doors PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+
+kv_program(kvgate main.c LIBS gate_doors)
+install(TARGETS kvgate RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+
+set(tests ${PROJECT_SOURCE_DIR}/tests)
+kv_test(unit gate_redis ${tests}/unit/gate/test_redis.c LIBS gate_redis)
+kv_fuzzer(redis ${tests}/fuzz/fuzz_redis.c LIBS gate_redis)
+kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
+if(KV_TESTS)
+  # Debian's Python, which has Debian's clients.
+  foreach(test redis same_as_redis faults http zeromq habits)
+    add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
+    set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+  endforeach()
+endif()

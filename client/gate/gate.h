@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* gate: what the doors of kvgate share (docs/gate.md). It keeps nothing that a kill could lose.
+ *
+ *   redis/    the Redis protocol and its commands, pure
+ *   batch/    runs those commands on the store
+ *   door/     connections of the Redis protocol, on the main thread
+ *   http/     HTTP, a thread for each connection
+ *   zeromq.c  JSON over ZeroMQ, on a thread of its own */
+#ifndef CLIENT_GATE_GATE_H
+#define CLIENT_GATE_GATE_H
+
+#include <stdatomic.h>
+#include <time.h>
+
+#include "client/lib/kv.h"
+#include "multicast/base/bytes.h"
+
+/* Set before the first door opens; any thread reads it. */
+struct gate {
+    const char *endpoints;
+    const char *cluster;            /* its name; NULL: any */
+    uint64_t timeout_ms;            /* of an operation */
+    const char *origin;             /* whose pages may use the HTTP door; NULL: none */
+    struct gate_account *anonymous; /* of those who give no name */
+    atomic_bool stopping;
+};
+
+/* How often a thread that waits looks at `stopping`. */
+#define GATE_LOOK_MS 100
+
+static inline kv_bytes gate_bytes(kv_slice slice)
+{
+    return kv_bytes_of(slice.data, slice.size);
+}
+
+static inline kv_slice gate_slice(kv_bytes bytes)
+{
+    return kv_slice_of(bytes.data, bytes.size);
+}
+
+static inline int64_t gate_unix_us(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
+
+#endif

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* http_lines: the routes whose requests and answers are those of kvctl pipe and kvctl watch. */
+#include <string.h>
+
+#include "client/gate/http/http_internal.h"
+#include "client/kvctl/change.h"
+#include "client/kvctl/input.h"
+
+/* Of one pipe: their answers are held until the reader takes them. No line begins while so many bytes of them are. */
+#define PIPE_OUTSTANDING_MAX 64
+#define OUTPUT_BYTES_MAX     (64 * 1024)
+
+/* A quiet watch says where it is: proxies keep the connection, and a watcher that has gone is noticed. */
+#define WATCH_QUIET_MS 5000
+
+/* With a client that has nothing in flight, and so is not busy. */
+static void execute(struct http_request *request, struct kvctl_operation *operation,
+                    kvctl_landed landed)
+{
+    (void)kvctl_flight_start(request->client, operation, landed, request);
+    while (!request->answered) {
+        (void)kv_client_run(request->client, -1);
+    }
+}
+
+/* ---- /v1/keys ---- */
+
+/* "next" is the `from` of the next page, percent-encoded. */
+static void on_listed(void *request, kv_status status, bool in_doubt, json_t *answer)
+{
+    const json_t *rows = json_object_get(answer, "result");
+    const json_t *last = json_array_get(json_array_get(rows, json_array_size(rows) - 1), 0);
+    const json_t *text = json_is_string(last) ? last : json_object_get(last, "hex");
+    struct kv_buffer key = {0}, next = {0}, encoded = {0};
+    const char *error;
+    if (json_is_true(json_object_get(answer, "more")) &&
+        kvctl_decode(text == last ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
+                     kv_bytes_of(json_string_value(text), json_string_length(text)), &key,
+                     &error) &&
+        kvctl_key_after(kv_bytes_of(key.data, key.size), &next)) {
+        for (size_t i = 0; i < next.size; i++) {
+            kv_buffer_append(&encoded, "%", 1);
+            kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next.data + i, 1), &encoded);
+        }
+        json_object_set_new(answer, "next", json_stringn((const char *)encoded.data, encoded.size));
+    }
+    kv_buffer_close(&key);
+    kv_buffer_close(&next);
+    kv_buffer_close(&encoded);
+    http_send_answer(request, status, in_doubt, answer);
+}
+
+void http_on_list(struct http_request *request)
+{
+    enum { PREFIX, PREFIX_END, FROM, TO, LIMIT, TEXTS };
+    struct kv_buffer texts[TEXTS] = {0};
+    uint64_t limit = 0;
+    (void)http_parameter(request, "prefix", &texts[PREFIX]);
+    (void)http_parameter(request, "from", &texts[FROM]);
+    (void)http_parameter(request, "to", &texts[TO]);
+    const kv_slice prefix = kv_buffer_slice(&texts[PREFIX]), from = kv_buffer_slice(&texts[FROM]);
+    kvctl_prefix_end(gate_bytes(prefix), &texts[PREFIX_END]);
+    const kv_slice end = kv_buffer_slice(&texts[PREFIX_END]), to = kv_buffer_slice(&texts[TO]);
+    if (http_parameter(request, "limit", &texts[LIMIT]) &&
+        (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
+        http_send_bad(request, "limit is a number of rows, from 1 on");
+    } else {
+        const kv_op op = {
+            .code = KV_OP_SCAN,
+            .from = gate_bytes(kv_slice_compare(from, prefix) > 0 ? from : prefix),
+            .to = gate_bytes(end.size == 0 || (to.size > 0 && kv_slice_compare(to, end) < 0) ? to
+                                                                                             : end),
+            .limit = (uint32_t)limit};
+        execute(request, &(struct kvctl_operation){.op = op}, on_listed);
+    }
+    for (int i = 0; i < TEXTS; i++) {
+        kv_buffer_close(&texts[i]);
+    }
+}
+
+/* ---- /v1/txn and /v1/pipe ---- */
+
+/* Make the body UTF-8. False: it has its response. */
+static bool decode_body(struct http_request *request)
+{
+    return kvctl_input_whole(&request->body) == NULL ||
+           http_send_bad(request, "the body is not in the encoding in which it begins");
+}
+
+void http_on_txn(struct http_request *request)
+{
+    struct kvctl_operation operation = {0};
+    if (!decode_body(request)) {
+        return;
+    }
+    const kv_slice text = kvctl_line_trim(kv_buffer_slice(&request->body));
+    if (!kvctl_operation_parse_as(&operation, "txn", (const char *)text.data, text.size)) {
+        http_send(request, MHD_HTTP_BAD_REQUEST, http_json(kvctl_flight_refusal(&operation)));
+    } else if (operation.op.code != KV_OP_TXN ||
+               operation.ignored != NULL) { /* with "gaurds" it would run unguarded */
+        http_send_bad(request, "a transaction has \"guards\", \"ops\" and \"else\", and this one "
+                               "has an unknown field or another \"op\"");
+    } else {
+        execute(request, &operation, http_send_answer);
+    }
+    kvctl_operation_close(&operation);
+}
+
+static void on_line_landed(void *request, kv_status status, bool in_doubt, json_t *answer)
+{
+    (void)status, (void)in_doubt;
+    kvctl_line_append(&((struct http_request *)request)->output, answer);
+}
+
+static void take_line(struct http_request *request)
+{
+    struct kvctl_operation operation = {0};
+    const uint8_t *at = request->body.data + request->body_taken;
+    const size_t left = request->body.size - request->body_taken;
+    const uint8_t *end = memchr(at, '\n', left);
+    const size_t size = end == NULL ? left : (size_t)(end - at);
+    const kv_slice line = kvctl_line_trim(kv_slice_of(at, size));
+    request->body_taken += size + 1;
+    if (line.size == 0) {
+        return;
+    }
+    if (kvctl_operation_parse(&operation, (const char *)line.data, line.size)) {
+        while (!kvctl_flight_start(request->client, &operation, on_line_landed, request)) {
+            (void)kv_client_run(request->client, -1);
+        }
+    } else {
+        kvctl_line_append(&request->output, kvctl_flight_refusal(&operation));
+    }
+    kvctl_operation_close(&operation);
+}
+
+static bool more_answers(struct http_request *request)
+{
+    while (request->body_taken < request->body.size && request->output.size < OUTPUT_BYTES_MAX &&
+           kv_client_outstanding(request->client) < PIPE_OUTSTANDING_MAX) {
+        take_line(request);
+    }
+    if (kv_client_outstanding(request->client) == 0) {
+        return request->output.size > 0;
+    }
+    (void)kv_client_run(request->client, GATE_LOOK_MS);
+    return true;
+}
+
+void http_on_pipe(struct http_request *request)
+{
+    if (decode_body(request)) {
+        http_send_stream(request, "application/x-ndjson", more_answers);
+    }
+}
+
+/* ---- /v1/watch ---- */
+
+static void add_text(struct http_request *request, const char *text)
+{
+    kv_buffer_append(&request->output, text, strlen(text));
+}
+
+/* Without data it only moves the id that a browser resumes with. */
+static void add_event(struct http_request *request, json_t *data)
+{
+    json_t *positions = kvctl_positions_json(request->watch);
+    add_text(request, "id: ");
+    add_text(request, json_string_value(positions));
+    add_text(request, data == NULL ? "\n" : "\ndata: ");
+    if (data != NULL) {
+        kvctl_line_append(&request->output, data);
+    }
+    add_text(request, "\n");
+    json_decref(positions);
+}
+
+static bool more_events(struct http_request *request)
+{
+    kv_change change;
+    bool changed = false;
+    for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->stopping;
+         ms += GATE_LOOK_MS) {
+        changed = kv_watch_next(request->watch, GATE_LOOK_MS, &change);
+    }
+    add_event(request, changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : NULL);
+    return !kv_client_is_out_of_memory(request->client);
+}
+
+void http_on_watch(struct http_request *request)
+{
+    struct kv_buffer prefix = {0}, from = {0};
+    kv_watch_position positions[KV_GROUPS_MAX];
+    uint32_t count = 0;
+    const char *last = http_header(request, "Last-Event-ID");
+    last = last == NULL && http_parameter(request, "from", &from) ? (const char *)from.data : last;
+    (void)http_parameter(request, "prefix", &prefix);
+    if (last != NULL && !kvctl_positions_parse(last, positions, &count)) {
+        http_send_bad(request,
+                      "Last-Event-ID and from are the id of an event, as in 1:2048,2:4096");
+    } else {
+        const kv_status status =
+            kv_watch_open(request->client, kv_bytes_of(prefix.data, prefix.size), positions, count,
+                          request->gate->timeout_ms, &request->watch);
+        if (status == KV_OK) {
+            add_event(request, /* data */ NULL);
+            http_send_stream(request, "text/event-stream", more_events);
+        } else {
+            http_send_failure(request, status, /* wrote */ false);
+        }
+    }
+    kv_buffer_close(&prefix);
+    kv_buffer_close(&from);
+}

@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kvgate: reads its options, opens its doors, and runs the loop until it is told to end. */
+#include <getopt.h>
+#include <jansson.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "client/endpoints/endpoints.h"
+#include "client/gate/account.h"
+#include "client/gate/address.h"
+#include "client/gate/door/door.h"
+#include "client/gate/http/http.h"
+#include "client/gate/zeromq.h"
+#include "client/kvctl/options.h"
+#include "multicast/file/file.h"
+
+#define EXIT_USAGE 2
+
+/* Between two looks at the file of --addresses. */
+#define ORPHAN_LOOK_S 1
+
+/* X(NAME, "name", "ARGUMENT", "help"); the doors come first. */
+#define OPTION_MAP(X)                                                                              \
+    X(REDIS, "redis", "HOST:PORT", "serve the Redis protocol; port 0: any")                        \
+    X(HTTP, "http", "HOST:PORT", "serve HTTP")                                                     \
+    X(ZEROMQ, "zeromq", "ADDRESS", "serve ZeroMQ programs at tcp://HOST:PORT")                     \
+    X(CLUSTER, "cluster", "PATH", "cluster file or directory; $KV_CLUSTER, ./kv-cluster")          \
+    X(ENDPOINTS, "endpoints", "LIST", "nodes, as host:port,host:port; $KV_ENDPOINTS")              \
+    X(TIMEOUT, "timeout", "TIME", "of an operation; default: 5s")                                  \
+    X(ORIGIN, "allow-origin", "ORIGIN", "whose pages may use HTTP, as https://example.org")        \
+    X(ADDRESSES, "addresses", "FILE", "write the addresses there; end when it is removed")
+
+enum option_name {
+#define X(NAME, name, argument, help) OPTION_##NAME,
+    OPTION_MAP(X)
+#undef X
+        OPTIONS,
+    DOORS = OPTION_ZEROMQ + 1
+};
+
+static const struct option names[] = {
+#define X(NAME, name, argument, help) {name, required_argument, NULL, OPTION_##NAME},
+    OPTION_MAP(X)
+#undef X
+        {"help", no_argument, NULL, 'h'},
+    {"version", no_argument, NULL, 'V'},
+    {0},
+};
+
+struct program {
+    const char *options[OPTIONS]; /* NULL: not given */
+    struct kv_endpoints endpoints;
+    struct gate gate;
+    int listeners[DOORS];
+    struct kv_buffer addresses; /* a line for each door */
+    struct door *redis;
+    struct http *http;
+    struct zeromq_door *zeromq;
+};
+
+static _Noreturn void fail(int code, const char *what, const char *why)
+{
+    fprintf(stderr, "kvgate: %s: %s\n", what, why);
+    exit(code);
+}
+
+static void print_help(void)
+{
+    puts("usage: kvgate [OPTION]...\n\n"
+         "Serves a cluster to Redis clients, over HTTP, and to ZeroMQ programs. It keeps no data.\n"
+         "Without a door: --redis 127.0.0.1:6379 --http 127.0.0.1:7380.\n");
+#define X(NAME, name, argument, help) printf("  --%-22s %s\n", name " " argument, help);
+    OPTION_MAP(X)
+#undef X
+    puts("\nExit codes: 0 ended by a signal, 1 a door could not be opened, 2 wrong usage.");
+}
+
+static void read_options(struct program *program, int argc, char **argv)
+{
+    const char **options = program->options;
+    int option;
+    while ((option = getopt_long(argc, argv, "h", names, NULL)) >= 0 && option < OPTIONS) {
+        options[option] = optarg;
+    }
+    if (option == 'h') {
+        print_help();
+        exit(EXIT_SUCCESS);
+    }
+    if (option == 'V') {
+        puts("kvgate " GATE_VERSION);
+        exit(EXIT_SUCCESS);
+    }
+    if (option >= 0 || optind < argc) {
+        fail(EXIT_USAGE, "wrong usage", "see kvgate --help");
+    }
+    if (options[OPTION_REDIS] == NULL && options[OPTION_HTTP] == NULL &&
+        options[OPTION_ZEROMQ] == NULL) {
+        options[OPTION_REDIS] = "127.0.0.1:6379";
+        options[OPTION_HTTP] = "127.0.0.1:7380";
+    }
+}
+
+static void make_gate(struct program *program)
+{
+    const char **options = program->options;
+    const struct kv_endpoints_options where = {.list = options[OPTION_ENDPOINTS],
+                                               .path = options[OPTION_CLUSTER]};
+    struct gate *gate = &program->gate;
+    struct kv_endpoints_error error;
+    if (!kvctl_time_parse(options[OPTION_TIMEOUT] == NULL ? "5s" : options[OPTION_TIMEOUT],
+                          &gate->timeout_ms)) {
+        fail(EXIT_USAGE, "--timeout", "must be a time with its unit, as in 500ms or 5s");
+    }
+    gate->origin = options[OPTION_ORIGIN];
+    const char *host = gate->origin == NULL ? NULL : strstr(gate->origin, "://");
+    if (gate->origin != NULL && (host == NULL || strpbrk(host + strlen("://"), "/* ") != NULL)) {
+        fail(EXIT_USAGE, "--allow-origin",
+             "must be one origin without a path, as in http://localhost:3000");
+    }
+    if (kv_endpoints_find(&where, &program->endpoints, &error) != STATUS_OK) {
+        fail(EXIT_USAGE, "no cluster", error.text);
+    }
+    gate->endpoints = program->endpoints.list;
+    gate->cluster = program->endpoints.cluster;
+    gate->anonymous = gate_account_new(gate);
+}
+
+static void listen_at_doors(struct program *program)
+{
+    const char *const schemes[DOORS] = {"", "http://", "tcp://"};
+    for (int door = 0; door < DOORS; door++) {
+        const char *given = program->options[door], *error;
+        const size_t scheme = strlen(schemes[door]);
+        char address[GATE_ADDRESS_BYTES], line[2 * GATE_ADDRESS_BYTES];
+        if (given == NULL) {
+            continue;
+        }
+        program->listeners[door] =
+            gate_listen(strncmp(given, schemes[door], scheme) == 0 ? given + scheme : given,
+                        /* anywhere */ false, &error);
+        if (program->listeners[door] < 0) {
+            fail(EXIT_FAILURE, given, error);
+        }
+        gate_address_of(program->listeners[door], /* peer */ false, address);
+        snprintf(line, sizeof line, "%s %s%s\n", names[door].name, schemes[door], address);
+        kv_buffer_append(&program->addresses, line, strlen(line));
+    }
+}
+
+/* Their threads take no signals, so no call of theirs is interrupted. */
+static void open_doors(struct program *program, struct ev_loop *loop)
+{
+    const char **options = program->options;
+    struct gate *gate = &program->gate;
+    sigset_t ending;
+    sigemptyset(&ending);
+    sigaddset(&ending, SIGINT);
+    sigaddset(&ending, SIGTERM);
+    pthread_sigmask(SIG_BLOCK, &ending, NULL);
+    if (options[OPTION_REDIS] != NULL) {
+        program->redis = door_new(gate, loop, program->listeners[OPTION_REDIS]);
+    }
+    if (options[OPTION_HTTP] != NULL &&
+        (program->http = http_new(gate, program->listeners[OPTION_HTTP])) == NULL) {
+        fail(EXIT_FAILURE, "--http", "libmicrohttpd does not start");
+    }
+    if (options[OPTION_ZEROMQ] != NULL &&
+        (program->zeromq = zeromq_door_new(gate, program->listeners[OPTION_ZEROMQ])) == NULL) {
+        fail(EXIT_FAILURE, "--zeromq", "libzmq does not start");
+    }
+    pthread_sigmask(SIG_UNBLOCK, &ending, NULL);
+}
+
+static void signal_cb(struct ev_loop *loop, ev_signal *signal, int events)
+{
+    (void)signal, (void)events;
+    ev_break(loop, EVBREAK_ALL);
+}
+
+/* The directory of a local cluster may be removed by somebody who knows nothing of gates. */
+static void orphan_cb(struct ev_loop *loop, ev_timer *look, int events)
+{
+    (void)events;
+    if (access(look->data, F_OK) != 0) {
+        ev_break(loop, EVBREAK_ALL);
+    }
+}
+
+static void serve(struct program *program, struct ev_loop *loop)
+{
+    const char *file = program->options[OPTION_ADDRESSES];
+    struct file_error error;
+    ev_signal interrupt, terminate;
+    ev_timer look = {.data = (void *)file};
+    ev_signal_init(&interrupt, signal_cb, SIGINT);
+    ev_signal_init(&terminate, signal_cb, SIGTERM);
+    ev_timer_init(&look, orphan_cb, ORPHAN_LOOK_S, ORPHAN_LOOK_S);
+    ev_signal_start(loop, &interrupt);
+    ev_signal_start(loop, &terminate);
+    if (file != NULL) {
+        if (file_publish(file, kv_buffer_slice(&program->addresses), &error) != STATUS_OK) {
+            fail(EXIT_FAILURE, "--addresses", error.text);
+        }
+        ev_timer_start(loop, &look);
+    }
+    fwrite(program->addresses.data, 1, program->addresses.size, stdout);
+    fflush(stdout);
+    ev_run(loop, 0);
+    ev_timer_stop(loop, &look);
+    ev_signal_stop(loop, &interrupt);
+    ev_signal_stop(loop, &terminate);
+}
+
+int main(int argc, char **argv)
+{
+    static struct program program;
+    struct rlimit descriptors;
+    read_options(&program, argc, argv);
+    make_gate(&program);
+    if (getrlimit(RLIMIT_NOFILE, &descriptors) ==
+        0) { /* the usual 1024 are for programs that use select */
+        descriptors.rlim_cur = descriptors.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &descriptors);
+    }
+    signal(SIGPIPE, SIG_IGN);
+    json_object_seed(0); /* before there are threads */
+    struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
+    if (loop == NULL) {
+        fail(EXIT_FAILURE, "libev", "does not start");
+    }
+    listen_at_doors(&program);
+    open_doors(&program, loop);
+    serve(&program, loop);
+    program.gate.stopping = true;
+    door_destroy(&program.redis);
+    http_destroy(&program.http);
+    zeromq_door_destroy(&program.zeromq);
+    gate_account_destroy(&program.gate.anonymous);
+    kv_endpoints_close(&program.endpoints);
+    kv_buffer_close(&program.addresses);
+    ev_loop_destroy(loop);
+    return EXIT_SUCCESS;
+}

@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* prompt: kvctl without a command, at a terminal. Each line runs as a kvctl of its own, so it does exactly what it does in a shell, and an
+ * interrupt ends only that. */
+#include <errno.h>
+#include <histedit.h>
+#include <limits.h>
+#include <locale.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/kvctl/command.h"
+#include "client/kvctl/operation.h"
+#include "client/kvctl/process.h"
+#include "client/kvctl/shown.h"
+#include "client/kvctl/target.h"
+
+#define HISTORY_LINES_MAX 1000
+
+/* Offered at a tab: a screenful, and no longer waited for than a person would. */
+#define OFFERS_MAX       64
+#define OFFER_BYTES_MAX  (KV_KEY_BYTES_MAX + 1)
+#define OFFER_TIMEOUT_MS 1000
+
+struct prompt {
+    Tokenizer *tokenizer;
+    const char **words; /* of the line */
+    int count, at;      /* the cursor is in word `at`, which may be a new one */
+    const char *typed;  /* of that word */
+    char offers[OFFERS_MAX][OFFER_BYTES_MAX];
+    int offer_count;
+    bool offers_cut; /* there are more */
+};
+
+static struct prompt *read_words(EditLine *editor)
+{
+    struct prompt *prompt = NULL;
+    int offset = 0;
+    el_get(editor, EL_CLIENTDATA, &prompt);
+    tok_reset(prompt->tokenizer);
+    if (tok_line(prompt->tokenizer, el_line(editor), &prompt->count, &prompt->words, &prompt->at,
+                 &offset) != 0) {
+        prompt->count = prompt->at = 0;
+    }
+    prompt->typed = prompt->at < prompt->count ? prompt->words[prompt->at] : "";
+    return prompt;
+}
+
+static const char *prompt_cb(EditLine *editor)
+{
+    (void)editor;
+    return "kv> ";
+}
+
+/* At the right edge: the arguments of the command. */
+static const char *hint_cb(EditLine *editor)
+{
+    const struct prompt *prompt = read_words(editor);
+    const struct kvctl_command *command =
+        prompt->count == 0 ? NULL : kvctl_command_find(prompt->words, (uint32_t)prompt->count);
+    return command == NULL ? "" : command->arguments;
+}
+
+/* Other characters do not draw the line anew. */
+static unsigned char space_cb(EditLine *editor, int key)
+{
+    (void)key;
+    el_insertstr(editor, " ");
+    return CC_REFRESH;
+}
+
+/* ---- Completion ---- */
+
+static void offer(struct prompt *prompt, const char *front, const char *text, size_t size)
+{
+    if (prompt->offer_count == OFFERS_MAX) {
+        prompt->offers_cut = true;
+        return;
+    }
+    char *word = prompt->offers[prompt->offer_count];
+    snprintf(word, OFFER_BYTES_MAX, "%s%.*s", front, (int)size, text);
+    bool wanted = strncmp(word, prompt->typed, strlen(prompt->typed)) == 0;
+    for (int i = 0; i < prompt->offer_count; i++) {
+        wanted = wanted && strcmp(prompt->offers[i], word) != 0;
+    }
+    prompt->offer_count += wanted;
+}
+
+static void offer_commands(struct prompt *prompt)
+{
+    uint32_t count;
+    const struct kvctl_command *commands = kvctl_commands(&count);
+    for (uint32_t i = 0; i < count; i++) {
+        const char *name = commands[i].name;
+        const size_t first = strcspn(name, " ");
+        if (prompt->at == 0) {
+            offer(prompt, "", name, first);
+        } else if (prompt->at == 1 && name[first] == ' ' &&
+                   strncmp(name, prompt->words[0], first) == 0) {
+            offer(prompt, "", name + first + 1, strlen(name + first + 1));
+        }
+    }
+}
+
+/* Those that can be typed. */
+static void offer_keys(struct prompt *prompt)
+{
+    const struct kvctl_options silent = {.given = KVCTL_BIT(QUIET), .timeout_ms = OFFER_TIMEOUT_MS};
+    kv_op op = {
+        .code = KV_OP_KEYS, .from = {prompt->typed, strlen(prompt->typed)}, .limit = OFFERS_MAX};
+    struct kv_buffer text = {0};
+    kv_client *client = NULL;
+    kv_result *page = NULL;
+    kvctl_prefix_end(op.from, &text);
+    op.to = kv_bytes_of(text.data, text.size);
+    if (kvctl_connect_any(&silent, &client) == KVCTL_EXIT_OK) {
+        (void)kvctl_execute(&client, &op, &page);
+    }
+    for (uint32_t row = 0; row < kv_result_count(page); row++) {
+        const kv_bytes key = kv_result_key(page, row);
+        kv_buffer_clear(&text);
+        kvctl_show(KVCTL_SHOWN_LINE, key, &text);
+        if (text.size == key.size) {
+            offer(prompt, "", key.data, key.size);
+        }
+    }
+    prompt->offers_cut = kv_result_more(page);
+    kv_result_free(page);
+    kv_client_close(&client);
+    kv_buffer_close(&text);
+}
+
+/* Insert what all offers begin with; returns whether that was anything. */
+static bool insert_common(EditLine *editor, const struct prompt *prompt)
+{
+    const char *first = prompt->offers[0];
+    char text[2 * OFFER_BYTES_MAX + 1] = "", *end = text;
+    size_t common = prompt->offers_cut ? 0 : strlen(first);
+    for (int i = 1; i < prompt->offer_count; i++) {
+        while (common > 0 &&
+               (strncmp(first, prompt->offers[i], common) != 0 || (first[common] & 0xc0) == 0x80)) {
+            common--; /* and not into a character of UTF-8 */
+        }
+    }
+    for (size_t i = strlen(prompt->typed); i < common; i++) {
+        if (strchr(" '\"\\", first[i]) != NULL) {
+            *end++ = '\\';
+        }
+        *end++ = first[i];
+    }
+    if (prompt->offer_count == 1 && !prompt->offers_cut) {
+        *end = ' ';
+    }
+    return el_insertstr(editor, text) == 0;
+}
+
+static unsigned char complete_cb(EditLine *editor, int key)
+{
+    (void)key;
+    struct prompt *prompt = read_words(editor);
+    const struct kvctl_command *command =
+        prompt->at == 0 ? NULL : kvctl_command_find(prompt->words, (uint32_t)prompt->at);
+    prompt->offer_count = 0;
+    prompt->offers_cut = false;
+    if (command == NULL) {
+        offer_commands(prompt);
+    } else if (prompt->typed[0] == '-') {
+        for (uint64_t left = command->options | KVCTL_OPTIONS_ALL; left != 0; left &= left - 1) {
+            const char *name = kvctl_option_text((enum kvctl_option)__builtin_ctzll(left))->name;
+            offer(prompt, "--", name, strlen(name));
+        }
+    } else if ((command->options & KVCTL_BIT(ENCODING)) != 0) {
+        offer_keys(prompt);
+    }
+    if (prompt->offer_count == 0 || insert_common(editor, prompt)) {
+        return CC_REFRESH;
+    }
+    for (int i = 0; i < prompt->offer_count; i++) {
+        printf("%s%s", i == 0 ? "\n" : "  ", prompt->offers[i]);
+    }
+    puts(prompt->offers_cut ? "  ..." : "");
+    return CC_REDISPLAY;
+}
+
+/* ---- Lines ---- */
+
+/* False: it says to end. */
+static bool run_line(struct prompt *prompt, const char *line)
+{
+    tok_reset(prompt->tokenizer);
+    if (tok_str(prompt->tokenizer, line, &prompt->count, &prompt->words) != 0) {
+        fputs("kvctl: a quote is not closed\n", stderr);
+        return true;
+    }
+    const char **words = prompt->words + (prompt->count > 0 && strcmp(prompt->words[0], "kvctl") ==
+                                                                   0); /* pasted from the manual */
+    if (prompt->count == 0 || words[0] == NULL) {
+        return true;
+    }
+    if (strcmp(words[0], "exit") == 0 || strcmp(words[0], "quit") == 0) {
+        return false;
+    }
+    (void)kvctl_process_run_self(words);
+    return true;
+}
+
+static void on_interrupt(int signal)
+{
+    (void)signal;
+}
+
+static void converse(EditLine *editor, struct prompt *prompt, History *lines)
+{
+    char file[PATH_MAX] = "";
+    const char *home = getenv("HOME"), *line;
+    HistEvent event;
+    int size;
+    if (home != NULL) {
+        snprintf(file, sizeof file, "%s/.kvctl_history", home);
+    }
+    history(lines, &event, H_SETSIZE, HISTORY_LINES_MAX);
+    history(lines, &event, H_SETUNIQUE, 1);
+    history(lines, &event, H_LOAD, file);
+    while ((line = el_gets(editor, &size)) != NULL || (size < 0 && errno == EINTR)) {
+        if (line == NULL) {
+            putchar('\n');
+            continue;
+        }
+        if (line[0] != ' ' &&
+            line[0] != '\n') { /* a blank in front keeps a secret out, as in shells */
+            history(lines, &event, H_ENTER, line);
+            history(lines, &event, H_SAVE, file);
+        }
+        if (!run_line(prompt, line)) {
+            return;
+        }
+    }
+    putchar('\n');
+}
+
+enum kvctl_exit kvctl_prompt(const struct kvctl_options *options)
+{
+    if (options->endpoints != NULL) {
+        setenv("KV_ENDPOINTS", options->endpoints, 1);
+    } else if (options->cluster != NULL) {
+        unsetenv("KV_ENDPOINTS");
+        setenv("KV_CLUSTER", options->cluster, 1);
+    }
+    setlocale(LC_CTYPE, "C.UTF-8"); /* as keys and values are, whatever the user's is */
+    sigaction(SIGINT, &(struct sigaction){.sa_handler = on_interrupt}, NULL);
+    signal(SIGTERM, SIG_DFL);
+    kvctl_restore_sigpipe();
+    struct prompt prompt = {.tokenizer = tok_init(NULL)};
+    History *lines = history_init();
+    EditLine *editor = el_init("kvctl", stdin, stdout, stderr);
+    if (prompt.tokenizer == NULL || lines == NULL || editor == NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "there is no memory for a prompt");
+    }
+    el_set(editor, EL_CLIENTDATA, &prompt);
+    el_set(editor, EL_EDITOR, "emacs");
+    el_set(editor, EL_SIGNAL, 1);
+    el_set(editor, EL_HIST, history, lines);
+    el_set(editor, EL_PROMPT, prompt_cb);
+    el_set(editor, EL_RPROMPT, hint_cb);
+    el_set(editor, EL_ADDFN, "kv-complete", "complete a word", complete_cb);
+    el_set(editor, EL_ADDFN, "kv-space", "end a word", space_cb);
+    el_set(editor, EL_BIND, "^I", "kv-complete", NULL);
+    el_set(editor, EL_BIND, " ", "kv-space", NULL);
+    el_set(editor, EL_BIND, "^R", "em-inc-search-prev", NULL);
+    puts("Tab completes commands, options and keys; 'help' lists the commands, 'exit' ends.");
+    converse(editor, &prompt, lines);
+    el_end(editor);
+    history_end(lines);
+    tok_end(prompt.tokenizer);
+    return KVCTL_EXIT_OK;
+}

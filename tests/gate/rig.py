@@ -1,0 +1,109 @@
+"""What the tests of kvgate share: a cluster with its gate, more gates, and the Redis protocol byte by byte. KV_BIN has the programs."""
+import json
+import os
+import socket
+import subprocess
+import tempfile
+import time
+import unittest
+
+import redis
+
+PATIENCE_S = 60
+
+
+def program(name):
+    return os.path.join(os.environ["KV_BIN"], name)
+
+
+def until(condition):
+    end = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < end, "the condition did not come true"
+        time.sleep(0.01)
+
+
+def place(address):
+    host, port = address.split("//")[-1].rsplit(":", 1)
+    return host, int(port)
+
+
+def pack(*words):
+    words = [word if isinstance(word, bytes) else str(word).encode() for word in words]
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+
+
+class Wire:
+    """A connection on which a reply is its line, b"$" and a string, or a list of its type and its elements."""
+
+    def __init__(self, address):
+        local = address.startswith("/")
+        self.socket = socket.socket(socket.AF_UNIX if local else socket.AF_INET)
+        self.socket.settimeout(PATIENCE_S)
+        self.socket.connect(address if local else place(address))
+        self.file = self.socket.makefile("rb")
+        self.send = self.socket.sendall
+
+    def read(self):
+        line = self.file.readline()[:-2]
+        kind = line[:1]
+        if kind == b"$" and line != b"$-1":
+            return kind + self.file.read(int(line[1:]) + 2)[:-2]
+        if kind in (b"*", b"~", b">", b"%") and line != b"*-1":
+            return [kind] + [self.read() for _ in range(int(line[1:]) * (2 if kind == b"%" else 1))]
+        return line
+
+    def __call__(self, *words):
+        self.send(pack(*words))
+        return self.read()
+
+
+class Gate:
+    """One more gate; it has to end in order, which under sanitizers means without leaks."""
+
+    def __init__(self, *options, doors=("redis", "http", "zeromq"), host="127.0.0.1"):
+        self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{door}={host}:0" for door in doors)],
+                                        stdout=subprocess.PIPE, text=True)
+        for _ in doors:
+            setattr(self, *self.process.stdout.readline().split())
+
+    def resident_bytes(self):
+        with open(f"/proc/{self.process.pid}/statm") as file:
+            return int(file.read().split()[1]) * os.sysconf("SC_PAGESIZE")
+
+    def close(self):
+        self.process.terminate()
+        assert self.process.wait(PATIENCE_S) == 0
+
+
+def kvctl(*words, **options):
+    return subprocess.run([program("kvctl"), *map(str, words)], stdout=subprocess.PIPE, text=True, **{"check": True, **options}).stdout.strip()
+
+
+def client(address, **options):
+    return redis.Redis(*place(address), socket_timeout=PATIENCE_S, **options)
+
+
+class Case(unittest.TestCase):
+    cluster = ("--nodes", 1, "--partitions", 3)
+    doors = ("redis", "http", "zeromq")
+
+    @classmethod
+    def setUpClass(cls):
+        cls.work = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="kv-gate-"))
+        os.environ.update(KV_CLUSTER=cls.work + "/cluster", KV_ENDPOINTS="", HOME=cls.work, XDG_CONFIG_HOME=cls.work, no_proxy="*")
+        cls.addClassCleanup(kvctl, "cluster", "destroy")
+        cls.started = json.loads(kvctl("cluster", "start", "--timeout", "60s", "-o", "json", *cls.cluster))["gate"]
+        cls.gate = Gate("--timeout", "30s", doors=cls.doors)
+        cls.addClassCleanup(cls.gate.close)
+
+    def another_gate(self, *options, **where):
+        gate = Gate(*options, **where)
+        self.addCleanup(gate.close)
+        return gate
+
+    def hold(self, key):
+        """Lock a key until the function that is returned is called."""
+        holder = subprocess.Popen([program("kvctl"), "lock", key, "--", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        holder.stdout.readline()
+        return holder.communicate

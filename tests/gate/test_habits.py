@@ -1,0 +1,37 @@
+"""kvctl's prompt and its tour."""
+import os
+import pty
+import select
+
+from rig import PATIENCE_S, Case, kvctl, program
+
+
+class Habits(Case):
+    def test_the_prompt_completes_hints_and_remembers(self):
+        def type_until(keys, *texts):
+            os.write(terminal, keys.encode())
+            for text in texts:
+                seen = b""
+                while not seen.endswith(text.encode()):
+                    self.assertTrue(select.select([terminal], [], [], PATIENCE_S)[0], (text, seen))
+                    seen += os.read(terminal, 1)
+
+        kvctl("mput", "user:ann ä", "first", "user:bob", "second")
+        pid, terminal = pty.fork()
+        if pid == 0:
+            os.execve(program("kvctl"), ["kvctl"], {**os.environ, "TERM": "xterm"})
+        type_until("", "kv> ")
+        type_until("mg\t", "KEY...")
+        type_until("u\t\t", "user:ann ä  user:bob")
+        type_until("a\t\n", "first", "kv> ")
+        type_until("\x1b[A\n", "first", "kv> ")
+        type_until("watch\n", "--from")
+        type_until("\x03", "kv> ")
+        type_until("exit\n")
+        self.assertEqual(os.waitpid(pid, 0)[1], 0)
+        self.assertEqual(os.stat(self.work + "/.kvctl_history").st_mode & 0o777, 0o600)
+
+    def test_the_demo_runs_on_a_cluster_of_its_own_and_leaves_nothing(self):
+        before = os.listdir(self.work)
+        self.assertIn("bob\t35", kvctl("demo", "--yes", env={**os.environ, "TMPDIR": self.work}))
+        self.assertEqual((os.listdir(self.work), kvctl("scan", "--prefix=bob")), (before, ""))

@@ -1,0 +1,125 @@
+"""The HTTP door."""
+import http.client
+import json
+import subprocess
+import time
+from urllib.parse import quote
+
+from rig import PATIENCE_S, Case, Wire, client, kvctl, place, program, until
+
+JSON = {"Content_Type": "application/json"}
+
+
+class Http(Case):
+    def ask(self, method, path, body=None, gate=None, **headers):
+        connection = http.client.HTTPConnection(*place((gate or self.gate).http), timeout=PATIENCE_S)
+        connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
+        return connection.getresponse()
+
+    def expect(self, status, *request, **headers):
+        response = self.ask(*request, **headers)
+        self.assertEqual(response.status, status, (request[:2], headers))
+        return response
+
+    def test_curl_puts_and_gets(self):
+        url = self.started["http"] + "/v1/keys/a/b+c"
+        subprocess.check_output(["curl", "-sf", "-X", "PUT", "-d", "Grüße", url])
+        self.assertEqual((subprocess.check_output(["curl", "-sf", url]).decode(), kvctl("get", "a/b+c")), ("Grüße", "Grüße"))
+
+    def test_keys_and_values_are_any_bytes(self):
+        every = bytes(range(256))
+        path = "/v1/keys/" + quote(every)
+        self.expect(201, "PUT", path, every)
+        self.assertEqual((self.ask("GET", path).read(), client(self.gate.redis).get(every)), (every, every))
+        for status, method in [(200, "PUT"), (200, "HEAD"), (200, "DELETE"), (404, "DELETE"), (404, "GET")]:
+            self.expect(status, method, path)
+
+    def test_a_write_happens_only_if_its_precondition_holds(self):
+        self.expect(412, "PUT", "/v1/keys/c", If_Match="*")
+        self.expect(412, "PUT", "/v1/keys/c", If_Match='""')
+        first = self.expect(201, "PUT", "/v1/keys/c", "1", If_None_Match="*").headers["ETag"]
+        self.expect(412, "PUT", "/v1/keys/c", If_None_Match="*")
+        self.expect(304, "GET", "/v1/keys/c", If_None_Match=first)
+        second = self.expect(200, "PUT", "/v1/keys/c", "1", If_Match=first).headers["ETag"]
+        self.expect(412, "DELETE", "/v1/keys/c", If_Match=first)
+        self.expect(200, "DELETE", "/v1/keys/c", If_Match=second)
+
+    def test_a_key_ends_with_its_ttl(self):
+        self.expect(201, "PUT", "/v1/keys/t?ttl=1000")
+        self.assertAlmostEqual(client(self.gate.redis).ttl("t"), 1000, delta=PATIENCE_S)
+        end_ms = int(self.ask("PUT", "/v1/keys/t?ttl=30ms").headers["Kv-End"])
+        until(lambda: time.time() * 1000 > end_ms)
+        self.expect(404, "GET", "/v1/keys/t")
+
+    def test_pages_lead_through_a_prefix(self):
+        client(self.gate.redis).mset({b"p:a": 1, b"p:a\0": 2, b"p:\xfe": 3, b"p:\xff": 4, b"q": 5})
+        values, page = [], {"next": ""}
+        while "next" in page:
+            page = json.load(self.ask("GET", "/v1/keys?prefix=p:&limit=1&from=" + page["next"]))
+            values += [value for _, value in page["result"]]
+        self.assertEqual(values, list("1234"))
+
+    def test_a_transaction_tells_its_branch_or_its_conflict(self):
+        txn = json.dumps({"guards": [["absent", "x"]], "ops": [["put", "x", "text"]]}, indent=1)
+        self.assertEqual([json.load(self.ask("POST", "/v1/txn", txn, **JSON))["guards_held"] for _ in "12"], [True, False])
+        self.expect(409, "POST", "/v1/txn", '{"ops":[["incr","x",1]]}', **JSON)
+        self.expect(400, "POST", "/v1/txn", txn.replace("guards", "gaurds"), **JSON)
+        self.addCleanup(self.hold("x"))
+        self.expect(409, "PUT", "/v1/keys/x")
+
+    def test_a_pipe_answers_as_kvctl_does(self):
+        def answers(text):
+            return [{**json.loads(line), "index": 0, "timestamp": 0} for line in text.splitlines()]
+
+        lines = "\ufeff" + "".join(f'{{"id":{i},"op":"put","key":"l{i}","value":"ä","tll":1}}\r\n\n' for i in range(300)) + "junk"
+        for encoding in ("utf-8", "utf-16-le"):
+            self.assertCountEqual(answers(self.ask("POST", "/v1/pipe", lines.encode(encoding), **JSON).read()),
+                                  answers(kvctl("pipe", "-q", input=lines)))
+
+    def test_a_watch_resumes_behind_its_last_event(self):
+        def next_change(stream):
+            for line in stream:
+                if line.startswith(b"id: "):
+                    last = line[4:].strip()
+                elif line.startswith(b"data: "):
+                    return last, json.loads(line[6:])["value"]
+
+        stream = self.expect(200, "GET", "/v1/watch?prefix=w:")
+        for key, value in [("other", "0"), ("w:k", "1\n\ndata: x"), ("w:k", "2")]:
+            kvctl("put", key, value)
+        last, value = next_change(stream)
+        self.assertEqual(value, "1\n\ndata: x")
+        self.assertEqual(next_change(self.ask("GET", "/v1/watch?prefix=w:", gate=self.another_gate(), Last_Event_ID=last))[1], "2")
+
+    def test_bad_requests_get_their_codes_while_a_slow_one_waits(self):
+        slow = Wire(self.gate.http)
+        slow.send(b"PUT /v1/keys/bad HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx")
+        for query in ("%", "%f", "?tll=5", "?ttl=0", "?ttl", "?ttl=soon"):
+            self.expect(400, "PUT", "/v1/keys/bad" + query)
+        self.expect(413, "PUT", "/v1/keys/bad", Content_Length=str(2**40))
+        self.expect(413, "PUT", "/v1/keys/bad", iter([bytes(2**20), b"x"]))
+        self.expect(413, "GET", "/v1/keys/" + "k" * 481)
+        self.expect(400, "GET", "/v1/watch", Last_Event_ID="9:1")
+        self.assertEqual(self.expect(405, "POST", "/v1/keys/bad").headers["Allow"], "GET, PUT, DELETE")
+        self.expect(404, "GET", "/v1/keys/bad")
+
+    def test_a_page_from_elsewhere_cannot_use_it_and_a_value_is_no_page(self):
+        for headers in ({"Host": "127.0.0.1.example.org"}, {"Origin": "https://example.org"}, {"Sec_Fetch_Site": "cross-site"}):
+            self.assertNotIn("Access-Control-Allow-Origin", self.expect(403, "PUT", "/v1/keys/page", **headers).headers)
+        self.expect(415, "POST", "/v1/pipe", Content_Type="text/plain; application/json")
+        gate = self.another_gate("--allow-origin=https://example.org")
+        self.expect(204, "OPTIONS", "/v1/keys/page", gate=gate, Origin="https://example.org")
+        self.expect(201, "PUT", "/v1/keys/page", "<script>", gate=gate, Origin="https://example.org")
+        headers = self.ask("GET", "/v1/keys/page").headers
+        self.assertEqual((headers.get_content_type(), headers["X-Content-Type-Options"]), ("text/plain", "nosniff"))
+
+    def test_an_open_door_listens_on_loopback_only(self):
+        for door in ("--redis", "--http", "--zeromq"):
+            refused = subprocess.run([program("kvgate"), door, "0.0.0.0:0"], capture_output=True, timeout=PATIENCE_S)
+            self.assertEqual((refused.returncode, b"loopback" in refused.stderr), (1, True))
+
+    def test_openapi_has_the_routes_and_their_parameters(self):
+        described = [{"method": method.upper(), "path": path,
+                      "parameters": [each["name"] for each in operation.get("parameters", []) if each.get("in") == "query"]}
+                     for path, methods in json.load(self.ask("GET", "/v1/openapi.json"))["paths"].items() for method, operation in methods.items()]
+        self.assertCountEqual(described, json.load(self.ask("GET", "/"))["routes"])

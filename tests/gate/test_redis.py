@@ -1,0 +1,152 @@
+"""The Redis door with real clients, and with bad ones."""
+import resource
+import socket
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from rig import Case, Wire, client, kvctl, pack, place, program, until
+
+MIB = 1024 * 1024
+
+
+class Redis(Case):
+    def setUp(self):
+        self.redis, self.wire = client(self.gate.redis), Wire(self.gate.redis)
+        self.redis.flushall()
+
+    def test_redis_tools_and_hiredis_see_the_keys_of_kvctl(self):
+        self.assertIn(f"\nredis {self.started['redis']}\nhttp http://127.0.0.1:", kvctl("cluster", "status"))
+        port = str(place(self.started["redis"])[1])
+        kvctl("put", "n", 41)
+        self.assertEqual(subprocess.check_output(["redis-cli", "-3", "-p", port, "incr", "n"]), b"42\n")
+        subprocess.check_output(["redis-cli", "-p", port, "--pipe"], input=pack("incr", "n") * 5000)
+        self.assertEqual(kvctl("get", "n"), "5042")
+        subprocess.check_output(["redis-benchmark", "-p", port, "-n", "500", "-t", "ping,set,get,incr,mset,lpush,lpop,sadd,hset,spop,zadd"])
+        bench = subprocess.run([program("kvbench"), "run", "--driver=redis", "--endpoints", self.gate.redis, "-n300", "-k3", "--closed",
+                                "--operations=1000"], capture_output=True)
+        self.assertTrue(bench.returncode == 0 or b"has no driver" in bench.stderr, bench)
+
+    def test_a_key_is_gone_at_its_end_and_not_before(self):
+        for command, gone in [("get", b"$-1"), ("ttl", b":-2"), ("incr", b":1"), ("del", b":0"), ("exists", b":0")]:
+            end = time.time() + 0.13
+            self.redis.set("k", 5, pxat=int(end * 1000))
+            self.assertTrue(self.redis.get("k") == b"5" or time.time() > end - 0.01)
+            until(lambda: time.time() > end)
+            self.assertEqual(self.wire(command, "k"), gone)
+        until(lambda: self.redis.dbsize() == 0)
+
+    def test_a_key_may_last_for_centuries_and_across_a_restart(self):
+        self.redis.set("k", 1, ex=10**10)
+        kvctl("checkpoint")
+        kvctl("cluster", "restart", 1)
+        self.assertAlmostEqual(self.redis.ttl("k"), 10**10, delta=100)
+
+    def test_changes_through_several_gates_are_atomic(self):
+        def work(address):
+            own = client(address)
+            for _ in range(25):
+                own.hincrby("h", "n")
+                own.pipeline().append("a", "x").lpush("l", 1).execute()
+            for _ in range(5):
+                own.transaction(lambda pipe: (n := int(pipe.get("w") or 0), pipe.multi(), pipe.set("w", n + 1)), "w")
+
+        list(ThreadPoolExecutor(6).map(work, [self.gate.redis, self.another_gate("--timeout=30s").redis] * 3))
+        self.assertEqual(self.redis.pipeline().hget("h", "n").strlen("a").llen("l").get("w").execute(), [b"150", 150, 150, b"30"])
+
+    def test_a_computed_write_ends_though_the_key_never_rests(self):
+        rival = subprocess.Popen(["redis-benchmark", "-p", str(place(self.started["redis"])[1]), "-n", "1000000000", "-c", "4", "incr", "hot"],
+                                 stdout=subprocess.DEVNULL)
+        self.addCleanup(kvctl, "cluster", "restart", "gate")
+        self.addCleanup(rival.kill)
+        until(lambda: self.redis.get("hot"))
+        for _ in range(10):
+            self.assertGreater(self.redis.incrbyfloat("hot", 1), 1)
+
+    def test_exec_fails_when_a_watched_key_was_written_even_with_its_value(self):
+        self.redis.set("k", 1)
+        self.wire("watch", "k")
+        kvctl("put", "k", 1)
+        self.assertEqual([self.wire("multi"), self.wire("set", "other", 1), self.wire("exec")], [b"+OK", b"+QUEUED", b"*-1"])
+        self.assertIsNone(self.redis.get("other"))
+
+    def test_a_locked_key_holds_up_only_those_who_want_it(self):
+        release = self.hold("held")
+        others = [f"k{i}" for i in range(20)]
+        self.wire.send(b"".join(pack("incr", key) for key in ["held", *others]))
+        until(lambda: self.redis.exists(*others) == 20)
+        release()
+        self.assertEqual(self.wire.read(), b":1")
+
+    def test_a_scan_goes_on_at_another_gate_and_its_cursors_are_no_keys(self):
+        keys = {b"s:%d" % i for i in range(1000)}
+        self.redis.mset(dict.fromkeys(keys, 1))
+        self.redis.hset("s:hash", 1, 2)
+        cursor, found = self.redis.scan(0, "s:[0-9]*")
+        while cursor != 0:
+            cursor, more = client(self.started["redis"]).scan(cursor, "s:[0-9]*")
+            found += more
+        self.assertCountEqual(found, keys)
+        self.assertEqual(list(self.redis.scan_iter(_type="hash")), [b"s:hash"])
+        self.assertEqual((self.redis.dbsize(), len(self.redis.keys())), (1001, 1001))
+
+    def test_messages_reach_subscribers_at_other_gates_in_order(self):
+        self.assertEqual(self.wire("psubscribe", "n*"), [b"*", b"$psubscribe", b"$n*", b":1"])
+        Wire(self.started["redis"]).send(b"".join(pack("publish", "news", i) for i in range(50)))
+        self.assertEqual([self.wire.read()[-1] for _ in range(50)], [b"$%d" % i for i in range(50)])
+        self.assertIn(b"Can't execute", self.wire("get", "k"))
+        self.assertEqual([self.redis.publish(channel, "x") for channel in ("other", "news")], [0, 1])
+
+    def test_changes_by_any_client_are_notified(self):
+        self.redis.config_set("notify-keyspace-events", "KA")
+        self.wire("hello", 3)
+        self.wire("subscribe", "__keyspace@0__:told")
+        kvctl("put", "told", 1, "--ttl", "1ms")
+        for event in (b"$set", b"$del"):
+            self.assertEqual(self.wire.read(), [b">", b"$message", b"$__keyspace@0__:told", event])
+
+    def test_what_is_beyond_a_limit_is_refused_and_the_connection_goes_on(self):
+        self.redis.hset("h", "a", bytes(MIB // 2))
+        for command, error in [(("set", "k", bytes(MIB + 1)), b"1 MiB"), (("hset", "h", "b", bytes(MIB // 2)), b"1 MiB"),
+                               (("get", "k" * 481), b"480"), (("del", *range(1025)), b"1024"), (("hmget", "h", *"a" * 9999), b"32 MiB"),
+                               (("set", "k", b"\xff\xff\xffkv\x01h"), b"cannot begin"), (("get", "\0kvgate\0x"), b"reserved")]:
+            self.assertRegex(self.wire(*command), b"^-ERR.*" + error)
+        self.assertEqual((self.wire("hlen", "h"), self.wire("dbsize")), (b":1", b":1"))
+        kvctl("append", "h", "x")
+        self.assertIn(b"broken", self.wire("hlen", "h"))
+
+    def test_broken_framing_and_http_end_the_connection_before_what_follows(self):
+        for junk, error in [(b"*1\r\n$-5\r\n", b"-ERR Protocol error: invalid bulk length\r\n"), (b"POST / HTTP/1.1\r\n", b"")]:
+            wire = Wire(self.gate.redis)
+            wire.send(b"get k\r\n" + junk + b"set k 1\r\n")
+            self.assertEqual(wire.file.read(), b"$-1\r\n" + error)
+        self.assertIsNone(self.redis.get("k"))
+
+    def test_who_has_stopped_sending_still_gets_his_replies(self):
+        self.wire.send(b"incr n\r\n" * 3000)
+        self.wire.socket.shutdown(socket.SHUT_WR)
+        self.assertEqual(self.wire.file.read().split()[-1], b":3000")
+
+    def test_who_does_not_read_costs_bounded_memory_and_holds_nobody_up(self):
+        gate = self.another_gate()
+        other, lazy, slow = client(gate.redis), Wire(gate.redis), Wire(gate.redis)
+        other.set("large", bytes(MIB))
+        slow.send(b"*2000000000\r\n$500000000\r\nx")
+        lazy.send(pack("get", "large") * 5000)
+        lazy.read()
+        for _ in range(100):
+            other.incr("n")
+        self.assertLess(other.info()["total_commands_processed"], 400)
+
+    def test_ten_thousand_idle_connections_are_held_and_small(self):
+        most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        gate, count = self.another_gate(), min(10000, most // 2)
+        before = gate.resident_bytes()
+        wires = [Wire(gate.redis) for _ in range(count)]
+        for wire in wires:
+            wire.send(b"ping\r\n")
+        self.assertEqual({wire.read() for wire in wires}, {b"+PONG"})
+        each = (gate.resident_bytes() - before) // count
+        print(f"{count} idle connections of {each} bytes")
+        self.assertLess(each, 20000)

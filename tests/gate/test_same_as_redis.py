@@ -1,0 +1,67 @@
+"""Random pipelines get the same replies from kvgate as from Redis, whichever way they take. KV_SEEDS: how many."""
+import os
+import random
+import subprocess
+
+from rig import Case, Wire, kvctl, pack, until
+
+# K key, V value, N integer, S score, B bound, T time that outlasts the test; a|b one of them, a+b both.
+FORMS = """get K; set K V; set K V nx|xx|get|keepttl|ex+T|px+T|pxat+T|exat+1|ex+0|ex |get|nx|keepttl; setex|psetex K T V; setnx|getset|append K V;
+getdel|strlen|type|persist|incr|decr K; getex K |persist|pxat+T|ex+-1; mget|del|exists|unlink|touch K K |K; mset|msetnx K V K V|V|V|;
+incrby|decrby K V; incrbyfloat K S; getrange|substr K N N; setrange K N V; getbit K N; setbit K N 0|1|2;
+lcs K K |len|idx|idx+withmatchlen |minmatchlen+2; rename|renamenx K K; copy K K |replace|db+0; expire K -1|x|T |nx|xx;
+hset|hmset|hsetnx K V V |V+V; hget|hexists|hdel|hstrlen K V; hmget K V V; hgetall|hkeys|hvals|hlen K; hincrby K V V; hincrbyfloat K V N;
+sadd|srem K V V; sismember K V; smembers|scard K; lpush|rpush K V |V; lpop|rpop K |N; lrange|ltrim K N N; lindex K N; llen K;
+zadd K ||nx|xx|gt|lt |ch|incr S V |S+V; zincrby K S V; zrem|zscore K V; zcard K; zrange|zrevrange K N N |withscores;
+zrangebyscore|zrevrangebyscore K B B |withscores |limit+N+N; zcount|zremrangebyscore K B B; ping |V; nonsense V;
+pexpireat timed T |nx|xx|gt|lt; pexpiretime|expiretime|persist|incr timed; set timed 1 |keepttl|pxat+T; append timed 1;
+multi; exec; exec; exec; discard|unwatch""".split(";")
+WORDS = {
+    "K": ["a", "b", "c", "d", "e", "f"],
+    "V": ["", "x", "abcab", "bcaxb", "1", "-7", "01", "9223372036854775807", "-9223372036854775808", "\r\n"],
+    "N": ["0", "1", "2", "9", "-1", "-2", "-50", "x"],
+    "S": ["1", "2.5", "-3", "1e3", "inf", "-inf", "nan"],
+    "B": ["-inf", "+inf", "1", "(1", "(2.5", "x"],
+    "T": ["9000000000000", "9000000000700", "9000000005000"],
+}
+
+
+def draw(chance):
+    words = [word for choices in chance.choice(FORMS).split() for word in chance.choice(choices.split("|")).split("+") if word]
+    return [chance.choice(WORDS.get(word, [word])) for word in words]
+
+
+def in_order(name, reply):
+    """Redis promises no order of fields and members."""
+    if isinstance(reply, list) and name == "hgetall":
+        return reply[0], sorted(zip(reply[1::2], reply[2::2]))
+    return sorted(reply) if isinstance(reply, list) and name in ("hkeys", "hvals", "smembers") else reply
+
+
+def replies(wire, commands):
+    wire.send(b"".join(pack(*command) for command in commands))
+    queued = []
+    for name, *_ in commands:
+        reply = wire.read()
+        if reply == b"+QUEUED":
+            queued.append(name)
+        elif name == "multi" and reply == b"+OK":
+            queued = []
+        yield list(map(in_order, ["", *queued], reply)) if name == "exec" and isinstance(reply, list) else in_order(name, reply)
+
+
+class SameAsRedis(Case):
+    def test_replies_are_those_of_redis(self):
+        path = self.work + "/redis"
+        server = subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", self.work], stdout=subprocess.PIPE)
+        self.addCleanup(server.kill)
+        until(lambda: b"ready" in server.stdout.readline().lower())
+        wires = Wire(path), Wire(self.gate.redis)
+        for seed in range(int(os.environ.get("KV_SEEDS", 30))):
+            chance = random.Random(seed)
+            commands = [draw(chance) for _ in range(300)] + [["exec"], ["dbsize"]]
+            for wire in wires:
+                wire("hello", 2 + seed % 2)
+            for i, (wanted, found) in enumerate(zip(*(replies(wire, commands) for wire in wires))):
+                self.assertEqual(wanted, found, f"seed {seed}: {commands[max(0, i - 8):i + 1]}")
+            kvctl("move", "-q", "timed", *WORDS["K"][:3], "--to", 1 + seed % 3, check=False)

@@ -1,0 +1,51 @@
+"""The door for ZeroMQ programs."""
+import pathlib
+import subprocess
+import sys
+
+import zmq
+
+from rig import PATIENCE_S, Case, Wire, kvctl
+
+
+class ZeroMQ(Case):
+    def setUp(self):
+        self.socket = zmq.Context.instance().socket(zmq.DEALER)
+        self.socket.rcvtimeo = 1000 * PATIENCE_S
+        self.socket.connect(self.gate.zeromq)
+
+    def next(self):
+        while (message := self.socket.recv_json()).get("event") == "quiet":
+            pass
+        return message
+
+    def ask(self, **request):
+        self.socket.send_json(request)
+        return self.next()
+
+    def test_the_example_works(self):
+        example = pathlib.Path(__file__).parents[2] / "docs/examples/zeromq.py"
+        self.assertEqual(subprocess.check_output([sys.executable, example, self.gate.zeromq], timeout=PATIENCE_S),
+                         b"put: ok\nvisits: 1000\nseen: greeting hello\n")
+
+    def test_a_watch_ends_and_resumes(self):
+        positions = self.ask(id=1, op="watch", prefix="w")["positions"]
+        self.assertEqual([self.ask(id=1, op="unwatch")["status"] for _ in "12"], ["ok", "failed"])
+        kvctl("put", "w", "missed")
+        self.assertEqual(self.ask(id=2, op="watch", prefix={"hex": "77"}, **{"from": positions})["status"], "ok")
+        self.assertEqual(self.next()["value"], "missed")
+
+    def test_what_is_no_request_is_refused(self):
+        self.socket.send_multipart([b"frame"] * 100)
+        for junk in (b"", b"\xff", b"[" * 1000, b'{"op":"watch","prefix":5}', b'{"op":"watch","from":"x"}'):
+            self.socket.send(junk)
+            self.assertEqual(self.next()["status"], "failed")
+
+    def test_http_is_not_taken_for_the_first_version_of_zmtp(self):
+        wire, request = Wire(self.gate.zeromq), b'{"op":"put","key":"page","value":"1"}'
+        wire.send(b"PUT /".ljust(ord("P") + 1, b"x") + bytes([len(request) + 1, 0]) + request)
+        try:
+            wire.file.read()
+        except ConnectionError:
+            pass
+        self.assertIsNone(self.ask(op="get", key="page")["result"])
