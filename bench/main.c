@@ -13,6 +13,16 @@
 #include "bench/service.h"
 #include "client/endpoints/endpoints.h"
 
+/* The clients of all threads look for their key where the cluster was found. */
+static enum status find_cluster(const struct kv_endpoints_options *options,
+                                struct kv_endpoints *ret, struct kv_endpoints_error *error)
+{
+    if (options->path != NULL) {
+        setenv("KV_CLUSTER", options->path, 1);
+    }
+    return kv_endpoints_find(options, ret, error);
+}
+
 static volatile sig_atomic_t interrupted;
 
 static void on_signal(int number)
@@ -100,7 +110,7 @@ static int run(struct bench_settings *settings)
         return BENCH_END_USAGE;
     }
     if (settings->driver->has_status &&
-        kv_endpoints_find(&options, &endpoints, &endpoints_error) != STATUS_OK) {
+        find_cluster(&options, &endpoints, &endpoints_error) != STATUS_OK) {
         fprintf(stderr, "kvbench: %s\n", endpoints_error.text);
         return BENCH_END_USAGE;
     }
@@ -157,7 +167,7 @@ static int run_bank(int argc, char **argv)
         return EXIT_SUCCESS;
     }
     struct kv_endpoints_options options = {.list = settings.endpoints, .path = settings.cluster};
-    if (kv_endpoints_find(&options, &endpoints, &endpoints_error) != STATUS_OK) {
+    if (find_cluster(&options, &endpoints, &endpoints_error) != STATUS_OK) {
         fprintf(stderr, "kvbench: %s\n", endpoints_error.text);
         return BENCH_END_USAGE;
     }
@@ -195,7 +205,7 @@ static int run_service(enum service_kind kind, int argc, char **argv)
         return EXIT_SUCCESS;
     }
     struct kv_endpoints_options options = {.list = settings.endpoints, .path = settings.cluster};
-    if (kv_endpoints_find(&options, &endpoints, &endpoints_error) != STATUS_OK) {
+    if (find_cluster(&options, &endpoints, &endpoints_error) != STATUS_OK) {
         fprintf(stderr, "kvbench: %s\n", endpoints_error.text);
         return BENCH_END_USAGE;
     }

@@ -7,7 +7,7 @@ programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsg
 libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev"
 tests="libcmocka-dev jq libnghttp2-dev
 libhiredis-dev redis-server redis-tools python3-redis python3-zmq curl"
-checks="clang clang-format clang-tidy valgrind strace iproute2"
+checks="clang clang-format clang-tidy valgrind strace iproute2 openssl"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;

@@ -1,4 +1,5 @@
 kv_core(kv_oracle oracle_machine.c oracle_read.c oracle_places.c oracle_vote.c oracle_pins.c oracle_sessions.c oracle_save.c oracle_leases.c
+  oracle_users.c
   LIBS kv_store kv_placement kv_engine)
 
 kv_test(unit oracle ${PROJECT_SOURCE_DIR}/tests/unit/oracle/test_oracle.c

@@ -18,6 +18,7 @@
 #include "partition/store/store.h"
 #include "partition/engine/state_bytes.h"
 #include "partition/placement/placement.h"
+#include "partition/command/rights.h"
 
 /* XXH3-64, for the digest. */
 uint64_t oracle_hash(const void *data, size_t size);
@@ -131,6 +132,7 @@ struct oracle_machine {
     struct oracle_sessions sessions;
     struct oracle_places places;
     struct oracle_pins pins;
+    struct wire_users users;
 
     struct machine_context context; /* of the command that is open */
     kv_slice body;
@@ -215,6 +217,16 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
 
 /* MAP, WHERE, PARTITIONS or HISTORY. */
 void oracle_read(struct oracle_machine *machine, struct wire_answer *ret);
+
+/* ---- oracle_users.c ---- */
+
+/* USER or USERS. */
+void oracle_users_execute(struct oracle_machine *machine, struct wire_answer *ret);
+
+/* Until the first USER they add nothing to digest and bytes: those are as below their level. */
+uint64_t oracle_users_digest(const struct wire_users *users);
+void oracle_users_save(const struct wire_users *users, struct kv_buffer *ret);
+bool oracle_users_load(struct wire_users *users, struct state_reader *reader);
 
 /* ---- oracle_save.c ---- */
 

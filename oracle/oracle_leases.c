@@ -432,6 +432,9 @@ static void read_lock(struct oracle_machine *machine, const struct oracle_lease 
 {
     char *text;
     for (uint32_t i = 0; i < lock->key_count; i++) {
+        if (!wire_command_shows(&machine->command, lock->keys[i])) {
+            continue;
+        }
         struct wire_row *row = next_row(machine, ret, &text);
         if (row == NULL) {
             return;
@@ -462,6 +465,13 @@ static void read_clients(struct oracle_machine *machine, struct wire_answer *ret
             row->key = token_text(session->id, text);
         }
     }
+}
+
+kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp token)
+{
+    const struct oracle_lease *lease =
+        lease_find(&((const struct oracle_machine *)machine->state)->leases, token);
+    return lease == NULL ? (kv_session_id){0} : lease->session;
 }
 
 void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)

@@ -38,7 +38,8 @@ static void oracle_machine_close_session(struct oracle_machine *machine, struct 
 static bool is_question(enum wire_op op)
 {
     return op == WIRE_OP_MAP || op == WIRE_OP_WHERE || op == WIRE_OP_PARTITIONS ||
-           op == WIRE_OP_HISTORY || op == WIRE_OP_LOCKS || op == WIRE_OP_SESSIONS;
+           op == WIRE_OP_HISTORY || op == WIRE_OP_LOCKS || op == WIRE_OP_SESSIONS ||
+           op == WIRE_OP_USERS;
 }
 
 /* Commands about a lock or a session: they stand in the line of its token. */
@@ -53,7 +54,7 @@ static void take_all_keys(const struct wire_command *command, bool write,
                           struct machine_footprint *ret)
 {
     *ret = (struct machine_footprint){.answers = true};
-    ret->count = command->key_count;
+    ret->count = command->op == WIRE_OP_USER ? 0 : command->key_count; /* a name is no key */
     for (uint32_t i = 0; i < command->key_count; i++) {
         ret->variables[i] = (struct machine_variable){.key = command->keys[i], .write = write};
     }
@@ -146,6 +147,8 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
     } else if (machine->command.op == WIRE_OP_UNLOCK || machine->command.op == WIRE_OP_KEEPALIVE ||
                machine->command.op == WIRE_OP_TICK) {
         oracle_lease_alone(machine, ret);
+    } else if (machine->command.op == WIRE_OP_USER) {
+        oracle_users_execute(machine, ret);
     } else {
         oracle_read(machine, ret);
     }
@@ -178,7 +181,7 @@ static uint64_t oracle_machine_digest(const void *state)
                               ORACLE_MAP_VERSION,       store_digest(machine->places.placed),
                               machine->pins.digest,     machine->leases.digest,
                               machine->leases.now};
-    return oracle_hash(parts, sizeof(parts));
+    return oracle_hash(parts, sizeof(parts)) + oracle_users_digest(&machine->users);
 }
 
 static uint64_t oracle_machine_keys(const void *state)
@@ -205,6 +208,7 @@ static void oracle_machine_clear(struct oracle_machine *machine)
     oracle_pins_clear(&machine->pins);
     oracle_leases_clear(&machine->leases);
     oracle_places_clear(&machine->places);
+    wire_users_close(&machine->users);
 }
 
 static enum status oracle_machine_load(void *state, kv_slice bytes, const struct store_base *bases)

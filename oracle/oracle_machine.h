@@ -22,6 +22,12 @@ uint64_t oracle_machine_alarms(const struct machine *machine);
 /* Commands that it is to run for clients. */
 uint32_t oracle_machine_pending(const struct machine *machine);
 
+/* Its users, until its next change. */
+const struct wire_users *oracle_machine_users(const struct machine *machine);
+
+/* The client that has asked for a lock or a session; none if the token is not known. */
+kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp token);
+
 /* Open sessions. */
 uint32_t oracle_machine_sessions(const struct machine *machine);
 

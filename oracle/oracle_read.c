@@ -26,7 +26,8 @@ static void read_partitions(struct oracle_machine *machine, struct wire_answer *
     for (uint32_t p = 1; p <= machine->partitions; p++) {
         ret->rows[ret->row_count++] = (struct wire_row){
             .key = number_text(machine->text[2 * p], p),
-            .value = number_text(machine->text[2 * p + 1], machine->places.counts[p]),
+            .value = number_text(machine->text[2 * p + 1],
+                                 machine->command.value_count > 0 ? 0 : machine->places.counts[p]),
             .present = true,
         };
     }
@@ -50,17 +51,25 @@ static kv_slice change_text(char text[16], const struct oracle_change *change)
 static void read_history(struct oracle_machine *machine, struct wire_answer *ret)
 {
     const struct oracle_places *places = &machine->places;
-    for (uint32_t i = 0; i < places->history_count && i < machine->command.limit; i++) {
+    for (uint32_t i = 0; i < places->history_count; i++) {
         const struct oracle_change *change =
             oracle_change_at(places, places->history_count - 1 - i);
+        if (!wire_command_shows(&machine->command, kv_slice_of(change->key, change->key_size))) {
+            continue;
+        }
+        if (ret->row_count == machine->command.limit) {
+            ret->more = true;
+            return;
+        }
         ret->rows[ret->row_count++] =
             (struct wire_row){.key = kv_slice_of(change->key, change->key_size),
                               .value = change_text(machine->text[i], change),
                               .present = true};
-        ret->places[ret->place_count++] = (struct wire_place){
-            .key = i, .verdict = WIRE_VERDICT_OK, .group = change->to, .version = change->version};
+        ret->places[ret->place_count++] = (struct wire_place){.key = ret->row_count - 1,
+                                                              .verdict = WIRE_VERDICT_OK,
+                                                              .group = change->to,
+                                                              .version = change->version};
     }
-    ret->more = places->history_count > machine->command.limit;
 }
 
 void oracle_read(struct oracle_machine *machine, struct wire_answer *ret)
@@ -70,6 +79,8 @@ void oracle_read(struct oracle_machine *machine, struct wire_answer *ret)
         ret->hint = machine->partitions;
     } else if (machine->command.op == WIRE_OP_WHERE) {
         read_where(machine, ret);
+    } else if (machine->command.op == WIRE_OP_USERS) {
+        oracle_users_execute(machine, ret);
     } else if (machine->command.op == WIRE_OP_PARTITIONS) {
         read_partitions(machine, ret);
     } else if (machine->command.op == WIRE_OP_LOCKS || machine->command.op == WIRE_OP_SESSIONS) {

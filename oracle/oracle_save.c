@@ -89,6 +89,7 @@ void oracle_save(const struct oracle_machine *machine, bool rows, struct kv_buff
     oracle_save_history(&machine->places, ret);
     oracle_save_pins(&machine->pins, ret);
     oracle_leases_save(&machine->leases, ret);
+    oracle_users_save(&machine->users, ret);
 }
 
 /* Ids are the timestamps of the openings: they ascend. */
@@ -228,5 +229,6 @@ bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct st
            (base == NULL ? oracle_load_placed(machine, &reader)
                          : oracle_load_counts(machine, base, &reader)) &&
            oracle_load_history(machine, &reader) && oracle_load_pins(machine, &reader) &&
-           oracle_leases_load(machine, &reader) && state_reader_is_done(&reader);
+           oracle_leases_load(machine, &reader) && oracle_users_load(&machine->users, &reader) &&
+           state_reader_is_done(&reader);
 }

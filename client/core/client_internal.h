@@ -33,7 +33,7 @@ _Static_assert(2 * (CLIENT_OUTSTANDING_MAX + CLIENT_RENEWALS_MAX + CLIENT_ABANDO
 #define CLIENT_UNKNOWN_MAX 16
 
 /* Bytes of the text of a refusal that are kept. */
-#define CLIENT_REFUSAL_BYTES_MAX 160
+#define CLIENT_REFUSAL_BYTES_MAX 400
 
 /* A session and its unanswered operations: ring[sequence % window] for sequences above the floor,
  * NULL once definitive. */

@@ -157,8 +157,8 @@ static void client_learn_limits(struct client *client, const struct wire_welcome
     }
 }
 
-/* When most nodes are of another cluster, ours is gone: waiting is of no use. */
-static void client_on_foreign(struct client *client, uint32_t slot)
+/* When most nodes are of another cluster, ours is gone: waiting is of no use. Nor is it when most refuse the key, or one the user. */
+static void client_on_foreign(struct client *client, uint32_t slot, enum wire_refusal_reason reason)
 {
     uint32_t known = 0, foreign = 0;
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
@@ -167,11 +167,12 @@ static void client_on_foreign(struct client *client, uint32_t slot)
         known += node->known;
         foreign += node->known && node->foreign;
     }
-    if (2 * foreign <= known) {
+    if (2 * foreign <= known && reason != WIRE_REFUSAL_USER) {
         client->gone_at.us = 0;
         return;
     }
-    if (client->gone_at.us == 0) {
+    if (client->gone_at.us == 0 ||
+        reason != WIRE_REFUSAL_CLUSTER) { /* another node may take the key */
         client->gone_at = client->now;
     }
     for (uint32_t i = 0; i < client->pool_end; i++) {
@@ -222,12 +223,20 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
     case WIRE_REFUSAL_CLUSTER:
         reason = "the node belongs to another cluster";
         break;
+    case WIRE_REFUSAL_KEY:
+    case WIRE_REFUSAL_USER:
+        reason = "not let in";
+        break;
+    case WIRE_REFUSAL_FORBIDDEN:
+        return; /* of a question that went past the core */
     case WIRE_REFUSAL_MALFORMED:
         break;
     }
     client_set_refusal(client, slot, reason, refusal->text);
-    if (refusal->reason == WIRE_REFUSAL_CLUSTER && client->map_known) {
-        client_on_foreign(client, slot);
+    const bool counts =
+        refusal->reason == WIRE_REFUSAL_CLUSTER || refusal->reason == WIRE_REFUSAL_KEY;
+    if (refusal->reason == WIRE_REFUSAL_USER || (counts && client->map_known)) {
+        client_on_foreign(client, slot, refusal->reason);
     }
 }
 

@@ -7,6 +7,8 @@
  * 3. REFUSED and SESSION_UNKNOWN come as outcomes (not ordered) or as verdicts (ordered, and found so at its turn); both mean
  *    that this sending has had no effect, and nothing about others of the same id.
  * 4. What an answer to an older attempt says of places is worth knowing; the rest of it is past. */
+#include <stdio.h>
+
 #include "client/core/client_internal.h"
 
 /* What became of the leg's latest sending, rather than of an older one. */
@@ -196,6 +198,8 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     case WIRE_OP_LOCK:
         return answer->row_count == 0 &&
                answer->place_count == client_decode(client, client_body_of(operation))->key_count;
+    case WIRE_OP_USERS:
+        return answer->row_count == 1;
     case WIRE_OP_HISTORY:
         return answer->place_count == answer->row_count;
     case WIRE_OP_PARTITIONS:
@@ -212,6 +216,7 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     case WIRE_OP_CREATE:
     case WIRE_OP_MOVE:
     case WIRE_OP_MAP:
+    case WIRE_OP_USER:
     case WIRE_OP_MARK:
     case WIRE_OP_UNLOCK:
     case WIRE_OP_KEEPALIVE:
@@ -354,6 +359,19 @@ static void client_on_malformed(struct client *client, struct client_operation *
                 "the cluster does not understand the operation");
 }
 
+/* The other legs will hear the same; only then is it sure that none was ordered. */
+static void client_on_forbidden(struct client *client, struct client_operation *operation,
+                                struct client_leg *leg, const struct client_response *response)
+{
+    const kv_slice why = response->reply->body;
+    client_resolve(leg, response->from);
+    if (!client_is_in_doubt(operation)) {
+        (void)snprintf(client->refusal, sizeof client->refusal, "%.*s", (int)why.size,
+                       why.size > 0 ? (const char *)why.data : "");
+        client_fail(client, operation, CLIENT_REFUSED, client->refusal);
+    }
+}
+
 /* A refusal of one sending, on a leg of an attempt that is under way. */
 static void client_on_refusal_of(struct client *client, struct client_operation *operation,
                                  struct client_leg *leg, const struct client_response *response)
@@ -374,6 +392,9 @@ static void client_on_refusal_of(struct client *client, struct client_operation 
         return;
     case WIRE_OUTCOME_REFUSED:
         client_on_refused(client, operation, leg, response->from);
+        return;
+    case WIRE_OUTCOME_FORBIDDEN:
+        client_on_forbidden(client, operation, leg, response);
         return;
     case WIRE_OUTCOME_MALFORMED:
         client_on_malformed(client, operation, leg, response->from);

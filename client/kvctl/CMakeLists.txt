@@ -6,7 +6,8 @@ kv_library(kvctl_commands
   operation_answer.c operation_txn.c options.c pipe.c placement.c process.c progress.c report.c request.c request_report.c restore.c session.c status.c
   target.c txn.c txn_command.c txn_text.c watch.c workers.c
   change.c cluster_gate.c demo.c prompt.c cluster_remove.c flight.c guess.c input.c range.c shown.c
-  LIBS kv_base kv_backup kv_endpoints kv_file kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
+  cluster_secure.c health_keys.c keygen.c users.c
+  LIBS kv_base kv_backup kv_endpoints kv_file kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
 kv_program(kvctl main.c LIBS kvctl_commands kv_client)

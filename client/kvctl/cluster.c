@@ -16,6 +16,7 @@
 #include "client/kvctl/cluster_gate.h"
 #include "client/kvctl/health.h"
 #include "client/kvctl/target.h"
+#include "client/kvctl/security.h"
 
 /* How often a new cluster is made on other ports before we give up: two collisions in a row mean
  * something else. */
@@ -189,6 +190,8 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
                    "note: %u members per group survive no more crashes than %u; take an odd number",
                    file->groups[0].count, file->groups[0].count - 1);
     }
+    file->security =
+        kvctl_given(options, KVCTL_BIT(SECURE)) ? NODE_SECURITY_KEYS : NODE_SECURITY_UNSAID;
     cluster->created = true;
     return KVCTL_EXIT_OK;
 }
@@ -252,6 +255,9 @@ static enum kvctl_exit start_once(struct kvctl_cluster *cluster, enum kvctl_wait
                                   sizeof(error))) {
         code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "cluster start: %s", error);
     }
+    if (code == KVCTL_EXIT_OK && cluster->created && cluster->file.security == NODE_SECURITY_KEYS) {
+        code = kvctl_keygen_missing(options, cluster->local.directory, &cluster->file, NULL);
+    }
     if (code == KVCTL_EXIT_OK && cluster->backup != NULL) {
         code = kvctl_cluster_fill(cluster);
     }
@@ -309,6 +315,9 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
     }
     if (started && code == KVCTL_EXIT_OK) {
         code = kvctl_cluster_fail_wait(cluster, wait, place);
+    }
+    if (code == KVCTL_EXIT_OK && kvctl_given(cluster->options, KVCTL_BIT(SECURE))) {
+        code = kvctl_cluster_secure(cluster);
     }
     if (code == KVCTL_EXIT_OK) {
         kvctl_gate_ensure(cluster);

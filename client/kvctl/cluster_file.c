@@ -34,6 +34,9 @@ bool kvctl_cluster_file_write(const struct node_config *config, bool write_group
             fprintf(stream, "  - id: %u\n    endpoint: %s\n", (unsigned)config->nodes[i].node.value,
                     config->nodes[i].endpoint);
         }
+        if (config->security != NODE_SECURITY_UNSAID) {
+            fprintf(stream, "security: %s\n", node_security_name(config->security));
+        }
         if (write_groups) {
             fprintf(stream, "groups:\n");
             for (uint32_t g = 0; g < config->group_count; g++) {

@@ -11,6 +11,7 @@
 #include "client/kvctl/cluster_file.h"
 #include "client/kvctl/target.h"
 #include "multicast/file/file.h"
+#include "client/kvctl/security.h"
 
 #define DATA  "/data?(.restoring)"
 #define STATE DATA "/state/+([0-9])?(.next|.old|.image|.incoming|.backup|.damaged-+([0-9]))"
@@ -20,7 +21,7 @@ static const char *const ours[] = {
     "",
     "/@(log|pid|pid.new|addresses|addresses.new)",
     DATA,
-    DATA "/@(IDENTITY|META|LOCK|PEERS|ALARM)?(.new)",
+    DATA "/@(IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|AUDIT)?(.new)",
     DATA "/@(wal|state)",
     DATA "/wal/+([0-9]).@(seg|new)",
     STATE,
@@ -80,6 +81,7 @@ enum kvctl_exit kvctl_cluster_remove(const struct kvctl_cluster *cluster)
     snprintf(path.text, sizeof(path.text), "%s/" KVCTL_FILE_NAME, cluster->local.directory);
     if (error.text[0] == '\0' &&
         kvctl_cluster_file_is_made(path.text)) { /* last: the next try needs it */
+        kvctl_cluster_remove_keys(cluster);
         remove_file(path.text, &error);
     }
     return error.text[0] == '\0' ? KVCTL_EXIT_OK

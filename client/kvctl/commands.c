@@ -2,6 +2,7 @@
 /* commands: the table of all commands, and kvctl_main, which finds, checks and runs one. */
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -9,14 +10,16 @@
 #include "client/kvctl/report.h"
 #include "client/kvctl/txn.h"
 #include "multicast/base/limits.h"
+#include "client/kvctl/security.h"
 
-#define CLIENT (KVCTL_BIT(ENDPOINTS) | KVCTL_BIT(CLUSTER) | KVCTL_BIT(TIMEOUT))
+#define CLIENT                                                                                     \
+    (KVCTL_BIT(ENDPOINTS) | KVCTL_BIT(CLUSTER) | KVCTL_BIT(IDENTITY) | KVCTL_BIT(TIMEOUT))
 #define UNDER  (KVCTL_BIT(TOKEN) | KVCTL_BIT(NO_WAIT))
 #define LIFE   (KVCTL_BIT(TTL) | KVCTL_BIT(SESSION))
 #define WRITE  (CLIENT | KVCTL_BIT(ENCODING) | KVCTL_BIT(LITERAL) | UNDER | LIFE)
 #define READ   (CLIENT | KVCTL_BIT(ENCODING) | KVCTL_BIT(STALE) | UNDER)
 #define SPREAD (KVCTL_BIT(POLICY) | KVCTL_BIT(ON))
-#define LOCAL  (KVCTL_BIT(DIR) | KVCTL_BIT(TIMEOUT))
+#define LOCAL  (KVCTL_BIT(DIR) | KVCTL_BIT(IDENTITY) | KVCTL_BIT(TIMEOUT))
 
 /* Words of a command with many keys; the number of keys is checked where it is known what they are. */
 #define MANY KVCTL_ARGUMENTS_MAX
@@ -334,8 +337,8 @@ static const struct kvctl_command commands[] = {
      "  kvctl backup monday.kvb\n"
      "  kvctl backup -o json monday.kvb\n"},
     {"restore", "FILE", 1, 1,
-     LOCAL | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) | KVCTL_BIT(NAME) |
-         KVCTL_BIT(KVD),
+     LOCAL | KVCTL_BIT(SECURE) | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) |
+         KVCTL_BIT(NAME) | KVCTL_BIT(KVD),
      0, kvctl_run_restore, "start a new local cluster from a backup",
      "As 'kvctl cluster start', in a directory that is missing or empty. The number of partitions "
      "is "
@@ -347,9 +350,41 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday --nodes 5 --name monday\n"},
+    {"user add", "NAME", 1, 1, CLIENT | KVCTL_BIT(ROLE) | KVCTL_BIT(PREFIX) | KVCTL_BIT(PASSWORD),
+     KVCTL_USER_ADD, kvctl_run_user, "let a user in, or change its role and prefixes",
+     "--prefix may be repeated; without it the user reaches all keys. A password is for doors that "
+     "have no certificates.\n"
+     "\n"
+     "  kvctl user add ann --role writer --prefix shop/\n"
+     "  kvctl keygen user ann\n"},
+    {"user list", "", 0, 0, CLIENT, 0, kvctl_run_user_list, "list the users",
+     "\n"
+     "  kvctl user list\n"},
+    {"user remove", "NAME", 1, 1, CLIENT, KVCTL_USER_REMOVE, kvctl_run_user,
+     "lock a user out, and end its connections",
+     "Its certificates stay dead if it is added again. Exit code 4 for the last admin.\n"
+     "\n"
+     "  kvctl user remove ann\n"},
+    {"user rotate", "NAME", 1, 1, CLIENT | KVCTL_BIT(PASSWORD), KVCTL_USER_ROTATE, kvctl_run_user,
+     "end a user's certificates and password",
+     "\n"
+     "  kvctl user rotate ann && kvctl keygen user ann\n"},
+    {"keygen", "[user NAME | node ID]", 0, 2, KVCTL_BIT(CLUSTER) | KVCTL_BIT(DAYS), 0,
+     kvctl_run_keygen, "make or renew keys",
+     "Into keys/ beside the cluster file; prints their paths. Without arguments: those of the "
+     "authority, the nodes and the admin that are missing. Nodes and programs take a renewed file "
+     "while they run.\n"
+     "\n"
+     "  kvctl keygen --cluster cluster.yaml\n"
+     "  kvctl keygen node 2\n"},
+    {"audit", "", 0, 0, CLIENT, 0, kvctl_run_audit,
+     "list what admins have asked of a closed cluster",
+     "Each node keeps what was asked of it. Exit code 5 if the part of one is missing.\n"
+     "\n"
+     "  kvctl audit\n"},
     {"cluster start", "", 0, 0,
-     LOCAL | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) | KVCTL_BIT(NAME) |
-         KVCTL_BIT(KVD),
+     LOCAL | KVCTL_BIT(SECURE) | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) |
+         KVCTL_BIT(NAME) | KVCTL_BIT(KVD),
      0, kvctl_run_cluster_start, "start a local cluster, make it if there is none",
      "Real kvd processes on 127.0.0.1, and a kvgate for Redis clients and HTTP, which kill, pause, "
      "resume and restart know as 'gate'. A new cluster gets free ports and D/cluster.yaml; of one "
@@ -360,6 +395,12 @@ static const struct kvctl_command commands[] = {
      "  kvctl cluster start\n"
      "  kvctl cluster start --dir /tmp/kv --nodes 5 --partitions 4\n"
      "  eval \"$(kvctl cluster start -q)\"\n"},
+    {"cluster secure", "", 0, 0, LOCAL, 0, kvctl_run_cluster_secure,
+     "close a running cluster to those without a key",
+     "Makes the keys, without a restart. Commands and programs of this person find the admin's by "
+     "themselves, also those that run.\n"
+     "\n"
+     "  kvctl cluster secure\n"},
     {"cluster stop", "", 0, 0, LOCAL, 0, kvctl_run_cluster_stop,
      "stop all nodes of a local cluster",
      "SIGTERM, and SIGKILL for those that are still there after --timeout (10s). The data stays.\n"
@@ -485,6 +526,9 @@ static enum kvctl_exit run(const struct kvctl_options *options, const char *erro
     if (help) {
         kvctl_help_command(command, stdout);
         return kvctl_flush(options, KVCTL_EXIT_OK);
+    }
+    if (options->identity != NULL) {
+        setenv("KV_IDENTITY", options->identity, 1); /* also for the command that lock runs */
     }
     const enum kvctl_exit code = check_command(command, options);
     return code == KVCTL_EXIT_OK ? command->run(command, options) : code;

@@ -98,7 +98,8 @@ const char *kvctl_hint(kv_status status)
     case KV_NO_SPACE:
         return "'kvctl status' says which; make room there, and it takes writes again";
     case KV_REFUSED:
-        return "check --cluster or --endpoints, and that kvctl and kvd are of one release";
+        return "check --identity, --cluster or --endpoints, and that kvctl and kvd are of one "
+               "release";
     case KV_NOT_A_NUMBER:
         return "incr needs a decimal 64-bit integer";
     case KV_LOCKED:

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* health: judging and printing a kv_cluster_status. */
 #include "client/kvctl/health.h"
+#include "client/kvctl/security.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -210,6 +211,7 @@ void kvctl_health_of(const kv_cluster_status *status, const struct node_config *
     }
     judge_nodes(status, health);
     judge_disks(status, health);
+    kvctl_health_judge_keys(status, health);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         judge_links_to(status, i, health);
     }
@@ -335,6 +337,7 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct kvctl_he
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         json_t *node = node_json(kv_cluster_status_node(status, i));
         set_number(node, "level_max", kv_cluster_status_node_level(status, i));
+        kvctl_health_keys_json(status, i, node);
         json_array_append_new(nodes, node);
     }
     for (uint32_t group = 0; group < health->group_count; group++) {
@@ -421,6 +424,7 @@ void kvctl_health_print(const kv_cluster_status *status, const struct kvctl_heal
         fprintf(file, ", cluster id %016llx", (unsigned long long)kv_cluster_status_id(status));
     }
     fputc('\n', file);
+    kvctl_health_print_keys(status, file);
     print_sentences(health->problems, file);
     print_sentences(health->warnings, file);
 }

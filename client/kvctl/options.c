@@ -148,6 +148,7 @@ static bool number_of(struct kvctl_options *options, enum kvctl_option option, u
     } numbers[] = {
         {KVCTL_OPTION_LIMIT, &options->limit, UINT32_MAX},
         {KVCTL_OPTION_COUNT, &options->count, UINT32_MAX},
+        {KVCTL_OPTION_DAYS, &options->days, KVCTL_DAYS_MAX},
         {KVCTL_OPTION_ON, &options->on, KV_GROUPS_MAX - 1},
         {KVCTL_OPTION_TO, &options->to, KV_NODES_MAX},
         {KVCTL_OPTION_NODES, &options->nodes, KV_NODES_MAX},
@@ -166,15 +167,17 @@ static bool number_of(struct kvctl_options *options, enum kvctl_option option, u
 
 static const char **text_of(struct kvctl_options *options, enum kvctl_option option)
 {
-    return option == KVCTL_OPTION_ENDPOINTS ? &options->endpoints
-           : option == KVCTL_OPTION_CLUSTER ? &options->cluster
-           : option == KVCTL_OPTION_PREFIX  ? &options->prefix
-           : option == KVCTL_OPTION_AFTER   ? &options->after
-           : option == KVCTL_OPTION_FROM    ? &options->from
-           : option == KVCTL_OPTION_DIR     ? &options->directory
-           : option == KVCTL_OPTION_NAME    ? &options->name
-           : option == KVCTL_OPTION_KVD     ? &options->kvd
-                                            : NULL;
+    return option == KVCTL_OPTION_ENDPOINTS  ? &options->endpoints
+           : option == KVCTL_OPTION_IDENTITY ? &options->identity
+           : option == KVCTL_OPTION_ROLE     ? &options->role
+           : option == KVCTL_OPTION_CLUSTER  ? &options->cluster
+           : option == KVCTL_OPTION_PREFIX   ? &options->prefix
+           : option == KVCTL_OPTION_AFTER    ? &options->after
+           : option == KVCTL_OPTION_FROM     ? &options->from
+           : option == KVCTL_OPTION_DIR      ? &options->directory
+           : option == KVCTL_OPTION_NAME     ? &options->name
+           : option == KVCTL_OPTION_KVD      ? &options->kvd
+                                             : NULL;
 }
 
 #define FORM_BYTES_MAX 80
@@ -187,6 +190,9 @@ static bool set_option(struct kvctl_options *options, enum kvctl_option option, 
     const char **text = text_of(options, option);
     uint32_t *number, max;
     options->given |= UINT64_C(1) << option;
+    if (option == KVCTL_OPTION_PREFIX && options->prefix_count < KVCTL_PREFIXES_MAX) {
+        options->prefixes[options->prefix_count++] = value;
+    }
     if (text != NULL) {
         *text = value;
         snprintf(form, FORM_BYTES_MAX, "a text that is not empty");
@@ -233,6 +239,15 @@ static bool is_negative_number(const char *text)
            text[1 + strspn(text + 1, "0123456789")] == '\0';
 }
 
+/* Scripts may have these from before there were other options that begin so. */
+static const struct option abbreviations[] = {
+    {"st", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_STALE},
+    {"se", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_SESSION},
+    {"pa", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PARTITIONS},
+    {"i", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_INTERVAL},
+    {NULL, 0, NULL, 0},
+};
+
 /* The table in the form of getopt_long. The leading '-' of the letters makes it report arguments
  * in their order, the ':' makes it tell a missing argument from an unknown option. */
 static void make_tables(struct option *longs, char *letters)
@@ -251,10 +266,7 @@ static void make_tables(struct option *longs, char *letters)
             }
         }
     }
-    /* Scripts may have this abbreviation from before there was --strict. */
-    longs[KVCTL_OPTIONS] =
-        (struct option){"st", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_STALE};
-    longs[KVCTL_OPTIONS + 1] = (struct option){NULL, 0, NULL, 0};
+    memcpy(longs + KVCTL_OPTIONS, abbreviations, sizeof abbreviations);
     *letters = '\0';
 }
 
@@ -298,7 +310,7 @@ static const char *guess_option(const char *word)
 static void parse(struct kvctl_options *options, int argc, char *const *argv, char **shadow,
                   char *error, size_t error_size)
 {
-    struct option longs[KVCTL_OPTIONS + 2];
+    struct option longs[KVCTL_OPTIONS + sizeof abbreviations / sizeof abbreviations[0]];
     char letters[2 * KVCTL_OPTIONS + 3];
     make_tables(longs, letters);
     opterr = 0;

@@ -21,6 +21,8 @@
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", "nodes to ask; default: $KV_ENDPOINTS")          \
     X(CLUSTER, "cluster", 0, "FILE|DIR",                                                           \
       "cluster file, or the directory of cluster.yaml; default: $KV_CLUSTER")                      \
+    X(IDENTITY, "identity", 0, "FILE",                                                             \
+      "key to a closed cluster; default: $KV_IDENTITY, else it is looked for")                     \
     X(TIMEOUT, "timeout", 0, "TIME", "longest wait, as in 500ms, 5s or 2m; default: 5s")           \
     X(ENCODING, "encoding", 0, "NAME",                                                             \
       "utf8 (default), hex, base64 or escape: of keys and values, read and written")               \
@@ -49,6 +51,11 @@
     X(NO_WAIT, "no-wait", 0, NULL, "end with exit code 4 instead of waiting for a lock")           \
     X(TOKEN, "token", 0, "TOKEN",                                                                  \
       "run under this lock; default: $KV_LOCK_TOKEN, as 'kvctl lock' sets it")                     \
+    X(ROLE, "role", 0, "ROLE", "reader, writer or admin")                                          \
+    X(PASSWORD, "password", 0, NULL,                                                               \
+      "give the user a password; it is read from the terminal or stdin")                           \
+    X(DAYS, "days", 0, "N", "how long a certificate lasts; default: 730")                          \
+    X(SECURE, "secure", 0, NULL, "make keys, and close the cluster to those without one")          \
     X(DRY_RUN, "dry-run", 0, NULL, "tell what would be done, and change nothing")                  \
     X(DIR, "dir", 0, "DIR",                                                                        \
       "directory of the local cluster; default: $KV_CLUSTER, else ./kv-cluster")                   \
@@ -83,6 +90,12 @@ enum kvctl_output {
 #define KVCTL_TIME_MS_MAX (24U * 3600U * 1000U)
 #define KVCTL_TTL_MS_MAX  (49U * KVCTL_TIME_MS_MAX)
 
+/* Of --prefix that are kept: one more than a user can have, so that too many are refused. */
+#define KVCTL_PREFIXES_MAX 17
+
+/* Longest --days: no authority lasts longer. */
+#define KVCTL_DAYS_MAX 7300
+
 struct kvctl_options {
     uint64_t given; /* set of the options on the command line */
     enum kvctl_output output;
@@ -96,6 +109,9 @@ struct kvctl_options {
     const char *endpoints, *cluster, *prefix, *from, *directory, *name, *kvd; /* NULL: not given */
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
     const char *after;                                                        /* NULL: not given */
+    const char *identity, *role;
+    const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */
+    uint32_t prefix_count, days;
     kv_policy policy;
     uint32_t argument_count;
     const char *arguments[KVCTL_ARGUMENTS_MAX]; /* without options, with the words of the command */

@@ -7,6 +7,7 @@
 #include "client/kvctl/command.h"
 #include "client/kvctl/health.h"
 #include "client/kvctl/target.h"
+#include "client/kvctl/security.h"
 
 /* How long the nodes have for an answer to status; a node on the same continent needs less. */
 #define STATUS_TIMEOUT_MS 1000
@@ -40,6 +41,7 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
         return kvctl_fail_status(options, client, got, "status");
     }
     kvctl_health_of(status, target->config, &health);
+    kvctl_health_judge_end(&health, "this user", kv_client_key_ends(client));
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, kvctl_health_json(status, &health));
     } else {

@@ -68,6 +68,7 @@ enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
         .struct_size = sizeof(client_options),
         .timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT),
         .cluster_name = target->endpoints.cluster,
+        .cluster_path = target->endpoints.file,
     };
     client_timeout_ms = client_options.timeout_ms;
     *ret = NULL;

@@ -106,6 +106,10 @@ typedef struct kv_client_options {
     kv_policy policy;         /* of commands on keys of several partitions */
     const char
         *transport; /* "direct" or "zeromq" (docs/links.md); NULL: $KV_TRANSPORT, else direct */
+    /* A key file (docs/security.md); with one, only nodes that prove themselves are talked to. NULL: $KV_IDENTITY; else, if the cluster is
+     * closed, the key beside cluster_path, $KV_CLUSTER or ./kv-cluster, or in ~/.config/kv. What is wrong with it shows as KV_REFUSED. */
+    const char *identity;
+    const char *cluster_path; /* a cluster file or its directory; may be NULL */
 } kv_client_options;
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;
@@ -422,7 +426,8 @@ uint32_t kv_cluster_status_level(const kv_cluster_status *status);
 /* Of node i: the level to which it lets the cluster rise (0: not reachable); what a person has to look at, or "". */
 uint32_t kv_cluster_status_node_level(const kv_cluster_status *status, uint32_t i);
 const char *kv_cluster_status_node_alarm(const kv_cluster_status *status, uint32_t i);
-/* A note on node i, or "". "why": why this client does not reach it. "link.N": why it does not reach node N. */
+/* A note on node i, or "". "why": why this client does not reach it. "link.N": why it does not reach node N. "security": none, both or
+ * keys. "refused": how often. "key_ends": Unix time. "trouble": why a new key or mode is not in force. "users": their version. */
 const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_t i,
                                         const char *name);
 void kv_cluster_status_free(kv_cluster_status *status);
@@ -522,6 +527,38 @@ uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key);
 
 /* Counters since open, as one JSON object; the text is valid until the next call. */
 const char *kv_client_stats_json(kv_client *client);
+
+/* ---- Users (docs/security.md): for admins. These block, for the client's timeout at most ---- */
+
+typedef struct kv_user {
+    const char *name;
+    const char *role;         /* "reader", "writer" or "admin" */
+    const kv_bytes *prefixes; /* none: all keys; 16 at most */
+    uint32_t prefix_count;
+    bool has_password; /* in a list */
+} kv_user;
+
+/* Add a user, or replace its role and prefixes; remove it; end its certificates and password. `password` is the new one, or NULL. They
+ * return when the nodes that answer obey. KV_NOT_FOUND; KV_MISMATCH: no admin would be left; KV_TOO_LARGE: the table is full. */
+kv_status kv_user_set(kv_client *client, const kv_user *user, const char *password);
+kv_status kv_user_remove(kv_client *client, const char *name);
+kv_status kv_user_rotate(kv_client *client, const char *name, const char *password);
+
+/* Call `each` for every user; and for what admins have asked of a node, oldest first (Unix time). Its arguments last for the call. */
+kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_user *user),
+                       void *context);
+kv_status kv_audit(kv_client *client, uint32_t node,
+                   void (*each)(void *context, uint64_t time_us, const char *user,
+                                const char *what),
+                   void *context);
+
+/* For doors without certificates: an admin's client becomes this user's for good, and the nodes hold it to that. Checking the password
+ * (NULL: it is not checked) takes 64 MiB and about 0.1 s of this thread. KV_REFUSED: wrong name or password; the client stays the admin's. */
+kv_status kv_client_login(kv_client *client, const char *name, const char *password);
+
+/* For all users: whether the last word of the cluster was that this one is not let in; when its certificate ends (Unix s; 0: it has none). */
+bool kv_client_is_turned_away(const kv_client *client);
+int64_t kv_client_key_ends(const kv_client *client);
 
 #if defined(__GNUC__)
 #pragma GCC visibility pop

@@ -141,7 +141,7 @@ kv_status kv_backup_prepare(kv_client *client, uint64_t timeout_ms)
     }
     while (!all_are_ready(client, until_us)) {
         if (!kv_may_wait(client, until_us)) {
-            return client->spent ? KV_CLOSED : KV_BUSY;
+            return client->spent || client->refused ? kv_no_answer(client) : KV_BUSY;
         }
         pause_until(client, until_us);
     }

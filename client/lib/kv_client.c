@@ -33,7 +33,7 @@ kv_instant kv_now(void)
 
 void kv_set_error(kv_client *client, const char *format, ...)
 {
-    if (client->spent) {
+    if (client->spent || client->refused) {
         return; /* that stays the reason */
     }
     va_list arguments;
@@ -172,8 +172,10 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
         return KV_CLOSED;
     }
     client->transport = transport;
-    if (!kv_try(client, kv_open_work, &settings) || client->core == NULL) {
+    if (!kv_try(client, kv_open_work, &settings) || client->core == NULL ||
+        !kv_keys_open(client, &wanted, texts.texts[0])) {
         const kv_status status = client->spent ? KV_CLOSED : KV_NETWORK;
+        kv_keys_close(&client->keys);
         client_destroy(&client->core);
         net_client_close(&client->net);
         kv_free(client);
@@ -203,13 +205,14 @@ static void kv_begin_frame(kv_client *client, uint32_t slot)
     }
     wire_frame_begin(client->writers[slot], client->cluster, KV_NODE_NONE, kv_node_of_slot(slot));
     wire_frame_set_level(client->writers[slot], client_level(client->core));
+    kv_keys_begin_frame(client, client->writers[slot]);
 }
 
 static void kv_finish_frame(kv_client *client, uint32_t slot)
 {
     const kv_slice frame = wire_frame_finish(client->writers[slot]);
     client->frames_finished++;
-    if (net_client_send(client->net, slot, frame) == STATUS_OK) {
+    if (kv_keys_may_send(client) && net_client_send(client->net, slot, frame) == STATUS_OK) {
         client->frames_out++;
     } else {
         client->frames_dropped++; /* as if the network had lost it: the core sends again */
@@ -296,7 +299,7 @@ void kv_carry_out(kv_client *client)
     client_effects_clear(&client->effects);
 }
 
-static void kv_feed(kv_client *client, const struct client_event *event)
+void kv_feed(kv_client *client, const struct client_event *event)
 {
     if (client->spent) {
         return; /* by what a callback of this turn has submitted */
@@ -318,7 +321,10 @@ static void kv_on_message(kv_client *client, uint32_t slot)
         client->frames_dropped++;
         return;
     }
-    if (message->kind == WIRE_MESSAGE_STATUS_REPLY ||
+    if (kv_keys_on_message(client, slot, message)) {
+        return;
+    }
+    if (message->kind == WIRE_MESSAGE_STATUS_REPLY || message->kind == WIRE_MESSAGE_ACCESS_REPLY ||
         message->kind == WIRE_MESSAGE_TRANSFER_REPLY ||
         message->kind == WIRE_MESSAGE_CHECKPOINT_REPLY ||
         message->kind == WIRE_MESSAGE_WORKERS_REPLY || message->kind == WIRE_MESSAGE_BACKUP_REPLY) {
@@ -385,6 +391,7 @@ static void kv_turn_work(kv_client *client, void *unused)
         kv_feed(client,
                 &(struct client_event){.kind = CLIENT_EVENT_TIME, .now = now, .slow = slow});
     }
+    kv_keys_turn(client, now);
     kv_flush(client);
 }
 
@@ -421,6 +428,7 @@ int kv_client_run(kv_client *client, int timeout_ms)
     const uint64_t until_us =
         timeout_ms < 0 ? UINT64_MAX : kv_now_us() + (uint64_t)timeout_ms * 1000;
     client->completed = 0;
+    client->refused = false;
     kv_turn(client);
     while (client->completed == 0 && timeout_ms != 0 && kv_may_wait(client, until_us) &&
            (timeout_ms > 0 || client_outstanding(client->core) > 0)) {
@@ -483,6 +491,7 @@ static void kv_free_client(kv_client *client)
     kv_locks_close(client);
     wire_frame_reader_close(&client->reader);
     client_effects_close(&client->effects);
+    kv_keys_close(&client->keys);
     client_destroy(&client->core);
     kv_buffer_close(&client->piece);
     kv_free(client);

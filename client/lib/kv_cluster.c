@@ -44,6 +44,7 @@ struct kv_cluster_status {
 
 bool kv_find_cluster(kv_client *client, uint64_t until_us)
 {
+    client->refused = false;
     kv_turn(client);
     while (client_partitions(client->core) == 0 && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);

@@ -8,6 +8,7 @@
 
 #include "client/core/client.h"
 #include "client/lib/kv.h"
+#include "client/lib/kv_keys.h"
 #include "multicast/base/assert.h"
 #include "multicast/net/net.h"
 #include "multicast/wire/codec.h"
@@ -72,6 +73,9 @@ struct kv_client {
     struct client *core;
     enum net_transport transport;
     struct net_client *net;
+    struct kv_keys keys;
+    bool refused;  /* during this call: waiting is of no use, and `error` says why */
+    bool prepared; /* the next submission is `command` as it is */
     struct client_effects effects;
     struct wire_frame_writer *writers[CLIENT_SLOTS_MAX]; /* NULL: never sent to */
     bool dirty[CLIENT_SLOTS_MAX];                        /* a frame is being written */
@@ -130,11 +134,11 @@ void kv_give_up(kv_client *client);
 /* Whether waiting for an answer is still of use; and the status when none has come. */
 static inline bool kv_may_wait(const kv_client *client, uint64_t until_us)
 {
-    return !client->spent && kv_now_us() < until_us;
+    return !client->spent && !client->refused && kv_now_us() < until_us;
 }
 static inline kv_status kv_no_answer(const kv_client *client)
 {
-    return client->spent ? KV_CLOSED : KV_UNAVAILABLE;
+    return client->spent ? KV_CLOSED : client->refused ? KV_REFUSED : KV_UNAVAILABLE;
 }
 
 /* kv_links.c */
@@ -165,6 +169,8 @@ bool kv_is_round_over(kv_node_id from, kv_node_id to, kv_node_id began);
 kv_node_id kv_node_of_slot(uint32_t slot);
 /* Remember why the last failure happened. */
 void kv_set_error(kv_client *client, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Step the core, and carry out what follows. */
+void kv_feed(kv_client *client, const struct client_event *event);
 /* Carry out the effects of a step; callbacks run here. */
 void kv_carry_out(kv_client *client);
 /* Put a message into the frame for a slot. `message->to` names the node, or none. */

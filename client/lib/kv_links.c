@@ -23,7 +23,7 @@ const char *kv_link_why(const kv_client *client, kv_node_id node)
 
 void kv_explain_silence(kv_client *client)
 {
-    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX && !client->spent; slot++) {
+    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX && !client->spent && !client->refused; slot++) {
         const char *why = net_client_why(client->net, slot);
         if (why[0] == '\0') {
             continue;

@@ -85,7 +85,9 @@ static void kv_submit_work(kv_client *client, void *context)
 {
     struct kv_submission *submission = context;
     const kv_op *op = submission->op;
-    const kv_status checked = kv_read_op(client, op);
+    client->refused = false;
+    const kv_status checked = client->prepared ? KV_OK : kv_read_op(client, op);
+    client->prepared = false;
     if (checked != KV_OK) {
         submission->status = checked;
         return;

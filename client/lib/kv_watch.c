@@ -371,6 +371,7 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
     }
     const uint64_t until_us =
         timeout_ms < 0 ? UINT64_MAX : kv_now_us() + (uint64_t)timeout_ms * 1000;
+    client->refused = false;
     for (;;) {
         kv_turn(client); /* what has come counts before anybody is called silent */
         if (take(watch, ret)) {

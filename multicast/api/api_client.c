@@ -154,6 +154,7 @@ void api_on_reply(struct multicast_client *client, struct api_call *call, kv_gro
         call->session_refused = true;
         part->not_ordered++;
         return;
+    case WIRE_OUTCOME_FORBIDDEN:
     case WIRE_OUTCOME_MALFORMED:
         call->malformed = true;
         part->not_ordered++;

@@ -198,6 +198,7 @@ static multicast_status status_of_node(enum status status)
     case STATUS_NOT_LEADER:
     case STATUS_UNAVAILABLE:
     case STATUS_END:
+    case STATUS_UNSAFE:
     case STATUS_EXISTS:
         return MULTICAST_STORAGE;
     }

@@ -23,7 +23,8 @@
     X(UNAVAILABLE, -12, "no answer can be had at this time")                                       \
     X(NETWORK, -13, "a socket could not be made, bound or used")                                   \
     X(END, -14, "nothing is left to read")                                                         \
-    X(EXISTS, -15, "exists already")
+    X(EXISTS, -15, "exists already")                                                               \
+    X(UNSAFE, -16, "keys are needed, and missing or not fit")
 
 enum status {
 #define X(name, code, text) STATUS_##name = code,

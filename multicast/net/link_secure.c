@@ -106,6 +106,9 @@ void link_step_tls(struct link *link)
     case TLS_WAITING:
         link_note_input(link, LINK_INPUT_NONE);
         break;
+    case TLS_GONE:
+        link_fail(link, link_error_text(ECONNRESET));
+        break;
     case TLS_PROVEN:
         on_proven(link);
         break;

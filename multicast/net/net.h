@@ -48,6 +48,7 @@ struct net_route {
     uint8_t size;
     uint8_t bytes[NET_ROUTE_BYTES_MAX];
     uint16_t version; /* in which it is to be answered: a note of the caller, not looked at here */
+    uint16_t user;    /* who has asked: another one */
 };
 
 /* What tells a slow link from a dead one: both are false once no byte has moved for a second. */

@@ -162,6 +162,10 @@ enum tls_step tls_shake(struct tls *tls, char why[TLS_WHY_BYTES])
     if (result == GNUTLS_E_AGAIN) {
         return TLS_WAITING;
     }
+    if (tls->allowance > 0 &&
+        (result == GNUTLS_E_PREMATURE_TERMINATION || result == GNUTLS_E_PULL_ERROR)) {
+        return TLS_GONE;
+    }
     if (result < 0) {
         (void)snprintf(why, TLS_WHY_BYTES, "fails the handshake of TLS 1.3 (%s)",
                        tls->allowance == 0 ? "too long" : gnutls_strerror(result));

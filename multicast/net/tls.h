@@ -28,6 +28,7 @@ void tls_destroy(struct tls **tls);
 
 enum tls_step {
     TLS_WAITING, /* for the socket */
+    TLS_GONE,    /* it has hung up */
     TLS_PROVEN,
     TLS_UNPROVEN, /* its certificate is not good; it can be told so */
     TLS_BROKEN

@@ -99,6 +99,7 @@ static enum status open_log(struct node *node, struct node_error *error)
 static enum status open_net(struct node *node, struct node_error *error)
 {
     enum status status = node_links_open(node, error);
+    status = status == STATUS_OK ? node_door_open(node, error) : status;
     if (status == STATUS_OK) {
         node_outbox_open(&node->outbox, node->net, node->cluster, node->self);
         node->outbox.patience_us = 2 * node->settings.company_us;
@@ -272,6 +273,7 @@ void node_close(struct node **node)
     kv_buffer_close(&closed->record);
     kv_buffer_close(&closed->piece);
     net_server_close(&closed->net);
+    node_door_close(&closed->door);
     log_close(&closed->log);
     kv_free(closed);
 }

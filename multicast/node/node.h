@@ -20,6 +20,7 @@
 #include "multicast/base/trace.h"
 #include "multicast/net/net.h"
 #include "multicast/node/node_config.h"
+#include "multicast/node/node_permit.h"
 #include "multicast/node/node_workers.h"
 #include "multicast/order/order.h"
 
@@ -135,6 +136,9 @@ struct node_application_ops {
     /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on an almost full disk, too. NULL: none
      * is. */
     bool (*frees)(void *state, const struct wire_request *request);
+    /* Whether a user may ask this; and the table of users, if this member keeps it, else NULL. Needed with a key_path. */
+    void (*permit)(void *state, struct node_permit *permit);
+    const struct wire_users *(*users)(const void *state);
     /* Take a delivered message; calls come in the order of delivery. It is answered now or later. `position`: in the delivered
      * sequence. */
     void (*deliver)(void *state, const struct node_port *port, struct wire_entry *entry,
@@ -216,6 +220,9 @@ struct node_settings {
     const char *
         faults_path; /* for tests: a text for net_faults_parse, obeyed as it changes; may be NULL */
     enum net_transport transport;
+    const char
+        *key_path; /* node_door.h; the file need not exist. NULL: the node knows no keys or users */
+    enum node_security security; /* goes before that of the cluster file */
     kv_node_id self;
     const char *directory; /* made if it does not exist */
     bool unsafe_no_sync;   /* answers before data is durable; for measuring everything else */

@@ -220,6 +220,22 @@ static enum status read_list(struct reader *reader, const yaml_node_t *node, con
     return STATUS_OK;
 }
 
+const char *node_security_name(enum node_security security)
+{
+    static const char *const names[] = {"", "none", "both", "keys"};
+    return names[security];
+}
+
+enum node_security node_security_named(const char *name)
+{
+    for (enum node_security i = NODE_SECURITY_NONE; i <= NODE_SECURITY_KEYS && name != NULL; i++) {
+        if (strcmp(name, node_security_name(i)) == 0) {
+            return i;
+        }
+    }
+    return NODE_SECURITY_UNSAID;
+}
+
 static enum status read_root(struct reader *reader, const yaml_node_t *root)
 {
     struct node_config *config = reader->config;
@@ -231,6 +247,12 @@ static enum status read_root(struct reader *reader, const yaml_node_t *root)
         uint64_t number = 0;
         if (name != NULL && strcmp(name, "cluster") == 0 && config->name[0] == '\0') {
             status = read_name(reader, value);
+        } else if (name != NULL && strcmp(name, "security") == 0 &&
+                   config->security == NODE_SECURITY_UNSAID) {
+            config->security = node_security_named(text_of(value));
+            if (config->security == NODE_SECURITY_UNSAID) {
+                return fail(reader, value, "security must be none, both or keys");
+            }
         } else if (name != NULL && strcmp(name, "partitions") == 0 && config->partitions == 0) {
             status = read_number(reader, value, "partitions", 1, KV_GROUPS_MAX - 1, &number);
             config->partitions = (uint32_t)number;

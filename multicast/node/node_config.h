@@ -23,8 +23,21 @@
 /* Members of a group unless the file says otherwise: survives one crash. */
 #define NODE_CONFIG_MEMBERS_DEFAULT 3
 
+/* Whom nodes talk to (docs/security.md): everybody in plain; those, and others by TLS; only those with a key. */
+enum node_security {
+    NODE_SECURITY_UNSAID,
+    NODE_SECURITY_NONE,
+    NODE_SECURITY_BOTH,
+    NODE_SECURITY_KEYS
+};
+
+/* "none", "both", "keys"; any other text, and NULL, is UNSAID. */
+const char *node_security_name(enum node_security security);
+enum node_security node_security_named(const char *name);
+
 struct node_config {
     char name[NODE_CONFIG_NAME_BYTES_MAX + 1];
+    enum node_security security;
     uint32_t partitions; /* 1..KV_GROUPS_MAX - 1 */
     uint32_t node_count; /* 1..KV_NODES_MAX */
     struct node_config_node {

@@ -11,6 +11,7 @@
 #include "multicast/node/node_checkpoint.h"
 #include "multicast/node/node_compare.h"
 #include "multicast/node/node_crew.h"
+#include "multicast/node/node_door.h"
 #include "multicast/node/node_doubt.h"
 #include "multicast/node/node_level.h"
 #include "multicast/node/node_links.h"
@@ -98,6 +99,7 @@ struct node {
     struct log *log;
     struct net_server *net;
     struct node_links links;
+    struct node_door door;
     struct node_outbox outbox;
     struct node_level level;
     struct node_peers peers;

@@ -42,6 +42,8 @@ enum status node_links_open(struct node *node, struct node_error *error)
     const struct net_settings settings = {
         .listen = node_config_listen(node_config_find(node->config, node->self)),
         .transport = node->settings.transport,
+        .refusal = node_guard_refusal,
+        .refusal_context = node,
         .report = node->settings.report,
         .report_context = node->settings.report_context};
     const char *why = NULL;
@@ -145,6 +147,7 @@ void node_links_turn(struct node *node)
     if (file_has_changed(node->settings.faults_path, &links->faults_stamp)) {
         read_faults(node);
     }
+    node_door_look(node);
 }
 
 /* An endpoint that stands for all addresses is one of this machine, and the asker has just found a way to that. */

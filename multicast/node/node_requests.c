@@ -48,6 +48,7 @@ static bool order_request(struct node *node, struct node_member *member,
         .submit = {.id = request->id,
                    .destinations = request->destinations,
                    .floor = request->floor,
+                   .user = kv_session_is_none(request->id.session) ? route->user : 0,
                    .body = request->body},
     };
     if (node->space.is_low && !makes_room(node, member, request)) {
@@ -246,6 +247,9 @@ void node_on_client(struct node *node, const struct net_route *route,
         return;
     case WIRE_MESSAGE_WORKERS_REQUEST:
         node_crew_on_request(node, route, &message->as.workers_request);
+        return;
+    case WIRE_MESSAGE_ACCESS_REQUEST:
+        node_audit_answer(node, route); /* all else is the door's */
         return;
     case WIRE_MESSAGE_WATCH_REQUEST:
         node_watch_on_request(node, route, message->group, &message->as.watch_request);

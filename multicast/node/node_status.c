@@ -117,10 +117,14 @@ void node_on_status_request(struct node *node, const struct net_route *route,
         back.version = request->detail < WIRE_VERSION ? request->detail : WIRE_VERSION;
     }
     node_doubts_alarm(node, &alarm);
+    node_door_notes(node, &notes);
     node_links_notes(node, &notes);
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {
         members[i] = status_of(&node->members[i]);
+        if (!node_guard_sees_all(node, route)) {
+            members[i].keys = members[i].digest = 0;
+        }
     }
     struct log_counters log = log_counters(node->log);
     struct net_counters net = net_server_counters(node->net);

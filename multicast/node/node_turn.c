@@ -164,7 +164,7 @@ static void on_node(struct node *node, const struct wire_message *message, bool 
         node_peers_on_greeting(node, &node->reader, &message->as.greeting);
     } else if (heard && message->kind == WIRE_MESSAGE_HELLO) {
         node_level_on_hello(node, message->from, &message->as.hello);
-    } else if (heard) {
+    } else if (heard && !node_door_on_peer(node, message)) {
         node->peers.has_heard = true;
         node->frames_dropped += on_peer(node, message) ? 0 : 1;
     }
@@ -208,7 +208,8 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
         node_refuse(node, route, WIRE_REFUSAL_VERSION,
                     "this version of the protocol is not spoken");
     }
-    if (status != STATUS_OK || !accepts_frame(node, route, reader)) {
+    if (status != STATUS_OK || !node_guard_frame(node, route, reader->from) ||
+        !accepts_frame(node, route, reader)) {
         node->frames_dropped++;
         return;
     }
@@ -216,7 +217,9 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
     struct wire_message message;
     while ((status = wire_frame_next(reader, &message)) == STATUS_OK) {
         if (reader->from.value == 0) {
-            node_on_client(node, route, &message);
+            if (node_guard_message(node, route, &message)) {
+                node_on_client(node, route, &message);
+            }
         } else {
             on_node(node, &message, heard);
             if (!heard && message.kind == WIRE_MESSAGE_GREETING) {

@@ -94,6 +94,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
             &node->watches.changes, &found)) {
         return reply;
     }
+    node_guard_changes(node, &watch->route, &node->watches.changes);
     reply.state = found.gap || beyond              ? WIRE_WATCH_GAP
                   : node->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
                                                    : WIRE_WATCH_NONE;

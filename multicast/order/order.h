@@ -71,6 +71,7 @@ struct order_submit {
     kv_slice body;
     bool
         by_application; /* not a client's: the application has not seen it delivered, so a floor says nothing about it */
+    uint16_t user; /* not 0: a registration, whose timestamp is to name this user (wire/users.h) */
 };
 
 /* What another group has told about a message that this group shares with it; becomes a REMOTE entry. */

@@ -4,6 +4,7 @@
  * [rules 4, 6, 8] A leader appends CMD or PROPOSE with ts.clock = max(reach of the tail + 1, now): the tail includes
  * uncommitted entries, so no later entry can ever have a timestamp at or below an earlier promise. */
 #include "multicast/order/order_internal.h"
+#include "multicast/wire/users.h"
 
 bool order_knows_groups(const struct order *order, kv_group_set destinations)
 {
@@ -33,6 +34,10 @@ static struct wire_entry *make_entry(const struct order *order, const struct ord
     entry->destinations = submit->destinations;
     entry->floor = submit->floor;
     entry->timestamp.clock.value = now > above_tail ? now : above_tail;
+    if (submit->user != 0) {
+        entry->timestamp.clock.value +=
+            (submit->user - entry->timestamp.clock.value) % WIRE_USER_NUMBERS;
+    }
     entry->timestamp.group = order->group;
     entry->reach = entry->timestamp.clock;
     entry->oracle = oracle;

@@ -136,7 +136,7 @@ void wire_pack_reply(struct kv_buffer *packer, const struct wire_reply *message)
 {
     KV_ASSERT(message->body.size <= KV_BODY_BYTES_MAX);
     wire_pack_id(packer, message->id);
-    wire_pack_choice(packer, message->outcome, WIRE_OUTCOME_ANSWERED, WIRE_OUTCOME_NO_SPACE);
+    wire_pack_choice(packer, message->outcome, WIRE_OUTCOME_ANSWERED, WIRE_OUTCOME_FORBIDDEN);
     wire_pack_node(packer, message->leader);
     wire_pack_timestamp(packer, message->timestamp);
     wire_pack_uint(packer, message->index.value);
@@ -146,7 +146,7 @@ void wire_pack_reply(struct kv_buffer *packer, const struct wire_reply *message)
 void wire_read_reply(struct wire_reader *reader, struct wire_reply *ret)
 {
     ret->id = wire_read_id(reader);
-    ret->outcome = wire_read_choice(reader, WIRE_OUTCOME_ANSWERED, WIRE_OUTCOME_NO_SPACE);
+    ret->outcome = wire_read_choice(reader, WIRE_OUTCOME_ANSWERED, WIRE_OUTCOME_FORBIDDEN);
     ret->leader = wire_read_node(reader);
     ret->timestamp = wire_read_timestamp(reader);
     ret->index.value = wire_read_u64(reader);
@@ -156,7 +156,7 @@ void wire_read_reply(struct wire_reader *reader, struct wire_reply *ret)
 void wire_pack_refusal(struct kv_buffer *packer, const struct wire_refusal *message)
 {
     KV_ASSERT(message->text.size <= WIRE_REFUSAL_TEXT_BYTES_MAX);
-    wire_pack_choice(packer, message->reason, WIRE_REFUSAL_VERSION, WIRE_REFUSAL_MALFORMED);
+    wire_pack_choice(packer, message->reason, WIRE_REFUSAL_VERSION, WIRE_REFUSAL_FORBIDDEN);
     wire_pack_uint(packer, message->version_min);
     wire_pack_uint(packer, message->version_max);
     wire_pack_text(packer, message->text);
@@ -164,7 +164,7 @@ void wire_pack_refusal(struct kv_buffer *packer, const struct wire_refusal *mess
 
 void wire_read_refusal(struct wire_reader *reader, struct wire_refusal *ret)
 {
-    ret->reason = wire_read_choice(reader, WIRE_REFUSAL_VERSION, WIRE_REFUSAL_MALFORMED);
+    ret->reason = wire_read_choice(reader, WIRE_REFUSAL_VERSION, WIRE_REFUSAL_FORBIDDEN);
     ret->version_min = wire_read_u16(reader);
     ret->version_max = wire_read_u16(reader);
     ret->text = wire_read_text(reader, WIRE_REFUSAL_TEXT_BYTES_MAX);

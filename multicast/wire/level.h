@@ -19,11 +19,13 @@ enum {
     WIRE_LEVEL_CROSS = 4,
     /* Steps and a guard for versions and ends of keys; ends as bonds and in votes. */
     WIRE_LEVEL_ENDS = 5,
+    /* Users: USER, their table in the oracle's state, ACCESS_REQUEST and ACCESS_REPLY between nodes. */
+    WIRE_LEVEL_USERS = 6,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_ENDS
+#define WIRE_VERSION     WIRE_LEVEL_USERS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

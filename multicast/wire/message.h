@@ -8,6 +8,7 @@
 
 #include "multicast/wire/entry.h"
 #include "multicast/wire/level.h"
+#include "multicast/wire/message_access.h"
 #include "multicast/wire/message_backup.h"
 #include "multicast/wire/message_order.h"
 #include "multicast/wire/message_operator.h"
@@ -72,6 +73,7 @@
     X(BACKUP_REQUEST, backup_request, 50, CLIENT, NODE,                                            \
       "a step of a backup: make ready, give a piece of an image, drop it")                         \
     X(WORKERS_REQUEST, workers_request, 60, CLIENT, NODE, "have so many threads that compute")     \
+    X(ACCESS_REQUEST, access_request, 80, CLIENT, NODE, "act as a user; give users, or the audit") \
     X(WATCH_REQUEST, watch_request, 62, CLIENT, NODE,                                              \
       "changes of keys from an index on, when there are any")
 
@@ -86,6 +88,7 @@
     X(CHECKPOINT_REPLY, checkpoint_reply, 30, NODE, CLIENT, "they are due, or under way")          \
     X(BACKUP_REPLY, backup_reply, 51, NODE, CLIENT, "the piece, or how far the image is")          \
     X(WORKERS_REPLY, workers_reply, 61, NODE, CLIENT, "how many there are, and what they do")      \
+    X(ACCESS_REPLY, access_reply, 81, NODE, CLIENT, "the table of users, or the audit")            \
     X(WATCH_REPLY, watch_reply, 63, NODE, CLIENT,                                                  \
       "some of them, or where they are not known any more")
 
@@ -234,8 +237,9 @@ enum wire_outcome {
     WIRE_OUTCOME_REFUSED = 5,   /* this sending was not ordered: sequence at or below the floor */
     WIRE_OUTCOME_MALFORMED = 6, /* this sending was not ordered: the body is not a valid command */
     WIRE_OUTCOME_WRONG_GROUP =
-        7,                    /* this sending was not ordered: no member of that group is here */
-    WIRE_OUTCOME_NO_SPACE = 8 /* this sending was not ordered: the disk is almost full */
+        7,                     /* this sending was not ordered: no member of that group is here */
+    WIRE_OUTCOME_NO_SPACE = 8, /* this sending was not ordered: the disk is almost full */
+    WIRE_OUTCOME_FORBIDDEN = 9 /* this sending was not ordered: not for this user; body: why */
 };
 
 struct wire_reply {
@@ -250,7 +254,10 @@ struct wire_reply {
 enum wire_refusal_reason {
     WIRE_REFUSAL_VERSION = 1,
     WIRE_REFUSAL_CLUSTER = 2,
-    WIRE_REFUSAL_MALFORMED = 3
+    WIRE_REFUSAL_MALFORMED = 3,
+    WIRE_REFUSAL_KEY = 4,      /* this node does not take the key; others may */
+    WIRE_REFUSAL_USER = 5,     /* no node lets this user in */
+    WIRE_REFUSAL_FORBIDDEN = 6 /* a message was not for this user to send */
 };
 
 struct wire_refusal {

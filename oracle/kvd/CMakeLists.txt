@@ -1,10 +1,10 @@
-kv_program(kvd main.c application.c check.c learn.c restore.c state.c state_image.c
+kv_program(kvd main.c application.c permit.c check.c learn.c restore.c state.c state_image.c
   LIBS kv_failpoint kv_node kv_backup kv_machine kv_oracle kv_store_lmdb PkgConfig::XXHASH)
 install(TARGETS kvd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 if(KV_TESTS)
   # A machine of somebody else's behind the same node: docs/examples.
   set(examples ${PROJECT_SOURCE_DIR}/docs/examples)
-  kv_program(timeline ${examples}/timeline_main.c ${examples}/timeline.c application.c state.c state_image.c
+  kv_program(timeline ${examples}/timeline_main.c ${examples}/timeline.c application.c permit.c state.c state_image.c
     LIBS kv_multicast kv_node kv_machine kv_oracle kv_store_lmdb PkgConfig::XXHASH)
 endif()
 kv_test(unit kvd_check ${PROJECT_SOURCE_DIR}/tests/unit/kvd/test_check.c check.c
@@ -12,5 +12,5 @@ kv_test(unit kvd_check ${PROJECT_SOURCE_DIR}/tests/unit/kvd/test_check.c check.c
 kv_test(unit kvd_state_image ${PROJECT_SOURCE_DIR}/tests/unit/kvd/test_state_image.c state_image.c
   LIBS kv_store_lmdb PkgConfig::XXHASH)
 kv_test(unit kvd_application ${PROJECT_SOURCE_DIR}/tests/unit/kvd/test_application.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c application.c state.c state_image.c
+  ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c application.c permit.c state.c state_image.c
   LIBS kv_node kv_machine kv_oracle kv_store_lmdb PkgConfig::XXHASH)

@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "partition/command/command.h"
 #include "multicast/wire/codec.h"
+#include "oracle/kvd/permit.h"
 #include "oracle/kvd/state.h"
 #include "oracle/oracle_machine.h"
 #include "partition/engine/engine.h"
@@ -17,6 +18,8 @@
 struct application {
     kv_group_id group;
     struct engine *engine;
+    struct machine oracle;     /* the engine's machine, if it is that; else zero */
+    struct kv_buffer narrowed; /* scratch for permit_judge */
     struct engine_effects effects;
     struct state *checkpoints;
     enum status health;          /* OK, or the damage on disk that was met */
@@ -36,6 +39,11 @@ static bool is_well_formed(struct application *application, const struct wire_re
 {
     const bool oracles = kv_group_set_has(request->destinations, KV_GROUP_ORACLE);
     if (oracles && !kv_group_equal(application->group, KV_GROUP_ORACLE)) {
+        return false;
+    }
+    if (oracles && engine_level(application->engine).number < WIRE_LEVEL_USERS &&
+        wire_command_decode(request->body, &application->command) == STATUS_OK &&
+        application->command.op == WIRE_OP_USER) {
         return false;
     }
     return request->id.attempt < KV_ATTEMPT_MAX &&
@@ -82,6 +90,19 @@ static enum node_admission application_admit(void *state, const struct wire_requ
     KV_UNREACHABLE();
 }
 
+static void application_permit(void *state, struct node_permit *permit)
+{
+    struct application *application = state;
+    permit_judge(permit, application->oracle.ops == NULL ? NULL : &application->oracle,
+                 &application->command, &application->narrowed);
+}
+
+static const struct wire_users *application_users(const void *state)
+{
+    const struct application *application = state;
+    return application->oracle.ops == NULL ? NULL : oracle_machine_users(&application->oracle);
+}
+
 /* Deletes, and what a client needs to come to them; and whoever holds something may keep it or give it back. */
 static bool application_frees(void *state, const struct wire_request *request)
 {
@@ -101,7 +122,8 @@ static bool application_frees(void *state, const struct wire_request *request)
     }
     return command->op == WIRE_OP_DELETE || (command->op == WIRE_OP_TXN && !writes) ||
            command->op == WIRE_OP_SESSION_OPEN || command->op == WIRE_OP_SESSION_CLOSE ||
-           command->op == WIRE_OP_KEEPALIVE || command->op == WIRE_OP_UNLOCK;
+           command->op == WIRE_OP_KEEPALIVE || command->op == WIRE_OP_UNLOCK ||
+           command->op == WIRE_OP_USER;
 }
 
 static void carry_out(struct application *application, const struct node_port *port)
@@ -394,12 +416,15 @@ static void application_destroy(void *state)
     state_close(&application->checkpoints);
     engine_effects_close(&application->effects);
     kv_buffer_close(&application->remote);
+    kv_buffer_close(&application->narrowed);
     kv_free(application);
 }
 
 static const struct node_application_ops application_ops = {
     .admit = application_admit,
     .frees = application_frees,
+    .permit = application_permit,
+    .users = application_users,
     .deliver = application_deliver,
     .remote = application_remote,
     .forecast = application_forecast,
@@ -438,6 +463,7 @@ struct node_application application_new(kv_group_id group, void *context)
                              : given->machine != NULL ? given->machine(group, config->partitions)
                                                       : kv_machine_new(group, config->partitions);
     application->group = group;
+    application->oracle = is_oracle ? machine : (struct machine){0};
     application->engine = engine_new(group, machine, 0);
     application->checkpoints = state_new(
         &(struct state_settings){.cluster = wire_cluster_id(kv_slice_of_text(config->name)),

@@ -52,6 +52,8 @@ struct options {
     unsigned long node;
     unsigned long partitions;
     enum net_transport transport;
+    enum node_security security;
+    const char *identity;
     bool dev;
     bool trace;
     bool unsafe_no_sync;
@@ -95,6 +97,8 @@ static const char usage_text[] =
     "for "
     "all nodes\n"
     "  --transport NAME     direct (default) or zeromq; also $KV_TRANSPORT (docs/links.md)\n"
+    "  --identity FILE      its key (keys/node-N.pem beside the cluster file; docs/security.md)\n"
+    "  --security WORD      none, both or keys, in place of what the cluster file says\n"
     "  --trace              print the decisions of the protocol cores\n"
     "  --unsafe-no-sync     answer before data is durable; for measurements only\n"
     "  --failpoints         list the points at which KV_FAILPOINTS can end or fail this program\n"
@@ -106,7 +110,8 @@ static const char usage_text[] =
     "\n"
     "exit status: 0 told to stop; 1 failed; 2 usage; 65 files corrupt, foreign or of another "
     "version;\n"
-    "             69 directory or port in use; 74 the disk failed; 78 the cluster file is wrong\n";
+    "             69 directory or port in use; 74 the disk failed; 78 cluster file or keys are "
+    "wrong\n";
 
 static void report(const char *line, void *context)
 {
@@ -187,6 +192,8 @@ static void read_options(int argc, char **argv, struct options *ret)
         RESERVE_MIB,
         CLOCK,
         TRANSPORT,
+        IDENTITY,
+        SECURITY,
         TRACE,
         NO_SYNC,
         POINTS,
@@ -210,6 +217,8 @@ static void read_options(int argc, char **argv, struct options *ret)
         {"workers", required_argument, NULL, WORKERS},
         {"clock", required_argument, NULL, CLOCK},
         {"transport", required_argument, NULL, TRANSPORT},
+        {"identity", required_argument, NULL, IDENTITY},
+        {"security", required_argument, NULL, SECURITY},
         {"trace", no_argument, NULL, TRACE},
         {"unsafe-no-sync", no_argument, NULL, NO_SYNC},
         {"failpoints", no_argument, NULL, POINTS},
@@ -272,6 +281,15 @@ static void read_options(int argc, char **argv, struct options *ret)
             break;
         case TRANSPORT:
             transport = optarg;
+            break;
+        case IDENTITY:
+            ret->identity = optarg;
+            break;
+        case SECURITY:
+            ret->security = node_security_named(optarg);
+            if (ret->security == NODE_SECURITY_UNSAID) {
+                usage_error("--security takes none, both or keys, not '%s'", optarg);
+            }
             break;
         case TRACE:
             ret->trace = true;
@@ -375,6 +393,8 @@ static int exit_status_of(enum status status)
     case STATUS_FOREIGN:
     case STATUS_VERSION:
         return EXIT_BAD_DATA;
+    case STATUS_UNSAFE:
+        return EXIT_BAD_CONFIG;
     case STATUS_LOCKED:
     case STATUS_NETWORK:
         return EXIT_UNAVAILABLE;
@@ -415,6 +435,18 @@ static enum status settle(const struct options *options, struct node_config *con
     return status;
 }
 
+static const char *key_path(const struct options *options)
+{
+    static char path[FILE_PATH_BYTES + sizeof "/" KEYS_DIRECTORY "/node-65535.pem"];
+    struct file_path beside;
+    if (options->config_path != NULL &&
+        file_path_parent(&beside, options->config_path, NULL) == STATUS_OK) {
+        snprintf(path, sizeof path, "%s/" KEYS_DIRECTORY "/node-%hu.pem", beside.text,
+                 (uint16_t)options->node);
+    }
+    return options->identity != NULL ? options->identity : path;
+}
+
 static int run_node(const struct options *options, struct node_config *config,
                     const char *directory)
 {
@@ -442,6 +474,8 @@ static int run_node(const struct options *options, struct node_config *config,
         .config_path = options->config_path,
         .faults_path = getenv("KV_LINK_FAULTS"),
         .transport = options->transport,
+        .key_path = key_path(options),
+        .security = options->security,
         .company_us = ORDER_COMPANY_US,
         .application = application_new,
         .application_context = &context,

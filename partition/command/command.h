@@ -67,6 +67,8 @@
       "times")                                                                                     \
     X(SESSIONS, sessions, 29, 0, 0, 0, true,                                                       \
       "oracle: a row for each session, then one for each client; limit rows")                      \
+    X(USER, user, 50, 1, 1, 1, false, "oracle: change the user of this name")                      \
+    X(USERS, users, 51, 0, 0, 0, true, "oracle: one row, the table of users")                      \
     X(MARK, mark, 30, 0, 0, 0, false,                                                              \
       "to all groups: a cut between what stands before it and what behind; changes nothing")
 
@@ -110,7 +112,7 @@ struct wire_command {
      * which is then that of all keys. */
     uint32_t owner_count;
     uint8_t owners[KV_COMMAND_KEYS_MAX];
-    uint32_t value_count;                 /* key_count * values per key */
+    uint32_t value_count;                 /* key_count * values per key; but see rights.h */
     kv_slice values[KV_COMMAND_KEYS_MAX]; /* at most KV_VALUE_BYTES_MAX each */
     /* INCR: what to add; TICK: us; REVOKE, SESSION_END: renewals that it knows of; UNLOCK: 0, or the sequence of a LOCK that is withdrawn,
      * whose client is `token` [locks.md, T10]; else 0. */

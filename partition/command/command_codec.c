@@ -18,6 +18,7 @@
 #include "multicast/base/assert.h"
 #include "partition/command/command_internal.h"
 #include "partition/command/footprint.h"
+#include "partition/command/rights.h"
 #include "multicast/wire/packer.h"
 #include "multicast/wire/reader.h"
 
@@ -78,6 +79,12 @@ static bool keys_differ(const struct wire_command *command)
         differ = differ && !kv_slice_equal(*sorted[i - 1], *sorted[i]);
     }
     return differ;
+}
+
+static bool values_fit(const struct wire_command *command, const struct wire_op_shape *shape)
+{
+    return command->value_count == command->key_count * shape->values_per_key ||
+           (wire_op_lists_keys(command->op) && command->value_count <= WIRE_USER_PREFIXES_MAX);
 }
 
 /* Numbers that an operation does not use are zero: equal commands have equal bytes. */
@@ -258,7 +265,7 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
     const struct wire_op_shape *shape = wire_op_shape_of(command->op);
     KV_ASSERT(shape != NULL);
     KV_ASSERT(command->key_count >= shape->keys_min && command->key_count <= shape->keys_max);
-    KV_ASSERT(command->value_count == command->key_count * shape->values_per_key);
+    KV_ASSERT(values_fit(command, shape));
     KV_ASSERT(numbers_fit(command) && command->limit <= KV_SCAN_ROWS_MAX);
     KV_ASSERT(placement_fits(command) && step_count(command) <= KV_TXN_STEPS_MAX);
     KV_ASSERT((command->op == WIRE_OP_TXN) == (step_count(command) > 0));
@@ -424,9 +431,10 @@ enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
     wire_command_begin(ret, (enum wire_op)op);
     read_keys(&reader, shape, ret);
     ret->value_count = wire_read_array(&reader, KV_COMMAND_KEYS_MAX);
-    wire_reader_require(&reader, ret->value_count == ret->key_count * shape->values_per_key);
+    wire_reader_require(&reader, values_fit(ret, shape));
     for (uint32_t i = 0; i < ret->value_count && reader.status == STATUS_OK; i++) {
-        ret->values[i] = wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
+        ret->values[i] = wire_read_bytes(&reader, shape->values_per_key == 0 ? KV_KEY_BYTES_MAX
+                                                                             : KV_VALUE_BYTES_MAX);
     }
     ret->number = wire_read_int(&reader);
     ret->limit = (uint32_t)wire_read_uint(&reader, UINT32_MAX);

@@ -64,6 +64,8 @@ unsigned wire_command_use(const struct wire_command *command, uint32_t i)
     case WIRE_OP_SESSION_BEGIN:
     case WIRE_OP_SESSION_END:
     case WIRE_OP_SESSIONS:
+    case WIRE_OP_USER:
+    case WIRE_OP_USERS:
     case WIRE_OP_MARK:
         break;
     }
@@ -118,6 +120,8 @@ static enum wire_step_kind step_of(enum wire_op op)
     case WIRE_OP_SESSION_BEGIN:
     case WIRE_OP_SESSION_END:
     case WIRE_OP_SESSIONS:
+    case WIRE_OP_USER:
+    case WIRE_OP_USERS:
     case WIRE_OP_MARK:
         break;
     }
@@ -303,7 +307,7 @@ static bool fits_oracle(const struct wire_command *command, bool on_keys, kv_gro
         return execution && kv_group_set_count(destinations) == 1;
     }
     const bool only_read = wire_op_reads_everything(command->op) || command->op == WIRE_OP_LOCKS ||
-                           command->op == WIRE_OP_SESSIONS;
+                           command->op == WIRE_OP_SESSIONS || command->op == WIRE_OP_USERS;
     const bool own = command->op == WIRE_OP_REVOKE || command->op == WIRE_OP_EXPIRE;
     return destinations.bits == kv_group_set_of(KV_GROUP_ORACLE).bits && !execution &&
            (command->exec ? on_keys && !own : !only_read);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_read: reads that do not go through the log: GET, MGET, a TXN that only reads, and SCAN. Rows borrow from the map. */
 #include "partition/kv/kv_internal.h"
+#include "partition/command/rights.h"
 
 _Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "a page fits the rows of an answer");
 _Static_assert(KV_SCAN_BYTES_MAX + KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX +
@@ -47,14 +48,23 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
     struct kv_map_row row;
     size_t bytes = 0;
     const bool keys_only = command->number == WIRE_SCAN_KEYS;
-    ret->number = keys_only ? (int64_t)store_count(machine->rows) : 0;
+    const bool counts = keys_only && command->value_count == 0; /* rights.h */
+ret->number = counts ? (int64_t)store_count(machine->rows) : 0;
     store_seek(machine->rows, command->keys[0], &cursor);
     while (store_next(&cursor, &row)) {
         if (to.size > 0 && kv_slice_compare(row.key, to) >= 0) {
             return;
         }
+        if (!wire_command_shows(command, row.key)) {
+            kv_slice next;
+            if (!wire_command_next_shown(command, row.key, &next)) {
+                return;
+            }
+            store_seek(machine->rows, next, &cursor);
+            continue;
+        }
         if (kv_is_hidden(machine, row.key)) {
-            ret->number -= keys_only;
+            ret->number -= counts;
             continue;
         }
         row.value.size = keys_only ? 0 : row.value.size;

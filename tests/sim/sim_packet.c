@@ -87,6 +87,8 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_BACKUP_REPLY:
     case WIRE_MESSAGE_WORKERS_REQUEST:
     case WIRE_MESSAGE_WORKERS_REPLY:
+    case WIRE_MESSAGE_ACCESS_REQUEST:
+    case WIRE_MESSAGE_ACCESS_REPLY:
     case WIRE_MESSAGE_WATCH_REQUEST:
     case WIRE_MESSAGE_WATCH_REPLY:
     case WIRE_MESSAGE_REFUSAL:

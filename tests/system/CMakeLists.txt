@@ -37,3 +37,16 @@ foreach(test dev_store documented link_faults)
   set_tests_properties(system.zeromq.${test} PROPERTIES LABELS system TIMEOUT 300
     ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_TRANSPORT=zeromq")
 endforeach()
+
+# Keys and users; and some of the above once more on a closed cluster.
+kv_program(guest guest.c LIBS kv_client)
+foreach(test users keys)
+  add_test(NAME system.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+  set_tests_properties(system.${test} PROPERTIES LABELS system TIMEOUT 300 SKIP_RETURN_CODE 77
+    ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+endforeach()
+foreach(test documented placement ranges oracle_away workers link_faults bank)
+  add_test(NAME system.secure.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+  set_tests_properties(system.secure.${test} PROPERTIES LABELS system TIMEOUT 300
+    ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_SECURE=1")
+endforeach()

@@ -52,7 +52,7 @@ has "reason" "KV_TRANSPORT" "$err"
 
 say "a client is told the address that it has used, not 0.0.0.0"
 for transport in direct zeromq; do
-    kvd --dev --listen 0.0.0.0:7410 --transport $transport 2>/dev/null &
+    kvd --dev --listen 0.0.0.0:7410 --security none --transport $transport 2>/dev/null &
     await 20 kvctl --endpoints 192.0.2.1:7410 status
     same "endpoint" tcp://192.0.2.1:7410 "$(kvctl --endpoints 192.0.2.1:7410 status -o json | jq -r '.nodes[0].endpoint')"
     kill $!

@@ -6,7 +6,8 @@ set -uo pipefail
 PATH="$KV_BIN:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-system-XXXXXX")"
 export KV_CLUSTER="$work/cluster"
-unset KV_ENDPOINTS
+export XDG_CONFIG_HOME="$work/config"
+unset KV_ENDPOINTS KV_IDENTITY
 checks=0 failures=0
 
 finish() {
@@ -53,9 +54,9 @@ has() {
     esac
 }
 
-# start OPTION...: a cluster that serves, or the end.
+# start OPTION...: a cluster that serves, or the end. With KV_SECURE=1 it is a closed one.
 start() {
-    if ! kvctl cluster start "$@" >"$work/out" 2>"$work/err"; then
+    if ! kvctl cluster start ${KV_SECURE:+--secure} "$@" >"$work/out" 2>"$work/err"; then
         complain "kvctl cluster start: $(cat "$work/err")"
         done_
     fi

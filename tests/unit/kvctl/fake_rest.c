@@ -149,3 +149,59 @@ const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_
     (void)name;
     return "";
 }
+
+kv_status kv_user_set(kv_client *client, const kv_user *user, const char *password)
+{
+    (void)client;
+    (void)user;
+    (void)password;
+    return KV_REFUSED;
+}
+
+kv_status kv_user_remove(kv_client *client, const char *name)
+{
+    (void)client;
+    (void)name;
+    return KV_REFUSED;
+}
+
+kv_status kv_user_rotate(kv_client *client, const char *name, const char *password)
+{
+    (void)client;
+    (void)name;
+    (void)password;
+    return KV_REFUSED;
+}
+
+kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_user *user),
+                       void *context)
+{
+    (void)client;
+    (void)each;
+    (void)context;
+    return KV_REFUSED;
+}
+
+kv_status kv_audit(kv_client *client, uint32_t node,
+                   void (*each)(void *context, uint64_t time_us, const char *user,
+                                const char *what),
+                   void *context)
+{
+    (void)client;
+    (void)node;
+    (void)each;
+    (void)context;
+    return KV_REFUSED;
+}
+
+bool kv_client_is_turned_away(const kv_client *client)
+{
+    (void)client;
+    return false;
+}
+
+int64_t kv_client_key_ends(const kv_client *client)
+{
+    (void)client;
+    return 0;
+}

@@ -192,8 +192,8 @@ static void a_reply_has_an_outcome_a_leader_and_a_bounded_body(void **state)
     assert_true(reply_accepted(1, 0, 0, KV_BODY_BYTES_MAX));
     assert_false(reply_accepted(1, 0, 0, KV_BODY_BYTES_MAX + 1));
     assert_false(reply_accepted(0, 0, 0, 0));
-    assert_true(reply_accepted(WIRE_OUTCOME_NO_SPACE, 0, 0, 0));
-    assert_false(reply_accepted(WIRE_OUTCOME_NO_SPACE + 1, 0, 0, 0));
+    assert_true(reply_accepted(WIRE_OUTCOME_FORBIDDEN, 0, 0, 0));
+    assert_false(reply_accepted(WIRE_OUTCOME_FORBIDDEN + 1, 0, 0, 0));
     assert_true(reply_accepted(1, KV_NODES_MAX, 0, 0));
     assert_false(reply_accepted(1, KV_NODES_MAX + 1, 0, 0));
     assert_true(reply_accepted(1, 0, KV_GROUPS_MAX - 1, 0));
@@ -390,8 +390,8 @@ static void refusals_and_hellos_are_in_range(void **state)
     assert_true(refusal_accepted(1, 1, WIRE_REFUSAL_TEXT_BYTES_MAX));
     assert_false(refusal_accepted(1, 1, WIRE_REFUSAL_TEXT_BYTES_MAX + 1));
     assert_false(refusal_accepted(0, 1, 0));
-    assert_true(refusal_accepted(WIRE_REFUSAL_MALFORMED, 1, 0));
-    assert_false(refusal_accepted(WIRE_REFUSAL_MALFORMED + 1, 1, 0));
+    assert_true(refusal_accepted(WIRE_REFUSAL_FORBIDDEN, 1, 0));
+    assert_false(refusal_accepted(WIRE_REFUSAL_FORBIDDEN + 1, 1, 0));
     assert_true(refusal_accepted(1, UINT16_MAX, 0));
     assert_false(refusal_accepted(1, UINT16_MAX + 1, 0));
     assert_true(hello_accepted(0, UINT16_MAX));

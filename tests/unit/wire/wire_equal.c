@@ -257,6 +257,17 @@ static bool equal_workers_request(const struct wire_workers_request *a,
     return SAME(change) && SAME(workers);
 }
 
+static bool equal_access_request(const struct wire_access_request *a,
+                                 const struct wire_access_request *b)
+{
+    return SAME(what) && SAME(number) && kv_slice_equal(a->name, b->name);
+}
+
+static bool equal_access_reply(const struct wire_access_reply *a, const struct wire_access_reply *b)
+{
+    return SAME(what) && SAME(version) && kv_slice_equal(a->bytes, b->bytes);
+}
+
 static bool equal_watch_request(const struct wire_watch_request *a,
                                 const struct wire_watch_request *b)
 {

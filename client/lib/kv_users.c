@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_users: users, logins and the audit. Passwords are hashed and checked here: none ever reaches a node. */
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "client/lib/kv_internal.h"
+#include "multicast/wire/users.h"
+
+/* How often, and how long each time, the nodes are asked whether they obey a change: a second in all. */
+#define OBEY_LOOKS   20
+#define OBEY_LOOK_MS 50
+
+_Static_assert(crypto_pwhash_STRBYTES == WIRE_USER_HASH_BYTES_MAX + 1, "a hash fits");
+
+/* False: no memory. */
+static bool hash_password(kv_client *client, const char *password, char ret[crypto_pwhash_STRBYTES])
+{
+    if (sodium_init() < 0 ||
+        crypto_pwhash_str_alg(ret, password, strlen(password), crypto_pwhash_OPSLIMIT_INTERACTIVE,
+                              crypto_pwhash_MEMLIMIT_INTERACTIVE,
+                              crypto_pwhash_ALG_ARGON2ID13) != 0) {
+        kv_spend(client);
+    }
+    return !client->spent;
+}
+
+/* Older nodes would not understand, so nothing is sent below the level. */
+static kv_status begin(kv_client *client)
+{
+    if (client == NULL || client->in_callback) {
+        return KV_INVALID;
+    }
+    kv_cluster_status *status = NULL;
+    if (!kv_find_cluster(client, kv_now_us() + client->timeout_ms * 1000)) {
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
+    }
+    uint32_t level = client_level(client->core).number;
+    for (uint32_t i = 0; i < OBEY_LOOKS && level < WIRE_LEVEL_USERS;
+         i++) { /* it may have risen since, or be about to */
+        (void)kv_client_run(client, i == 0 ? 0 : OBEY_LOOK_MS);
+        level = kv_cluster_status_get(client, OBEY_LOOK_MS, &status) == KV_OK
+                    ? kv_cluster_status_level(status)
+                    : level;
+        kv_cluster_status_free(status);
+    }
+    if (level < WIRE_LEVEL_USERS) {
+        kv_set_error(client,
+                     "users need feature level %d, and the cluster has %u; upgrade all nodes",
+                     WIRE_LEVEL_USERS, level);
+        return KV_REFUSED;
+    }
+    return KV_OK;
+}
+
+static kv_status execute_prepared(kv_client *client, kv_result **ret)
+{
+    client->prepared = true;
+    client->reordered = false;
+    return kv_execute(client, &(kv_op){0}, ret);
+}
+
+static void await_obeyed(kv_client *client, int64_t version)
+{
+    bool all = false;
+    for (uint32_t look = 0; look < OBEY_LOOKS && !all && !client->keys.turned_away; look++) {
+        kv_cluster_status *status = NULL;
+        (void)kv_client_run(client, OBEY_LOOK_MS);
+        all = kv_cluster_status_get(client, OBEY_LOOK_MS, &status) == KV_OK;
+        for (uint32_t i = 0; all && i < kv_cluster_status_nodes(status); i++) {
+            all = strtoll(kv_cluster_status_node_note(status, i, "users"), NULL, 10) >= version ||
+                  kv_cluster_status_node_note(status, i, "why")[0] != '\0';
+        }
+        kv_cluster_status_free(status);
+    }
+}
+
+struct change {
+    enum wire_user_change kind;
+    struct wire_user user;
+};
+
+static void prepare_change(kv_client *client, void *context)
+{
+    const struct change *change = context;
+    kv_buffer_clear(&client->piece);
+    wire_user_change_encode(change->kind, &change->user, &client->piece);
+    wire_command_begin(&client->command, WIRE_OP_USER);
+    client->command.keys[client->command.key_count++] = change->user.name;
+    client->command.values[client->command.value_count++] = kv_buffer_slice(&client->piece);
+}
+
+static kv_status invalid(kv_client *client, const char *why)
+{
+    if (client != NULL) {
+        client->refused = false;
+        kv_set_error(client, "%s", why);
+    }
+    return KV_INVALID;
+}
+
+static kv_status change_user(kv_client *client, struct change change, const char *name,
+                             const char *password)
+{
+    char hash[crypto_pwhash_STRBYTES] = "";
+    struct timespec now;
+    kv_result *result = NULL;
+    if (name == NULL || !wire_user_is_name(kv_slice_of_text(name))) {
+        return invalid(
+            client,
+            "a name has 1 to 64 letters, digits and ._@-, and begins with a letter or digit");
+    }
+    if (password != NULL && password[0] == '\0') {
+        return invalid(client, "the password is empty");
+    }
+    kv_status status = begin(client);
+    if (status != KV_OK || (password != NULL && !hash_password(client, password, hash))) {
+        return status != KV_OK ? status : KV_CLOSED;
+    }
+    (void)clock_gettime(CLOCK_REALTIME,
+                        &now); /* the admin's clock, which also dates certificates */
+    change.user.name = kv_slice_of_text(name);
+    change.user.hash = kv_slice_of_text(hash);
+    change.user.since_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    status =
+        kv_try(client, prepare_change, &change) ? execute_prepared(client, &result) : KV_CLOSED;
+    if (status == KV_OK) {
+        await_obeyed(client, kv_result_number(result));
+    } else if (status == KV_NOT_FOUND) {
+        kv_set_error(client, "no user '%s'", name);
+    } else if (status == KV_MISMATCH) {
+        kv_set_error(client, "'%s' is the last admin; add another one first", name);
+    } else if (status == KV_TOO_LARGE) {
+        kv_set_error(client,
+                     "the table of users is full: %d names, removed ones included, or nearly 1 MiB",
+                     WIRE_USERS_MAX);
+    }
+    kv_result_free(result);
+    return status;
+}
+
+kv_status kv_user_set(kv_client *client, const kv_user *user, const char *password)
+{
+    struct change change = {.kind = WIRE_USER_SET};
+    for (enum wire_user_role role = WIRE_USER_READER;
+         role <= WIRE_USER_ADMIN && user != NULL && user->role != NULL; role++) {
+        change.user.role =
+            strcmp(user->role, wire_user_role_name(role)) == 0 ? role : change.user.role;
+    }
+    if (change.user.role == WIRE_USER_NONE) {
+        return invalid(client, "a user's role is reader, writer or admin; a node's comes with its "
+                               "key (kvctl keygen node)");
+    }
+    for (uint32_t i = 0; i < user->prefix_count; i++) {
+        const kv_bytes prefix = user->prefixes[i];
+        if (i == WIRE_USER_PREFIXES_MAX || prefix.size == 0 || prefix.size > KV_KEY_BYTES_MAX ||
+            change.user.role == WIRE_USER_ADMIN) {
+            return invalid(
+                client,
+                "readers and writers have up to 16 prefixes of 1 to 480 bytes, admins none");
+        }
+        change.user.prefixes[change.user.prefix_count++] = kv_slice_of(prefix.data, prefix.size);
+    }
+    return change_user(client, change, user->name, password);
+}
+
+kv_status kv_user_remove(kv_client *client, const char *name)
+{
+    return change_user(client, (struct change){.kind = WIRE_USER_REMOVE}, name,
+                       NULL /* password */);
+}
+
+kv_status kv_user_rotate(kv_client *client, const char *name, const char *password)
+{
+    return change_user(client, (struct change){.kind = WIRE_USER_ROTATE}, name, password);
+}
+
+struct fetched {
+    kv_result *result;
+    struct wire_users *users;
+    bool sound;
+};
+
+static void load_fetched(kv_client *client, void *context)
+{
+    (void)client;
+    struct fetched *fetched = context;
+    fetched->sound = wire_users_load(fetched->users, fetched->result->rows[0].value);
+}
+
+/* The caller closes *ret in any case. */
+static kv_status fetch(kv_client *client, struct wire_users *ret)
+{
+    struct fetched fetched = {.users = ret};
+    kv_status status = begin(client);
+    if (status == KV_OK) {
+        wire_command_begin(&client->command, WIRE_OP_USERS);
+        status = execute_prepared(client, &fetched.result);
+    }
+    if (status == KV_OK) {
+        status = !kv_try(client, load_fetched, &fetched) ? KV_CLOSED
+                 : fetched.sound                         ? KV_OK
+                                                         : KV_PROTOCOL;
+    }
+    kv_result_free(fetched.result);
+    return status;
+}
+
+kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_user *user),
+                       void *context)
+{
+    struct wire_users users = {0};
+    const struct wire_user *user;
+    const kv_status status = each == NULL ? KV_INVALID : fetch(client, &users);
+    for (uint32_t number = 1; status == KV_OK && (user = wire_users_at(&users, number)) != NULL;
+         number++) {
+        char name[WIRE_USER_NAME_BYTES_MAX + 1] = "";
+        kv_bytes prefixes[WIRE_USER_PREFIXES_MAX];
+        memcpy(name, user->name.data, user->name.size);
+        for (uint32_t i = 0; i < user->prefix_count; i++) {
+            prefixes[i] = kv_bytes_of(user->prefixes[i].data, user->prefixes[i].size);
+        }
+        if (user->role != WIRE_USER_NONE) {
+            each(context, &(kv_user){name, wire_user_role_name(user->role), prefixes,
+                                     user->prefix_count, user->hash.size > 0});
+        }
+    }
+    wire_users_close(&users);
+    return status;
+}
+
+static bool is_password_of(kv_client *client, const struct wire_user *user, const char *password)
+{
+    char hash[crypto_pwhash_STRBYTES] = "";
+    if (user == NULL || user->hash.size == 0) {
+        (void)hash_password(
+            client, password,
+            hash); /* as long as a check takes: names are not to be guessed by time */
+        return false;
+    }
+    memcpy(hash, user->hash.data, user->hash.size);
+    return sodium_init() >= 0 && crypto_pwhash_str_verify(hash, password, strlen(password)) == 0;
+}
+
+kv_status kv_client_login(kv_client *client, const char *name, const char *password)
+{
+    struct wire_users users = {0};
+    if (client == NULL || name == NULL || client->keys.login[0] != '\0' ||
+        kv_client_outstanding(client) > 0) {
+        return invalid(client, "a client logs in once, with nothing in flight");
+    }
+    kv_status status = fetch(client, &users);
+    const struct wire_user *user =
+        wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(name)));
+    if (status == KV_OK && (password == NULL || is_password_of(client, user, password)) &&
+        user != NULL && user->role != WIRE_USER_NONE) {
+        KV_ASSERT(client->dirty_count ==
+                  0); /* every turn ends its frames, so the next ones are the user's */
+        memcpy(client->keys.login, user->name.data, user->name.size);
+        client->keys.generation = user->generation;
+    } else if (status == KV_OK) {
+        kv_set_error(client, "wrong name or password");
+        status = client->spent ? KV_CLOSED : KV_REFUSED;
+    }
+    wire_users_close(&users);
+    return status;
+}
+
+struct audit_listener {
+    struct kv_listener listener;
+    uint32_t slot;
+    char *lines;
+};
+
+static void hear_audit(struct kv_listener *base, uint32_t slot, const struct wire_message *message)
+{
+    struct audit_listener *listener = (struct audit_listener *)base;
+    if (message->kind == WIRE_MESSAGE_ACCESS_REPLY && slot == listener->slot &&
+        listener->lines == NULL) {
+        const kv_slice bytes = message->as.access_reply.bytes;
+        listener->lines = kv_alloc_zero(bytes.size + 1, 1);
+        if (bytes.size > 0) {
+            memcpy(listener->lines, bytes.data, bytes.size);
+        }
+    }
+}
+
+kv_status kv_audit(kv_client *client, uint32_t node,
+                   void (*each)(void *context, uint64_t time_us, const char *user,
+                                const char *what),
+                   void *context)
+{
+    const struct wire_message question = {.kind = WIRE_MESSAGE_ACCESS_REQUEST,
+                                          .as.access_request.what = WIRE_ACCESS_AUDIT};
+    const kv_node_id id = {(uint16_t)node};
+    struct audit_listener listener = {.listener = {hear_audit}};
+    const kv_status status = each == NULL ? KV_INVALID : begin(client);
+    if (status != KV_OK) {
+        return status;
+    }
+    if (node == 0 || node > KV_NODES_MAX || client_node_endpoint(client->core, id).size == 0) {
+        return invalid(client, "there is no such node");
+    }
+    const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
+    listener.slot = kv_ask(client, id, &question);
+    client->listener = &listener.listener;
+    for (kv_turn(client); listener.lines == NULL && kv_may_wait(client, until_us);
+         kv_turn(client)) {
+        kv_wait(client, until_us);
+    }
+    client->listener = NULL;
+    if (listener.lines == NULL) {
+        kv_set_error(client, "node %u does not answer", node);
+        return kv_no_answer(client);
+    }
+    for (char *rest = listener.lines; rest != NULL;) {
+        char *line = strsep(&rest, "\n");
+        kv_text_tame(line);
+        const uint64_t time_us = strtoull(strsep(&line, " "), NULL, 10);
+        const char *user = strsep(&line, " ");
+        if (line != NULL) {
+            each(context, time_us, user, line);
+        }
+    }
+    kv_free(listener.lines);
+    return KV_OK;
+}

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_guard: who this is, and what it may do. Both are asked anew for each frame, so nothing has to be taken back when users change. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "multicast/node/node_internal.h"
+
+/* In a route: whom the frame was to act as is not let in. */
+#define USER_BARRED UINT16_MAX
+
+#define TEXT_BYTES  256
+
+static kv_slice farewell(struct node *node, enum wire_refusal_reason reason, const char *text)
+{
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_REFUSAL,
+        .as.refusal = {reason, WIRE_VERSION_MIN, WIRE_VERSION, kv_slice_of_text(text)}};
+    wire_frame_begin(&node->door.farewell, node->cluster, node->self, KV_NODE_NONE);
+    (void)!wire_frame_add(&node->door.farewell, &message);
+    return wire_frame_finish(&node->door.farewell);
+}
+
+kv_slice node_guard_refusal(const char *why, void *context)
+{
+    struct node *node = context;
+    char text[WIRE_REFUSAL_TEXT_BYTES_MAX];
+    if (why != NULL) {
+        snprintf(text, sizeof text, "this client %s", why);
+        return farewell(node, WIRE_REFUSAL_KEY, text);
+    }
+    snprintf(text, sizeof text, WIRE_CLOSED_TEXT "%016" PRIx64 " %016" PRIx64,
+             node->level.in_force.epoch.value, node->door.authority);
+    return farewell(node, WIRE_REFUSAL_MALFORMED, text);
+}
+
+static void dismiss(struct node *node, const struct net_route *route,
+                    enum wire_refusal_reason reason, const char *text)
+{
+    net_server_dismiss(node->net, route, text, farewell(node, reason, text));
+}
+
+/* A node that has not heard of the users lately speaks only for itself; one that never has lets the client ask again. */
+static void dismiss_user(struct node *node, const struct net_route *route, const char *text)
+{
+    if (node->door.known) {
+        dismiss(node, route,
+                kv_instant_reached(node->door.fresh_until, node->now) ? WIRE_REFUSAL_KEY
+                                                                      : WIRE_REFUSAL_USER,
+                text);
+    }
+}
+
+static bool admits_user(struct node *node, struct net_route *route, const struct keys_who *who)
+{
+    char text[TEXT_BYTES];
+    route->user = (uint16_t)wire_users_find(&node->door.users, kv_slice_of_text(who->name));
+    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    if (user == NULL || user->role == WIRE_USER_NONE) {
+        snprintf(text, sizeof text, "no user '%s': kvctl user add %s", who->name, who->name);
+    } else if (who->made_us < user->since_us) {
+        snprintf(text, sizeof text, "this certificate of '%s' was revoked: kvctl keygen user %s",
+                 who->name, who->name);
+    } else {
+        return true;
+    }
+    dismiss_user(node, route, text);
+    return false;
+}
+
+bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from)
+{
+    const struct keys_who *who = net_server_who(node->net, route);
+    const char *why = NULL;
+    route->user = 0;
+    if (who->kind == KEYS_NOBODY) {
+        return node->door.security != NODE_SECURITY_KEYS;
+    }
+    if (time(NULL) > who->ends_s) {
+        why = "the certificate has ended; renew it (kvctl keygen)";
+    } else if (from.value != 0 && !kv_node_equal(from, who->node)) {
+        why = "speaks as a node that it is not";
+    } else if (who->kind == KEYS_NODE && node->links.of[who->node.value].endpoint[0] == '\0') {
+        why = "this node is no member of the cluster";
+    } else {
+        return who->kind == KEYS_NODE || admits_user(node, route, who);
+    }
+    dismiss(node, route, WIRE_REFUSAL_KEY, why);
+    return false;
+}
+
+void node_guard_sweep(struct node *node)
+{
+    struct net_route route;
+    for (uint32_t place = 0; net_server_next_route(node->net, &place, &route);) {
+        (void)node_guard_frame(node, &route, KV_NODE_NONE);
+    }
+}
+
+static void act_as(struct node *node, struct net_route *route,
+                   const struct wire_access_request *request)
+{
+    route->user = (uint16_t)wire_users_find(&node->door.users, request->name);
+    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    if (user == NULL || request->number > user->generation) {
+        route->user = USER_BARRED; /* the client knows more than we do yet */
+    } else if (user->role == WIRE_USER_NONE || request->number < user->generation) {
+        route->user = USER_BARRED;
+        dismiss_user(node, route,
+                     "the login has ended: its user was removed, or has another password");
+    }
+}
+
+static void forbid(struct node *node, const struct net_route *route,
+                   const struct wire_message *message, const struct wire_user *user,
+                   const char *why)
+{
+    char text[TEXT_BYTES];
+    snprintf(text, sizeof text, "not for %s '%.*s': %s", wire_user_role_name(user->role),
+             (int)user->name.size, (const char *)user->name.data, why);
+    net_server_refuse(node->net, route, text);
+    if (message->kind != WIRE_MESSAGE_REQUEST) {
+        node_refuse(node, route, WIRE_REFUSAL_FORBIDDEN, text);
+        return;
+    }
+    node_outbox_answer(&node->outbox, route,
+                       &(struct wire_message){.kind = WIRE_MESSAGE_REPLY,
+                                              .group = message->group,
+                                              .as.reply = {.id = message->as.request.id,
+                                                           .outcome = WIRE_OUTCOME_FORBIDDEN,
+                                                           .body = kv_slice_of_text(text)}});
+}
+
+static bool guard_request(struct node *node, const struct net_route *route,
+                          struct wire_message *message, const struct wire_user *user)
+{
+    struct wire_request *request = &message->as.request;
+    const struct node_member *member = node_member_of(node, message->group);
+    const bool ordered = request->mode == WIRE_REQUEST_ORDERED;
+    struct node_permit permit = {.user = user, .number = route->user, .body = request->body};
+    if (member == NULL) {
+        return true; /* to be told so */
+    }
+    member->application.ops->permit(member->application.state, &permit);
+    if (permit.forbidden != NULL) {
+        forbid(node, route, message, user, permit.forbidden);
+        return false;
+    }
+    if (ordered && user->role < WIRE_USER_ADMIN && !kv_session_is_none(request->id.session) &&
+        wire_user_of_session(request->id.session) != route->user) {
+        /* One from before the store was closed, or before a login: its client opens another. */
+        node_answer_outcome(node, route, message->group, request->id, WIRE_OUTCOME_SESSION_UNKNOWN);
+        return false;
+    }
+    if (ordered && permit.deed[0] != '\0' && raft_role(order_raft(member->order)) == RAFT_LEADER) {
+        node_audit_add(node, user->name, permit.deed);
+    }
+    request->body = permit.body;
+    return true;
+}
+
+static void maybe_audit(struct node *node, const struct wire_message *message,
+                        const struct wire_user *user)
+{
+    char deed[NODE_DEED_BYTES] = "";
+    if (message->kind == WIRE_MESSAGE_TRANSFER_REQUEST) {
+        snprintf(deed, sizeof deed, "leader transfer %u", (unsigned)message->group.value);
+    } else if (message->kind == WIRE_MESSAGE_CHECKPOINT_REQUEST) {
+        snprintf(deed, sizeof deed, "checkpoint");
+    } else if (message->kind == WIRE_MESSAGE_WORKERS_REQUEST &&
+               message->as.workers_request.change != WIRE_WORKERS_SHOW) {
+        snprintf(deed, sizeof deed, "workers");
+    }
+    if (deed[0] != '\0') {
+        node_audit_add(node, user->name, deed);
+    }
+}
+
+/* Who has a node's key, or comes without any while that is allowed; no user can have these names. */
+static const struct wire_user *without_name(const struct node *node, const struct net_route *route)
+{
+    static const struct wire_user users[] = {
+        {.name = {(const uint8_t *)"(anybody)", sizeof "(anybody)" - 1}, .role = WIRE_USER_NODE},
+        {.name = {(const uint8_t *)"(node)", sizeof "(node)" - 1}, .role = WIRE_USER_NODE}};
+    return &users[net_server_who(node->net, route)->kind == KEYS_NODE];
+}
+
+bool node_guard_message(struct node *node, struct net_route *route, struct wire_message *message)
+{
+    const struct node_door *door = &node->door;
+    const bool acts = message->kind == WIRE_MESSAGE_ACCESS_REQUEST &&
+                      message->as.access_request.what == WIRE_ACCESS_AS;
+    if (node->settings.key_path == NULL || (route->user == 0 && door->keys == NULL && !acts)) {
+        return true;
+    }
+    const struct wire_user *user =
+        route->user == 0 ? without_name(node, route) : wire_users_at(&door->users, route->user);
+    const bool harmless =
+        message->kind == WIRE_MESSAGE_HELLO || message->kind == WIRE_MESSAGE_STATUS_REQUEST;
+    if (user == NULL || (route->user != 0 && !door->known && !harmless && !acts)) {
+        return false;
+    }
+    if (user->role < wire_message_needs(message->kind)) {
+        forbid(node, route, message, user,
+               wire_message_needs(message->kind) == WIRE_USER_ADMIN ? "this is for admins"
+                                                                    : "this is for nodes");
+        route->user = acts ? USER_BARRED : route->user;
+        return false;
+    }
+    if (acts) {
+        act_as(node, route, &message->as.access_request);
+        return false;
+    }
+    if (message->kind == WIRE_MESSAGE_REQUEST) {
+        return guard_request(node, route, message, user);
+    }
+    maybe_audit(node, message, user);
+    return true;
+}
+
+bool node_guard_sees_all(const struct node *node, const struct net_route *route)
+{
+    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    return route->user == 0 ||
+           (user != NULL && user->role != WIRE_USER_NONE && user->prefix_count == 0);
+}
+
+void node_guard_changes(const struct node *node, const struct net_route *route,
+                        struct kv_buffer *changes)
+{
+    if (changes->size == 0 || node_guard_sees_all(node, route)) {
+        return;
+    }
+    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    struct kv_buffer shown = {0};
+    struct wire_change change;
+    kv_slice rest = kv_buffer_slice(changes);
+    while (user != NULL && user->role != WIRE_USER_NONE && wire_changes_take(&rest, &change)) {
+        if (wire_prefixes_reach(user->prefixes, user->prefix_count, change.key)) {
+            wire_changes_append(&shown, &change);
+        }
+    }
+    kv_buffer_close(changes);
+    *changes = shown;
+}

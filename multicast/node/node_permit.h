@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_permit: what a node asks its application about the request of a user. A part of node.h. */
+#ifndef KV_NODE_NODE_PERMIT_H
+#define KV_NODE_NODE_PERMIT_H
+
+#include "multicast/wire/users.h"
+
+/* A few words, and a name. */
+#define NODE_DEED_BYTES 128
+
+struct node_permit {
+    const struct wire_user *user;
+    uint32_t number; /* of the user */
+    kv_slice body;   /* may be replaced by one that shows less, valid until the next question */
+    const char *forbidden; /* set to why not, as a fixed text */
+    char deed
+        [NODE_DEED_BYTES]; /* set to what the audit is to say of it: no key, value or password */
+};
+
+#endif

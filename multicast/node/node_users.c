@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_users: the oracle's leader tells all nodes the version of the table, again and again; who has an older one asks for it. A store
+ * without keys and users says nothing. */
+#include <inttypes.h>
+
+#include "multicast/node/node_internal.h"
+
+#define USERS_FILE "USERS"
+
+/* How long the leader's word counts: the time in which a change is promised to be in force. */
+#define FRESH_US 1000000
+
+void node_users_open(struct node *node)
+{
+    struct kv_buffer bytes = {0};
+    node->door.known = node_door_load(node, USERS_FILE, &bytes) &&
+                       wire_users_load(&node->door.users, kv_buffer_slice(&bytes));
+    kv_buffer_close(&bytes);
+}
+
+/* `current`: the oracle has no later version. */
+static void learn(struct node *node, uint64_t version, kv_slice bytes, bool current)
+{
+    struct node_door *door = &node->door;
+    const bool newer =
+        version > door->users.version && bytes.size > 0 && wire_users_load(&door->users, bytes);
+    if (current && version == door->users.version) {
+        door->unsaved = door->unsaved || !door->known;
+        door->known = true;
+        door->fresh_until = kv_instant_add(node->now, FRESH_US);
+    }
+    if (newer) {
+        door->unsaved = door->known;
+        node_report(node, "the users have changed: version %" PRIu64, version);
+        node_guard_sweep(node);
+    }
+}
+
+static void tell(struct node *node, kv_node_id to, kv_slice bytes)
+{
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_ACCESS_REPLY,
+        .to = to,
+        .as.access_reply = {WIRE_ACCESS_TABLE, node->door.users.version, bytes}};
+    (void)!node_outbox_add(&node->outbox, &message, false);
+}
+
+void node_users_look(struct node *node)
+{
+    struct node_door *door = &node->door;
+    const struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
+    const struct wire_users *own =
+        oracle == NULL ? NULL : oracle->application.ops->users(oracle->application.state);
+    const bool leads = own != NULL && raft_can_serve(order_raft(oracle->order));
+    const bool early = node->level.in_force.number < WIRE_LEVEL_USERS;
+    if (own != NULL && (door->keys != NULL || own->version > 0)) {
+        learn(node, own->version, kv_buffer_slice(&own->bytes), leads);
+    }
+    for (uint32_t i = 0; i < node->member_count && early && door->keys != NULL; i++) {
+        /* Who hears a leader knows the level, and below this one there are no others. */
+        learn(node, 0, kv_slice_of(NULL, 0),
+              raft_leader(order_raft(node->members[i].order)).value != 0);
+    }
+    for (uint16_t id = 1; id <= node->links.last && leads && door->known && !early; id++) {
+        if (id != node->self.value && node->links.of[id].endpoint[0] != '\0') {
+            tell(node, (kv_node_id){id}, kv_slice_of(NULL, 0));
+        }
+    }
+    door->unsaved =
+        door->unsaved && !node_door_save(node, USERS_FILE, kv_buffer_slice(&door->users.bytes));
+}
+
+void node_users_on_peer(struct node *node, const struct wire_message *message)
+{
+    const struct wire_users *users = &node->door.users;
+    if (message->kind == WIRE_MESSAGE_ACCESS_REQUEST) {
+        if (!net_server_flow(node->net, message->from).behind) {
+            tell(node, message->from, kv_buffer_slice(&users->bytes));
+        }
+        return;
+    }
+    const struct wire_access_reply *reply = &message->as.access_reply;
+    learn(node, reply->version, reply->bytes, true /* current */);
+    if (reply->version > users->version && reply->bytes.size == 0) {
+        const struct wire_message request = {.kind = WIRE_MESSAGE_ACCESS_REQUEST,
+                                             .to = message->from,
+                                             .as.access_request.what = WIRE_ACCESS_TABLE};
+        (void)!node_outbox_add(&node->outbox, &request, false);
+    }
+}

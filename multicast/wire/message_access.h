@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* message_access: the messages about users (users.h). A part of message.h. */
+#ifndef KV_WIRE_MESSAGE_ACCESS_H
+#define KV_WIRE_MESSAGE_ACCESS_H
+
+#include "multicast/base/bytes.h"
+
+/* What a certificate has room for. */
+#define WIRE_USER_NAME_BYTES_MAX 64
+
+/* How the text of a REFUSAL to somebody without a key begins; the cluster's id and a digest of its authority follow, in hexadecimal. Its
+ * reason is MALFORMED, which programs of every version can show. */
+#define WIRE_CLOSED_TEXT "the cluster is closed to those without a key; id "
+
+enum wire_access {
+    WIRE_ACCESS_AS =
+        1, /* the rest of this frame is of the user `name`, whose generation is `number`; no reply */
+    WIRE_ACCESS_TABLE =
+        2, /* between nodes: the table of users. The oracle's leader tells its version unasked, without bytes */
+    WIRE_ACCESS_AUDIT = 3 /* what admins have asked of this node: lines "MICROSECONDS USER WHAT" */
+};
+
+struct wire_access_request {
+    enum wire_access what;
+    uint64_t number;
+    kv_slice name;
+};
+
+struct wire_access_reply {
+    enum wire_access what;
+    uint64_t version; /* TABLE */
+    kv_slice bytes;   /* at most KV_VALUE_BYTES_MAX */
+};
+
+#endif

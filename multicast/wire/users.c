@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* users: the table as msgpack, which is also how it is held; a change makes all of it anew.
+ *
+ *   table   [version, [user ...]], or no bytes for version 0
+ *   change  [kind, user]
+ *   user    [name, role, since, generation, hash, [prefix ...]] */
+#include "multicast/wire/users.h"
+
+#include <string.h>
+
+#include "multicast/wire/codec_internal.h"
+
+#define USER_FIELDS 6
+
+/* What numbers can grow by in a full table: removing and rotating always have room. */
+#define GROWTH_BYTES_MAX (WIRE_USERS_MAX * (32 + WIRE_USER_HASH_BYTES_MAX))
+
+static const struct wire_user first_admin = {.name = {(const uint8_t *)"admin", sizeof "admin" - 1},
+                                             .role = WIRE_USER_ADMIN};
+
+bool wire_user_is_name(kv_slice name)
+{
+    bool good = name.size >= 1 && name.size <= WIRE_USER_NAME_BYTES_MAX;
+    for (size_t i = 0; i < name.size && good; i++) {
+        const uint8_t c = name.data[i];
+        good = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+               (i > 0 && c != 0 && strchr("._@-", c) != NULL);
+    }
+    return good;
+}
+
+const char *wire_user_role_name(enum wire_user_role role)
+{
+    static const char *const names[] = {"none", "reader", "writer", "admin", "node"};
+    return names[role];
+}
+
+bool wire_prefixes_reach(const kv_slice *prefixes, uint32_t count, kv_slice key)
+{
+    bool reach = count == 0;
+    for (uint32_t i = 0; i < count && !reach; i++) {
+        reach = key.size >= prefixes[i].size &&
+                kv_slice_equal(kv_slice_of(key.data, prefixes[i].size), prefixes[i]);
+    }
+    return reach;
+}
+
+static void pack_user(struct kv_buffer *packer, const struct wire_user *user)
+{
+    wire_pack_array(packer, USER_FIELDS);
+    wire_pack_bytes(packer, user->name);
+    wire_pack_uint(packer, user->role);
+    wire_pack_uint(packer, user->since_us);
+    wire_pack_uint(packer, user->generation);
+    wire_pack_bytes(packer, user->hash);
+    wire_pack_array(packer, user->prefix_count);
+    for (uint32_t i = 0; i < user->prefix_count; i++) {
+        wire_pack_bytes(packer, user->prefixes[i]);
+    }
+}
+
+static void read_user(struct wire_reader *reader, struct wire_user *ret)
+{
+    wire_read_arity(reader, USER_FIELDS);
+    ret->name = wire_read_bytes(reader, WIRE_USER_NAME_BYTES_MAX);
+    ret->role = wire_read_choice(reader, WIRE_USER_NONE, WIRE_USER_ADMIN);
+    ret->since_us = wire_read_u64(reader);
+    ret->generation = wire_read_u64(reader);
+    ret->hash = wire_read_bytes(reader, WIRE_USER_HASH_BYTES_MAX);
+    ret->prefix_count = wire_read_array(reader, WIRE_USER_PREFIXES_MAX);
+    for (uint32_t i = 0; i < ret->prefix_count; i++) {
+        ret->prefixes[i] = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
+        wire_reader_require(reader, ret->prefixes[i].size > 0 && ret->role != WIRE_USER_ADMIN);
+    }
+    wire_reader_require(reader, wire_user_is_name(ret->name));
+}
+
+void wire_users_close(struct wire_users *users)
+{
+    kv_free(users->at);
+    kv_buffer_close(&users->bytes);
+    *users = (struct wire_users){0};
+}
+
+/* Into users->at, if that is there. */
+static bool read_table(kv_slice bytes, struct wire_users *users)
+{
+    struct wire_reader reader = wire_reader_of(bytes);
+    struct wire_user unused;
+    wire_read_arity(&reader, 2);
+    users->version = wire_read_uint(&reader, INT64_MAX);
+    users->count = wire_read_array(&reader, WIRE_USERS_MAX);
+    for (uint32_t i = 0; i < users->count; i++) {
+        read_user(&reader, users->at == NULL ? &unused : &users->at[i]);
+    }
+    return wire_reader_finish(&reader) == STATUS_OK && users->version > 0 &&
+           bytes.size <= WIRE_USERS_BYTES_MAX;
+}
+
+bool wire_users_load(struct wire_users *users, kv_slice bytes)
+{
+    struct wire_users tried = {0};
+    if (bytes.size > 0 && !read_table(bytes, &tried)) {
+        return false;
+    }
+    wire_users_close(users);
+    if (bytes.size == 0) {
+        return true;
+    }
+    kv_buffer_append(&users->bytes, bytes.data, bytes.size);
+    users->at = kv_alloc_zero(tried.count, sizeof *users->at);
+    return read_table(kv_buffer_slice(&users->bytes), users);
+}
+
+static uint32_t count_of(const struct wire_users *users)
+{
+    return users->version == 0 ? 1 : users->count;
+}
+
+static const struct wire_user *rows_of(const struct wire_users *users)
+{
+    return users->version == 0 ? &first_admin : users->at;
+}
+
+const struct wire_user *wire_users_at(const struct wire_users *users, uint32_t number)
+{
+    return number >= 1 && number <= count_of(users) ? &rows_of(users)[number - 1] : NULL;
+}
+
+uint32_t wire_users_find(const struct wire_users *users, kv_slice name)
+{
+    for (uint32_t i = 0; i < count_of(users); i++) {
+        if (kv_slice_equal(rows_of(users)[i].name, name)) {
+            return i + 1;
+        }
+    }
+    return 0;
+}
+
+void wire_user_change_encode(enum wire_user_change change, const struct wire_user *user,
+                             struct kv_buffer *ret)
+{
+    wire_pack_array(ret, 2);
+    wire_pack_uint(ret, change);
+    pack_user(ret, user);
+}
+
+bool wire_user_change_decode(kv_slice bytes, enum wire_user_change *ret_change,
+                             struct wire_user *ret)
+{
+    struct wire_reader reader = wire_reader_of(bytes);
+    wire_read_arity(&reader, 2);
+    *ret_change = wire_read_choice(&reader, WIRE_USER_SET, WIRE_USER_ROTATE);
+    read_user(&reader, ret);
+    return wire_reader_finish(&reader) == STATUS_OK &&
+           (*ret_change == WIRE_USER_SET) == (ret->role != WIRE_USER_NONE);
+}
+
+static struct wire_user changed(struct wire_user user, enum wire_user_change change,
+                                struct wire_user wanted)
+{
+    const uint64_t since_us = wanted.since_us > user.since_us ? wanted.since_us : user.since_us;
+    switch (change) {
+    case WIRE_USER_SET:
+        wanted.since_us = user.since_us;
+        wanted.generation = user.generation + (wanted.hash.size > 0);
+        wanted.hash = wanted.hash.size > 0 ? wanted.hash : user.hash;
+        return wanted;
+    case WIRE_USER_REMOVE:
+        return (struct wire_user){
+            .name = user.name, .since_us = since_us, .generation = user.generation + 1};
+    case WIRE_USER_ROTATE:
+        user.since_us = since_us;
+        user.generation++;
+        user.hash = wanted.hash;
+        return user;
+    }
+    KV_UNREACHABLE();
+}
+
+enum status wire_users_change(struct wire_users *users, kv_slice change)
+{
+    enum wire_user_change kind;
+    struct wire_user wanted;
+    if (!wire_user_change_decode(change, &kind, &wanted)) {
+        return STATUS_CORRUPT;
+    }
+    const uint32_t found = wire_users_find(users, wanted.name);
+    const struct wire_user before = found == 0 ? (struct wire_user){0} : rows_of(users)[found - 1];
+    if (kind != WIRE_USER_SET && before.role == WIRE_USER_NONE) {
+        return STATUS_NOT_FOUND;
+    }
+
+    const struct wire_user after = changed(before, kind, wanted);
+    const uint32_t count = count_of(users) + (found == 0);
+    struct kv_buffer bytes = {0};
+    bool has_admin = false;
+    wire_pack_array(&bytes, 2);
+    wire_pack_uint(&bytes, users->version + 1);
+    wire_pack_array(&bytes, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct wire_user *user =
+            i + 1 == found || i == count_of(users) ? &after : &rows_of(users)[i];
+        has_admin = has_admin || user->role == WIRE_USER_ADMIN;
+        pack_user(&bytes, user);
+    }
+    const bool room =
+        kind != WIRE_USER_SET || bytes.size <= WIRE_USERS_BYTES_MAX - GROWTH_BYTES_MAX;
+    const enum status status = !has_admin ? STATUS_INVALID
+                               : room && wire_users_load(users, kv_buffer_slice(&bytes))
+                                   ? STATUS_OK
+                                   : STATUS_FULL;
+    kv_buffer_close(&bytes);
+    return status;
+}
+
+enum wire_user_role wire_message_needs(enum wire_message_kind kind)
+{
+    switch (kind) {
+    case WIRE_MESSAGE_HELLO:
+    case WIRE_MESSAGE_REQUEST:
+    case WIRE_MESSAGE_STATUS_REQUEST:
+    case WIRE_MESSAGE_WATCH_REQUEST:
+        return WIRE_USER_READER;
+    case WIRE_MESSAGE_TRANSFER_REQUEST:
+    case WIRE_MESSAGE_CHECKPOINT_REQUEST:
+    case WIRE_MESSAGE_BACKUP_REQUEST:
+    case WIRE_MESSAGE_WORKERS_REQUEST:
+    case WIRE_MESSAGE_ACCESS_REQUEST:
+        return WIRE_USER_ADMIN;
+        WIRE_CASES_OF(RAFT)
+        WIRE_CASES_OF(ORDER)
+        WIRE_CASES_OF(APPLICATION)
+        WIRE_CASES_OF(NODE)
+        WIRE_CASES_OF(ANSWERED)
+        break;
+    }
+    return WIRE_USER_NODE;
+}

@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* users: whom a store lets in, and as what (docs/security.md). The oracle keeps the table, and every node a copy. Pure.
+ *
+ * A user keeps its number for ever, also when it is removed: so its old certificates stay dead if it is added again.
+ * Ownership. A user borrows from its table until that changes. Inputs are borrowed until the call returns. */
+#ifndef KV_WIRE_USERS_H
+#define KV_WIRE_USERS_H
+
+#include "multicast/base/status.h"
+#include "multicast/wire/message.h"
+
+/* The clock in the id of a client's session leaves its user's number when it is divided by this. So every node knows whose session
+ * it is, and nobody is given what was recorded for another. A registration moves the oracle's clock by so many microseconds at most. */
+#define WIRE_USER_NUMBERS 1024
+
+/* Names that a store ever has; numbers begin with 1. The whole table is one value. */
+#define WIRE_USERS_MAX       (WIRE_USER_NUMBERS - 1)
+#define WIRE_USERS_BYTES_MAX KV_VALUE_BYTES_MAX
+
+/* Every key of every command is compared with each of them. */
+#define WIRE_USER_PREFIXES_MAX 16
+
+/* Of libsodium's strings. */
+#define WIRE_USER_HASH_BYTES_MAX 127
+
+/* Each may do all that those before it may. NONE: removed. NODE is never in a table: a node's certificate says it. */
+enum wire_user_role {
+    WIRE_USER_NONE,
+    WIRE_USER_READER,
+    WIRE_USER_WRITER,
+    WIRE_USER_ADMIN,
+    WIRE_USER_NODE
+};
+
+struct wire_user {
+    kv_slice name;
+    enum wire_user_role role;
+    uint64_t since_us;     /* certificates that were made before have ended */
+    uint64_t generation;   /* rises when logins end */
+    kv_slice hash;         /* of its password; empty: it has none */
+    uint32_t prefix_count; /* 0: it reaches all keys */
+    kv_slice prefixes[WIRE_USER_PREFIXES_MAX];
+};
+
+/* Zero-initialised it is the table of a new store, which has "admin" alone. */
+struct wire_users {
+    uint64_t version; /* counts changes */
+    uint32_t count;
+    struct wire_user *at;
+    struct kv_buffer bytes;
+};
+
+void wire_users_close(struct wire_users *users);
+
+/* Become the table of these bytes (of another one's `bytes`). False: they are none, and nothing has changed. */
+bool wire_users_load(struct wire_users *users, kv_slice bytes);
+
+/* The user of a number, or NULL; the number of a name, or 0. */
+const struct wire_user *wire_users_at(const struct wire_users *users, uint32_t number);
+uint32_t wire_users_find(const struct wire_users *users, kv_slice name);
+
+enum wire_user_change {
+    WIRE_USER_SET = 1,    /* role and prefixes; the hash, if there is one */
+    WIRE_USER_REMOVE = 2, /* since_us */
+    WIRE_USER_ROTATE = 3  /* since_us, hash */
+};
+
+/* Append the value of a command USER. */
+void wire_user_change_encode(enum wire_user_change change, const struct wire_user *user,
+                             struct kv_buffer *ret);
+bool wire_user_change_decode(kv_slice bytes, enum wire_user_change *ret_change,
+                             struct wire_user *ret);
+
+/* Carry it out. STATUS_CORRUPT, STATUS_NOT_FOUND, STATUS_FULL, STATUS_INVALID (no admin would be left): nothing has changed. */
+KV_MUST_CHECK enum status wire_users_change(struct wire_users *users, kv_slice change);
+
+/* Letters, digits and ._@-, beginning with a letter or digit: it stands in file names and logs. */
+bool wire_user_is_name(kv_slice name);
+
+const char *wire_user_role_name(enum wire_user_role role); /* "reader" */
+
+/* Whether a key begins with one of the prefixes, or there are none. */
+bool wire_prefixes_reach(const kv_slice *prefixes, uint32_t count, kv_slice key);
+
+static inline uint32_t wire_user_of_session(kv_session_id session)
+{
+    return (uint32_t)(session.registered.clock.value % WIRE_USER_NUMBERS);
+}
+
+/* The least role that may send this kind of message; what a REQUEST asks for is judged in command/rights.h. */
+enum wire_user_role wire_message_needs(enum wire_message_kind kind);
+
+#endif

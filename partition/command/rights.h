@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* rights: which commands a user may give (docs/security.md). Pure; asked by the node that takes a request, before it is ordered. */
+#ifndef KV_COMMAND_RIGHTS_H
+#define KV_COMMAND_RIGHTS_H
+
+#include "multicast/wire/users.h"
+#include "partition/command/footprint.h"
+
+/* The least role that may give it. */
+enum wire_user_role wire_command_needs(const struct wire_command *command);
+
+/* NULL: the user may give it, as far as role and keys go; else why not, as a fixed text. */
+const char *wire_command_forbidden(const struct wire_command *command,
+                                   const struct wire_user *user);
+
+/* Reads that list or count keys which they do not name. Their values are prefixes: with any, they show only keys that begin so, and
+ * count none. */
+static inline bool wire_op_lists_keys(enum wire_op op)
+{
+    return wire_op_is_in(op, WIRE_OP_BIT(SCAN) | WIRE_OP_BIT(HISTORY) | WIRE_OP_BIT(LOCKS) |
+                                 WIRE_OP_BIT(PARTITIONS));
+}
+
+/* Give such a read the prefixes of the user, from whom it then borrows. False: there was nothing to change. */
+bool wire_command_narrow(struct wire_command *command, const struct wire_user *user);
+
+static inline bool wire_command_shows(const struct wire_command *command, kv_slice key)
+{
+    return command->value_count == 0 ||
+           wire_prefixes_reach(command->values, command->value_count, key);
+}
+
+/* Where keys begin again that it shows, behind one that it does not. False: nowhere. */
+bool wire_command_next_shown(const struct wire_command *command, kv_slice key, kv_slice *ret);
+
+#endif

@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# A cluster of the released version opens unchanged, and is closed while a bank runs: no command fails.
+. "$(dirname "$0")/../system/lib.sh"
+old="$KV_RELEASED/bin"
+KV_SECURE='' start --kvd "$old/kvd"
+endpoint="$(kvctl status -o json | jq -r '.nodes[0].endpoint | ltrimstr("tcp://")')"
+expect 0 "$old/kvctl" put a 1
+expect 5 kvctl cluster secure --timeout 1s
+has "reason" "upgrade it" "$err"
+expect 0 kvctl cluster restart 1 2 3
+await 20 status_is '.healthy and .level == .nodes[0].level_max'
+expect 0 "$old/kvctl" get a
+
+say "closing"
+kvbench bank --accounts 40 --clients 4 --moves 20 --seconds 6 -o json >"$work/bank.json" &
+banker=$!
+await 20 status_is '[.groups[].members[].commands] | add > 300'
+expect 0 kvctl cluster secure
+expect 0 kill -0 $banker
+expect 0 wait $banker
+cat "$work/bank.json"
+expect 0 jq -e '.correct and .transfers.ok > 0' "$work/bank.json"
+
+say "released programs are told why"
+expect 7 "$old/kvctl" --endpoints "$endpoint" get a
+has "reason" "closed to those without a key" "$err"
+expect 0 kvctl get a
+done_

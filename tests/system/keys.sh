@@ -1,0 +1,91 @@
+#!/usr/bin/env bash
+# Keys are found without being named, renewed while all runs, and needed where other machines can come.
+. "$(dirname "$0")/own_network.sh"
+keys="$KV_CLUSTER/keys" file="$KV_CLUSTER/cluster.yaml"
+mkdir "$KV_CLUSTER"
+cd "$work" || exit 1
+describe() {
+    printf '# Made by kvctl cluster start.\ncluster: demo\npartitions: 1\nnodes:\n'
+    for id in 1 2 3; do echo "  - {id: $id, endpoint: 'tcp://127.0.0.1:740$id', listen: 'tcp://$1:740$id'}"; done
+}
+elsewhere() { env -u KV_CLUSTER kvctl --endpoints 127.0.0.1:7402 "$@"; }
+
+say "without keys no store is founded where others reach it"
+expect 78 kvd --dev --listen 0.0.0.0:7400
+has "advice" "security: none" "$err"
+describe '*' >"$file"
+for id in 1 2 3; do
+    timeout 30 kvd --config "$file" --node $id --dir "refused-$id" 2>/dev/null &
+    nodes[id]=$!
+done
+for id in 1 2 3; do expect 78 wait "${nodes[id]}"; done
+
+say "one that exists goes on there, an emptied node too"
+describe 127.0.0.1 >"$file"
+KV_SECURE='' start
+expect 0 kvctl put a 1
+kvctl cluster kill 1 2 3 -q
+describe '*' >"$file"
+rm -r "$KV_CLUSTER/node-3/data"
+KV_SECURE='' start
+await 30 kvctl status
+has "status" "kvctl cluster secure" "$(kvctl status)"
+has "log" "kvctl cluster secure" "$(cat "$KV_CLUSTER/node-3/log")"
+
+say "closed, its key is found by its id"
+expect 0 kvctl cluster secure
+same "modes" 600 "$(stat -c %a "$keys"/* | sort -u)"
+expect 0 elsewhere get a
+XDG_CONFIG_HOME="$work/none" expect 7 elsewhere get a
+has "reason" "no key to it was found" "$err"
+KV_TRANSPORT=zeromq expect 7 kvctl get a
+expect 78 kvd --dev --transport zeromq --security keys
+chmod 644 "$keys/user-admin.pem"
+expect 7 kvctl status
+has "advice" "chmod 600" "$err"
+chmod 600 "$keys/user-admin.pem"
+
+say "a lost line does not open it, and libzmq does not serve it"
+describe '*' >"$file"
+kvctl cluster kill 3 -q
+expect 78 kvd --config "$file" --node 3 --dir "$KV_CLUSTER/node-3/data" --transport zeromq
+has "reason" "zeromq knows no keys" "$err"
+expect 78 kvd --config "$file" --node 3 --dir "$KV_CLUSTER/node-3/data" --identity "$keys/node-2.pem"
+expect 0 kvctl cluster restart 3
+expect 0 status_is 'all(.nodes[]; .security == "keys")'
+
+say "certificates are renewed while it runs; a broken one is not taken"
+expect 0 kvctl keygen node 2 --days 10
+await 10 status_is '.warnings | any(contains("node 2 ends within 10 days"))'
+truncate -s 400 "$keys/node-2.pem"
+await 10 status_is '.warnings | any(contains("cut off"))'
+expect 0 kvctl keygen node 2
+await 20 status_is '.healthy and .warnings == []'
+cp -p "$keys/user-admin.pem" former.pem
+expect 0 kvctl cluster destroy -q
+same "left behind" "" "$(find "$KV_CLUSTER" "$XDG_CONFIG_HOME/kv" -mindepth 1 2>/dev/null)"
+
+say "an operator's own authority; a store that is founded with keys is closed"
+umask 077
+mkdir -p "$keys"
+describe '*' >"$file"
+openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.crt -subj /CN=company 2>/dev/null
+issue() {
+    openssl req -newkey ed25519 -nodes -keyout own.key -subj "/O=$1/OU=$2/CN=$3" | openssl x509 -req -CA ca.crt -CAkey ca.key -out own.crt
+    cat own.key own.crt ca.crt
+} 2>/dev/null
+for id in 1 2 3; do issue demo node $id >"$keys/node-$id.pem"; done
+issue demo user admin >"$keys/user-admin.pem"
+issue other user admin >other.pem
+KV_SECURE='' start
+expect 0 status_is 'all(.nodes[]; .security == "keys")'
+expect 0 kvctl put a 1
+expect 7 kvctl get a --identity former.pem
+has "reason" "another authority" "$err"
+expect 7 kvctl get a --identity other.pem
+has "reason" "another cluster" "$err"
+timeout 10 openssl s_client -quiet -connect 127.0.0.1:7401 </dev/null >told 2>/dev/null
+expect 0 grep -a "shows no certificate" told
+printf 'GET / HTTP/1.0\r\n\r\n' >/dev/tcp/127.0.0.1/7401
+await 10 status_is '.healthy and .nodes[0].refused > 1'
+done_

@@ -1,0 +1,103 @@
+#!/usr/bin/env bash
+# A user does what its role and prefixes allow, at every node and at once, and is told why it may not do the rest.
+. "$(dirname "$0")/lib.sh"
+start --secure --nodes 4 # the fourth has no member of the oracle
+keys="$KV_CLUSTER/keys"
+last="$(kvctl status -o json | jq -r '.nodes[3].endpoint')"
+as() { KV_IDENTITY="$keys/user-$1.pem" "${@:2}"; }
+
+# refused WHY COMMAND...
+refused() {
+    expect 7 "${@:2}"
+    has "reason" "$1" "$err"
+}
+
+say "a certificate alone is nobody"
+expect 0 kvctl keygen user ann
+expect 0 kvctl keygen user bob
+refused "no user 'ann': kvctl user add ann" as ann kvctl get a/1
+expect 0 kvctl user add ann --role writer --prefix c/ --prefix a/ --password < <(printf '\xef\xbb\xbfopen sesame\r\n')
+expect 0 kvctl user add bob --role reader
+same "users" '["admin","ann",true,["c/","a/"],"bob"]' "$(kvctl user list -o json | jq -c '[.users[] | .name, (select(.password) | .password, .prefixes)]')"
+expect 2 kvctl user add eve --role node
+expect 2 kvctl user add eve --role reader --prefix ''
+expect 2 kvctl keygen user ../eve
+expect 3 kvctl user remove eve
+expect 4 kvctl user remove admin
+
+say "roles"
+expect 0 kvctl mput a/1 1 a/2 2 a/3 3 b/1 hidden b/2 hidden b/3 hidden c/1 4 d hidden
+expect 0 as bob kvctl mget a/1 a/2 a/3 b/1 b/2 b/3
+refused "not for reader 'bob'" as bob kvctl put a/1 2
+for command in checkpoint "workers 2" "leader transfer 1" "backup $work/backup" "user list" "user add ann --role admin" audit; do
+    # shellcheck disable=SC2086
+    refused "this is for admins" as ann kvctl $command
+done
+
+say "prefixes"
+expect 0 kvctl --identity "$keys/user-ann.pem" put a/1 1
+for command in "get b/1" "get --stale b/1" "ttl b/1" "where b/1" "move b/1 --to 1" "lock b/1 -- true" "mput a/1 9 a/2 9 a/3 9 c/1 9 b/1 9"; do
+    # shellcheck disable=SC2086
+    refused "outside of its prefixes" as ann kvctl $command
+done
+same "scan" "a/1 1 a/2 2 a/3 3 c/1 4" "$(as ann kvctl scan | xargs)"
+same "a page behind a gap" "c/1 4" "$(as ann kvctl scan --after a/3 --limit 1 -q | xargs)"
+for to in 1 2; do expect 0 kvctl move a/1 b/1 --to $to; done
+same "history" "a/1" "$(as ann kvctl partition history | grep -o '[ab]/1' | sort -u)"
+same "locks" "a/1" "$(kvctl lock a/1 b/1 -- kvctl locks --identity "$keys/user-ann.pem" | grep -o '[ab]/1')"
+expect 0 as ann status_is '[.groups[].members[].keys] | add == 0'
+
+say "locks and sessions are their user's, and a node's voice is that node's"
+expect 0 as ann kvctl lock a/1 -- kvctl put a/1 1
+# shellcheck disable=SC2016
+refused "another user's" kvctl lock a/1 -- sh -c 'kvctl unlock "$KV_LOCK_TOKEN" --identity "$0"' "$keys/user-ann.pem"
+same "a session of the admin's is unknown" "outcome 4" "$(as ann guest session "$last" $(($(date +%s%6N) / 1024 * 1024 + 1)))"
+has "user" "speaks as a node that it is not" "$(as admin guest node "$last" 2)"
+has "node" "speaks as a node that it is not" "$(KV_IDENTITY="$keys/node-1.pem" guest node "$last" 2)"
+refused "no member" kvctl get d --identity "$(kvctl keygen node 9)"
+
+say "a password makes a client the user's"
+expect 1 guest login "$last" ann "open says me"
+expect 1 guest login "$last" bob ""
+coproc guest login "$last" ann "open sesame"
+logged_in_put() { echo "$1" >&"${COPROC[1]}" && read -r -t 30 out <&"${COPROC[0]}"; }
+logged_in_put a/1
+same "its own" OK "$out"
+logged_in_put b/1
+has "another's" "outside of its prefixes" "$out"
+
+say "a watch shows the user's keys, and ends with the user; so does a login"
+as ann kvctl watch --timeout 60s >"$work/watched" 2>"$work/watcher" &
+watcher=$!
+await 20 test -s "$work/watcher"
+expect 0 kvctl mput b/1 hidden b/2 hidden b/3 hidden c/1 seen
+await 20 grep -q seen "$work/watched"
+expect 0 kvctl user remove ann
+expect 7 wait $watcher
+expect 1 grep hidden "$work/watched"
+logged_in_put a/1
+has "login" "the login has ended" "$out"
+kill "$COPROC_PID"
+
+say "old certificates stay dead: behind a return, a rotation, a restart, and on an emptied node"
+expect 0 kvctl user add ann --role reader
+cp -p "$keys/user-admin.pem" "$keys/user-old.pem"
+expect 0 kvctl user rotate admin
+expect 0 kvctl keygen user admin
+expect 0 kvctl checkpoint
+kvctl cluster kill 1 2 3 4 -q
+rm -r "$KV_CLUSTER/node-4/data" "$KV_CLUSTER"/node-*/data/USERS 2>/dev/null
+start --secure
+refused "was revoked: kvctl keygen user ann" as ann kvctl get d
+refused "was revoked" as old kvctl get d --endpoints "$last"
+expect 0 as bob kvctl get d
+
+say "what was done and refused is told, and no secret"
+expect 0 kvctl audit
+has "audit" "admin  user add ann: writer, 2 prefixes, a password" "$out"
+has "audit" "admin  checkpoint" "$out"
+expect 0 status_is '[.nodes[].refused] | add > 0'
+same "once at a node" 1 "$(grep -ch "user ann from 127.0.0.1: .*outside of its prefixes" "$KV_CLUSTER"/node-*/log | sort -n | tail -n 1)"
+expect 1 grep -E 'hidden|b/1|argon2' "$KV_CLUSTER"/node-*/log
+expect 1 grep -r sesame "$KV_CLUSTER"
+done_

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table of users, and who may do what. The table in docs/security.md is made here, of every message, operation, guard and step that
+ * there is: a new one fails the test until the page has it. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <string.h>
+
+#include "partition/command/rights.h"
+
+#define TEXT(words) kv_slice_of_text(words)
+
+enum { ROWS_MAX = 32, LINE_BYTES = 2048 };
+
+/* Names with the same cells share a row. */
+static struct row {
+    char names[LINE_BYTES / 2], cells[LINE_BYTES / 4];
+} rows[ROWS_MAX];
+
+static struct wire_command command;
+
+static void add_row(const char *name, const char *field, const char *const verdicts[WIRE_USER_NODE])
+{
+    char cells[sizeof rows[0].cells];
+    struct row *row = rows;
+    snprintf(cells, sizeof cells, "%s | %s | %s | %s | %s", field, verdicts[0], verdicts[1],
+             verdicts[2], verdicts[3]);
+    while (row->cells[0] != '\0' && strcmp(row->cells, cells) != 0) {
+        assert_true(++row < rows + ROWS_MAX);
+    }
+    const size_t at = strlen(row->names);
+    memcpy(row->cells, cells, sizeof cells);
+    snprintf(row->names + at, sizeof row->names - at, "%s%s", at == 0 ? "" : ", ", name);
+}
+
+static void add_message(const char *name, enum wire_message_kind kind)
+{
+    const char *verdicts[WIRE_USER_NODE];
+    for (enum wire_user_role role = WIRE_USER_READER; role <= WIRE_USER_NODE; role++) {
+        verdicts[role - 1] = role >= wire_message_needs(kind) ? "yes" : "no";
+    }
+    add_row(name, "message", verdicts);
+}
+
+/* Each of its keys in turn is one that the user does not reach. */
+static const char *verdict_of(enum wire_user_role role)
+{
+    const struct wire_user user = {
+        .role = role, .prefix_count = role < WIRE_USER_ADMIN, .prefixes = {TEXT("in/")}};
+    uint32_t refused = 0;
+    for (uint32_t out = 0; out <= command.key_count; out++) {
+        for (uint32_t i = 0; i < command.key_count; i++) {
+            command.keys[i] = i == out ? TEXT("in") : TEXT("in/a");
+        }
+        refused += wire_command_forbidden(&command, &user) != NULL;
+    }
+    if (wire_command_forbidden(&command, &user) != NULL) {
+        return "no";
+    }
+    assert_true(refused == 0 || refused == command.key_count);
+    return refused > 0 ? "its own"
+           : wire_command_narrow(&command, &user) && !wire_command_shows(&command, TEXT("out"))
+               ? "sees its own"
+               : "yes";
+}
+
+static void add_command(const char *name, const char *field)
+{
+    const char *verdicts[WIRE_USER_NODE];
+    for (enum wire_user_role role = WIRE_USER_READER; role <= WIRE_USER_NODE; role++) {
+        verdicts[role - 1] = verdict_of(role);
+    }
+    add_row(name, field, verdicts);
+}
+
+static void add_op(const char *name, enum wire_op op, uint32_t keys_max)
+{
+    wire_command_begin(&command, op);
+    command.key_count = keys_max < 3 ? keys_max : 3;
+    if (op != WIRE_OP_TXN) {
+        add_command(name, wire_op_lists_keys(op) ? "rows of the answer"
+                          : keys_max > 0         ? "keys"
+                                                 : "no key");
+    }
+}
+
+/* A step stands in the branch that is not taken. */
+static void add_step(const char *name, enum wire_step_kind kind)
+{
+    wire_command_begin(&command, WIRE_OP_TXN);
+    command.key_count = 1;
+    command.guard_count = wire_step_is_guard(kind);
+    command.branch_count[WIRE_BRANCH_ELSE] = !wire_step_is_guard(kind);
+    command.steps[0] = (struct wire_step){.kind = kind};
+    wire_command_mark_uses(&command);
+    add_command(name, "key of a TXN's guard or step");
+}
+
+static void add_everything(void)
+{
+#define X(NAME, ...) add_message(#NAME, WIRE_MESSAGE_##NAME);
+    WIRE_MESSAGE_MAP(X)
+#undef X
+#define X(NAME, name, number, min, max, ...) add_op(#NAME, WIRE_OP_##NAME, max);
+    WIRE_OP_MAP(X)
+#undef X
+#define X(NAME, ...) add_step(#NAME, WIRE_GUARD_##NAME);
+    WIRE_GUARD_MAP(X)
+#undef X
+#define X(NAME, ...) add_step(#NAME, WIRE_STEP_##NAME);
+    WIRE_STEP_MAP(X)
+#undef X
+    wire_command_begin(&command, WIRE_OP_MGET);
+    command.key_count = 2;
+    command.policy = WIRE_POLICY_MOVE;
+    add_command("a read that moves", "keys");
+}
+
+static void the_page_says_who_may_do_what(void **state)
+{
+    (void)state;
+    static char page[64 * 1024];
+    char line[LINE_BYTES];
+    uint32_t missing = 0;
+    FILE *file = fopen(PAGE, "r");
+    assert_non_null(file);
+    assert_true(fread(page, 1, sizeof page - 1, file) > 0);
+    (void)fclose(file);
+    add_everything();
+    for (const struct row *row = rows; row < rows + ROWS_MAX && row->cells[0] != '\0'; row++) {
+        snprintf(line, sizeof line, "| %.1023s | %.511s |\n", row->names, row->cells);
+        missing += strstr(page, line) == NULL;
+        fputs(line, stdout); /* to paste */
+    }
+    assert_int_equal(missing, 0);
+}
+
+static enum status change(struct wire_users *users, enum wire_user_change kind,
+                          struct wire_user user)
+{
+    struct kv_buffer bytes = {0};
+    wire_user_change_encode(kind, &user, &bytes);
+    const enum status status = wire_users_change(users, kv_buffer_slice(&bytes));
+    kv_buffer_close(&bytes);
+    return status;
+}
+
+static void a_user_that_comes_back_has_its_number_and_none_of_its_secrets(void **state)
+{
+    (void)state;
+    struct wire_users users = {0};
+    const kv_slice ann = TEXT("ann");
+    assert_int_equal(
+        change(&users, WIRE_USER_SET,
+               (struct wire_user){.name = ann, .role = WIRE_USER_WRITER, .hash = TEXT("h")}),
+        STATUS_OK);
+    assert_int_equal(
+        change(&users, WIRE_USER_REMOVE, (struct wire_user){.name = ann, .since_us = 7}),
+        STATUS_OK);
+    assert_int_equal(change(&users, WIRE_USER_ROTATE, (struct wire_user){.name = ann}),
+                     STATUS_NOT_FOUND);
+    assert_int_equal(
+        change(&users, WIRE_USER_SET, (struct wire_user){.name = ann, .role = WIRE_USER_READER}),
+        STATUS_OK);
+    assert_int_equal(wire_users_at(&users, 2)->hash.size, 0);
+    assert_int_equal(
+        change(&users, WIRE_USER_ROTATE, (struct wire_user){.name = ann, .since_us = 3}),
+        STATUS_OK);
+    assert_int_equal(wire_users_find(&users, ann), 2);
+    assert_int_equal(wire_users_at(&users, 2)->since_us, 7);
+    wire_users_close(&users);
+}
+
+static void a_full_table_takes_no_user_and_still_removes_one(void **state)
+{
+    (void)state;
+    struct wire_users users = {0};
+    char name[16];
+    enum status status = STATUS_OK;
+    for (unsigned i = 0; status == STATUS_OK; i++) {
+        snprintf(name, sizeof name, "u%u", i);
+        status = change(&users, WIRE_USER_SET,
+                        (struct wire_user){.name = TEXT(name), .role = WIRE_USER_READER});
+    }
+    assert_int_equal(status, STATUS_FULL);
+    assert_int_equal(users.count, WIRE_USERS_MAX);
+    assert_int_equal(change(&users, WIRE_USER_REMOVE,
+                            (struct wire_user){.name = TEXT("u1"), .since_us = UINT64_MAX}),
+                     STATUS_OK);
+    wire_users_close(&users);
+}
+
+static void what_is_not_a_whole_table_or_change_changes_nothing(void **state)
+{
+    (void)state;
+    struct wire_users users = {0};
+    struct wire_users copy = {0};
+    assert_int_equal(change(&users, WIRE_USER_SET,
+                            (struct wire_user){.name = TEXT("../x"), .role = WIRE_USER_READER}),
+                     STATUS_CORRUPT);
+    assert_int_equal(change(&users, WIRE_USER_SET,
+                            (struct wire_user){.name = TEXT("x"), .role = WIRE_USER_NODE}),
+                     STATUS_CORRUPT);
+    assert_int_equal(change(&users, WIRE_USER_SET,
+                            (struct wire_user){.name = TEXT("admin"), .role = WIRE_USER_READER}),
+                     STATUS_INVALID);
+    assert_int_equal(change(&users, WIRE_USER_SET,
+                            (struct wire_user){.name = TEXT("x"), .role = WIRE_USER_READER}),
+                     STATUS_OK);
+    for (size_t size = 1; size <= users.bytes.size; size++) {
+        assert_int_equal(wire_users_load(&copy, kv_slice_of(users.bytes.data, size)),
+                         size == users.bytes.size);
+        assert_int_equal(copy.version, size == users.bytes.size);
+    }
+    wire_users_close(&copy);
+    wire_users_close(&users);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_page_says_who_may_do_what),
+        cmocka_unit_test(a_user_that_comes_back_has_its_number_and_none_of_its_secrets),
+        cmocka_unit_test(a_full_table_takes_no_user_and_still_removes_one),
+        cmocka_unit_test(what_is_not_a_whole_table_or_change_changes_nothing),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
