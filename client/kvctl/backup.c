@@ -106,7 +106,9 @@ static enum kvctl_exit make_mark(struct backup *backup)
     const kv_op op = {.code = KV_OP_MARK, .deadline_us = kv_now_us() + MARK_MS * 1000};
     struct timespec now;
     const kv_status prepared = prepare(backup);
-if (prepared == KV_REFUSED) { return kvctl_fail_status(backup->options, backup->client, prepared, "backup"); }
+    if (prepared == KV_REFUSED) {
+        return kvctl_fail_status(backup->options, backup->client, prepared, "backup");
+    }
     if (prepared != KV_OK) {
         return fail_status(backup, prepared, "the leaders are busy with checkpoints, or not there");
     }

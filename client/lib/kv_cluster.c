@@ -248,6 +248,20 @@ static void kv_ask_status(kv_client *client, const struct kv_nodes *nodes,
     }
 }
 
+/* A node that has not answered may have moved: the next question is to find it. */
+static void kv_refresh_map(kv_client *client, const kv_cluster_status *status)
+{
+    const struct wire_message hello = {.kind = WIRE_MESSAGE_HELLO,
+                                       .as.hello = {WIRE_VERSION_MIN, WIRE_VERSION}};
+    for (uint32_t i = 0; i < status->node_count; i++) {
+        const kv_node_id node = {(uint16_t)status->nodes[i].node};
+        if (status->nodes[i].reachable && client_node_endpoint(client->core, node).size > 0) {
+            (void)kv_ask(client, node, &hello);
+            return;
+        }
+    }
+}
+
 static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *nodes,
                                     uint64_t until_us, kv_cluster_status **ret)
 {
@@ -276,6 +290,9 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
             status->nodes[i].reachable
                 ? NULL
                 : kv_copy_text(client, kv_slice_of_text(kv_link_why(client, node)));
+    }
+    if (listener.left > 0) {
+        kv_refresh_map(client, status);
     }
     if (client->spent || listener.left == asked) {
         if (asked == 0) {

@@ -49,7 +49,7 @@ void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret)
     size_t bytes = 0;
     const bool keys_only = command->number == WIRE_SCAN_KEYS;
     const bool counts = keys_only && command->value_count == 0; /* rights.h */
-ret->number = counts ? (int64_t)store_count(machine->rows) : 0;
+    ret->number = counts ? (int64_t)store_count(machine->rows) : 0;
     store_seek(machine->rows, command->keys[0], &cursor);
     while (store_next(&cursor, &row)) {
         if (to.size > 0 && kv_slice_compare(row.key, to) >= 0) {

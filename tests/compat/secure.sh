@@ -18,8 +18,7 @@ await 20 status_is '[.groups[].members[].commands] | add > 300'
 expect 0 kvctl cluster secure
 expect 0 kill -0 $banker
 expect 0 wait $banker
-cat "$work/bank.json"
-expect 0 jq -e '.correct and .transfers.ok > 0' "$work/bank.json"
+expect 0 jq -e '.correct and .transfers.ok > 0 and .client.answered == .client.submitted' "$work/bank.json"
 
 say "released programs are told why"
 expect 7 "$old/kvctl" --endpoints "$endpoint" get a

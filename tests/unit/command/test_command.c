@@ -206,7 +206,8 @@ static void the_number_of_keys_and_values_is_that_of_the_operation(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (unsigned keys = 0; keys < 4; keys++) {
             for (unsigned values = 0; values < 4; values++) {
-                bool right = keys == rows[i].keys && values == rows[i].values;
+                const bool prefixes = rows[i].op == WIRE_OP_SCAN;
+                bool right = keys == rows[i].keys && (values == rows[i].values || prefixes);
                 assert_int_equal(decode_form(rows[i].op, keys, 1, values, 1, 0, rows[i].limit),
                                  right ? STATUS_OK : STATUS_CORRUPT);
             }
