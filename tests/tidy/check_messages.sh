@@ -63,8 +63,8 @@ expected() {
             done ;;
         entries) rows multicast/wire/entry.h WIRE_ENTRY_MAP 1 2 ;;
         commands) rows partition/command/command.h WIRE_OP_MAP 1 3 4 5 6 7 ;;
-        guards) rows partition/command/command.h WIRE_GUARD_MAP 1 3 4 ;;
-        steps) rows partition/command/command.h WIRE_STEP_MAP 1 3 4 ;;
+        guards) rows partition/command/step.h WIRE_GUARD_MAP 1 3 4 ;;
+        steps) rows partition/command/step.h WIRE_STEP_MAP 1 3 4 ;;
         verdicts) rows partition/command/command.h WIRE_VERDICT_MAP 1 2 ;;
         outcomes) choices multicast/wire/message.h wire_outcome WIRE_OUTCOME_ ;;
         fields) # the page names them, so only their number can be compared
