@@ -43,6 +43,7 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
             tally->keys[i].hint = kv_place_of(machine, command->keys[i]);
             tally->keys[i].hint.key = i;
         }
+        kv_branch_lend(machine, i, &state); /* or it would be looked up again */
     }
     if (tally->verdict != WIRE_VERDICT_OK) {
         placement_answer_no(tally, tally->verdict, ret);
