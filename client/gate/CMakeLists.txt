@@ -14,11 +14,12 @@ string(REGEX REPLACE "(..)" "0x\\1," openapi "${openapi}")
 file(GENERATE OUTPUT openapi.inc CONTENT "${openapi}\n")
 
 kv_library(gate_doors
-  account.c address.c zeromq.c
+  account.c address.c tls.c zeromq.c
   batch/bundle.c batch/direct.c batch/queue.c batch/round.c batch/task.c
   door/channels.c door/connection.c door/door.c door/errands.c door/greeting.c door/keyspace.c door/server.c door/session.c
   http/http.c http/http_exchange.c http/http_keys.c http/http_lines.c
-  LIBS gate_redis kvctl_commands kv_client PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
+  LIBS gate_redis kvctl_commands kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
+  PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_doors PUBLIC GATE_VERSION="${PROJECT_VERSION}")
 target_include_directories(gate_doors PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 
@@ -31,7 +32,7 @@ kv_fuzzer(redis ${tests}/fuzz/fuzz_redis.c LIBS gate_redis)
 kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
 if(KV_TESTS)
   # Debian's Python, which has Debian's clients.
-  foreach(test redis same_as_redis faults http zeromq habits)
+  foreach(test redis same_as_redis faults http zeromq habits secure)
     add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
     set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
   endforeach()

@@ -48,7 +48,8 @@ int gate_listen(const char *address, bool anywhere, const char **ret_error)
         return -1;
     }
     if (!anywhere && !gate_is_loopback(address)) {
-        *ret_error = "this door is open to everyone who reaches it, so it listens on loopback only";
+        *ret_error = "beyond loopback a door needs --tls-cert and --tls-key, and is neither "
+                     "--zeromq nor with --anonymous";
         return -1;
     }
     const int failure = getaddrinfo(strcasecmp(host, "localhost") == 0 ? "127.0.0.1" : host, port,

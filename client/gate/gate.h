@@ -18,10 +18,14 @@
 /* Set before the first door opens; any thread reads it. */
 struct gate {
     const char *endpoints;
-    const char *cluster;            /* its name; NULL: any */
-    uint64_t timeout_ms;            /* of an operation */
-    const char *origin;             /* whose pages may use the HTTP door; NULL: none */
-    struct gate_account *anonymous; /* of those who give no name */
+    const char *cluster;                 /* its name; NULL: any */
+    const char *cluster_path, *identity; /* where its key is found, as in kv_client_options */
+    const struct gate_tls *tls;          /* of the Redis and HTTP doors; NULL: they speak plainly */
+    uint64_t timeout_ms;                 /* of an operation */
+    const char *origin;                  /* whose pages may use the HTTP door; NULL: none */
+    struct gate_accounts *accounts;
+    struct gate_account *own;       /* with the gate's key: never for a user's command */
+    struct gate_account *anonymous; /* of those who give no name; NULL: they are not served */
     atomic_bool stopping;
 };
 

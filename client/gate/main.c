@@ -14,6 +14,7 @@
 #include "client/gate/address.h"
 #include "client/gate/door/door.h"
 #include "client/gate/http/http.h"
+#include "client/gate/tls.h"
 #include "client/gate/zeromq.h"
 #include "client/kvctl/options.h"
 #include "multicast/file/file.h"
@@ -31,6 +32,10 @@
     X(CLUSTER, "cluster", "PATH", "cluster file or directory; $KV_CLUSTER, ./kv-cluster")          \
     X(ENDPOINTS, "endpoints", "LIST", "nodes, as host:port,host:port; $KV_ENDPOINTS")              \
     X(TIMEOUT, "timeout", "TIME", "of an operation; default: 5s")                                  \
+    X(IDENTITY, "identity", "FILE", "an admin's key to a closed cluster; found as by kvctl")       \
+    X(ANONYMOUS, "anonymous", "USER", "serve those who give no name as this user; loopback only")  \
+    X(CERTIFICATE, "tls-cert", "FILE", "PEM; the Redis and HTTP doors speak TLS with it")          \
+    X(KEY, "tls-key", "FILE", "its private key")                                                   \
     X(ORIGIN, "allow-origin", "ORIGIN", "whose pages may use HTTP, as https://example.org")        \
     X(ADDRESSES, "addresses", "FILE", "write the addresses there; end when it is removed")
 
@@ -55,6 +60,8 @@ struct program {
     const char *options[OPTIONS]; /* NULL: not given */
     struct kv_endpoints endpoints;
     struct gate gate;
+    struct gate_tls tls;
+    bool exposed; /* a door is beyond loopback */
     int listeners[DOORS];
     struct kv_buffer addresses; /* a line for each door */
     struct door *redis;
@@ -126,12 +133,47 @@ static void make_gate(struct program *program)
     }
     gate->endpoints = program->endpoints.list;
     gate->cluster = program->endpoints.cluster;
-    gate->anonymous = gate_account_new(gate);
+    gate->cluster_path = program->endpoints.file;
+    gate->identity = options[OPTION_IDENTITY];
+}
+
+static void load_tls(struct program *program)
+{
+    const char *certificate = program->options[OPTION_CERTIFICATE],
+               *key = program->options[OPTION_KEY];
+    struct file_error error;
+    if ((certificate == NULL) != (key == NULL)) {
+        fail(EXIT_USAGE, "--tls-cert and --tls-key", "give both");
+    }
+    if (key != NULL && !gate_tls_load(&program->tls, certificate, key, &error)) {
+        fail(EXIT_FAILURE, "TLS", error.text);
+    }
+    program->gate.tls = key == NULL ? NULL : &program->tls;
+}
+
+static void open_accounts(struct program *program)
+{
+    const char *user = program->options[OPTION_ANONYMOUS];
+    struct gate *gate = &program->gate;
+    gate_accounts_open(gate, /* open */ !program->exposed && user == NULL);
+    const kv_status status =
+        user == NULL ? KV_OK : gate_login(gate, user, /* password */ NULL, &gate->anonymous);
+    if (status != KV_OK) {
+        fail(EXIT_FAILURE, "--anonymous",
+             status == KV_REFUSED ? "there is no such user; see kvctl user add"
+                                  : kv_status_text(status));
+    }
+    if (program->options[OPTION_ZEROMQ] != NULL && gate->anonymous == NULL) {
+        fail(EXIT_FAILURE, "--zeromq",
+             "its programs cannot log in; a gate on loopback serves them with --anonymous USER");
+    }
 }
 
 static void listen_at_doors(struct program *program)
 {
-    const char *const schemes[DOORS] = {"", "http://", "tcp://"};
+    const bool may_expose = program->gate.tls != NULL && program->options[OPTION_ANONYMOUS] == NULL;
+    const char *const schemes[DOORS] = {"", program->gate.tls == NULL ? "http://" : "https://",
+                                        "tcp://"};
     for (int door = 0; door < DOORS; door++) {
         const char *given = program->options[door], *error;
         const size_t scheme = strlen(schemes[door]);
@@ -141,11 +183,12 @@ static void listen_at_doors(struct program *program)
         }
         program->listeners[door] =
             gate_listen(strncmp(given, schemes[door], scheme) == 0 ? given + scheme : given,
-                        /* anywhere */ false, &error);
+                        may_expose && door != OPTION_ZEROMQ, &error);
         if (program->listeners[door] < 0) {
             fail(EXIT_FAILURE, given, error);
         }
         gate_address_of(program->listeners[door], /* peer */ false, address);
+        program->exposed = program->exposed || !gate_is_loopback(address);
         snprintf(line, sizeof line, "%s %s%s\n", names[door].name, schemes[door], address);
         kv_buffer_append(&program->addresses, line, strlen(line));
     }
@@ -232,14 +275,17 @@ int main(int argc, char **argv)
     if (loop == NULL) {
         fail(EXIT_FAILURE, "libev", "does not start");
     }
+    load_tls(&program);
     listen_at_doors(&program);
+    open_accounts(&program);
     open_doors(&program, loop);
     serve(&program, loop);
     program.gate.stopping = true;
     door_destroy(&program.redis);
     http_destroy(&program.http);
     zeromq_door_destroy(&program.zeromq);
-    gate_account_destroy(&program.gate.anonymous);
+    gate_accounts_close(&program.gate);
+    gate_tls_close(&program.tls);
     kv_endpoints_close(&program.endpoints);
     kv_buffer_close(&program.addresses);
     ev_loop_destroy(loop);

@@ -4,18 +4,23 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "client/kvctl/target.h"
 #include "multicast/file/file.h"
 
 /* A port may be taken between looking for it and listening. */
-#define START_ATTEMPTS_MAX 4
-#define START_WAIT_US      10000000
-#define START_LOOK_MS      5
+#define START_ATTEMPTS_MAX    4
+#define START_WAIT_US         10000000
+#define START_LOOK_MS         5
 
-#define ERROR_BYTES        512
+#define ERROR_BYTES           512
+
+#define USER                  "gate"
+#define PASSWORD_RANDOM_BYTES 16
 
 struct addresses {
     char redis[64], http[64];
@@ -103,6 +108,59 @@ void kvctl_gate_stop(const struct kvctl_cluster *cluster)
     (void)kvctl_process_stop(&cluster->local, KVCTL_GATE, /* grace_ms */ 0, &killed);
 }
 
+static void find_user(void *found, const kv_user *user)
+{
+    *(bool *)found = *(bool *)found || strcmp(user->name, USER) == 0;
+}
+
+/* The file first: cut off in between, the next try makes both anew. */
+static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *client)
+{
+    uint8_t random[PASSWORD_RANDOM_BYTES];
+    struct kv_buffer password = {0};
+    struct file_error error;
+    arc4random_buf(random, sizeof random);
+    kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(random, sizeof random), &password);
+    (void)file_make_directory(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ""), NULL);
+    const mode_t mask = umask(S_IRWXG | S_IRWXO);
+    const bool written =
+        file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "password"),
+                     kv_buffer_slice(&password), &error) == STATUS_OK;
+    umask(mask);
+    kv_buffer_append(&password, "", 1);
+    const bool added = written && kv_user_set(client, &(kv_user){.name = USER, .role = "writer"},
+                                              (const char *)password.data) == KV_OK;
+    kv_buffer_close(&password);
+    return added ? KVCTL_EXIT_OK
+                 : kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
+                              "%s: closed, but the gate has no user: %s", cluster->command->name,
+                              written ? kv_client_error(client) : error.text);
+}
+
+enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster)
+{
+    struct kvctl_target target;
+    kv_client *client = NULL;
+    bool found = false;
+    if (kvctl_process_of(&cluster->local, KVCTL_GATE) != 0) {
+        kvctl_gate_stop(cluster);
+        kvctl_gate_ensure(cluster);
+    }
+    enum kvctl_exit code =
+        kvctl_target_of_path(cluster->options, cluster->local.directory, &target);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect(cluster->options, &target, &client) : code;
+    if (code == KVCTL_EXIT_OK) {
+        const kv_status status = kv_user_list(client, find_user, &found);
+        code = status != KV_OK
+                   ? kvctl_fail_status(cluster->options, client, status, cluster->command->name)
+               : found ? code
+                       : add_user(cluster, client);
+    }
+    kv_client_close(&client);
+    kvctl_target_close(&target);
+    return code;
+}
+
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
 {
     const struct kvctl_options *options = cluster->options;
@@ -134,6 +192,13 @@ enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
     return KVCTL_EXIT_OK;
 }
 
+/* NULL: there is none. */
+static const char *password_file(const struct kvctl_local *local)
+{
+    const char *path = kvctl_node_path(local, KVCTL_GATE, "password");
+    return access(path, F_OK) == 0 ? path : NULL;
+}
+
 void kvctl_gate_print(const struct kvctl_local *local)
 {
     const pid_t pid = kvctl_process_of(local, KVCTL_GATE);
@@ -142,6 +207,11 @@ void kvctl_gate_print(const struct kvctl_local *local)
     if (pid != 0 && read_addresses(local, &at)) {
         printf("gate pid %d%s\nredis %s\nhttp %s\n", (int)pid, paused ? ", paused" : "", at.redis,
                at.http);
+        if (password_file(local) != NULL) {
+            printf("log in with redis-cli --user " USER " --askpass, or curl -u " USER
+                   "; the password is in %s\n",
+                   password_file(local));
+        }
     }
 }
 
@@ -151,8 +221,9 @@ json_t *kvctl_gate_json(const struct kvctl_local *local)
     const char *state = kvctl_process_state_name(kvctl_process_state(local, KVCTL_GATE));
     struct addresses at;
     const bool known = read_addresses(local, &at);
-    return json_pack("{so ss so ss? ss?}", "pid", pid == 0 ? json_null() : json_integer(pid),
-                     "state", state, "log",
-                     kvctl_text_json("%s", kvctl_node_path(local, KVCTL_GATE, "log")), "redis",
-                     known ? at.redis : NULL, "http", known ? at.http : NULL);
+    return json_pack(
+        "{so ss so ss? ss? so?}", "pid", pid == 0 ? json_null() : json_integer(pid), "state", state,
+        "log", kvctl_text_json("%s", kvctl_node_path(local, KVCTL_GATE, "log")), "redis",
+        known ? at.redis : NULL, "http", known ? at.http : NULL, "password_file",
+        password_file(local) == NULL ? NULL : kvctl_text_json("%s", password_file(local)));
 }

@@ -9,10 +9,14 @@
 void kvctl_gate_ensure(struct kvctl_cluster *cluster);
 void kvctl_gate_stop(const struct kvctl_cluster *cluster);
 
+/* The cluster has been closed: make the user "gate", whose password is in D/gate/password, unless there is one; and start anew a gate
+ * that runs, which has served everybody. A failure has been reported. */
+enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster);
+
 /* kill, pause, resume or restart it, as the command says. A failure has been reported. */
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster);
 
-/* Its process and addresses, if it runs; as an object with pid, state, log, redis and http. */
+/* Its process and addresses, if it runs; as an object with pid, state, log, redis, http and password_file. */
 void kvctl_gate_print(const struct kvctl_local *local);
 json_t *kvctl_gate_json(const struct kvctl_local *local);
 

@@ -19,7 +19,7 @@
 /* Below node-N and gate. */
 static const char *const ours[] = {
     "",
-    "/@(log|pid|pid.new|addresses|addresses.new)",
+    "/@(log|pid|addresses|password)?(.new)",
     DATA,
     DATA "/@(IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|AUDIT)?(.new)",
     DATA "/@(wal|state)",

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/kvctl/cluster_gate.h"
 #include "client/kvctl/input.h"
 #include "client/kvctl/security.h"
 #include "client/kvctl/target.h"
@@ -169,7 +170,8 @@ enum kvctl_exit kvctl_cluster_secure(struct kvctl_cluster *cluster)
     code = code == KVCTL_EXIT_OK && cluster->file.security != NODE_SECURITY_KEYS
                ? say(cluster, NODE_SECURITY_KEYS)
                : code;
-    return code == KVCTL_EXIT_OK ? await_all(cluster, NODE_SECURITY_KEYS) : code;
+    code = code == KVCTL_EXIT_OK ? await_all(cluster, NODE_SECURITY_KEYS) : code;
+    return code == KVCTL_EXIT_OK ? kvctl_gate_secure(cluster) : code;
 }
 
 enum kvctl_exit kvctl_run_cluster_secure(const struct kvctl_command *command,
@@ -187,6 +189,7 @@ enum kvctl_exit kvctl_run_cluster_secure(const struct kvctl_command *command,
                                                     kv_bytes_of(key.text, strlen(key.text)))));
     } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_BIT(QUIET))) {
         printf("closed; the admin's key is %s\n", key.text);
+        kvctl_gate_print(&cluster->local);
     }
     kvctl_cluster_close(cluster);
     return kvctl_flush(options, code);

@@ -511,7 +511,8 @@ static enum kvctl_exit run(const struct kvctl_options *options, const char *erro
         return kvctl_run_version(command, options);
     }
     if (options->argument_count == 0 &&
-        (options->given & ~(KVCTL_BIT(CLUSTER) | KVCTL_BIT(ENDPOINTS))) == 0 &&
+        (options->given & ~(KVCTL_BIT(CLUSTER) | KVCTL_BIT(IDENTITY) | KVCTL_BIT(ENDPOINTS))) ==
+            0 &&
         isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1) {
         return kvctl_prompt(options);
     }

@@ -246,6 +246,9 @@ enum kvctl_exit kvctl_prompt(const struct kvctl_options *options)
         unsetenv("KV_ENDPOINTS");
         setenv("KV_CLUSTER", options->cluster, 1);
     }
+    if (options->identity != NULL) {
+        setenv("KV_IDENTITY", options->identity, 1);
+    }
     setlocale(LC_CTYPE, "C.UTF-8"); /* as keys and values are, whatever the user's is */
     sigaction(SIGINT, &(struct sigaction){.sa_handler = on_interrupt}, NULL);
     signal(SIGTERM, SIG_DFL);

@@ -110,6 +110,10 @@ typedef struct kv_client_options {
      * closed, the key beside cluster_path, $KV_CLUSTER or ./kv-cluster, or in ~/.config/kv. What is wrong with it shows as KV_REFUSED. */
     const char *identity;
     const char *cluster_path; /* a cluster file or its directory; may be NULL */
+    /* For doors. login_of: be the user as whom that client has logged in (kv_client_login), until that login ends; it is only read, during the
+ * call. keyless: use no key, whatever could be found; a closed cluster turns it away. */
+    const kv_client *login_of;
+    bool keyless;
 } kv_client_options;
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;

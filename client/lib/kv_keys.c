@@ -90,6 +90,14 @@ bool kv_keys_open(kv_client *client, const kv_client_options *options, const cha
     const char *named =
         options->identity != NULL ? options->identity : secure_getenv("KV_IDENTITY");
     struct place place;
+    if (options->login_of != NULL) {
+        memcpy(keys->login, options->login_of->keys.login, sizeof keys->login);
+        keys->generation = options->login_of->keys.generation;
+    }
+    keys->keyless = options->keyless;
+    if (keys->keyless) {
+        return true;
+    }
     (void)snprintf(keys->cluster_path, PATH_MAX, "%s",
                    options->cluster_path == NULL ? "" : options->cluster_path);
     (void)snprintf(keys->path, PATH_MAX, "%s", named == NULL ? "" : named);
@@ -133,6 +141,11 @@ static void on_closed(kv_client *client, uint32_t slot, const char *numbers)
     const unsigned long long authority = strtoull(rest, NULL, 16);
     struct place place;
     bool found = false;
+    if (keys->keyless) {
+        on_refusal(client, slot, WIRE_REFUSAL_USER,
+                   "the cluster is closed to those who give no name");
+        return;
+    }
     if (keys->path[0] != '\0') {
         return;
     }

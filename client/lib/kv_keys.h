@@ -15,6 +15,7 @@
 #include "multicast/wire/codec.h"
 
 struct kv_keys {
+    bool keyless;
     char cluster_path[PATH_MAX];
     char path[PATH_MAX]; /* of the key; "": none is needed so far */
     uint64_t stamp;

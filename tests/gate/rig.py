@@ -61,8 +61,8 @@ class Wire:
 class Gate:
     """One more gate; it has to end in order, which under sanitizers means without leaks."""
 
-    def __init__(self, *options, doors=("redis", "http", "zeromq"), host="127.0.0.1"):
-        self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{door}={host}:0" for door in doors)],
+    def __init__(self, *options, doors=("redis", "http", "zeromq")):
+        self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{door}=127.0.0.1:0" for door in doors)],
                                         stdout=subprocess.PIPE, text=True)
         for _ in doors:
             setattr(self, *self.process.stdout.readline().split())

@@ -212,8 +212,7 @@ void gate_queue_dispatch(struct gate_queue *queue)
             continue;
         }
         TAILQ_REMOVE(&queue->waiting, task, in_queue);
-        gate_reply_failure(&task->instead, KV_BUSY, "its turn did not come in time",
-                           /* wrote */ false);
+        redis_error(&task->instead, "TRYAGAIN not executed: its turn did not come in time");
         end_task(queue, task);
     }
     while (pass.first != NULL) {
@@ -306,9 +305,7 @@ void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
         gate_task_forget(task);
-        gate_reply_failure(&task->instead, status,
-                           client == NULL ? "the gate ends" : kv_client_error(client),
-                           wrote && task->writes);
+        gate_reply_failure(&task->instead, status, client, wrote && task->writes);
     }
     gate_batch_finish(batch);
 }

@@ -44,6 +44,17 @@ static void send_lock(struct gate_batch *batch)
         on_locked);
 }
 
+static void try_again(struct gate_batch *batch)
+{
+    if (++batch->tries == TRIES_MAX) {
+        gate_batch_fail(batch, KV_MISMATCH, /* wrote */ false);
+    } else if (batch->tries == TRIES_UNLOCKED) {
+        send_lock(batch);
+    } else {
+        send_read(batch);
+    }
+}
+
 static void on_written(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
@@ -51,12 +62,8 @@ static void on_written(void *context, kv_status status, kv_result *result)
         gate_batch_finish(batch);
     } else if (status != KV_OK && status != KV_LOCKED) {
         gate_batch_fail(batch, status, /* wrote */ true);
-    } else if (++batch->tries == TRIES_MAX) {
-        gate_batch_fail(batch, KV_MISMATCH, /* wrote */ false);
-    } else if (batch->tries == TRIES_UNLOCKED) {
-        send_lock(batch);
     } else {
-        send_read(batch);
+        try_again(batch);
     }
 }
 
@@ -168,6 +175,11 @@ static void on_read(void *context, kv_status status, kv_result *result)
     redis_view_clear(&batch->view);
     kv_result_free(batch->read);
     batch->read = kv_result_keep(result);
+    if (status == KV_LOCKED) {
+        batch->reads_in_order = false; /* this one waits */
+        try_again(batch);
+        return;
+    }
     if (status != KV_OK || batch->read == NULL) {
         gate_batch_fail(batch, status == KV_OK ? KV_CLOSED : status, /* wrote */ false);
         return;
@@ -192,13 +204,11 @@ static void send_read(struct gate_batch *batch)
         steps[2 * i] = (kv_step){.code = KV_STEP_GET, .key = gate_bytes(batch->keys[i])};
         steps[2 * i + 1] = (kv_step){.code = KV_STEP_STAT, .key = steps[2 * i].key};
     }
-    /* A write in the branch that is never taken gets it a timestamp of its own. */
-    const kv_step never = {.code = KV_STEP_END, .key = steps[0].key};
+    /* With no_wait, as under a token, a read is ordered and gets a timestamp of its own. */
     const kv_op op = {.code = KV_OP_TXN,
                       .steps = steps,
                       .step_count = 2 * batch->key_count,
-                      .otherwise = &never,
-                      .otherwise_count = batch->reads_in_order,
+                      .no_wait = batch->reads_in_order && batch->lock.clock == 0,
                       .token = batch->lock};
     gate_batch_submit(batch, &op, on_read);
 }

@@ -71,11 +71,17 @@ size_t gate_task_reply_bytes(const struct gate_task *task)
     return bytes;
 }
 
-void gate_reply_failure(struct redis_reply *reply, kv_status status, const char *why, bool wrote)
+void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_client *client,
+                        bool wrote)
 {
+    const char *why = client == NULL ? kv_status_text(status) : kv_client_error(client);
     if (wrote && kv_status_in_doubt(status)) {
         redis_error(reply, "INDOUBT may have been executed, or may yet be: %s", why);
-    } else if (status == KV_TOO_LARGE || status == KV_INVALID || status == KV_REFUSED) {
+    } else if (status == KV_REFUSED && (client == NULL || kv_client_is_turned_away(client))) {
+        redis_error(reply, GATE_NO_AUTH);
+    } else if (status == KV_REFUSED) {
+        redis_error(reply, "NOPERM %s", why);
+    } else if (status == KV_TOO_LARGE || status == KV_INVALID) {
         redis_error(reply, "ERR %s: %s", kv_status_text(status), why);
     } else if (status == KV_NOT_A_NUMBER || status == KV_OVERFLOW) {
         redis_error(reply, "ERR %s; nothing was changed", kv_status_text(status));

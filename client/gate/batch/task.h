@@ -11,6 +11,8 @@
 /* Different keys of commands that are computed: each may need a guard and two steps. */
 #define GATE_ROUND_KEYS_MAX (KV_TXN_STEPS_MAX / 3)
 
+#define GATE_NO_AUTH        "NOAUTH Authentication required."
+
 /* A key as WATCH has seen it. */
 struct gate_watched {
     struct gate_watched *next;
@@ -57,8 +59,9 @@ void gate_task_each_key(const struct gate_task *task, void (*visit)(void *contex
 void gate_task_forget(struct gate_task *task);
 size_t gate_task_reply_bytes(const struct gate_task *task);
 
-/* The error for a status of the store; `why` is the client's text, `wrote`: of an operation that changes something. */
-void gate_reply_failure(struct redis_reply *reply, kv_status status, const char *why, bool wrote);
+/* The error for a status of the store; the client, which may be NULL, says why. `wrote`: of an operation that changes something. */
+void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_client *client,
+                        bool wrote);
 
 /* Put a copy in front of a list; free a list. */
 void gate_watched_add(struct gate_watched **list, kv_slice key, kv_slice version);

@@ -115,15 +115,20 @@ static void on_key(struct door_tenant *tenant, const kv_change *change)
     }
 }
 
+static void drop_subscribers(struct door_tenant *tenant)
+{
+    struct door_connection *connection;
+    LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+    {
+        door_connection_drop(connection);
+    }
+}
+
 static void on_change(struct door_tenant *tenant, enum door_feed_kind feed, const kv_change *change)
 {
     kv_slice messages = gate_slice(change->value), channel, text;
-    struct door_connection *connection;
     if (change->kind == KV_CHANGE_GAP) {
-        LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
-        {
-            door_connection_drop(connection);
-        }
+        drop_subscribers(tenant);
     } else if (feed == DOOR_FEED_KEYS) {
         on_key(tenant, change);
     } else {
@@ -154,6 +159,10 @@ void door_channels_turn(struct door_tenant *tenant)
         }
         for (; count < CHANGES_MAX && kv_watch_next(feed->watch, 0, &change); count++) {
             on_change(tenant, kind, &change);
+        }
+        if (!gate_account_check(tenant->account, feed->link.client) ||
+            kv_client_is_out_of_memory(feed->link.client)) {
+            drop_subscribers(tenant);
         }
         door_link_arm(tenant->door, &feed->link, count == CHANGES_MAX ? 0 : GATE_LOOK_MS);
     }
@@ -263,7 +272,7 @@ static void run_subscribe(struct redis_call *call)
                                  : kv_watch_open(feed->link.client, gate_bytes(prefixes[kind]),
                                                  NULL, 0, errand->gate->timeout_ms, &feed->watch);
         if (status != KV_OK) {
-            gate_reply_failure(&call->reply, status, "the store cannot be watched",
+            gate_reply_failure(&call->reply, status, feed->link.client,
                                /* wrote */ false);
             return;
         }

@@ -22,6 +22,10 @@
 /* Who takes no byte of his replies for so long is closed. */
 #define STALLED_S 60
 
+/* What somebody who has to log in, and has not, may cost: time to type a password, and what is read behind his AUTH. */
+#define NAMELESS_S         60
+#define NAMELESS_BYTES_MAX (8 * READ_BYTES)
+
 static size_t unsent(const struct door_connection *connection)
 {
     return connection->output.size - connection->output_sent;
@@ -44,7 +48,7 @@ static void compact(struct kv_buffer *buffer, size_t *used)
 
 static void count_memory(struct door_connection *connection)
 {
-    const size_t memory = connection->socket < 0
+    const size_t memory = connection->stream.socket < 0
                               ? 0
                               : connection->input.capacity + connection->output.capacity +
                                     redis_reader_memory(&connection->reader) +
@@ -57,13 +61,13 @@ static void count_memory(struct door_connection *connection)
 
 void door_connection_drop(struct door_connection *connection)
 {
-    if (connection->socket < 0) {
+    if (connection->stream.socket < 0) {
         return;
     }
     ev_io_stop(connection->door->loop, &connection->io);
     ev_timer_stop(connection->door->loop, &connection->stalled);
-    close(connection->socket);
-    connection->socket = -1;
+    ev_timer_stop(connection->door->loop, &connection->nameless);
+    gate_stream_close(&connection->stream);
     kv_buffer_close(&connection->output);
     connection->output_sent = 0;
     count_memory(connection);
@@ -72,7 +76,7 @@ void door_connection_drop(struct door_connection *connection)
 
 void door_connection_send(struct door_connection *connection, const struct redis_reply *reply)
 {
-    if (connection->socket >= 0) {
+    if (connection->stream.socket >= 0) {
         kv_buffer_append(&connection->output, reply->bytes.data, reply->bytes.size);
     }
 }
@@ -80,7 +84,7 @@ void door_connection_send(struct door_connection *connection, const struct redis
 static void receive(struct door_connection *connection)
 {
     uint8_t bytes[READ_BYTES];
-    const ssize_t size = recv(connection->socket, bytes, sizeof bytes, 0);
+    const ssize_t size = gate_stream_receive(&connection->stream, bytes, sizeof bytes);
     if (size > 0) {
         kv_buffer_append(&connection->input, bytes, (size_t)size);
     } else if (size == 0) {
@@ -96,8 +100,8 @@ static void transmit(struct door_connection *connection)
     if (unsent(connection) == 0) {
         return;
     }
-    const ssize_t size = send(connection->socket, connection->output.data + connection->output_sent,
-                              unsent(connection), MSG_NOSIGNAL);
+    const ssize_t size = gate_stream_send(
+        &connection->stream, connection->output.data + connection->output_sent, unsent(connection));
     if (size < 0 && errno != EAGAIN && errno != EINTR) {
         door_connection_drop(connection);
         return;
@@ -114,7 +118,7 @@ static void transmit(struct door_connection *connection)
 static void io_cb(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
-    if ((events & EV_READ) != 0) {
+    if ((events & EV_READ) != 0 || ((struct door_connection *)io->data)->stream.shaking) {
         receive(io->data);
     }
     door_touch(io->data);
@@ -126,12 +130,29 @@ static void stalled_cb(struct ev_loop *loop, ev_timer *stalled, int events)
     door_connection_drop(stalled->data);
 }
 
+static bool is_nameless(const struct door_connection *connection)
+{
+    return !gate_account_is_valid(connection->tenant->account);
+}
+
+static void nameless_cb(struct ev_loop *loop, ev_timer *nameless, int events)
+{
+    (void)loop, (void)events;
+    if (is_nameless(nameless->data)) {
+        door_connection_drop(nameless->data);
+    }
+}
+
 void door_connection_open(struct door *door, int socket)
 {
+    struct gate_stream stream;
+    if (!gate_stream_open(&stream, socket, door->gate->tls)) {
+        return;
+    }
     struct door_connection *connection = kv_alloc(sizeof *connection);
     *connection = (struct door_connection){.door = door,
                                            .tenant = door_tenant_of(door, door->gate->anonymous),
-                                           .socket = socket,
+                                           .stream = stream,
                                            .id = ++door->accepted,
                                            .opened_at = ev_now(door->loop)};
     STAILQ_INIT(&connection->tasks);
@@ -141,7 +162,9 @@ void door_connection_open(struct door *door, int socket)
     (void)setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
     ev_io_init(&connection->io, io_cb, socket, EV_READ);
     ev_timer_init(&connection->stalled, stalled_cb, 0, STALLED_S);
-    connection->io.data = connection->stalled.data = connection;
+    ev_timer_init(&connection->nameless, nameless_cb, NAMELESS_S, 0);
+    ev_timer_start(door->loop, &connection->nameless);
+    connection->io.data = connection->nameless.data = connection->stalled.data = connection;
     ev_io_start(door->loop, &connection->io);
 }
 
@@ -160,7 +183,7 @@ static void free_connection(struct door_connection *connection)
 
 static bool can_take_request(const struct door_connection *connection)
 {
-    return connection->socket >= 0 && connection->input_taken < connection->input.size &&
+    return connection->stream.socket >= 0 && connection->input_taken < connection->input.size &&
            unsent(connection) < OUTPUT_BYTES_MAX && door_session_has_room(connection);
 }
 
@@ -188,7 +211,9 @@ static void await(struct door_connection *connection)
     const size_t ahead_max = unsent(connection) > 0 ? INPUT_BYTES_MAX : READ_BYTES;
     const bool reads =
         !connection->ending && connection->input.size - connection->input_taken < ahead_max;
-    const int events = (reads ? EV_READ : 0) | (unsent(connection) > 0 ? EV_WRITE : 0);
+    const int events =
+        (reads ? EV_READ : 0) |
+        (unsent(connection) > 0 || gate_stream_wants_room(&connection->stream) ? EV_WRITE : 0);
     if (events != (connection->io.events & (EV_READ | EV_WRITE))) {
         ev_io_stop(connection->door->loop, &connection->io);
         ev_io_modify(&connection->io, events);
@@ -202,12 +227,15 @@ void door_connection_turn(struct door_connection *connection)
     take_requests(connection);
     transmit(connection);
     count_memory(connection);
+    if (connection->memory > NAMELESS_BYTES_MAX && is_nameless(connection)) {
+        door_connection_drop(connection);
+    }
     if (can_take_request(connection)) {
         door_touch(connection);
     } else if (connection->ending && connection->task_count == 0 && unsent(connection) == 0) {
         door_connection_drop(connection);
     }
-    if (connection->socket >= 0) {
+    if (connection->stream.socket >= 0) {
         await(connection);
     } else if (connection->task_count == 0 && !connection->touched) {
         free_connection(connection);

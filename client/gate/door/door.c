@@ -121,7 +121,7 @@ void door_tenant_add(struct door_tenant *tenant, struct gate_task *task)
     if (tenant->queue == NULL) {
         const kv_status status = gate_account_take(tenant->account, &tenant->link.client);
         if (status != KV_OK) {
-            gate_reply_failure(&task->instead, status, kv_status_text(status), /* wrote */ false);
+            gate_reply_failure(&task->instead, status, /* client */ NULL, /* wrote */ false);
             door_session_on_done(task);
             return;
         }
@@ -149,7 +149,10 @@ static void turn_tenant(struct door_tenant *tenant)
         (void)kv_client_run(tenant->link.client, 0);
     }
     door_link_arm(tenant->door, &tenant->link, gate_queue_has_news(tenant->queue) ? 0 : -1);
-    if (kv_client_is_out_of_memory(tenant->link.client)) {
+    const bool ended = !gate_account_check(tenant->account, tenant->link.client) &&
+                       kv_client_outstanding(tenant->link.client) == 0 &&
+                       !gate_queue_has_news(tenant->queue);
+    if (ended || kv_client_is_out_of_memory(tenant->link.client)) {
         close_queue(tenant);
     }
 }

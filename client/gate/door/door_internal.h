@@ -16,6 +16,7 @@
 #include "client/gate/account.h"
 #include "client/gate/batch/queue.h"
 #include "client/gate/door/door.h"
+#include "client/gate/tls.h"
 
 /* The version of Redis whose commands these are; clients choose theirs by it. */
 #define DOOR_REDIS_VERSION "7.0.15"
@@ -33,7 +34,7 @@ enum door_feed_kind { DOOR_FEED_MESSAGES, DOOR_FEED_KEYS, DOOR_FEEDS };
 struct door_tenant {
     LIST_ENTRY(door_tenant) in_door;
     struct door *door;
-    struct gate_account *account;
+    struct gate_account *account; /* NULL: of those who have yet to log in */
     struct door_link link;
     struct gate_queue *queue;
     LIST_HEAD(, door_connection) subscribers;
@@ -47,9 +48,10 @@ struct door_tenant {
 struct door_errand {
     const struct gate *gate;
     struct gate_account *account;
-    kv_client *client;                          /* goes back to the account, unless it is taken */
-    bool notifies;                              /* keyspace notifications are on */
-    struct door_feed feeds[DOOR_FEEDS];         /* opened for the tenant */
+    kv_client *client;                  /* of the account, if it takes one; it is given back */
+    struct gate_account *login;         /* that AUTH has found */
+    bool notifies;                      /* keyspace notifications are on */
+    struct door_feed feeds[DOOR_FEEDS]; /* opened for the tenant */
     void (*finish)(struct door_errand *errand); /* then on the loop's thread; may be NULL */
     struct gate_task *task;
     STAILQ_ENTRY(door_errand) in_line;
@@ -60,9 +62,9 @@ struct door_connection {
     STAILQ_ENTRY(door_connection) in_touched;
     struct door *door;
     struct door_tenant *tenant;
-    int socket; /* -1: closed; it stays until its tasks are done */
+    struct gate_stream stream; /* when that is closed, it stays until its tasks are done */
     ev_io io;
-    ev_timer stalled;
+    ev_timer stalled, nameless;
     bool touched;
     bool ending; /* nothing more is read; it closes when all is answered */
     struct kv_buffer input, output;

@@ -22,13 +22,9 @@ struct door_errands {
 static void run_errand(struct door_errand *errand)
 {
     struct redis_call *call = errand->task->calls;
-    const kv_status status =
-        errand->gate->stopping ? KV_CLOSED : gate_account_take(errand->account, &errand->client);
     call->context = errand;
-    if (status == KV_OK) {
+    if (!errand->gate->stopping) {
         call->command->run(call);
-    } else {
-        gate_reply_failure(&call->reply, status, kv_status_text(status), /* wrote */ false);
     }
     gate_account_give(errand->account, &errand->client);
 }

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "client/gate/address.h"
 #include "client/gate/door/door_internal.h"
@@ -56,25 +57,65 @@ static bool set_name(struct redis_call *call, kv_slice name)
     return true;
 }
 
-/* ---- AUTH and HELLO ---- */
+/* ---- AUTH and HELLO: errands, since a password takes time ---- */
 
-/* As Redis without passwords, whose one user takes any. */
-static bool log_in(struct redis_call *call, uint32_t user_at)
+/* An account that is known from before may have ended without anybody noticing: the nodes say so at any question. */
+static bool has_ended(struct gate_account *account)
 {
-    return redis_word_is(call, user_at, "default") ||
-           redis_error(&call->reply,
-                       "WRONGPASS invalid username-password pair or user is disabled.");
+    kv_client *client;
+    if (gate_account_take(account, &client) == KV_OK) {
+        (void)kv_execute(client, &(kv_op){.code = KV_OP_SESSIONS, .limit = 1}, NULL);
+    }
+    gate_account_give(account, &client);
+    return !gate_account_is_valid(account);
+}
+
+/* False: the call has its error. */
+static bool log_in(struct redis_call *call, kv_slice name, kv_slice password)
+{
+    struct door_errand *errand = call->context;
+    const struct gate *gate = errand->gate;
+    const char *user = (const char *)name.data, *secret = (const char *)password.data;
+    if (strcmp(user, "default") == 0 && gate_account_is_valid(gate->anonymous) &&
+        !has_ended(gate->anonymous)) {
+        errand->login = gate->anonymous; /* as Redis' user without a password, who takes any */
+        return true;
+    }
+    kv_status status = strlen(user) == name.size && strlen(secret) == password.size
+                           ? gate_login(gate, user, secret, &errand->login)
+                           : KV_REFUSED;
+    status = status == KV_OK && has_ended(errand->login)
+                 ? gate_login(gate, user, secret, &errand->login)
+                 : status;
+    if (status == KV_REFUSED) {
+        redis_error(&call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
+    } else if (status != KV_OK) {
+        gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ false);
+    }
+    return status == KV_OK;
+}
+
+static void finish_login(struct door_errand *errand)
+{
+    struct door_connection *connection = errand->task->owner;
+    if (errand->login != NULL && errand->login != connection->tenant->account) {
+        door_channels_leave(connection);
+        connection->tenant = door_tenant_of(connection->door, errand->login);
+    }
 }
 
 static void run_auth(struct redis_call *call)
 {
-    if (call->count != 3) {
-        redis_error(&call->reply,
-                    call->count > 3
-                        ? REDIS_SYNTAX
-                        : "ERR AUTH <password> called without any password configured for the "
-                          "default user. Are you sure your configuration is correct?");
-    } else if (log_in(call, 1)) {
+    struct door_errand *errand = call->context;
+    if (call->count > 3) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+    } else if (call->count == 2 && gate_account_is_valid(errand->gate->anonymous) &&
+               !has_ended(errand->gate->anonymous)) {
+        redis_error(&call->reply, "ERR AUTH <password> called without any password configured for "
+                                  "the default user. Are you sure your configuration is correct?");
+    } else if (log_in(call, call->count == 3 ? call->words[1] : kv_slice_of_text("default"),
+                      call->words[call->count - 1])) {
+        errand->finish = finish_login;
         redis_status(&call->reply, "OK");
     }
 }
@@ -136,11 +177,27 @@ static void greet(struct redis_call *call, const struct hello *hello)
     redis_array(reply, 0);
 }
 
+static void finish_hello(struct door_errand *errand)
+{
+    struct redis_call *call = errand->task->calls;
+    const struct door_connection *connection = call->context;
+    struct hello hello;
+    finish_login(errand);
+    if (!gate_account_is_valid(connection->tenant->account)) {
+        redis_error(&call->reply, "NOAUTH HELLO must be called with the client already "
+                                  "authenticated, or with AUTH <user> <pass>");
+    } else if (read_hello(call, &hello)) {
+        greet(call, &hello);
+    }
+}
+
 static void run_hello(struct redis_call *call)
 {
     struct hello hello;
-    if (read_hello(call, &hello) && (hello.user_at == 0 || log_in(call, hello.user_at))) {
-        greet(call, &hello);
+    if (read_hello(call, &hello) &&
+        (hello.user_at == 0 ||
+         log_in(call, call->words[hello.user_at], call->words[hello.user_at + 1]))) {
+        ((struct door_errand *)call->context)->finish = finish_hello;
     }
 }
 
@@ -149,12 +206,12 @@ static void run_hello(struct redis_call *call)
 static void describe(const struct door_connection *connection, struct kv_buffer *text)
 {
     char line[LINE_BYTES_MAX], peer[GATE_ADDRESS_BYTES];
-    gate_address_of(connection->socket, /* peer */ true, peer);
+    gate_address_of(connection->stream.socket, /* peer */ true, peer);
     const int size =
         snprintf(line, sizeof line,
                  "id=%" PRId64
                  " addr=%s fd=%d name=%.*s age=%.0f flags=%s db=0 sub=%u tot-mem=%zu resp=%d\n",
-                 connection->id, peer, connection->socket, (int)connection->name.size,
+                 connection->id, peer, connection->stream.socket, (int)connection->name.size,
                  connection->name.size == 0 ? "" : (const char *)connection->name.data,
                  ev_now(connection->door->loop) - connection->opened_at,
                  connection->in_multi                 ? "x"
@@ -171,7 +228,7 @@ static void list_clients(struct redis_call *call, bool all)
     struct kv_buffer text = {0};
     LIST_FOREACH(other, &own->door->connections, in_door)
     {
-        if (other == own || (all && other->tenant == own->tenant && other->socket >= 0)) {
+        if (other == own || (all && other->tenant == own->tenant && other->stream.socket >= 0)) {
             describe(other, &text);
         }
     }
@@ -210,8 +267,8 @@ const struct redis_command door_greeting_commands[] = {
     {"ping", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
     {"echo", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
     {"select", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_select, 0},
-    {"auth", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_auth, 0},
-    {"hello", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_hello, 0},
+    {"auth", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_auth, 0},
+    {"hello", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_hello, 0},
     {"client", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_client, 0},
     {0},
 };

@@ -48,11 +48,20 @@ static void walk_close(struct walk *walk)
 static bool succeeds(struct walk *walk, kv_status status)
 {
     if (status != KV_OK) {
-        gate_reply_failure(&walk->call->reply, status, kv_client_error(walk->errand->client),
+        gate_reply_failure(&walk->call->reply, status, walk->errand->client,
                            /* wrote */ false);
         walk->failed = true;
     }
     return status == KV_OK;
+}
+
+static kv_status execute(struct door_errand *errand, const kv_op *op, kv_result **ret)
+{
+    const kv_status status = errand->gate->stopping ? KV_CLOSED
+                             : errand->client != NULL
+                                 ? KV_OK
+                                 : gate_account_take(errand->account, &errand->client);
+    return status != KV_OK ? status : kv_execute(errand->client, op, ret);
 }
 
 static bool next_page(struct walk *walk)
@@ -66,9 +75,7 @@ static bool next_page(struct walk *walk)
     }
     kv_result_free(walk->page);
     walk->page = NULL;
-    if (!succeeds(walk, walk->errand->gate->stopping
-                            ? KV_CLOSED
-                            : kv_execute(walk->errand->client, &op, &walk->page))) {
+    if (!succeeds(walk, execute(walk->errand, &op, &walk->page))) {
         return false;
     }
     walk->more =
@@ -129,10 +136,21 @@ static kv_bytes cursor_key(uint64_t cursor, char bytes[CURSOR_KEY_BYTES])
     return kv_bytes_of(bytes, front.size + (size_t)digits);
 }
 
+/* In the gate's own name: a reader has cursors, too. */
+static kv_status execute_on_cursor(const struct gate *gate, const kv_op *op, kv_result **ret)
+{
+    struct door_errand own = {.gate = gate, .account = gate->own};
+    const kv_status status = execute(&own, op, ret);
+    gate_account_give(own.account, &own.client);
+    return status;
+}
+
 static void load_cursor(struct walk *walk, uint64_t cursor)
 {
     char key[CURSOR_KEY_BYTES];
-    const kv_status status = kv_get(walk->errand->client, cursor_key(cursor, key), &walk->page);
+    const kv_status status =
+        execute_on_cursor(walk->errand->gate,
+                          &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &walk->page);
     const kv_bytes from = kv_result_value(walk->page, 0);
     if (status == KV_NOT_FOUND) {
         redis_error(&walk->call->reply, "ERR invalid cursor: one lasts for an hour");
@@ -153,9 +171,9 @@ static uint64_t save_cursor(struct walk *walk)
     const kv_step steps[] = {
         kv_step_of(KV_STEP_PUT_IF_ABSENT, key, kv_bytes_of(walk->from.data, walk->from.size)),
         kv_step_number(KV_STEP_LAST, key, CURSOR_LAST_MS)};
-    (void)succeeds(walk,
-                   kv_execute(walk->errand->client,
-                              &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL));
+    (void)succeeds(walk, execute_on_cursor(
+                             walk->errand->gate,
+                             &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL));
     return cursor;
 }
 
@@ -214,16 +232,30 @@ static void run_randomkey(struct redis_call *call)
     walk_close(&walk);
 }
 
+/* Of the rest of a walk: the gate's own keys, or the others. */
+static int64_t count_keys(struct walk *walk, bool own)
+{
+    int64_t count = 0;
+    while (next_page(walk)) {
+        for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
+            count += redis_is_own_key(key_at(walk, row)) == own;
+        }
+    }
+    return count;
+}
+
 static void run_dbsize(struct redis_call *call)
 {
     struct walk walk = walk_of(call, REDIS_OWN_KEY(""));
-    int64_t own = 0;
-    while (next_page(&walk)) {
-        own += kv_result_count(walk.page);
+    const int64_t own = count_keys(&walk, /* own */ true);
+    int64_t count = kv_result_number(walk.page) - own;
+    if (count <= 0 && !walk.failed) { /* a user with prefixes is not told the store's number */
+        walk_close(&walk);
+        walk = walk_of(call, (kv_slice){0});
+        count = count_keys(&walk, /* own */ false);
     }
     if (!walk.failed) {
-        redis_integer(&call->reply,
-                      kv_result_number(walk.page) > own ? kv_result_number(walk.page) - own : 0);
+        redis_integer(&call->reply, count);
     }
     walk_close(&walk);
 }

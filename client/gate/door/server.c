@@ -149,11 +149,14 @@ static bool set_parameter(struct door *door, const struct redis_call *call)
 
 static void run_config(struct redis_call *call)
 {
-    struct door *door = ((struct door_connection *)call->context)->door;
+    const struct door_connection *connection = call->context;
+    struct door *door = connection->door;
     if (redis_word_is(call, 1, "get") && call->count > 2) {
         get_parameters(door, call);
     } else if (!redis_word_is(call, 1, "set") || call->count != 4) {
         redis_unknown_subcommand(call);
+    } else if (!gate_account_is_admin(connection->tenant->account)) {
+        redis_error(&call->reply, "NOPERM CONFIG SET is for admins");
     } else if (set_parameter(door, call)) {
         redis_status(&call->reply, "OK");
     } else {

@@ -178,6 +178,12 @@ static bool is_for_subscribers(const struct redis_command *command)
            command->run == run_quit || command->run == run_reset;
 }
 
+static bool is_for_strangers(const struct redis_command *command)
+{
+    return strcmp(command->name, "auth") == 0 || strcmp(command->name, "hello") == 0 ||
+           command->run == run_quit || command->run == run_reset;
+}
+
 /* False: the call has its error. */
 static bool is_allowed(const struct door_connection *connection, struct redis_call *call)
 {
@@ -187,6 +193,9 @@ static bool is_allowed(const struct door_connection *connection, struct redis_ca
     }
     if (!redis_call_is_valid(call)) {
         return false;
+    }
+    if (!gate_account_is_valid(connection->tenant->account) && !is_for_strangers(command)) {
+        return redis_error(&call->reply, GATE_NO_AUTH);
     }
     if (connection->subscription_count > 0 && !connection->resp3 && !is_for_subscribers(command)) {
         return redis_error(&call->reply,
@@ -291,7 +300,7 @@ static bool is_watch(const struct gate_task *task)
 static void maybe_begin(struct door_connection *connection)
 {
     struct gate_task *task = connection->held;
-    if (task == NULL || connection->socket < 0) {
+    if (task == NULL || connection->stream.socket < 0) {
         return;
     }
     const bool errand = has_way(task, REDIS_WAY_ERRAND, REDIS_WAY_ERRAND);

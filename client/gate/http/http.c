@@ -2,12 +2,12 @@
 /* http: who is let in, and which handler gets him.
  *
  * A page from elsewhere must not drive this door through a browser. So a request that names another origin is refused; a POST needs a type
- * that no form can send; and the Host must be loopback, or a name server could make that page's origin ours. */
+ * that no form can send; and the Host must be loopback, or a name server could make that page's origin ours. With TLS the certificate sees to that. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/gate/account.h"
+#include "client/gate/tls.h"
 #include "client/gate/address.h"
 #include "client/gate/http/http_internal.h"
 #include "multicast/base/limits.h"
@@ -83,7 +83,7 @@ static bool is_from_here(struct http_request *request)
 {
     const char *host = http_header(request, "Host"), *origin = http_header(request, "Origin");
     const char *allowed = request->gate->origin, *site = http_header(request, "Sec-Fetch-Site");
-    if (host == NULL || !gate_is_loopback(host)) {
+    if (host == NULL || (request->gate->tls == NULL && !gate_is_loopback(host))) {
         return http_send(
             request, MHD_HTTP_FORBIDDEN,
             http_error("FORBIDDEN", "the Host must be localhost or an address of loopback"));
@@ -133,6 +133,22 @@ static bool find_route(struct http_request *request, const char *method, const c
     http_with(response, "Access-Control-Allow-Headers",
               "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID");
     return http_send(request, MHD_HTTP_NO_CONTENT, response);
+}
+
+static bool find_account(struct http_request *request)
+{
+    char *password = NULL,
+         *name = MHD_basic_auth_get_username_password(request->connection, &password);
+    const kv_status status = name != NULL && password != NULL
+                                 ? gate_login(request->gate, name, password, &request->account)
+                             : gate_account_is_valid(request->account) ? KV_OK
+                                                                       : KV_REFUSED;
+    MHD_free(name);
+    MHD_free(password);
+    if (status != KV_OK) {
+        http_send_failure(request, status, /* wrote */ false);
+    }
+    return status == KV_OK;
 }
 
 /* A misspelt ttl that was passed over would keep a key for ever. */
@@ -251,7 +267,7 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
                                          .connection = connection,
                                          .account = http->gate->anonymous};
         (void)(is_from_here(request) && find_route(request, method, path) &&
-               is_well_formed(request));
+               find_account(request) && is_well_formed(request));
     } else if (request->answered) {
         return MHD_NO; /* there was no memory for its response */
     } else if (*size > 0) {
@@ -289,8 +305,9 @@ static size_t keep_encoded_cb(void *context, struct MHD_Connection *connection, 
 
 struct http *http_new(struct gate *gate, int listener)
 {
-    const unsigned flags =
-        MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
+    const unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD |
+                           MHD_USE_ITC | (gate->tls == NULL ? 0 : MHD_USE_TLS);
+    const struct gate_tls *tls = gate->tls == NULL ? &(const struct gate_tls){0} : gate->tls;
     struct http *http = kv_alloc_zero(1, sizeof *http);
     struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, listener, NULL},
@@ -298,6 +315,9 @@ struct http *http_new(struct gate *gate, int listener)
         {MHD_OPTION_CONNECTION_TIMEOUT, SILENCE_S, NULL},
         {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)completed_cb, NULL},
         {MHD_OPTION_UNESCAPE_CALLBACK, (intptr_t)keep_encoded_cb, NULL},
+        {gate->tls == NULL ? MHD_OPTION_END : MHD_OPTION_HTTPS_PRIORITIES, 0, GATE_TLS_PRIORITIES},
+        {MHD_OPTION_HTTPS_MEM_CERT, 0, tls->certificate.data},
+        {MHD_OPTION_HTTPS_MEM_KEY, 0, tls->key.data},
         {MHD_OPTION_END, 0, NULL},
     };
     http->gate = gate;

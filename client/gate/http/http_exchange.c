@@ -129,8 +129,16 @@ static unsigned code_of(kv_status status)
     return MHD_HTTP_SERVICE_UNAVAILABLE;
 }
 
-void http_send_answer(void *request, kv_status status, bool in_doubt, json_t *answer)
+void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
+    struct http_request *request = context;
+    if (status == KV_REFUSED && !gate_account_check(request->account, request->client)) {
+        json_decref(answer);
+        http_send(request, MHD_HTTP_UNAUTHORIZED,
+                  http_with(http_error("NO_LOGIN", "name or password is missing or wrong"),
+                            "WWW-Authenticate", "Basic realm=\"kv\", charset=\"UTF-8\""));
+        return;
+    }
     if (in_doubt) {
         json_object_set_new(answer, "in_doubt", json_true());
     }

@@ -7,6 +7,7 @@
 
 #include <microhttpd.h>
 
+#include "client/gate/account.h"
 #include "client/gate/http/http.h"
 #include "client/kvctl/flight.h"
 
@@ -53,7 +54,7 @@ bool http_send(struct http_request *request, unsigned code, struct MHD_Response 
 bool http_send_bad(struct http_request *request, const char *text);
 
 /* An answer as in kvctl pipe, which is freed, under the code for its status; a kvctl_landed. */
-void http_send_answer(void *request, kv_status status, bool in_doubt, json_t *answer);
+void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer);
 void http_send_failure(struct http_request *request, kv_status status, bool wrote);
 void http_send_stream(struct http_request *request, const char *type,
                       bool (*more)(struct http_request *request));

@@ -63,17 +63,16 @@ static const char *type_of(kv_bytes value)
 
 void http_on_get(struct http_request *request)
 {
-    const kv_step steps[] = {step_of(request, KV_STEP_GET), step_of(request, KV_STEP_STAT)},
-                  never = step_of(request, KV_STEP_END);
+    const kv_step steps[] = {step_of(request, KV_STEP_GET), step_of(request, KV_STEP_STAT)};
     const char *wanted = http_header(request, "If-Match"),
                *known = http_header(request, "If-None-Match");
-    kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 2, .otherwise = &never};
+    kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 2};
     kv_result *result;
     char etag[ETAG_BYTES];
     kv_status status = kv_execute(request->client, &op, &result);
     if (kv_result_end(result, 1) != 0 && kv_result_end(result, 1) <= gate_unix_us() / 1000) {
         kv_result_free(result);
-        op.otherwise_count = 1; /* [gate.md, R18] now it is ordered, and has a time of its own */
+        op.no_wait = true; /* [gate.md, R18] now it is ordered, and has a time of its own */
         status = kv_execute(request->client, &op, &result);
     }
     const kv_bytes value = kv_result_value(result, 0);

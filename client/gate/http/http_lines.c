@@ -179,12 +179,14 @@ static bool more_events(struct http_request *request)
 {
     kv_change change;
     bool changed = false;
-    for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->stopping;
+    for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->stopping &&
+                     !kv_client_is_turned_away(request->client);
          ms += GATE_LOOK_MS) {
         changed = kv_watch_next(request->watch, GATE_LOOK_MS, &change);
     }
     add_event(request, changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : NULL);
-    return !kv_client_is_out_of_memory(request->client);
+    return gate_account_check(request->account, request->client) &&
+           !kv_client_is_out_of_memory(request->client);
 }
 
 void http_on_watch(struct http_request *request)

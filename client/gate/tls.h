@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tls: the gate as an ordinary TLS server, whose clients show a password and no certificate. */
+#ifndef CLIENT_GATE_TLS_H
+#define CLIENT_GATE_TLS_H
+
+#include <gnutls/gnutls.h>
+
+#include "multicast/file/file.h"
+
+#define GATE_TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
+
+/* Zero is valid to close. Any thread reads it. */
+struct gate_tls {
+    struct kv_buffer certificate, key; /* PEM, with a NUL */
+    gnutls_certificate_credentials_t credentials;
+    gnutls_priority_t priorities;
+};
+
+/* Read both files. False: *error says why not. Close it in any case. */
+bool gate_tls_load(struct gate_tls *tls, const char *certificate, const char *key,
+                   struct file_error *error);
+void gate_tls_close(struct gate_tls *tls);
+
+/* A socket that does not block, with or without TLS. One thread. */
+struct gate_stream {
+    int socket;               /* -1: closed */
+    gnutls_session_t session; /* NULL: plain */
+    bool shaking;
+};
+
+/* Takes the socket; tls may be NULL. False: there is no memory, and it is closed. */
+bool gate_stream_open(struct gate_stream *stream, int socket, const struct gate_tls *tls);
+void gate_stream_close(struct gate_stream *stream);
+
+/* As recv, with room for 16 KiB at least; it also makes the handshake. As send; what was not taken must be given again. */
+ssize_t gate_stream_receive(struct gate_stream *stream, void *bytes, size_t room);
+ssize_t gate_stream_send(struct gate_stream *stream, const uint8_t *bytes, size_t size);
+
+/* Whether the handshake waits for room to write. */
+bool gate_stream_wants_room(const struct gate_stream *stream);
+
+#endif

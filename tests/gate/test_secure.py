@@ -1,0 +1,117 @@
+"""On a closed cluster the gate opens nothing: each door serves a user with his own rights, and nobody else."""
+import json
+import os
+import pathlib
+import subprocess
+import time
+
+import zmq
+
+from rig import PATIENCE_S, Case, Wire, client, kvctl, program, until
+
+
+def curl(url, *options):
+    return int(subprocess.check_output(["curl", "-so/dev/null", "-w%{http_code}", *options, url]))
+
+
+def add_user(name, role, *options):
+    kvctl("user", "add", name, "--role", role, "--password", *options, input="secret\n")
+
+
+class Closed(Case):
+    cluster = (*Case.cluster, "--secure")
+    doors = ("redis", "http")
+
+    def log_in(self, name):
+        wire = Wire(self.gate.redis)
+        self.assertEqual(wire("auth", name, "secret"), b"+OK")
+        return wire
+
+    def test_who_gives_no_name_or_a_wrong_password_gets_nothing(self):
+        wire = Wire(self.started["redis"])
+        for words in (("admin", ""), ("gate", "wrong"), ("default", "any"), ("any",)):
+            self.assertRegex(wire("auth", *words), b"^-WRONGPASS")
+        for command in ("get k", "ping", "hello 3", "keys *", "subscribe a", "multi", "info"):
+            self.assertRegex(wire(*command.split()), b"^-NOAUTH")
+        for options in ((), ("-uadmin:",), ("-ugate:wrong",)):
+            self.assertEqual([curl(self.started["http"] + path, *options) for path in ("/v1/keys/k", "/v1/watch")], [401, 401])
+
+    def test_the_user_that_was_made_for_the_gate_gets_in(self):
+        file, wire = pathlib.Path(self.started["password_file"]), Wire(self.started["redis"])
+        self.assertEqual(file.stat().st_mode & 0o777, 0o600)
+        self.assertEqual(curl(self.started["http"] + "/v1/keys/made", "-XPUT", "-d1", "-ugate:" + file.read_text()), 201)
+        self.assertEqual((wire("hello", 3, "auth", "gate", file.read_text())[0], wire("incr", "made")), (b"%", b":2"))
+        wire("reset")
+        self.assertRegex(wire("get", "made"), b"^-NOAUTH")
+
+    def test_roles_and_prefixes_hold(self):
+        add_user("ann", "writer", "--prefix", "shop/")
+        add_user("bob", "reader", "--prefix", "shop/")
+        kvctl("put", "other", 1)
+        ann, bob = self.log_in("ann"), self.log_in("bob")
+        ann.send(b"set other 2\r\n" + b"".join(b"set shop/%d 1\r\n" % i for i in range(150)))
+        self.assertEqual([ann.read().split()[0] for _ in range(151)], [b"-NOPERM"] + [b"+OK"] * 150)
+        for wire, command in [(ann, "copy other shop/x"), (ann, "config set maxmemory 1"), (bob, "append shop/1 x"), (bob, "flushall")]:
+            self.assertRegex(wire(*command.split()), b"^-NOPERM")
+        self.assertEqual([curl(f"{self.gate.http}/v1/keys/{key}", "-ubob:secret") for key in ("shop/1", "other")], [200, 403])
+        self.assertEqual((len(list(client(self.gate.redis, username="bob", password="secret").scan_iter())), bob("dbsize")), (150, b":150"))
+        end = time.time() + 0.05
+        ann("pexpireat", "shop/1", int(end * 1000))
+        until(lambda: time.time() > end)
+        self.assertEqual((bob("get", "shop/1"), ann("flushall"), kvctl("get", "other")), (b"$-1", b"+OK", "1"))
+
+    def test_a_login_ends_with_its_password(self):
+        add_user("cat", "writer")
+        wire, subscriber = self.log_in("cat"), self.log_in("cat")
+        wire("set", "c", 1)
+        subscriber("subscribe", "news")
+        idle = self.another_gate(doors=self.doors)
+        self.assertEqual(curl(idle.http + "/v1/keys/c", "-ucat:secret"), 200)
+        kvctl("user", "rotate", "cat", "--password", input="new\n")
+        self.assertEqual(subscriber.file.read(), b"")
+        self.assertRegex(wire("get", "c"), b"^-NOAUTH")
+        self.assertRegex(Wire(idle.redis)("auth", "cat", "secret"), b"^-WRONGPASS")
+        self.assertEqual(curl(idle.http + "/v1/keys/c", "-ucat:secret"), 401)
+        self.assertEqual((wire("auth", "cat", "new"), wire("get", "c")), (b"+OK", b"$1"))
+
+    def test_those_without_a_name_are_served_only_as_the_user_that_is_named_for_them(self):
+        for options in (["--zeromq=127.0.0.1:0"], ["--redis=127.0.0.1:0", "--anonymous=nobody"]):
+            self.assertIn(b"--anonymous", subprocess.run([program("kvgate"), *options], capture_output=True, timeout=PATIENCE_S).stderr)
+        add_user("guest", "reader")
+        gate, socket = self.another_gate("--anonymous=guest"), zmq.Context.instance().socket(zmq.REQ)
+        socket.connect(gate.zeromq)
+        for op, error in [("get", None), ("incr", "REFUSED")]:
+            socket.send_json({"op": op, "key": "g"})
+            self.assertEqual(socket.recv_json().get("error"), error)
+        self.assertEqual((Wire(gate.redis)("get", "g"), curl(gate.http + "/v1/keys/g", "-XPUT")), (b"$-1", 403))
+
+    def test_both_doors_speak_tls(self):
+        key, certificate = self.work + "/tls.key", self.work + "/tls.crt"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=gate", "-addext", "subjectAltName=IP:127.0.0.1",
+                        "-keyout", key, "-out", certificate], check=True, capture_output=True)
+        add_user("dan", "writer")
+        tls = ("--tls-cert", certificate, "--tls-key", key)
+        gate, value = self.another_gate(*tls, doors=self.doors), os.urandom(2**20)
+        half, plain = Wire(gate.redis), Wire(gate.redis)
+        half.send(b"\x16\x03")
+        plain.send(b"ping\n")
+        self.assertNotIn(b"NOAUTH", plain.file.read())
+        pipe = client(gate.redis, username="dan", password="secret", ssl=True, ssl_ca_certs=certificate).pipeline(transaction=False).set("d", value)
+        for _ in range(12):
+            pipe.get("d")
+        self.assertTrue(pipe.execute() == [True] + [value] * 12)
+        self.assertEqual(curl(gate.http + "/v1/keys/d", "-udan:secret", "--cacert", certificate), 200)
+        refused = subprocess.run([program("kvgate"), *tls, "--anonymous=dan", "--redis=0.0.0.0:0"], capture_output=True, timeout=PATIENCE_S)
+        self.assertIn(b"loopback", refused.stderr)
+
+
+class ClosedLater(Case):
+    def test_a_gate_that_was_open_does_not_lend_the_key_that_it_could_find(self):
+        wire, other = Wire(self.gate.redis), self.another_gate()
+        self.assertEqual(wire("set", "k", 1), b"+OK")
+        kvctl("cluster", "secure")
+        self.assertRegex(wire("get", "k"), b"^-NOAUTH")
+        self.assertEqual(curl(other.http + "/v1/keys/k"), 401)
+        self.assertRegex(Wire(self.started["redis"])("ping"), b"^-NOAUTH")
+        password = pathlib.Path(json.loads(kvctl("cluster", "status", "-o", "json", check=False))["gate"]["password_file"]).read_text()
+        self.assertEqual((wire("auth", "gate", password), wire("get", "k")), (b"+OK", b"$1"))
