@@ -279,17 +279,20 @@ static void client_on_timeout(struct client *client, struct client_operation *op
     client_send(client, operation, leg);
 }
 
-/* Nothing is sent again while it, or its answer, is on the way. Behind that the node gets as long again, for it has links, too. */
+/* Nothing is sent again while it, or its answer, is on the way. Behind that the node gets as long again for each member, for it has links, too. */
 static bool client_maybe_wait_on(struct client *client, struct client_leg *leg)
 {
     const uint64_t waited_us = client->now.us - leg->sent_at.us;
+    const uint64_t rest_us = waited_us * client->groups[leg->group.value].config.count;
     const bool was_slow = leg->slow;
     leg->slow =
         client->slow != NULL && client->slow[leg->target.value] && waited_us < CLIENT_SLOW_US_MAX;
     if (!leg->slow && !was_slow) {
         return false;
     }
-    leg->wake = kv_instant_add(client->now, leg->slow ? CLIENT_TIMEOUT_US : waited_us);
+    leg->wake = kv_instant_add(client->now, leg->slow                      ? CLIENT_TIMEOUT_US
+                                            : rest_us < CLIENT_SLOW_US_MAX ? rest_us
+                                                                           : CLIENT_SLOW_US_MAX);
     client_wake_at(client, leg->wake);
     return true;
 }

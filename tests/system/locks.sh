@@ -183,7 +183,9 @@ checks=$((checks + 1))
 
 if [ -n "$shim" ]; then
     say "the wall clock jumps, by an hour and by ten years, forth and back"
-    for jump in 3600 0 315360000 0; do
+    far=315360000
+    [ -z "${KV_SECURE:-}" ] || far=31536000 # certificates end sooner
+    for jump in 3600 0 $far 0; do
         key="w$jump"
         kvctl lock "$key" --ttl "${ttl_ms}ms" -- sh -c "sleep 2; kvctl put $key mine; echo \$? >$work/code" &
         holder=$!

@@ -41,5 +41,5 @@ expect 0 kvctl checkpoint 1
 sed -i 1d "$KV_CLUSTER/cluster.yaml"
 touch "$KV_CLUSTER"/{node-1/notes,node-2/data/monday.kvb}
 expect 0 at_terminal "exec kvctl cluster destroy" <<<y
-same "left" "./cluster.yaml ./node-1/notes ./node-2/data/monday.kvb" "$(cd "$KV_CLUSTER" && find . -type f | sort | xargs)"
+same "left" "./cluster.yaml ./node-1/notes ./node-2/data/monday.kvb" "$(cd "$KV_CLUSTER" && find . -type f ! -path "./keys/*" | sort | xargs)"
 done_

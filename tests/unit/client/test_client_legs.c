@@ -516,7 +516,7 @@ static void nothing_is_sent_again_while_its_link_is_slow_and_deadlines_hold(void
     bench_expect_nothing(slow);
     bench_assert_completed(slow, 101, CLIENT_UNAVAILABLE);
     memset(slow->slow, 0, sizeof slow->slow);
-    assert_int_equal(bench_next_request(slow, 4000000).op, WIRE_OP_PUT);
+    assert_int_equal(bench_next_request(slow, 12000000).op, WIRE_OP_PUT);
     bench_destroy(&slow);
 }
 
