@@ -230,6 +230,7 @@ enum status node_run(struct node *node, struct node_error *error)
         const int stop_fd = stopping ? -1 : node->settings.stop_fd;
         bool stop = false;
         if (!busy) {
+            node->now = node_clock(); /* the turn may have synced */
             kv_instant deadline = node_deadline(node);
             uint64_t sleep = deadline.us > node->now.us ? deadline.us - node->now.us : 0;
             stop = node_crew_sleep(node, stopping, sleep < SLEEP_US_MAX ? sleep : SLEEP_US_MAX) &&

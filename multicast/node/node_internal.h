@@ -157,7 +157,7 @@ uint64_t node_random(const struct node *node);
 /* Nothing that this member says may be believed any more: the node ends. */
 void node_distrust(struct node *node, const struct node_member *member, const char *why);
 
-/* node_turn.c: one turn; returns whether anything happened. */
+/* node_turn.c: one turn; returns whether the next one is due at once. */
 bool node_turn(struct node *node);
 
 /* node_turn.c: when the next turn is due. */

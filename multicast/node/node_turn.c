@@ -236,17 +236,16 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
     }
 }
 
-static bool receive(struct node *node)
+static void receive(struct node *node)
 {
     struct net_route route;
     kv_slice frame;
     for (uint32_t i = 0; i < TURN_FRAMES_MAX; i++) {
         if (net_server_receive(node->net, &route, &frame) != STATUS_OK) {
-            return i > 0;
+            return;
         }
         on_frame(node, &route, frame);
     }
-    return true;
 }
 
 static kv_instant application_deadline(const struct node_member *member)
@@ -306,18 +305,15 @@ static bool deliver_local(struct node *node, bool synced)
 /* Rounds of talk inside of one node and turn; what comes after that waits for the next turn. */
 #define LOCAL_ROUNDS_MAX 8
 
-/* Flush until the members of this node have nothing more to say to each other; returns whether anything happened. */
-static bool settle(struct node *node, bool synced)
+/* Flush until the members of this node have nothing more to say to each other. */
+static void settle(struct node *node, bool synced)
 {
-    bool any = false;
     for (uint32_t i = 0; i < LOCAL_ROUNDS_MAX; i++) {
         bool talked = deliver_local(node, synced && i == 0);
         if (!flush(node) && !talked) {
             break;
         }
-        any = true;
     }
-    return any;
 }
 
 /* Whether records wait for a sync. */
@@ -329,6 +325,19 @@ static bool node_is_dirty(const struct node *node)
         }
     }
     return false;
+}
+
+/* Frames that wait are not asked about: they end the next sleep at once. */
+static bool has_work_left(const struct node *node)
+{
+    const struct node_outbox *outbox = &node->outbox;
+    bool any = node_is_dirty(node) || outbox->route_count > 0 ||
+               outbox->at_once[node->self.value].count > 0 ||
+               outbox->after_sync[node->self.value].count > 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        any = any || node->members[i].touched;
+    }
+    return any;
 }
 
 void node_distrust(struct node *node, const struct node_member *member, const char *why)
@@ -364,12 +373,12 @@ bool node_turn(struct node *node)
     node->now = node_clock();
     node->outbox.now = node->now;
     node_look_at_space(node);
-    bool busy = receive(node);
-    busy = node_crew_collect(node) || busy;
+    receive(node);
+    const bool computed = node_crew_collect(node);
     node_links_turn(node);
     tick(node);
     node_peers_turn(node);
-    busy = settle(node, false) || busy;
+    settle(node, false);
     node_crew_flush(node);
     node_outbox_send(&node->outbox, false);
     node_sync(node);
@@ -377,7 +386,7 @@ bool node_turn(struct node *node)
         return false; /* nothing leaves any more: what waited for the sync is lost on purpose */
     }
     node_outbox_send(&node->outbox, true);
-    busy = settle(node, true) || busy;
+    settle(node, true);
     node_crew_flush(node);
     node_watch_turn(node);
     node_outbox_send(&node->outbox, !node_is_dirty(node));
@@ -385,7 +394,7 @@ bool node_turn(struct node *node)
     node_checkpoint_prune(node);
     node_writer_turn(node);
     look_at_health(node);
-    return busy || node_is_dirty(node);
+    return computed || has_work_left(node);
 }
 
 kv_instant node_deadline(const struct node *node)
