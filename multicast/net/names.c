@@ -116,6 +116,13 @@ bool names_is_wildcard(const struct names_endpoint *endpoint)
                                              : IN6_IS_ADDR_UNSPECIFIED(&address->v6.sin6_addr);
 }
 
+bool names_is_loopback(const union names_address *address)
+{
+    return address->any.sa_family == AF_INET
+               ? ntohl(address->v4.sin_addr.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET
+               : IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
+}
+
 const char *names_to_bind(const struct names_endpoint *endpoint, struct names_addresses *ret)
 {
     struct ifaddrs *list = NULL;

@@ -45,6 +45,9 @@ void names_format(const struct names_endpoint *endpoint, char ret[NAMES_ENDPOINT
 /* Whether the host stands for every address of a machine, so that others cannot connect to it. */
 bool names_is_wildcard(const struct names_endpoint *endpoint);
 
+/* Whether only this machine can reach it. */
+bool names_is_loopback(const union names_address *address);
+
 /* The address of a host that is given in numbers; false: it is a name. Never blocks. */
 bool names_numeric(const struct names_endpoint *endpoint, struct names_addresses *ret);
 

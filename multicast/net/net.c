@@ -48,13 +48,6 @@ bool net_transport_named(const char *name, enum net_transport *ret)
 
 /* ---- Servers ---- */
 
-static bool is_loopback(const union names_address *address)
-{
-    return address->any.sa_family == AF_INET
-               ? ntohl(address->v4.sin_addr.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET
-               : IN6_IS_ADDR_LOOPBACK(&address->v6.sin6_addr);
-}
-
 /* Returns why not, or NULL. A name may have addresses that are not ours, as ::1 without IPv6. */
 static const char *listen_on(struct net_server *server, const char *text)
 {
@@ -72,7 +65,7 @@ static const char *listen_on(struct net_server *server, const char *text)
         if (port < 0 && errno != EADDRNOTAVAIL && errno != EAFNOSUPPORT && errno != ENODEV) {
             return strerror(errno);
         }
-        server->exposed = server->exposed || (port >= 0 && !is_loopback(&addresses.at[i]));
+        server->exposed = server->exposed || (port >= 0 && !names_is_loopback(&addresses.at[i]));
         if (port >= 0 && server->endpoint[0] == '\0' &&
             names_of_address(&addresses.at[i], &endpoint)) {
             endpoint.port = (uint16_t)port;

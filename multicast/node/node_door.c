@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 #include "multicast/file/file_stamp.h"
@@ -154,7 +155,7 @@ enum status node_door_open(struct node *node, struct node_error *error)
     }
     const bool has_key = file_has_changed(node->settings.key_path, &door->key_stamp);
     door->marked = file_path_join(&mark, node->settings.directory, MARK_FILE, NULL) == STATUS_OK &&
-                   file_has_changed(mark.text, &(uint64_t){0});
+                   access(mark.text, F_OK) == 0;
     door->wanted = said(node);
     if (door->wanted == NODE_SECURITY_UNSAID) {
         door->wanted =
@@ -177,6 +178,43 @@ enum status node_door_open(struct node *node, struct node_error *error)
     node_users_open(node);
     node_audit_open(node);
     return STATUS_OK;
+}
+
+static bool is_unsaid(const struct node_settings *settings)
+{
+    return settings->security == NODE_SECURITY_UNSAID &&
+           settings->config->security == NODE_SECURITY_UNSAID;
+}
+
+enum status node_door_before_restore(const struct node_settings *settings, struct node_error *error)
+{
+    struct names_endpoint endpoint;
+    struct names_addresses addresses = {0};
+    bool local = true;
+    if (is_unsaid(settings) && access(settings->key_path, F_OK) != 0) {
+        local = names_parse(node_config_listen(node_config_find(settings->config, settings->self)),
+                            &endpoint) &&
+                names_to_bind(&endpoint, &addresses) == NULL;
+    }
+    for (uint32_t i = 0; i < addresses.count; i++) {
+        local = local && names_is_loopback(&addresses.at[i]);
+    }
+    snprintf(error->text, sizeof error->text, "%s", local ? "" : not_founded);
+    return local ? STATUS_OK : STATUS_UNSAFE;
+}
+
+enum status node_door_behind_restore(const struct node_settings *settings, struct node_error *error)
+{
+    struct file_path mark;
+    struct file_error failure = {""};
+    if (!is_unsaid(settings) || access(settings->key_path, F_OK) != 0) {
+        return STATUS_OK;
+    }
+    enum status status = file_path_join(&mark, settings->directory, MARK_FILE, &failure);
+    status = status == STATUS_OK ? file_replace(NULL, mark.text, kv_slice_of_text("\n"), &failure)
+                                 : status;
+    snprintf(error->text, sizeof error->text, "%s", failure.text);
+    return status;
 }
 
 void node_door_close(struct node_door *door)

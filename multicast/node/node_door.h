@@ -42,6 +42,13 @@ struct node_door {
 KV_MUST_CHECK enum status node_door_open(struct node *node, struct node_error *error);
 void node_door_close(struct node_door *door);
 
+/* A restored store is a new one, too. Of the settings only config, self, directory, key_path and security count. Before its directory is
+ * made: STATUS_UNSAFE if it must not be founded. Behind that: note that it is closed, if it is. */
+KV_MUST_CHECK enum status node_door_before_restore(const struct node_settings *settings,
+                                                   struct node_error *error);
+KV_MUST_CHECK enum status node_door_behind_restore(const struct node_settings *settings,
+                                                   struct node_error *error);
+
 /* Several times a second. */
 void node_door_look(struct node *node);
 

@@ -15,6 +15,7 @@
 #include "multicast/base/failpoint.h"
 #include "multicast/file/file.h"
 #include "multicast/node/node.h"
+#include "multicast/node/node_door.h"
 #include "oracle/kvd/application.h"
 #include "oracle/kvd/check.h"
 #include "oracle/kvd/learn.h"
@@ -517,7 +518,14 @@ static int run_restore(const struct options *options, const struct node_config *
         .clock = options->restore_clock,
         .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes};
     struct node_error error = {{0}};
-    const enum status status = restore_node(&settings, &error);
+    const struct node_settings node = {.config = config,
+                                       .self = settings.self,
+                                       .directory = options->directory,
+                                       .key_path = key_path(options),
+                                       .security = options->security};
+    enum status status = node_door_before_restore(&node, &error);
+    status = status == STATUS_OK ? restore_node(&settings, &error) : status;
+    status = status == STATUS_OK ? node_door_behind_restore(&node, &error) : status;
     if (status != STATUS_OK) {
         fprintf(stderr, "kvd: %s\n", error.text);
     }

@@ -61,6 +61,26 @@ truncate -s 400 "$keys/node-2.pem"
 await 10 status_is '.warnings | any(contains("cut off"))'
 expect 0 kvctl keygen node 2
 await 20 status_is '.healthy and .warnings == []'
+
+say "a restore founds a store, too"
+expect 0 kvctl backup saved.kvb
+describe '*' >keyless.yaml
+expect 78 kvd restore --config keyless.yaml --node 1 --dir restored saved.kvb
+expect 0 kvd restore --config "$file" --node 1 --dir restored saved.kvb
+expect 0 test -e restored/CLOSED
+
+say "the authority is changed while it runs"
+expect 0 kvctl keygen --cluster keyless.yaml
+cp -a "$keys" before
+for step in "before keys" "keys before" "keys keys"; do
+    for name in node-1 node-2 node-3 user-admin; do
+        (umask 077 && { cat "${step% *}/$name.pem" && sed -n '/BEGIN CERT/,$p' "${step#* }/authority.pem"; } >next.pem)
+        mv next.pem "$keys/$name.pem"
+        expect 0 kvctl put a 1 --timeout 20s
+    done
+    await 20 kvctl status
+done
+await 20 exits 7 kvctl get a --identity before/user-admin.pem
 cp -p "$keys/user-admin.pem" former.pem
 expect 0 kvctl cluster destroy -q
 same "left behind" "" "$(find "$KV_CLUSTER" "$XDG_CONFIG_HOME/kv" -mindepth 1 2>/dev/null)"

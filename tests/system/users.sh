@@ -72,7 +72,17 @@ watcher=$!
 await 20 test -s "$work/watcher"
 expect 0 kvctl mput b/1 hidden b/2 hidden b/3 hidden c/1 seen
 await 20 grep -q seen "$work/watched"
+kvctl lock a/2 -q >"$work/token" &
+holder=$!
+await 20 exits 4 kvctl put a/2 2 --no-wait
+as ann kvctl lock a/2 --timeout 60s -- true 2>"$work/waiter" &
+waiter=$!
+waits() { [ "$(kvctl locks | grep -c a/2)" = 2 ]; }
+await 20 waits
 expect 0 kvctl user remove ann
+wait $waiter
+has "who waits" "no user 'ann'" "$(cat "$work/waiter")"
+kill $holder
 expect 7 wait $watcher
 expect 1 grep hidden "$work/watched"
 logged_in_put a/1
