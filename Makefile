@@ -52,6 +52,7 @@ bank: all ## BANK_SECONDS=600 of transfers while keys move and nodes die
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=$(BANK_SECONDS) bash tests/system/bank.sh
 
 bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with the released version and a bare program
+	@bash tests/compat/build_released.sh $(BUILD)/released
 	@bench/run.sh $(BUILD)/bin
 
 scaling: all ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)

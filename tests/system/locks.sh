@@ -203,7 +203,7 @@ if [ -n "$shim" ]; then
     done
     token="$(kvctl lock v --ttl 1s)"
     checks=$((checks + 1))
-    [ "${token%.*}" -gt $((($(date +%s) + 315359000) * 1000000)) ] || complain "the clock did not jump: $token"
+    [ "${token%.*}" -gt $((($(date +%s) + far - 1000) * 1000000)) ] || complain "the clock did not jump: $token"
 fi
 
 say "a leader of the oracle that dies does not end a lock"
