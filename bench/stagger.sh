@@ -11,6 +11,7 @@ trap 'for kind in with without; do kvctl cluster destroy -q --dir "$work/$kind" 
 
 # put KIND OPTION...: and a checkpoint, so that the other cluster has the machine to itself.
 put() {
+    cat "$work/$1"/node-*/data/state/*/data.mdb >/dev/null # some machines take idle pages out of the cache
     kvbench run --cluster "$work/$1" -w put -n "$records" -o json "${@:2}"
     kvctl checkpoint --cluster "$work/$1" --timeout 5m >/dev/null
 }
