@@ -6,7 +6,7 @@ SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
-.PHONY: redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
+.PHONY: elastic redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
 
 all: deps ## build everything into build/bin
 	@cmake --preset release >/dev/null
@@ -43,17 +43,22 @@ lint: deps-checks ## formatting, tidy rules, a build with clang, and clang-tidy
 	@for check in format size docs messages; do tests/tidy/check_$$check.sh || exit 1; done
 	@cmake --preset clang >/dev/null
 	@cmake --build $(BUILD)/clang -j $(JOBS)
-	@tests/tidy/check_clang_tidy.sh $(BUILD)/clang
+	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang
 
 format: ## format all code in place
 	@git ls-files '*.c' '*.h' | xargs clang-format -i
 
-bank: all ## BANK_SECONDS=600 of transfers while keys move and nodes die
+bank: all ## BANK_SECONDS=600 of transfers while keys move and nodes die; then while nodes and partitions change
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=$(BANK_SECONDS) bash tests/system/bank.sh
+	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=30 bash tests/system/elastic_bank.sh
 
 bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with the released version and a bare program
 	@bash tests/compat/build_released.sh $(BUILD)/released
 	@bench/run.sh $(BUILD)/bin
+	@bench/cross.sh $(BUILD)/bin
+
+elastic: all ## throughput while partitions come and go, a node is replaced and the planner works
+	@bench/elastic.sh $(BUILD)/bin
 
 scaling: all ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
 	@bench/scaling.sh $(BUILD)/bin

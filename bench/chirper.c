@@ -161,7 +161,7 @@ static kv_status open_chirper(struct service *service)
         return status;
     }
     for (uint32_t user = 0; user < settings->users; user++) {
-        for (int key = 0; key < KEYS; key++) {
+        for (int key = 0; key < KEYS && !settings->scatter; key++) {
             choose_ending(service, user, key);
         }
     }

@@ -246,6 +246,9 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "counter") == 0) {
         return run_service(SERVICE_COUNTER, argc - 1, argv + 1);
     }
+    if (argc > 1 && strcmp(argv[1], "shops") == 0) {
+        return run_service(SERVICE_SHOPS, argc - 1, argv + 1);
+    }
     if (argc > 1 && strcmp(argv[1], "chirper") == 0) {
         return run_service(SERVICE_CHIRPER, argc - 1, argv + 1);
     }

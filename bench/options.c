@@ -384,7 +384,7 @@ enum bench_command bench_options_parse(int argc, char *const *argv, struct bench
 void bench_options_help(FILE *out)
 {
     fputs("usage: kvbench run [options]\n"
-          "       kvbench bank | counter | chirper [options]    (see kvbench bank --help)\n"
+          "       kvbench bank | counter | chirper | shops [options]    (see kvbench bank --help)\n"
           "       kvbench report FILE... >PAGE.html    (of results in JSON)\n"
           "Load records into a cluster, run a workload on them, and report throughput and "
           "latency.\n\n"

@@ -11,37 +11,42 @@
 #include "bench/series.h"
 #include "multicast/base/prng.h"
 
-/* X(NAME, "name", short or 0, "ARGUMENT" or NULL, applications, "text") applications: COUNTER, CHIRPER or both */
+/* X(NAME, "name", short or 0, "ARGUMENT" or NULL, applications, "text") applications: COUNTER, CHIRPER, SHOPS or ALL */
 #define SERVICE_OPTION_MAP(X)                                                                      \
     X(COUNTERS, "counters", 0, "N", COUNTER, "counters; default: 64, at most 1000")                \
+    X(SHOPS, "shops", 0, "N", SHOPS, "shops of 20 keys; default: 200, at most 5000")               \
+    X(SCATTER, "scatter", 0, NULL, CHIRPER, "names of keys say nothing of their partitions")       \
     X(USERS, "users", 'u', "N", CHIRPER, "users; default: 1000, at most 20000")                    \
     X(FOLLOWS, "follows", 0, "N", CHIRPER, "users that each one follows at first; default: 8")     \
     X(LOCALITY, "locality", 'l', "PERCENT", CHIRPER,                                               \
       "of the users that one follows are in the same partition; default: 90")                      \
     X(MULTI, "multi", 'm', "PERCENT", COUNTER,                                                     \
       "of the operations count two counters in one transaction; default: 10")                      \
-    X(SECONDS, "seconds", 's', "S", BOTH, "length of the run; default: 10")                        \
-    X(CLIENTS, "clients", 'c', "N", BOTH,                                                          \
+    X(SECONDS, "seconds", 's', "S", ALL, "length of the run; default: 10")                         \
+    X(CLIENTS, "clients", 'c', "N", ALL,                                                           \
       "virtual clients, each with one operation in flight; default: 16")                           \
-    X(AT, "at", 0, "TIME WHAT NODE", BOTH,                                                         \
+    X(AT, "at", 0, "TIME WHAT NODE", ALL,                                                          \
       "a fault at a node of the local cluster, as in --at 10s kill 1; may be repeated")            \
-    X(POLICY, "policy", 0, "NAME", BOTH, "of transactions: exchange (default), move or borrow")    \
-    X(PREFIX, "prefix", 0, "TEXT", BOTH, "of the keys; default: counter: or chirper:")             \
-    X(SEED, "seed", 0, "N", BOTH, "of all random choices; default: 1")                             \
-    X(TIMEOUT, "timeout", 0, "TIME", BOTH, "longest wait for one operation; default: 5s")          \
-    X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", BOTH,                                            \
+    X(POLICY, "policy", 0, "NAME", ALL, "of transactions: exchange (default), move or borrow")     \
+    X(PREFIX, "prefix", 0, "TEXT", ALL, "of the keys; default: counter:, chirper: or shops:")      \
+    X(SEED, "seed", 0, "N", ALL, "of all random choices; default: 1")                              \
+    X(TIMEOUT, "timeout", 0, "TIME", ALL, "longest wait for one operation; default: 5s")           \
+    X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", ALL,                                             \
       "nodes of the cluster; default: $KV_ENDPOINTS")                                              \
-    X(CLUSTER, "cluster", 0, "PATH", BOTH, "cluster file or its directory; default: $KV_CLUSTER")  \
-    X(OUTPUT, "output", 'o', "FORMAT", BOTH, "plain (default) or json")                            \
-    X(PROGRESS, "progress", 0, NULL, BOTH, "a line per second on stderr")                          \
-    X(HELP, "help", 'h', NULL, BOTH, "print this help")
+    X(CLUSTER, "cluster", 0, "PATH", ALL, "cluster file or its directory; default: $KV_CLUSTER")   \
+    X(OUTPUT, "output", 'o', "FORMAT", ALL, "plain (default) or json")                             \
+    X(PROGRESS, "progress", 0, NULL, ALL, "a line per second on stderr")                           \
+    X(HELP, "help", 'h', NULL, ALL, "print this help")
 
 enum service_kind {
     SERVICE_COUNTER = 1,
     SERVICE_CHIRPER = 2,
+    SERVICE_SHOPS = 4,
 };
 
-#define SERVICE_COUNTERS_MAX     1000 /* all of them are read by one command at the end */
+#define SERVICE_COUNTERS_MAX     1000 /* one command writes or reads so many */
+#define SERVICE_SHOPS_MAX        5000 /* the planner counts all their keys */
+#define SERVICE_SHOP_KEYS        20
 #define SERVICE_USERS_MAX        20000
 #define SERVICE_FOLLOWS_MAX      100
 #define SERVICE_CLIENTS_MAX      1000
@@ -51,6 +56,7 @@ struct service_settings {
     enum service_kind kind;
     uint32_t counters;
     uint32_t users, follows;
+    bool scatter;
     double locality_percent;
     double multi_percent;
     uint64_t seconds;
@@ -83,6 +89,7 @@ struct service_result {
     const char *const *op_names; /* NULL behind the last */
     struct bench_series series[SERVICE_OPS_MAX];
     uint64_t partitions[SERVICE_OPS_MAX]; /* that operations were on, added up */
+    uint64_t several[SERVICE_OPS_MAX];    /* operations on more than one */
     struct bench_timeline timeline;
     uint64_t runtime_us;
     struct bench_fault_result faults[BENCH_FAULTS_MAX];
@@ -134,6 +141,7 @@ struct service_application {
 
 extern const struct service_application service_counter;
 extern const struct service_application service_chirper;
+extern const struct service_application service_shops;
 
 void service_on_done(void *context, kv_status status, kv_result *result);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The command lines of kvbench counter and kvbench chirper. */
+/* The command lines of kvbench counter, chirper and shops. */
 #include <string.h>
 
 #include "bench/option_table.h"
@@ -9,7 +9,8 @@
 
 #define COUNTER SERVICE_COUNTER
 #define CHIRPER SERVICE_CHIRPER
-#define BOTH    (SERVICE_COUNTER | SERVICE_CHIRPER)
+#define SHOPS   SERVICE_SHOPS
+#define ALL     (SERVICE_COUNTER | SERVICE_CHIRPER | SERVICE_SHOPS)
 
 enum service_option {
 #define X(NAME, name, letter, argument, kinds, text) SERVICE_OPTION_##NAME,
@@ -30,6 +31,14 @@ struct parsing {
     bool help;
 };
 
+static const char *set_shops(const char *text, struct service_settings *settings)
+{
+    uint32_t shops = 0;
+    const bool sound = bench_option_u32(text, 1, SERVICE_SHOPS_MAX, &shops);
+    settings->counters = shops * SERVICE_SHOP_KEYS;
+    return sound ? NULL : "a number from 1 to 5000";
+}
+
 static const char *set(void *context, int option, const char *text)
 {
     struct parsing *parsing = context;
@@ -40,6 +49,11 @@ static const char *set(void *context, int option, const char *text)
         return bench_option_u32(text, 2, SERVICE_COUNTERS_MAX, &settings->counters)
                    ? NULL
                    : "a number from 2 to 1000";
+    case SERVICE_OPTION_SHOPS:
+        return set_shops(text, settings);
+    case SERVICE_OPTION_SCATTER:
+        settings->scatter = true;
+        return NULL;
     case SERVICE_OPTION_USERS:
         return bench_option_u32(text, 2, SERVICE_USERS_MAX, &settings->users)
                    ? NULL
@@ -109,14 +123,16 @@ bool service_options_parse(enum service_kind kind, int argc, char *const *argv,
 {
     const struct bench_option_table table = table_of(kind);
     struct parsing parsing = {.settings = {.kind = kind,
-                                           .counters = 64,
+                                           .counters = kind == SHOPS ? 200 * SERVICE_SHOP_KEYS : 64,
                                            .users = 1000,
                                            .follows = 8,
                                            .locality_percent = 90,
                                            .multi_percent = 10,
                                            .seconds = 10,
                                            .clients = 16,
-                                           .prefix = kind == COUNTER ? "counter:" : "chirper:",
+                                           .prefix = kind == COUNTER ? "counter:"
+                                                     : kind == SHOPS ? "shops:"
+                                                                     : "chirper:",
                                            .seed = 1,
                                            .timeout_ms = 5000}};
 
@@ -134,6 +150,9 @@ void service_options_help(enum service_kind kind, FILE *out)
     fputs(kind == SERVICE_COUNTER
               ? "usage: kvbench counter [options]\n\n"
                 "Counts, and checks that every count that was answered was done exactly once.\n\n"
+          : kind == SERVICE_SHOPS
+              ? "usage: kvbench shops [options]\n\n"
+                "A sale counts three keys of one shop; checks that each was done exactly once.\n\n"
               : "usage: kvbench chirper [options]\n\n"
                 "A social network: 85 % timelines, 7.5 % posts, 3.75 % follow, 3.75 % unfollow; "
                 "checks every\n"

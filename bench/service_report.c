@@ -61,7 +61,7 @@ static json_t *integer(uint64_t number)
     return json_integer((json_int_t)number);
 }
 
-static json_t *series_json(const struct bench_series *series, uint64_t partitions)
+static json_t *series_json(const struct bench_series *series, uint64_t partitions, uint64_t several)
 {
     json_t *json = json_object();
 
@@ -73,6 +73,7 @@ static json_t *series_json(const struct bench_series *series, uint64_t partition
     set(json, "p99_9_us", integer(bench_histogram_quantile(&series->ok, 9990)));
     set(json, "max_us", integer(series->ok.max));
     set(json, "partitions", json_real(per(partitions, series->ok.count)));
+    set(json, "several_percent", json_real(100 * per(several, series->ok.count)));
     for (int outcome = 0; outcome < BENCH_OUTCOMES; outcome++) {
         if (outcome != BENCH_OUTCOME_OK && series->outcomes[outcome] > 0) {
             set(json, bench_outcome_name((enum bench_outcome)outcome),
@@ -108,9 +109,15 @@ static void report_json(FILE *out, const struct service_settings *settings,
     json_t *json = json_object(), *operations = json_object();
     uint64_t done = 0;
     bool counts = settings->kind == SERVICE_COUNTER;
+    bool sells = settings->kind == SERVICE_SHOPS;
 
-    set(json, "tool", json_string(counts ? "kvbench counter" : "kvbench chirper"));
-    if (counts) {
+    set(json, "tool",
+        json_string(counts  ? "kvbench counter"
+                    : sells ? "kvbench shops"
+                            : "kvbench chirper"));
+    if (sells) {
+        set(json, "shops", json_integer(settings->counters / SERVICE_SHOP_KEYS));
+    } else if (counts) {
         set(json, "counters", json_integer(settings->counters));
         set(json, "multi_percent", json_real(settings->multi_percent));
     } else {
@@ -122,7 +129,7 @@ static void report_json(FILE *out, const struct service_settings *settings,
     for (uint32_t i = 0; result->op_names[i] != NULL; i++) {
         done += result->series[i].ok.count;
         set(operations, result->op_names[i],
-            series_json(&result->series[i], result->partitions[i]));
+            series_json(&result->series[i], result->partitions[i], result->several[i]));
     }
     set(json, "throughput", json_real(1e6 * per(done, result->runtime_us)));
     set(json, "by_operation", operations);

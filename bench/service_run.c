@@ -66,6 +66,7 @@ void service_on_done(void *context, kv_status status, kv_result *result)
     bench_timeline_add(&all->timeline, (now - service->begun_us) / interval_us,
                        outcome != BENCH_OUTCOME_OK, now - player->begun_us);
     all->partitions[player->op] += kv_result_partitions(result);
+    all->several[player->op] += kv_result_partitions(result) > 1;
     all->in_doubt += kv_status_in_doubt(status) ? 1 : 0;
 }
 
@@ -165,6 +166,7 @@ enum bench_end service_run(const struct service_settings *settings, const char *
 {
     struct service service = {.settings = settings,
                               .application = settings->kind == SERVICE_COUNTER ? &service_counter
+                                             : settings->kind == SERVICE_SHOPS ? &service_shops
                                                                                : &service_chirper,
                               .result = ret};
     enum bench_end end = BENCH_END_OK;

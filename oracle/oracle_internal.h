@@ -13,6 +13,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/base/hash_table.h"
+#include "oracle/oracle_elastic.h"
 #include "oracle/oracle_leases.h"
 #include "oracle/oracle_machine.h"
 #include "partition/store/store.h"
@@ -23,7 +24,7 @@
 /* XXH3-64, for the digest. */
 uint64_t oracle_hash(const void *data, size_t size);
 
-/* The only bucket map there is: bucket b lives in partition 1 + b % partitions. */
+/* What MAP answers; homes are told by the directory. */
 #define ORACLE_MAP_VERSION 1
 
 /* Changes of placement that are remembered: what an operator wants to look back at, and one page of an answer. */
@@ -127,7 +128,12 @@ struct oracle_pins {
 };
 
 struct oracle_machine {
-    uint32_t partitions;
+    uint32_t partitions; /* that the store was founded with */
+    struct wire_directory directory;
+    kv_timestamp
+        elastic_since; /* its first change; {0,0}: none, and the state has the form of before there was one */
+    struct oracle_drive drive;
+    uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct oracle_leases leases;
     struct oracle_sessions sessions;
     struct oracle_places places;
@@ -142,6 +148,22 @@ struct oracle_machine {
     struct placement_tally tally;
     char text[KV_SCAN_ROWS_MAX][16]; /* of the rows of an answer */
 };
+
+static inline bool oracle_is_elastic(const struct oracle_machine *machine)
+{
+    return machine->elastic_since.clock.value != 0;
+}
+
+static inline kv_group_id oracle_home_of(const struct oracle_machine *machine, kv_slice key)
+{
+    return (kv_group_id){machine->directory.homes.of[wire_bucket_of(key)]};
+}
+
+/* The partition in the entry of a placed key. */
+static inline kv_group_id oracle_owner_in(const struct kv_map_row *row)
+{
+    return (kv_group_id){row->value.data[0] % KV_GROUPS_MAX};
+}
 
 /* ---- oracle_sessions.c ---- */
 

@@ -164,6 +164,12 @@ bool oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret)
     }
     command->exec = false;
     command->owner_count = command->key_count;
+    /* It does not hold its keys here, so members may differ on their homes. The owners judge whether they are that [B1]. */
+    const bool elastic =
+        oracle_is_elastic(machine) &&
+        kv_timestamp_compare(machine->elastic_since, machine->context.timestamp) < 0;
+    command->home_count = elastic ? command->key_count : 0;
+    memcpy(command->homes, command->owners, command->home_count);
     const kv_group_set groups = wire_command_destinations(command, machine->partitions);
     const bool fits = !kv_group_set_has(groups, KV_GROUP_ORACLE);
     if (fits) {
@@ -243,7 +249,11 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
         return;
     }
     struct oracle_lease *lease = lease_find(leases, machine->command.token);
-    if (lease != NULL && verdict != WIRE_VERDICT_LOCKED) {
+    if (lease != NULL && verdict == WIRE_VERDICT_STALE) {
+        if (lease->ending) {
+            lease_end(leases, lease); /* once more, to the new groups, too [B9] */
+        }
+    } else if (lease != NULL && verdict != WIRE_VERDICT_LOCKED) {
         lease_free(leases, lease); /* a NO of another kind: its owners do not know it */
     }
 }
@@ -347,6 +357,10 @@ bool oracle_lease_next(struct oracle_machine *machine, uint64_t after, uint64_t 
         return false;
     }
     struct wire_command *revoke = &machine->dispatch;
+    const uint32_t partitions = next->locks ? machine->partitions : machine->directory.partitions;
+    const uint64_t births = (uint64_t)(partitions - machine->partitions)
+                            << 56; /* other groups, another id */
+
     (void)lease_asked(machine, next);
     revoke->op = next->locks ? WIRE_OP_REVOKE : WIRE_OP_SESSION_END;
     revoke->token = token_of(next);
@@ -358,9 +372,9 @@ bool oracle_lease_next(struct oracle_machine *machine, uint64_t after, uint64_t 
     *ret = (struct machine_dispatch){
         .number = next->number,
         .id = {.session = {token_of(next)},
-               .sequence = 1 + 2 * next->renewals + (next->unlocked ? 1 : 0),
+               .sequence = births + 1 + 2 * next->renewals + (next->unlocked ? 1 : 0),
                .attempt = KV_ATTEMPT_OWN},
-        .destinations = wire_command_destinations(revoke, machine->partitions),
+        .destinations = wire_command_destinations(revoke, partitions),
         .body = kv_buffer_slice(&next->body)};
     return true;
 }

@@ -83,22 +83,28 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
         (command->exec && !oracle_exec_fits(command, body))) {
         return false;
     }
-    const bool own = command->op == WIRE_OP_TICK || command->op == WIRE_OP_REVOKE ||
-                     command->op == WIRE_OP_SESSION_END || command->op == WIRE_OP_EXPIRE;
-    if (own != kv_message_id_is_own(context->id)) {
+    if (wire_command_is_own(command) != kv_message_id_is_own(context->id) &&
+        command->op != WIRE_OP_DIRECTORY) {
         return false; /* nobody else says so */
     }
     const bool registers = command->op == WIRE_OP_SESSION_OPEN || command->op == WIRE_OP_TICK;
     if (registers != kv_session_is_none(context->id.session)) {
         return false; /* only a registration comes without a session */
     }
-    if (kv_group_set_count(context->destinations) > 1) {
+    if (wire_op_is_passage(command->op)) {
+        placement_passage(command, context, machine->bucket_variable, ret);
+    } else if (command->op == WIRE_OP_DIRECTORY) {
+        *ret = (struct machine_footprint){.answers = true};
+    } else if (kv_group_set_count(context->destinations) > 1) {
         placement_footprint(command, context, machine->partitions, ret);
     } else {
         take_all_keys(command, command->exec, ret);
     }
     if (is_about_lease(command->op) ? !command->exec : wire_command_is_inside(command)) {
         oracle_lease_footprint(machine, ret);
+    }
+    if (wire_command_goes_to_all(command) || command->op == WIRE_OP_MAP) {
+        placement_take_births(false, ret);
     }
     if (command->op == WIRE_OP_TICK) {
         ret->passes_us = (uint64_t)command->number;
@@ -109,6 +115,12 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
 
 static bool oracle_machine_full(const void *state)
 {
+    const struct oracle_machine *machine = state;
+    const struct wire_command *command = &machine->command;
+    if (command->exec && (command->target.value > machine->directory.partitions ||
+                          !wire_command_has_room(command, machine->body.size))) {
+        return true; /* it could not be sent on */
+    }
     return oracle_exec_is_full(state) || oracle_lease_is_full(state);
 }
 
@@ -131,6 +143,15 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         ret->verdict = count > 0 ? votes[0].verdict : WIRE_VERDICT_OK; /* a NO is its own */
         return MACHINE_DONE;
     }
+    if (wire_op_is_passage(machine->command.op)) {
+        ret->verdict = oracle_passage_execute(machine, votes, count);
+        return MACHINE_DONE;
+    }
+    if (machine->command.op == WIRE_OP_SESSION_CLOSE && count > 0 &&
+        votes[0].verdict == WIRE_VERDICT_STALE) {
+        ret->verdict = WIRE_VERDICT_STALE;
+        return MACHINE_DONE;
+    }
     if (machine->command.op == WIRE_OP_SESSION_CLOSE) {
         oracle_machine_close_session(machine, ret);
         return MACHINE_DONE;
@@ -144,6 +165,8 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
     }
     if (machine->command.op == WIRE_OP_SESSION_OPEN) {
         oracle_machine_open_session(machine, ret);
+    } else if (machine->command.op == WIRE_OP_DIRECTORY) {
+        ret->verdict = oracle_directory_change(machine);
     } else if (machine->command.op == WIRE_OP_UNLOCK || machine->command.op == WIRE_OP_KEEPALIVE ||
                machine->command.op == WIRE_OP_TICK) {
         oracle_lease_alone(machine, ret);
@@ -181,7 +204,8 @@ static uint64_t oracle_machine_digest(const void *state)
                               ORACLE_MAP_VERSION,       store_digest(machine->places.placed),
                               machine->pins.digest,     machine->leases.digest,
                               machine->leases.now};
-    return oracle_hash(parts, sizeof(parts)) + oracle_users_digest(&machine->users);
+    return oracle_hash(parts, sizeof(parts)) + oracle_directory_digest(machine) +
+           oracle_users_digest(&machine->users);
 }
 
 static uint64_t oracle_machine_keys(const void *state)
@@ -208,6 +232,9 @@ static void oracle_machine_clear(struct oracle_machine *machine)
     oracle_pins_clear(&machine->pins);
     oracle_leases_clear(&machine->leases);
     oracle_places_clear(&machine->places);
+    oracle_drive_clear(&machine->drive);
+    wire_directory_found(&machine->directory, machine->partitions);
+    machine->elastic_since = (kv_timestamp){0};
     wire_users_close(&machine->users);
 }
 
@@ -228,6 +255,7 @@ static void oracle_machine_renew(void *state)
     oracle_sessions_clear(&machine->sessions);
     oracle_pins_clear(&machine->pins);
     oracle_leases_clear(&machine->leases);
+    wire_directory_renew(&machine->directory);
 }
 
 static void oracle_machine_destroy(void *state)
@@ -248,6 +276,9 @@ static const struct machine_ops oracle_machine_ops = {
     .read = oracle_machine_read,
     .dispatch = oracle_machine_dispatch,
     .tick = oracle_machine_tick,
+    .decide = oracle_passage_decide,
+    .drive = oracle_drive,
+    .hear = oracle_drive_hear,
     .digest = oracle_machine_digest,
     .keys = oracle_machine_keys,
     .stores = oracle_machine_stores,
@@ -262,6 +293,7 @@ struct machine oracle_machine_new(uint32_t partitions, uint32_t sessions_max)
     KV_ASSERT(partitions >= 1 && partitions < KV_GROUPS_MAX);
     struct oracle_machine *machine = kv_alloc_zero(1, sizeof(*machine));
     machine->partitions = partitions;
+    wire_directory_found(&machine->directory, partitions);
     machine->sessions.max = sessions_max == 0 ? KV_SESSIONS_MAX : sessions_max;
     oracle_places_init(&machine->places);
     oracle_pins_init(&machine->pins);
@@ -284,4 +316,14 @@ uint32_t oracle_machine_pending(const struct machine *machine)
 uint32_t oracle_machine_sessions(const struct machine *machine)
 {
     return ((const struct oracle_machine *)machine->state)->sessions.count;
+}
+
+const struct wire_directory *oracle_machine_directory(const struct machine *machine)
+{
+    return &((const struct oracle_machine *)machine->state)->directory;
+}
+
+struct oracle_rebalance oracle_machine_rebalance(const struct machine *machine)
+{
+    return ((const struct oracle_machine *)machine->state)->drive.told;
 }

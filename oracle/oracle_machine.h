@@ -31,4 +31,15 @@ kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp 
 /* Open sessions. */
 uint32_t oracle_machine_sessions(const struct machine *machine);
 
+/* Borrowed; it changes with the machine. */
+const struct wire_directory *oracle_machine_directory(const struct machine *machine);
+
+/* What the planner has done since this member leads. */
+struct oracle_rebalance {
+    uint64_t trials, moved, moved_again;
+    /* Of the last trial: commands that were looked at, those over several partitions without the plan and with it, and its keys. */
+    uint64_t commands, crossing, crossing_after, planned;
+};
+struct oracle_rebalance oracle_machine_rebalance(const struct machine *machine);
+
 #endif

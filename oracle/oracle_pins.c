@@ -123,9 +123,12 @@ static void exec_address(struct oracle_machine *machine, struct oracle_exec *exe
     for (uint32_t i = 0; i < command->key_count && !addressed; i++) {
         kv_timestamp version;
         const kv_group_id owner = command->op == WIRE_OP_CREATE
-                                      ? wire_home_of(command->keys[i], machine->partitions)
+                                      ? oracle_home_of(machine, command->keys[i])
                                       : oracle_place_of(machine, command->keys[i], &version);
         command->owners[i] = (uint8_t)owner.value;
+    }
+    if (!addressed) {
+        wire_command_name_homes(command, &machine->directory.homes, machine->partitions);
     }
     exec->destinations = wire_command_destinations(command, machine->partitions);
     exec->destinations.bits |= kv_group_set_of(KV_GROUP_ORACLE).bits;

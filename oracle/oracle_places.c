@@ -38,10 +38,10 @@ kv_group_id oracle_place_of(const struct oracle_machine *machine, kv_slice key,
     struct kv_map_row row;
     if (store_get(machine->places.placed, key, &row)) {
         *ret_version = row.version;
-        return (kv_group_id){row.value.data[0]};
+        return oracle_owner_in(&row);
     }
     *ret_version = (kv_timestamp){0};
-    return wire_home_of(key, machine->partitions);
+    return oracle_home_of(machine, key);
 }
 
 void oracle_remember(struct oracle_places *places, const struct oracle_change *change)
@@ -67,13 +67,13 @@ void oracle_remember(struct oracle_places *places, const struct oracle_change *c
 void oracle_place(struct oracle_machine *machine, kv_slice key, kv_group_id group)
 {
     struct oracle_places *places = &machine->places;
-    const kv_group_id home = wire_home_of(key, machine->partitions);
+    const kv_group_id home = oracle_home_of(machine, key);
     struct oracle_change change = {
         .version = machine->context.timestamp, .to = group, .key_size = (uint16_t)key.size};
     struct kv_map_row row;
     memcpy(change.key, key.data, key.size);
     if (store_get(places->placed, key, &row)) {
-        change.from.value = row.value.data[0];
+        change.from = oracle_owner_in(&row);
         places->counts[change.from.value]--;
     } else if (machine->command.op != WIRE_OP_CREATE) {
         change.from = home;
@@ -81,7 +81,9 @@ void oracle_place(struct oracle_machine *machine, kv_slice key, kv_group_id grou
     if (group.value == 0 || kv_group_equal(group, home)) {
         (void)store_remove(places->placed, key);
     } else {
-        const uint8_t value = (uint8_t)group.value;
+        const uint8_t value =
+            (uint8_t)(group.value |
+                      (wire_command_is_own(&machine->command) ? ORACLE_PLACED_OWN : 0));
         store_put(places->placed, key, kv_slice_of(&value, sizeof(value)), change.version);
         places->counts[group.value]++;
     }

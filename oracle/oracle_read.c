@@ -23,7 +23,7 @@ static kv_slice number_text(char text[16], uint64_t number)
 static void read_partitions(struct oracle_machine *machine, struct wire_answer *ret)
 {
     _Static_assert(2 * KV_GROUPS_MAX <= KV_SCAN_ROWS_MAX, "two texts for each partition");
-    for (uint32_t p = 1; p <= machine->partitions; p++) {
+    for (uint32_t p = 1; p <= machine->directory.partitions; p++) {
         ret->rows[ret->row_count++] = (struct wire_row){
             .key = number_text(machine->text[2 * p], p),
             .value = number_text(machine->text[2 * p + 1],
@@ -76,7 +76,7 @@ void oracle_read(struct oracle_machine *machine, struct wire_answer *ret)
 {
     if (machine->command.op == WIRE_OP_MAP) {
         ret->number = ORACLE_MAP_VERSION;
-        ret->hint = machine->partitions;
+        ret->hint = machine->directory.partitions;
     } else if (machine->command.op == WIRE_OP_WHERE) {
         read_where(machine, ret);
     } else if (machine->command.op == WIRE_OP_USERS) {

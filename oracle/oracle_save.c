@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* oracle_save: registry, places and pins as bytes, and back.
  *
- *   u8 form (4)  u32 partitions
+ *   u8 form (4)  u32 partitions;  once the directory has changed the forms are 6 and 7, and go on: u64+u16 first change  u32 bytes  directory
  *   u32 sessions, then for each in the order of opening: u64+u16 id  u64 nonce
  *   u64 placed keys, then for each by ascending key: u16 bytes of key  key  u64+u16 version  u8 partition
  *     or, where a checkpoint keeps them elsewhere (form 5): u64 placed keys  u64 digest, then for each partition: u64 its placed keys
@@ -12,8 +12,35 @@
  *     u64+u16 token  u64+u16 session  u64 renewals  u8 unlocked  u32 bytes of command  command */
 #include "oracle/oracle_internal.h"
 
-#define ORACLE_SAVE_FORM      4
-#define ORACLE_SAVE_FORM_HEAD 5
+#define ORACLE_SAVE_FORM         4
+#define ORACLE_SAVE_FORM_HEAD    5
+#define ORACLE_SAVE_FORM_ELASTIC 2 /* more */
+
+/* A member may finish a MOVE to a new partition before its BIRTH. */
+static uint32_t oracle_last_partition(const struct oracle_machine *machine)
+{
+    return machine->directory.wanted.group_count - 1;
+}
+
+static void oracle_save_directory(const struct oracle_machine *machine, struct kv_buffer *ret)
+{
+    struct kv_buffer bytes = {0};
+    wire_directory_encode(&machine->directory, &bytes);
+    state_write_timestamp(ret, machine->elastic_since);
+    state_write_u32(ret, (uint32_t)bytes.size);
+    kv_buffer_append(ret, bytes.data, bytes.size);
+    kv_buffer_close(&bytes);
+}
+
+static bool oracle_load_directory(struct oracle_machine *machine, struct state_reader *reader)
+{
+    machine->elastic_since = state_read_timestamp(reader);
+    const uint32_t size = state_read_u32(reader);
+    const kv_slice bytes = kv_slice_of(state_read_bytes(reader, size), size);
+    return !reader->failed && oracle_is_elastic(machine) &&
+           wire_directory_decode(bytes, &machine->directory) == STATUS_OK &&
+           machine->directory.founded == machine->partitions;
+}
 
 static void oracle_save_key(kv_slice key, struct kv_buffer *ret)
 {
@@ -38,7 +65,7 @@ static void oracle_save_counts(const struct oracle_machine *machine, struct kv_b
 {
     state_write_u64(ret, store_count(machine->places.placed));
     state_write_u64(ret, store_digest(machine->places.placed));
-    for (uint32_t p = 1; p <= machine->partitions; p++) {
+    for (uint32_t p = 1; p <= oracle_last_partition(machine); p++) {
         state_write_u64(ret, machine->places.counts[p]);
     }
 }
@@ -73,8 +100,12 @@ static void oracle_save_pins(const struct oracle_pins *pins, struct kv_buffer *r
 
 void oracle_save(const struct oracle_machine *machine, bool rows, struct kv_buffer *ret)
 {
-    state_write_u8(ret, rows ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD);
+    state_write_u8(ret, (uint8_t)((rows ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD) +
+                                  (oracle_is_elastic(machine) ? ORACLE_SAVE_FORM_ELASTIC : 0)));
     state_write_u32(ret, machine->partitions);
+    if (oracle_is_elastic(machine)) {
+        oracle_save_directory(machine, ret);
+    }
     state_write_u32(ret, machine->sessions.count);
     for (const struct oracle_session *session = machine->sessions.by_id; session != NULL;
          session = session->by_id.next) {
@@ -134,7 +165,7 @@ static kv_slice oracle_load_key(struct state_reader *reader)
 
 static bool oracle_is_partition(const struct oracle_machine *machine, uint16_t number)
 {
-    return number >= 1 && number <= machine->partitions;
+    return number >= 1 && number <= oracle_last_partition(machine);
 }
 
 static bool oracle_load_placed(struct oracle_machine *machine, struct state_reader *reader)
@@ -144,13 +175,13 @@ static bool oracle_load_placed(struct oracle_machine *machine, struct state_read
     for (uint64_t i = 0; i < count; i++) {
         const kv_slice key = oracle_load_key(reader);
         const kv_timestamp version = state_read_timestamp(reader);
-        const uint8_t group = state_read_u8(reader);
+        const uint8_t entry = state_read_u8(reader);
+        const uint8_t group = (uint8_t)(entry & ~ORACLE_PLACED_OWN);
         if (reader->failed || kv_slice_compare(before, key) >= 0 ||
-            !oracle_is_partition(machine, group) ||
-            wire_home_of(key, machine->partitions).value == group) {
+            !oracle_is_partition(machine, group) || oracle_home_of(machine, key).value == group) {
             return false; /* P1: the map is of keys away from home */
         }
-        store_put(machine->places.placed, key, kv_slice_of(&group, sizeof(group)), version);
+        store_put(machine->places.placed, key, kv_slice_of(&entry, sizeof(entry)), version);
         machine->places.counts[group]++;
         before = key;
     }
@@ -164,7 +195,7 @@ static bool oracle_load_counts(struct oracle_machine *machine, const struct stor
     const uint64_t count = state_read_u64(reader);
     const uint64_t digest = state_read_u64(reader);
     uint64_t sum = 0;
-    for (uint32_t p = 1; p <= machine->partitions; p++) {
+    for (uint32_t p = 1; p <= oracle_last_partition(machine); p++) {
         machine->places.counts[p] = state_read_u64(reader);
         if (machine->places.counts[p] > count - sum) {
             return false;
@@ -187,7 +218,8 @@ static bool oracle_load_history(struct oracle_machine *machine, struct state_rea
         change.from.value = state_read_u16(reader);
         change.to.value = state_read_u16(reader);
         if (reader->failed || kv_timestamp_compare(change.version, before) < 0 ||
-            change.from.value > machine->partitions || change.to.value > machine->partitions) {
+            change.from.value > oracle_last_partition(machine) ||
+            change.to.value > oracle_last_partition(machine)) {
             return false;
         }
         before = change.version;
@@ -221,8 +253,11 @@ static bool oracle_load_pins(struct oracle_machine *machine, struct state_reader
 bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct store_base *base)
 {
     struct state_reader reader = {bytes, false};
-    if (state_read_u8(&reader) != (base == NULL ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD) ||
-        state_read_u32(&reader) != machine->partitions) {
+    const int more =
+        state_read_u8(&reader) - (base == NULL ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD);
+    if (state_read_u32(&reader) != machine->partitions ||
+        (more != 0 &&
+         (more != ORACLE_SAVE_FORM_ELASTIC || !oracle_load_directory(machine, &reader)))) {
         return false;
     }
     return oracle_load_sessions(machine, &reader) &&

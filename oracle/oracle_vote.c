@@ -27,6 +27,14 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
     const bool execution = is_for_client(machine->context.id);
     enum wire_verdict verdict = WIRE_VERDICT_OK;
     placement_vote_begin(&machine->own);
+    if (wire_op_is_passage(command->op)) {
+        return oracle_passage_vote(machine);
+    }
+    if (wire_command_goes_to_all(command) &&
+        machine->context.destinations.bits !=
+            kv_group_set_up_to(machine->directory.partitions).bits) {
+        return WIRE_VERDICT_STALE; /* B9 */
+    }
     if (has_lease(command->op)) {
         return oracle_lease_vote(machine);
     }
@@ -49,7 +57,11 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
 
 void oracle_payload(struct oracle_machine *machine, struct kv_buffer *ret)
 {
-    placement_vote_encode(&machine->own, ret);
+    if (machine->command.op == WIRE_OP_BIRTH) {
+        oracle_birth_payload(machine, ret);
+    } else {
+        placement_vote_encode(&machine->own, ret);
+    }
 }
 
 static void add_votes(struct oracle_machine *machine, const struct machine_vote *votes,
@@ -124,6 +136,19 @@ static void answer_places(struct oracle_machine *machine, struct wire_answer *re
     }
 }
 
+/* [L6] A key that is held is where its lock says. So STALE means that it is away from home and was to be removed. */
+static enum wire_verdict keep_held_places(struct wire_answer *ret)
+{
+    for (uint32_t i = 0; i < ret->place_count; i++) {
+        if (ret->places[i].verdict == WIRE_VERDICT_STALE) {
+            ret->places[i] =
+                (struct wire_place){.key = ret->places[i].key, .verdict = WIRE_VERDICT_LOCK_LOST};
+        }
+    }
+    ret->verdict = ret->verdict == WIRE_VERDICT_STALE ? WIRE_VERDICT_LOCK_LOST : ret->verdict;
+    return ret->verdict;
+}
+
 enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
                                            const struct machine_vote *votes, uint32_t count,
                                            struct wire_answer *ret)
@@ -147,6 +172,12 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
         if (ret->verdict == WIRE_VERDICT_OK) {
             answer_places(machine, ret);
         }
+    }
+    if (machine->command.home_count > 0 && wire_command_is_inside(&machine->command)) {
+        verdict = keep_held_places(ret);
+    }
+    if (machine->command.op == WIRE_OP_MOVE && wire_command_is_own(&machine->command)) {
+        oracle_drive_moved(machine, ret);
     }
     return is_for_client(machine->context.id) ? oracle_exec_end(machine, verdict) : MACHINE_DONE;
 }

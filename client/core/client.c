@@ -119,6 +119,7 @@ void client_destroy(struct client **client_ref)
     }
     client_places_clear(&client->places);
     kv_buffer_close(&client->cluster_name);
+    kv_buffer_close(&client->directory);
     kv_free(client->merged);
     kv_free(client);
     *client_ref = NULL;

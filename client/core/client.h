@@ -234,6 +234,16 @@ struct wire_level client_level(const struct client *client);
 uint32_t client_partitions(const struct client *client);
 kv_group_id client_partition_of(const struct client *client, kv_slice key);
 
+/* Partitions that the store began with. */
+uint32_t client_founded(const struct client *client);
+
+/* The encoded directory of the last WELCOME, empty if that had none; and how many of those have come. */
+kv_slice client_directory(const struct client *client);
+uint64_t client_welcomes(const struct client *client);
+
+/* Ask a node for the map with the next TIME event, if the last question is older than this. */
+void client_ask_map(struct client *client, uint64_t age_us);
+
 /* The limits in force: the cluster's, or the compiled ones until a node has answered. */
 struct client_limits {
     uint32_t key_bytes_max, value_bytes_max, command_keys_max;

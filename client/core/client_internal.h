@@ -6,6 +6,7 @@
 #include "client/core/client.h"
 #include "client/core/client_operation.h"
 #include "client/core/client_places.h"
+#include "multicast/wire/directory.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/prng.h"
 
@@ -47,6 +48,7 @@ struct client_session {
     bool retired;  /* takes no more operations */
     bool
         frozen; /* an operation was left without a definitive answer: the floor stands still (C1) */
+    bool outgrown;   /* partitions have been born that do not know it [elastic.md, B8] */
     bool ending;     /* its END is in flight */
     uint32_t window; /* a power of two */
     struct client_operation **ring;
@@ -100,6 +102,12 @@ struct client {
 
     bool map_known;
     uint32_t partitions;
+    uint32_t founded; /* partitions that the store began with */
+    kv_group_set retired;
+    struct wire_homes homes;
+    bool homes_move; /* some are known to have */
+    struct kv_buffer directory;
+    uint64_t welcomes;
     uint64_t map_version;
     struct wire_level level;
     kv_instant gone_at; /* since when most nodes are of another cluster; 0: they are not */
@@ -147,6 +155,9 @@ struct client {
 };
 
 #define CLIENT_TRACE(client, level, ...) TRACE_LINE((client)->trace, level, "client", __VA_ARGS__)
+
+/* client_map.c */
+kv_group_id client_home_of(const struct client *client, kv_slice key);
 
 /* client.c */
 struct client_effect *client_emit(struct client *client, enum client_effect_kind kind,

@@ -48,9 +48,9 @@ static void client_check_attempt(const struct client *client,
     KV_ASSERT(operation->id.attempt <= KV_ATTEMPT_LAST);
     const enum status status = wire_command_decode(client_body_of(operation), scratch);
     KV_ASSERT(status == STATUS_OK && scratch->op == operation->op);
-    KV_ASSERT(wire_op_reads_everything(scratch->op) ||
-              wire_command_fits(scratch, operation->destinations, /*execution*/ false,
-                                client->partitions));
+    KV_ASSERT(
+        wire_op_reads_everything(scratch->op) ||
+        wire_command_fits(scratch, operation->destinations, /*execution*/ false, client->founded));
 }
 
 static void client_check_operation(const struct client *client,

@@ -8,9 +8,13 @@
  *    passed over. */
 #include "client/core/client_internal.h"
 
-static bool client_is_sensible(const struct client *client, const struct wire_command *command,
+static bool client_is_sensible(struct client *client, const struct wire_command *command,
                                const struct wire_place *place)
 {
+    if (place->group.value > client->partitions && client->directory.size > 0) {
+        client->homes_move = true;
+        client_ask_map(client, CLIENT_PAUSE_US); /* it may have been born since */
+    }
     return place->key < command->key_count && place->group.value <= client->partitions;
 }
 
@@ -19,7 +23,7 @@ static bool client_is_home(const struct client *client, kv_slice key,
                            const struct wire_place *place)
 {
     return place->version.clock.value == 0 && place->version.group.value == 0 &&
-           kv_group_equal(place->group, wire_home_of(key, client->partitions));
+           kv_group_equal(place->group, client_home_of(client, key));
 }
 
 static void client_learn_sure(struct client *client, kv_slice key, const struct wire_place *place)
@@ -37,6 +41,13 @@ static bool client_learn_hint(struct client *client, kv_slice key, const struct 
 {
     if (place->group.value == 0) {
         return false;
+    }
+    /* [elastic.md, F9] A hint without a version names a home. */
+    if (place->version.clock.value == 0 && !client_is_home(client, key, place) &&
+        client->level.number >= WIRE_LEVEL_ELASTIC && client->directory.size > 0) {
+        client->homes.of[wire_bucket_of(key)] = (uint8_t)place->group.value;
+        client->homes_move = true;
+        client_refresh(client);
     }
     if (client_is_home(client, key, place)) {
         client_places_drop(&client->places, key);

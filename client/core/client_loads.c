@@ -47,6 +47,10 @@ bool client_loads_choose(struct client *client, struct client_operation *operati
     uint16_t best = 0;
     uint64_t ties = 0;
     for (uint16_t group = 1; group <= client->partitions; group++) {
+        if (kv_group_set_has(client->retired, (kv_group_id){group}) &&
+            (best != 0 || group < client->partitions)) {
+            continue;
+        }
         if (best == 0 || loads->counts[group] < loads->counts[best]) {
             best = group;
             ties = 1;
@@ -84,7 +88,7 @@ static bool client_read_loads(const struct client *client, struct client_loads *
         uint64_t count;
         if (!client_read_number(answer->rows[i].key, &group) ||
             !client_read_number(answer->rows[i].value, &count) || group < 1 ||
-            group > client->partitions) {
+            group > (client->directory.size > 0 ? KV_GROUPS_MAX - 1 : client->partitions)) {
             return false;
         }
         ret->counts[group] = count;

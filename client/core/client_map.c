@@ -233,6 +233,9 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
         break;
     }
     client_set_refusal(client, slot, reason, refusal->text);
+    if (refusal->reason == WIRE_REFUSAL_VERSION && client->map_known) {
+        client_refresh(client); /* the level may have risen */
+    }
     const bool counts =
         refusal->reason == WIRE_REFUSAL_CLUSTER || refusal->reason == WIRE_REFUSAL_KEY;
     if (refusal->reason == WIRE_REFUSAL_USER || (counts && client->map_known)) {
@@ -254,6 +257,40 @@ static void client_begin(struct client *client)
     }
 }
 
+/* Sessions of before end with what they have begun. */
+static void client_outgrow_sessions(struct client *client)
+{
+    struct client_session *session;
+    TAILQ_FOREACH(session, &client->sessions, link)
+    {
+        session->outgrown = true;
+    }
+    if (client->session != NULL) {
+        client_retire(client, client->session);
+        client_pump(client);
+    }
+}
+
+static void client_learn_homes(struct client *client, const struct wire_welcome *welcome)
+{
+    struct wire_directory directory;
+    if (wire_directory_decode(welcome->directory, &directory) != STATUS_OK) {
+        wire_directory_found(&directory, welcome->partitions);
+        if (client->partitions != welcome->partitions) {
+            client_places_clear(&client->places); /* homes have changed with it */
+        }
+    } else if (client->map_known && welcome->partitions > client->partitions) {
+        client_outgrow_sessions(client);
+    }
+    client->founded = directory.founded;
+    client->retired = directory.wanted.retired;
+    client->homes = directory.homes;
+    client->homes_move = client->homes_move || directory.moves > 0;
+    client->welcomes++;
+    kv_buffer_clear(&client->directory);
+    kv_buffer_append(&client->directory, welcome->directory.data, welcome->directory.size);
+}
+
 void client_on_welcome(struct client *client, const struct client_event *event)
 {
     const struct wire_welcome *welcome = &event->message->as.welcome;
@@ -269,7 +306,9 @@ void client_on_welcome(struct client *client, const struct client_event *event)
                            (kv_slice){NULL, 0});
         return;
     }
-    if (welcome->partitions < 1 || welcome->partitions >= KV_GROUPS_MAX ||
+    if ((client->homes_move &&
+         (welcome->directory.size == 0 || welcome->partitions < client->partitions)) ||
+        welcome->partitions < 1 || welcome->partitions >= KV_GROUPS_MAX ||
         (client->map_known && welcome->map_version < client->map_version)) {
         return;
     }
@@ -280,9 +319,7 @@ void client_on_welcome(struct client *client, const struct client_event *event)
     CLIENT_TRACE(client, TRACE_DECISION, "node %u welcomes us, %u partitions on %u nodes -> %s",
                  event->message->from.value, welcome->partitions, welcome->node_count,
                  client->map_known ? "refreshed" : "begin");
-    if (client->partitions != welcome->partitions) {
-        client_places_clear(&client->places); /* homes have changed with it */
-    }
+    client_learn_homes(client, welcome);
     client->partitions = welcome->partitions;
     client->map_version = welcome->map_version;
     client->level =
@@ -311,6 +348,35 @@ uint32_t client_partitions(const struct client *client)
     return client->partitions;
 }
 
+uint32_t client_founded(const struct client *client)
+{
+    return client->founded;
+}
+
+kv_slice client_directory(const struct client *client)
+{
+    return kv_buffer_slice(&client->directory);
+}
+
+uint64_t client_welcomes(const struct client *client)
+{
+    return client->welcomes;
+}
+
+void client_ask_map(struct client *client, uint64_t age_us)
+{
+    if (client->hello_at.us == KV_INSTANT_NEVER.us && !client->closed &&
+        client->now.us - client->hello_last.us >= age_us) {
+        client->hello_at = client->now;
+        client_wake_at(client, client->hello_at);
+    }
+}
+
+kv_group_id client_home_of(const struct client *client, kv_slice key)
+{
+    return (kv_group_id){client->homes.of[wire_bucket_of(key)]};
+}
+
 kv_group_id client_partition_of(const struct client *client, kv_slice key)
 {
     struct client_place place;
@@ -318,7 +384,7 @@ kv_group_id client_partition_of(const struct client *client, kv_slice key)
         return KV_GROUP_ORACLE;
     }
     return client_places_look(&client->places, key, &place) ? place.group
-                                                            : wire_home_of(key, client->partitions);
+                                                            : client_home_of(client, key);
 }
 
 struct client_limits client_limits(const struct client *client)

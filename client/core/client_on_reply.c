@@ -47,6 +47,9 @@ static void client_on_not_leader(struct client *client, struct client_operation 
         client->nodes[hint.value].known && !client_is_silent(client, hint)) {
         group->leader = hint;
     }
+    if (hint.value >= 1 && hint.value <= KV_NODES_MAX && !client->nodes[hint.value].known) {
+        client_refresh(client); /* a node has been added */
+    }
     if (!latest) {
         return;
     }
@@ -218,6 +221,7 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     case WIRE_OP_MAP:
     case WIRE_OP_USER:
     case WIRE_OP_MARK:
+    case WIRE_OP_DIRECTORY:
     case WIRE_OP_UNLOCK:
     case WIRE_OP_KEEPALIVE:
     case WIRE_OP_SESSION_BEGIN:
@@ -228,6 +232,9 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     case WIRE_OP_REVOKE: /* groups' own */
     case WIRE_OP_TICK:
     case WIRE_OP_EXPIRE:
+    case WIRE_OP_HANDOVER:
+    case WIRE_OP_COPY:
+    case WIRE_OP_BIRTH:
     case WIRE_OP_SESSION_END:
         break;
     }

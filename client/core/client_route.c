@@ -30,7 +30,7 @@ static void client_find_owners(struct client *client, const struct wire_command 
             client->owners[i] = (uint8_t)place.group.value;
         } else {
             client->counters.places_missed++;
-            client->owners[i] = (uint8_t)wire_home_of(command->keys[i], client->partitions).value;
+            client->owners[i] = (uint8_t)client_home_of(client, command->keys[i]).value;
         }
     }
 }
@@ -111,19 +111,32 @@ static bool client_route_over(struct client *client, struct client_operation *op
     command->exec = operation->exec;
     command->owner_count = operation->exec ? 0 : command->key_count;
     memcpy(command->owners, client->owners, command->owner_count);
-    operation->destinations = wire_command_destinations(command, client->partitions);
+    if (client->homes_move) {
+        wire_command_name_homes(command, &client->homes, client->founded);
+    }
+    if (command->home_count > 0 && !wire_command_has_room(command, operation->command.size)) {
+        client_fail(client, operation, CLIENT_REFUSED,
+                    "the command leaves no room for the homes of its keys");
+        return false;
+    }
+    operation->destinations = wire_command_destinations(command, client->founded);
     if (kv_group_set_count(operation->destinations) == 1) {
         command->owner_count = 0;
     }
     if (wire_command_has_token(command) && !operation->exec &&
         kv_group_set_has(operation->destinations, KV_GROUP_ORACLE)) {
+        if (client->homes_move) { /* it may be at home after all */
+            operation->exec = true;
+            return client_route_over(client, operation);
+        }
         client_fail(client, operation, CLIENT_REFUSED,
                     "a locked key that is away from home keeps its place until it is unlocked");
         return false;
     }
-    KV_ASSERT(wire_command_fits(command, operation->destinations, /*execution*/ false,
-                                client->partitions));
-    operation->recoded = operation->exec || command->owner_count > 0 || operation->verdicts != NULL;
+    KV_ASSERT(
+        wire_command_fits(command, operation->destinations, /*execution*/ false, client->founded));
+    operation->recoded = operation->exec || command->owner_count > 0 || command->home_count > 0 ||
+                         operation->verdicts != NULL;
     if (operation->recoded) {
         kv_buffer_clear(&operation->body);
         wire_command_encode(command, &operation->body);
@@ -157,6 +170,9 @@ static bool client_is_target_known(const struct client *client,
                                    const struct wire_command *command)
 {
     const bool chosen = operation->choice != CLIENT_TARGET_GIVEN;
+    if (!chosen && operation->sendings == 0 && kv_group_set_has(client->retired, command->target)) {
+        return false;
+    }
     return operation->target.value <= client->partitions &&
            (chosen || command->target.value <= client->partitions);
 }
@@ -174,7 +190,9 @@ void client_route(struct client *client, struct client_operation *operation,
         return;
     }
     if (operation->choice == CLIENT_TARGET_HOME) {
-        client_fix_target(client, operation, wire_home_of(command->keys[0], client->partitions));
+        client_fix_target(client, operation, client_home_of(client, command->keys[0]));
+        operation->choice = CLIENT_TARGET_HOME; /* wherever that is at the next attempt */
+
     } else if (operation->choice == CLIENT_TARGET_LEAST_LOADED &&
                !client_loads_choose(client, operation)) {
         return; /* it waits for the oracle's word */
@@ -217,6 +235,9 @@ static enum wire_request_mode client_mode_of(const struct client_operation *oper
 void client_start(struct client *client, struct client_operation *operation)
 {
     operation->mode = client_mode_of(operation);
+    if (operation->session != NULL && operation->session->outgrown) {
+        client_settle(client, operation);
+    }
     if (client_is_ordered(operation)) {
         if (operation->session != NULL) {
             client_launch(client, operation);

@@ -7,7 +7,8 @@
  *    on, brings them.
  * 3. Only the first `limit` rows of the merge can be needed, so no more are kept.
  * 4. The parts are of different moments: a key that moved from one partition to another in between
- *    may be in both, and is given once; or in none. */
+ *    may be in both, and is given once. So that it is not in none, each part says when rows left it, and a partition
+ *    that was read before they arrived, or not at all, is read again [elastic.md, B10]. */
 #include "client/core/client_internal.h"
 
 #include <string.h>
@@ -24,7 +25,27 @@ struct client_scan {
     struct wire_row *rows;                         /* limit; they point into answers */
     struct client_operation *parts[KV_GROUPS_MAX]; /* NULL: answered */
     struct kv_buffer answers[KV_GROUPS_MAX];
+    kv_timestamp arrived[KV_GROUPS_MAX], needed[KV_GROUPS_MAX];
 };
+
+static void client_scan_ask(struct client *client, struct client_operation *operation, uint32_t i)
+{
+    struct client_scan *scan = operation->scan;
+    struct client_operation *part = client_acquire(client, CLIENT_ROLE_PART);
+    client->parts++;
+    part->parent = operation;
+    part->part = i;
+    part->op = WIRE_OP_SCAN;
+    part->read_only = true;
+    part->stale_ok = operation->stale_ok;
+    part->deadline = operation->deadline;
+    kv_buffer_append(&part->command, operation->command.data, operation->command.size);
+    scan->parts[i] = part;
+    scan->left++;
+    client_route_alone(part, (kv_group_id){(uint16_t)(1 + i)});
+    operation->destinations.bits |= part->destinations.bits;
+    client_start(client, part);
+}
 
 void client_scan_start(struct client *client, struct client_operation *operation)
 {
@@ -37,24 +58,12 @@ void client_scan_start(struct client *client, struct client_operation *operation
     struct client_scan *scan = kv_alloc_zero(1, sizeof *scan);
     scan->limit = command->limit;
     scan->part_count = client->partitions;
-    scan->left = client->partitions;
+
     operation->scan = scan;
     scan->rows = kv_alloc_zero(scan->limit, sizeof *scan->rows);
     client_set_state(operation, CLIENT_OPERATION_GATHERING);
     for (uint32_t i = 0; i < scan->part_count; i++) {
-        struct client_operation *part = client_acquire(client, CLIENT_ROLE_PART);
-        client->parts++;
-        part->parent = operation;
-        part->part = i;
-        part->op = WIRE_OP_SCAN;
-        part->read_only = true;
-        part->stale_ok = operation->stale_ok;
-        part->deadline = operation->deadline;
-        kv_buffer_append(&part->command, operation->command.data, operation->command.size);
-        scan->parts[i] = part;
-        client_route_alone(part, (kv_group_id){(uint16_t)(1 + i)});
-        operation->destinations.bits |= part->destinations.bits;
-        client_start(client, part);
+        client_scan_ask(client, operation, i);
     }
 }
 
@@ -133,6 +142,12 @@ static void client_scan_finish(struct client *client, struct client_operation *o
                                const struct wire_reply *reply)
 {
     struct client_scan *scan = operation->scan;
+    for (uint32_t i = 0; i < scan->part_count; i++) {
+        const enum status status =
+            wire_answer_decode(kv_buffer_slice(&scan->answers[i]), &client->answer);
+        KV_ASSERT(status == STATUS_OK); /* it was when it came */
+        client_scan_merge(client, scan, &client->answer);
+    }
     while (scan->has_horizon && scan->row_count > 0 &&
            kv_slice_compare(scan->rows[scan->row_count - 1].key, scan->horizon) > 0) {
         scan->row_count--;
@@ -148,25 +163,61 @@ static void client_scan_finish(struct client *client, struct client_operation *o
     client_release(client, operation);
 }
 
+static void client_scan_note(struct client_scan *scan, uint32_t part,
+                             const struct wire_answer *page)
+{
+    for (uint32_t p = 0; p < page->place_count; p++) {
+        const struct wire_place *place = &page->places[p];
+        const uint32_t i = place->group.value - 1u;
+        if (i == part) {
+            scan->arrived[i] = place->version;
+        } else if (i < KV_GROUPS_MAX && kv_timestamp_compare(place->version, scan->needed[i]) > 0) {
+            scan->needed[i] = place->version;
+            scan->part_count = i < scan->part_count ? scan->part_count : i + 1;
+        }
+    }
+}
+
+/* False: the scan has failed. */
+static bool client_scan_ask_again(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    if (scan->part_count > client->partitions) {
+        client_ask_map(client, 0);
+    }
+    for (uint32_t i = 0; i < scan->part_count; i++) {
+        const bool early = kv_timestamp_compare(scan->arrived[i], scan->needed[i]) < 0;
+        if (scan->answers[i].size > 0 && (!early || operation->stale_ok)) {
+            continue;
+        }
+        if (client->parts == CLIENT_PARTS_MAX) {
+            client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are under way");
+            return false;
+        }
+        client_scan_ask(client, operation, i);
+    }
+    return true;
+}
+
 void client_scan_on_part(struct client *client, struct client_operation *part,
                          const struct wire_reply *reply)
 {
     struct client_operation *operation = part->parent;
     struct client_scan *scan = operation->scan;
     struct kv_buffer *copy = &scan->answers[part->part];
+    kv_buffer_clear(copy);
     kv_buffer_append(copy, reply->body.data, reply->body.size);
-    const enum status status = wire_answer_decode(kv_buffer_slice(copy), &client->answer);
-    KV_ASSERT(status == STATUS_OK); /* the same bytes were decoded a moment ago */
     if (!client_is_page_sound(&client->answer, scan->limit)) {
         client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be understood");
         return;
     }
-    client_scan_merge(client, scan, &client->answer);
+    scan->arrived[part->part] = reply->timestamp;
+    client_scan_note(scan, part->part, &client->answer);
     operation->sendings += part->sendings;
     scan->parts[part->part] = NULL;
     scan->left--;
     client_release(client, part);
-    if (scan->left == 0) {
+    if (scan->left == 0 && client_scan_ask_again(client, operation) && scan->left == 0) {
         client_scan_finish(client, operation, reply);
     }
 }

@@ -8,7 +8,8 @@
 /* Whether this may be the target of a command, as far as the map tells. */
 static bool client_may_be_target(const struct client *client, kv_group_id group)
 {
-    return !client->map_known || group.value <= client->partitions;
+    return !client->map_known ||
+           (group.value <= client->partitions && !kv_group_set_has(client->retired, group));
 }
 
 static enum client_target_choice client_choice_of(const struct client_submit *submit)
@@ -112,6 +113,9 @@ enum status client_on_submit(struct client *client, const struct client_submit *
 {
     const struct wire_command *command = submit->command;
     const enum status status = client_ignore_submit(client, submit);
+    if (status == STATUS_INVALID && client->directory.size > 0) {
+        client_refresh(client); /* its partition may have been added since */
+    }
     if (status != STATUS_OK) {
         return status;
     }

@@ -3,11 +3,11 @@ pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 # All of kvctl but main, so that the tests can link it with a client of their own.
 kv_library(kvctl_commands
   backup.c cluster.c cluster_file.c cluster_wait.c commands.c data.c encoding.c exit_code.c held.c lock.c locked.c health.c help.c operation.c
-  operation_answer.c operation_txn.c options.c pipe.c placement.c process.c progress.c report.c request.c request_report.c restore.c session.c status.c
+  operation_answer.c operation_txn.c options.c pipe.c placement.c process.c progress.c report.c request.c request_report.c restore.c salvage.c session.c status.c
   target.c txn.c txn_command.c txn_text.c watch.c workers.c
-  change.c cluster_gate.c demo.c prompt.c cluster_remove.c flight.c guess.c input.c range.c shown.c
+  change.c cluster_gate.c demo.c prompt.c cluster_remove.c flight.c elastic.c elastic_nodes.c elastic_partitions.c elastic_rebalance.c guess.c input.c range.c shown.c
   cluster_secure.c health_keys.c keygen.c users.c
-  LIBS kv_base kv_backup kv_endpoints kv_file kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
+  LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
 kv_program(kvctl main.c LIBS kvctl_commands kv_client)

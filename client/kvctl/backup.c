@@ -10,6 +10,7 @@
 #include "client/kvctl/progress.h"
 #include "client/kvctl/report.h"
 #include "client/kvctl/target.h"
+#include "client/lib/kv_directory.h"
 #include "multicast/backup/backup_file.h"
 
 /* How long the leaders may take until no checkpoint is under way; and all groups until the mark is ordered. */
@@ -119,6 +120,10 @@ static enum kvctl_exit make_mark(struct backup *backup)
     clock_gettime(CLOCK_REALTIME, &now);
     backup->head.created_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
     backup->head.cut.clock.value = kv_result_timestamp(result);
+    if (kv_result_partitions(result) > backup->head.partitions) {
+        backup->head.partitions = kv_result_partitions(result); /* born meanwhile */
+    }
+    backup->head.added = kv_directory_added(backup->client, backup->head.partitions);
     kv_result_free(result);
     return KVCTL_EXIT_OK;
 }

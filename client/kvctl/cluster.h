@@ -76,4 +76,7 @@ void kvctl_cluster_unlock(struct kvctl_cluster *cluster);
 void kvctl_cluster_print_nodes(const struct kvctl_cluster *cluster);
 json_t *kvctl_cluster_nodes_json(const struct kvctl_cluster *cluster);
 
+/* --dir, $KV_CLUSTER or ./kv-cluster. */
+const char *kvctl_cluster_path(const struct kvctl_options *options);
+
 #endif

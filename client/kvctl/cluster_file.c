@@ -19,6 +19,24 @@ static void write_group(const struct wire_config *group, uint32_t id, FILE *stre
     fprintf(stream, "]\n");
 }
 
+void kvctl_cluster_file_print(const struct node_config *config, bool write_groups, FILE *stream)
+{
+    fprintf(stream, "cluster: %s\npartitions: %u\nnodes:\n", config->name, config->partitions);
+    for (uint32_t i = 0; i < config->node_count; i++) {
+        fprintf(stream, "  - id: %u\n    endpoint: %s\n", (unsigned)config->nodes[i].node.value,
+                config->nodes[i].endpoint);
+    }
+    if (config->security != NODE_SECURITY_UNSAID) {
+        fprintf(stream, "security: %s\n", node_security_name(config->security));
+    }
+    if (write_groups) {
+        fprintf(stream, "groups:\n");
+        for (uint32_t g = 0; g < config->group_count; g++) {
+            write_group(&config->groups[g], g, stream);
+        }
+    }
+}
+
 bool kvctl_cluster_file_write(const struct node_config *config, bool write_groups, const char *path,
                               char *error, size_t error_size)
 {
@@ -29,20 +47,7 @@ bool kvctl_cluster_file_write(const struct node_config *config, bool write_group
     bool written = stream != NULL;
     if (written) {
         fprintf(stream, "%s kvd and kvctl read it.\n", made_line);
-        fprintf(stream, "cluster: %s\npartitions: %u\nnodes:\n", config->name, config->partitions);
-        for (uint32_t i = 0; i < config->node_count; i++) {
-            fprintf(stream, "  - id: %u\n    endpoint: %s\n", (unsigned)config->nodes[i].node.value,
-                    config->nodes[i].endpoint);
-        }
-        if (config->security != NODE_SECURITY_UNSAID) {
-            fprintf(stream, "security: %s\n", node_security_name(config->security));
-        }
-        if (write_groups) {
-            fprintf(stream, "groups:\n");
-            for (uint32_t g = 0; g < config->group_count; g++) {
-                write_group(&config->groups[g], g, stream);
-            }
-        }
+        kvctl_cluster_file_print(config, write_groups, stream);
         written = fclose(stream) == 0 &&
                   file_publish(path, kv_slice_of(text, size), &failure) == STATUS_OK;
     }

@@ -4,6 +4,8 @@
 #ifndef KVCTL_CLUSTER_FILE_H
 #define KVCTL_CLUSTER_FILE_H
 
+#include <stdio.h>
+
 #include "multicast/node/node_config.h"
 
 /* Write a file so that after a crash the old or the new one is there. The groups are left out if
@@ -11,6 +13,9 @@
  * false). False: error is one line. */
 bool kvctl_cluster_file_write(const struct node_config *config, bool write_groups, const char *path,
                               char *error, size_t error_size);
+
+/* The same without the line that says who has made it. */
+void kvctl_cluster_file_print(const struct node_config *config, bool write_groups, FILE *stream);
 
 /* Whether that is where a file comes from; else a person has written it. */
 bool kvctl_cluster_file_is_made(const char *path);

@@ -21,7 +21,7 @@ static const char *const ours[] = {
     "",
     "/@(log|pid|addresses|password)?(.new)",
     DATA,
-    DATA "/@(IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|AUDIT)?(.new)",
+    DATA "/@(DIRECTORY|IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|AUDIT)?(.new)",
     DATA "/@(wal|state)",
     DATA "/wal/+([0-9]).@(seg|new)",
     STATE,

@@ -40,14 +40,19 @@ void kvctl_cluster_close(struct kvctl_cluster *cluster)
     kv_free(cluster);
 }
 
-/* --dir, $KV_CLUSTER or ./kv-cluster; a path to the cluster file stands for its directory. */
+const char *kvctl_cluster_path(const struct kvctl_options *options)
+{
+    const char *variable = getenv("KV_CLUSTER");
+    return options->directory != NULL                ? options->directory
+           : variable != NULL && variable[0] != '\0' ? variable
+                                                     : KV_ENDPOINTS_DEFAULT_PATH;
+}
+
+/* A path to the cluster file stands for its directory. */
 static void directory_of(const struct kvctl_options *options, char *directory, size_t size)
 {
     static const char file_name[] = "/" KVCTL_FILE_NAME;
-    const char *variable = getenv("KV_CLUSTER");
-    const char *path = options->directory != NULL                ? options->directory
-                       : variable != NULL && variable[0] != '\0' ? variable
-                                                                 : KV_ENDPOINTS_DEFAULT_PATH;
+    const char *path = kvctl_cluster_path(options);
     size_t length = strlen(path);
     if (length > sizeof(file_name) - 1 &&
         strcmp(path + length - (sizeof(file_name) - 1), file_name) == 0) {
@@ -154,6 +159,17 @@ static bool node_serves(const struct kvctl_cluster *cluster, const kv_cluster_st
     for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
         const kv_member_status member = kv_cluster_status_member(status, i);
         serving += member.node == node && member.leader != 0 ? 1 : 0;
+    }
+    if (kvctl_health_voters(status, 0) > 0) { /* the file does not tell any more */
+        wanted = 0;
+        for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+            wanted += kv_cluster_status_member(status, i).node == node;
+        }
+        for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+            const kv_node_status told = kv_cluster_status_node(status, i);
+            wanted +=
+                told.node == node && kv_cluster_status_node_note(status, i, "directory")[0] == '\0';
+        }
     }
     return serving >= wanted;
 }

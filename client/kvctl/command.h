@@ -98,6 +98,8 @@ enum kvctl_exit kvctl_run_leader_transfer(const struct kvctl_command *command,
                                           const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_backup(const struct kvctl_command *command,
                                  const struct kvctl_options *options);
+enum kvctl_exit kvctl_run_salvage(const struct kvctl_command *command,
+                                  const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
                                   const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_cluster_start(const struct kvctl_command *command,

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/command.h"
+#include "client/kvctl/elastic.h"
 #include "client/kvctl/report.h"
 #include "client/kvctl/txn.h"
 #include "multicast/base/limits.h"
@@ -298,6 +299,58 @@ static const struct kvctl_command commands[] = {
      "between. The oracle remembers 1000. A key that is created or deleted at home is no change.\n"
      "\n"
      "  kvctl partition history --limit 10\n"},
+    {"partition add", "[COUNT]", 0, 1, CLIENT | KVCTL_BIT(YES), KVCTL_ELASTIC_PARTITION_ADD,
+     kvctl_run_elastic, "add partitions while commands run",
+     "Wakes those that rest before it founds new ones, and watches their buckets come.\n"
+     "\n"
+     "  kvctl partition add 2\n"},
+    {"partition retire", "PARTITION...", 1, KV_GROUPS_MAX, CLIENT, KVCTL_ELASTIC_PARTITION_RETIRE,
+     kvctl_run_elastic, "give the keys of partitions to the others",
+     "\n"
+     "  kvctl partition retire 3\n"},
+    {"partition even", "", 0, 0, CLIENT, KVCTL_ELASTIC_PARTITION_RETIRE, kvctl_run_elastic,
+     "spread the buckets evenly, and watch until they are",
+     "\n"
+     "  kvctl partition even\n"},
+    {"node add", "HOST:PORT", 1, 1, CLIENT, KVCTL_ELASTIC_NODE_ADD, kvctl_run_elastic,
+     "give a new node its id, and say how to start it",
+     "\n"
+     "  kvctl node add 10.0.0.4:7400\n"},
+    {"node remove", "NODE", 1, 1, CLIENT | KVCTL_BIT(REPLICAS), KVCTL_ELASTIC_NODE_REMOVE,
+     kvctl_run_elastic, "give the members of a node to the others",
+     "The node may be dead. Its id is never given again.\n"
+     "\n"
+     "  kvctl node remove 3\n"},
+    {"node replace", "NODE HOST:PORT", 2, 2, CLIENT, KVCTL_ELASTIC_NODE_REMOVE, kvctl_run_elastic,
+     "add a node, give it the members of another, remove that",
+     "\n"
+     "  kvctl node replace 2 10.0.0.5:7400\n"},
+    {"node even", "", 0, 0, CLIENT | KVCTL_BIT(REPLICAS), KVCTL_ELASTIC_NODE_EVEN,
+     kvctl_run_elastic, "spread the members evenly over the nodes that are up",
+     "\n"
+     "  kvctl node even --replicas 3\n"},
+    {"node list", "", 0, 0, CLIENT, KVCTL_ELASTIC_NODE_LIST, kvctl_run_elastic,
+     "print the nodes, and how many members they have",
+     "\n"
+     "  kvctl node list\n"},
+    {"rebalance plan", "", 0, 0, CLIENT, KVCTL_ELASTIC_REBALANCE, kvctl_run_elastic,
+     "say what moving keys that are used together would gain",
+     "Looks at the commands of ten seconds, and moves nothing.\n"
+     "\n"
+     "  kvctl rebalance plan\n"},
+    {"rebalance on", "", 0, 0, CLIENT, KVCTL_ELASTIC_REBALANCE, kvctl_run_elastic,
+     "let the store move keys that are used together",
+     "What a person has placed away from its home stays.\n"
+     "\n"
+     "  kvctl rebalance on\n"},
+    {"rebalance off", "", 0, 0, CLIENT, KVCTL_ELASTIC_REBALANCE, kvctl_run_elastic,
+     "stop that; what was moved stays",
+     "\n"
+     "  kvctl rebalance off\n"},
+    {"rebalance status", "", 0, 0, CLIENT, KVCTL_ELASTIC_REBALANCE, kvctl_run_elastic,
+     "print what it has moved, and how many commands cross",
+     "\n"
+     "  kvctl rebalance status\n"},
     {"leader transfer", "GROUP", 1, 1, CLIENT | KVCTL_BIT(TO), 0, kvctl_run_leader_transfer,
      "hand the lead of a group to another node",
      "GROUP is the number of a partition, or 0 or oracle. Waits until another node leads.\n"
@@ -336,6 +389,11 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl backup monday.kvb\n"
      "  kvctl backup -o json monday.kvb\n"},
+    {"salvage", "FILE DIR...", 2, MANY, KVCTL_BIT(KVD), 0, kvctl_run_salvage,
+     "make a backup of a cluster that has lost a quorum for good",
+     "Stop all nodes, and give it copies of all data directories that are left. It says what is "
+     "lost, has that confirmed on standard input (else exit code 4), and writes a file for 'kvctl "
+     "restore'.\n\n  kvctl salvage saved.backup n1 n3\n"},
     {"restore", "FILE", 1, 1,
      LOCAL | KVCTL_BIT(SECURE) | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) |
          KVCTL_BIT(NAME) | KVCTL_BIT(KVD),
@@ -411,6 +469,14 @@ static const struct kvctl_command commands[] = {
      "Exit code 9 as with 'kvctl status'.\n"
      "\n"
      "  kvctl cluster status -o json\n"},
+    {"cluster add-node", "", 0, 0, LOCAL | KVCTL_BIT(KVD), KVCTL_ELASTIC_ADD_NODE,
+     kvctl_run_elastic, "add a node to a local cluster, and start it",
+     "\n"
+     "  kvctl cluster add-node\n"},
+    {"cluster export", "", 0, 0, CLIENT, KVCTL_ELASTIC_EXPORT, kvctl_run_elastic,
+     "print the cluster file of a cluster as it is today",
+     "\n"
+     "  kvctl cluster export >today.yaml\n"},
     {"cluster kill", "NODE...", 1, KV_NODES_MAX, KVCTL_BIT(DIR), SIGKILL, kvctl_run_cluster_signal,
      "kill nodes as a power cut would (SIGKILL)",
      "\n"

@@ -62,6 +62,22 @@ static bool has_quorum(const struct kvctl_group_health *group, uint32_t lost)
     return 2 * (group->reachable - group->learners) > group->members + 2 * lost;
 }
 
+uint32_t kvctl_health_voters(const kv_cluster_status *status, uint32_t group)
+{
+    uint64_t newest = 0, version = 0;
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const char *digits = kv_cluster_status_node_note(status, i, "voters");
+        if (kvctl_number_parse(kv_cluster_status_node_note(status, i, "directory"), UINT64_MAX,
+                               &version) &&
+            version > newest && group < strlen(digits)) {
+            newest = version;
+            voters = (uint32_t)(digits[group] - '0');
+        }
+    }
+    return voters;
+}
+
 static void judge_group(const kv_cluster_status *status, const struct node_config *config,
                         uint32_t group, struct kvctl_health *health)
 {
@@ -81,7 +97,9 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
             judged->leader = member.node;
         }
     }
-    judged->members = config != NULL && group < config->group_count
+    const uint32_t voters = kvctl_health_voters(status, group);
+    judged->members = voters > 0 ? voters
+                      : config != NULL && group < config->group_count
                           ? config->groups[group].count
                           : members_assumed(status, judged->reachable);
     if (judged->leader == 0) {

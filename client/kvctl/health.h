@@ -49,4 +49,7 @@ void kvctl_health_workers_json(json_t *json, kv_node_status node);
 void kvctl_health_print(const kv_cluster_status *status, const struct kvctl_health *health,
                         FILE *file);
 
+/* Voters of a group in a cluster that has changed, as the node with the newest directory says; 0: the cluster file still tells. */
+uint32_t kvctl_health_voters(const kv_cluster_status *status, uint32_t group);
+
 #endif

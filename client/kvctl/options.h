@@ -62,7 +62,7 @@
     X(NODES, "nodes", 0, "N", "nodes of a new cluster; default: 3")                                \
     X(PARTITIONS, "partitions", 0, "N", "partitions of a new cluster; default: 2")                 \
     X(REPLICAS, "replicas", 0, "N",                                                                \
-      "members of each group of a new cluster; default: 3, or as many as there are nodes")         \
+      "members of each group; default of a new cluster: 3, or as many as there are nodes")         \
     X(NAME, "name", 0, "NAME", "name of a new cluster; default: demo")                             \
     X(KVD, "kvd", 0, "FILE", "the kvd program; default: next to kvctl, else from $PATH")
 

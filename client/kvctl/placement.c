@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/kvctl/elastic.h"
 #include "client/kvctl/health.h"
 #include "client/kvctl/operation.h"
 #include "client/kvctl/request.h"
@@ -219,13 +220,15 @@ static struct partition partition_of(const kv_cluster_status *status,
 }
 
 static void print_partitions(const struct kvctl_request *request, const kv_cluster_status *status,
-                             const struct kvctl_health *health, const kv_result *result)
+                             const struct kvctl_health *health, const kv_result *result,
+                             const struct wire_directory *directory)
 {
     json_t *answer = kvctl_request_json(request, KV_OK, result);
     json_t *list = json_object_get(answer, "result");
-    struct kvctl_table table = {.columns = 4};
-    static const char *const heads[] = {"PARTITION", "KEYS", "PLACED", "LEADER"};
-    for (unsigned i = 0; i < 4; i++) {
+    struct kvctl_table table = {.columns = directory != NULL && directory->moves > 0 ? 6 : 4};
+    static const char *const heads[] = {"PARTITION", "KEYS",    "PLACED",
+                                        "LEADER",    "BUCKETS", "STATE"};
+    for (unsigned i = 0; i < table.columns; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
     }
     for (uint32_t i = 0; i < json_array_size(list); i++) {
@@ -249,6 +252,17 @@ static void print_partitions(const struct kvctl_request *request, const kv_clust
         kvctl_table_add(&table, "%lld",
                         (long long)json_integer_value(json_object_get(json, "placed")));
         kvctl_table_add(&table, "%s", leader);
+        const kv_group_id group = {(uint16_t)((uint64_t)number % KV_GROUPS_MAX)};
+        if (directory != NULL) {
+            json_object_set_new(json, "buckets",
+                                json_integer(wire_homes_count(&directory->homes, group)));
+            json_object_set_new(json, "state",
+                                json_string(kvctl_partition_state(directory, group)));
+        }
+        if (directory != NULL && directory->moves > 0) {
+            kvctl_table_add(&table, "%u", wire_homes_count(&directory->homes, group));
+            kvctl_table_add(&table, "%s", kvctl_partition_state(directory, group));
+        }
     }
     if (request->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_table_clear(&table);
@@ -275,7 +289,10 @@ static enum kvctl_exit list_partitions(const struct kvctl_request *request,
     } else {
         struct kvctl_health health;
         kvctl_health_of(cluster, target->config, &health);
-        print_partitions(request, cluster, &health, result);
+        struct wire_directory *directory = kv_alloc(sizeof *directory);
+        print_partitions(request, cluster, &health, result,
+                         kv_directory_get(*client, directory) == KV_OK ? directory : NULL);
+        kv_free(directory);
         kvctl_health_close(&health);
     }
     kv_cluster_status_free(cluster);

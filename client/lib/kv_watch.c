@@ -21,6 +21,9 @@
 /* How long a member that does not answer is waited for when the others have forgotten. */
 #define WATCH_GAP_US (5 * 1000 * 1000)
 
+/* Between two questions whether there are new partitions, or other nodes. */
+#define WATCH_MAP_US (500 * 1000)
+
 struct watch_group {
     uint32_t group;
     uint64_t position; /* index of the first change that the caller has not had; 0: not known yet */
@@ -44,7 +47,8 @@ struct kv_watch {
     kv_client *client;
     uint8_t prefix[KV_KEY_BYTES_MAX];
     size_t prefix_size;
-    uint32_t turn; /* the group that is looked at first */
+    uint32_t turn;   /* the group that is looked at first */
+    uint64_t map_us; /* when it asks for the map next */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
 };
@@ -190,9 +194,24 @@ static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_
     }
 }
 
+/* A partition that was born under a watch is watched from its beginning. */
+static void follow_births(kv_watch *watch)
+{
+    struct client *core = watch->client->core;
+    if (kv_now_us() >= watch->map_us) { /* the clock of a core without operations stands still */
+        watch->map_us = kv_now_us() + WATCH_MAP_US;
+        client_ask_map(core, 0);
+    }
+    for (; watch->group_count < client_partitions(core); watch->group_count++) {
+        watch->groups[watch->group_count] =
+            (struct watch_group){.group = watch->group_count + 1, .position = wire_watch_index(1)};
+    }
+}
+
 /* Ask whoever has to be asked. */
 static void step(kv_watch *watch)
 {
+    follow_births(watch);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[i];
         if (group->left.size > 0 || group->gap) {
@@ -235,6 +254,15 @@ static bool takes_positions(kv_watch *watch, const kv_watch_position *positions,
             return false;
         }
         watch->groups[positions[i].group - 1].position = positions[i].index;
+    }
+    /* Who names all partitions that there once were goes on from before the births of the others. */
+    uint32_t named = 0;
+    while (named < count && named < watch->group_count && watch->groups[named].position != 0) {
+        named++;
+    }
+    if (named == count && count >= client_founded(watch->client->core)) {
+        watch->group_count = count;
+        follow_births(watch);
     }
     return true;
 }

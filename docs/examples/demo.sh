@@ -63,6 +63,16 @@ run kvctl cluster restart "$leader"
 step "YCSB workload A: half reads, half updates, zipfian, 16 clients, everything synced to disk"
 run kvbench run --workload a --records 2000 --seconds 5 --clients 16
 
+step "Under the same load, node 1 is replaced and a partition is added"
+kvbench run --workload a --records 2000 --seconds 15 --clients 4 >"$work/load" &
+load=$!
+run kvctl cluster add-node
+run kvctl node remove 1
+run kvctl partition add --yes
+wait "$load"
+run cat "$work/load"
+run kvctl node list
+
 step "All replicas agree: same digest in each group"
 run kvctl status
 

@@ -62,15 +62,17 @@ static void get_head(struct reader *reader, struct backup_head *ret)
     if (get_number(reader, 8) != BACKUP_MAGIC) {
         fail(reader, STATUS_CORRUPT, "this is no backup");
     }
-    if (get_number(reader, 4) != BACKUP_VERSION) {
+    const uint64_t version = get_number(reader, 4);
+    if (version != BACKUP_VERSION && version != BACKUP_VERSION_GROWN) {
         fail(reader, STATUS_VERSION, "it was written by another version");
     }
     ret->partitions = (uint32_t)get_number(reader, 4);
+    ret->added = version == BACKUP_VERSION_GROWN ? (uint32_t)get_number(reader, 4) : 0;
     ret->cut.clock.value = get_number(reader, 8);
     ret->cut.group.value = (uint16_t)get_number(reader, 2);
     ret->created_us = get_number(reader, 8);
     const size_t name = (size_t)get_number(reader, 2);
-    if (ret->partitions < 1 || ret->partitions >= KV_GROUPS_MAX ||
+    if (ret->partitions <= ret->added || ret->partitions >= KV_GROUPS_MAX ||
         ret->cut.group.value >= KV_GROUPS_MAX || ret->cut.clock.value > BACKUP_CLOCK_MAX ||
         name > BACKUP_NAME_BYTES_MAX) {
         fail(reader, STATUS_CORRUPT, "its head makes no sense");

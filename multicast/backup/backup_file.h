@@ -19,11 +19,14 @@
 #include "multicast/base/status.h"
 #include "multicast/file/file.h"
 
-#define BACKUP_VERSION        1
+#define BACKUP_VERSION 1
+/* Of a store to which partitions were added: a u32 of how many stands behind `partitions`. */
+#define BACKUP_VERSION_GROWN  2
 #define BACKUP_NAME_BYTES_MAX 128
 
 struct backup_head {
     uint32_t partitions; /* groups: one more */
+    uint32_t added;      /* of them, since the store began */
     kv_timestamp cut;
     uint64_t created_us;
     char cluster[BACKUP_NAME_BYTES_MAX + 1];

@@ -33,8 +33,11 @@ static void put_head(struct backup_writer *writer, const struct backup_head *hea
 {
     const size_t name = strlen(head->cluster);
     put_number(writer, BACKUP_MAGIC, 8);
-    put_number(writer, BACKUP_VERSION, 4);
+    put_number(writer, head->added > 0 ? BACKUP_VERSION_GROWN : BACKUP_VERSION, 4);
     put_number(writer, head->partitions, 4);
+    if (head->added > 0) {
+        put_number(writer, head->added, 4);
+    }
     put_number(writer, head->cut.clock.value, 8);
     put_number(writer, head->cut.group.value, 2);
     put_number(writer, head->created_us, 8);

@@ -162,6 +162,12 @@ static inline kv_group_set kv_group_set_of(kv_group_id group)
     return (kv_group_set){UINT64_C(1) << group.value};
 }
 
+/* The oracle and so many partitions. */
+static inline kv_group_set kv_group_set_up_to(uint32_t partitions)
+{
+    return (kv_group_set){UINT64_MAX >> (63 - partitions)};
+}
+
 static inline bool kv_group_set_has(kv_group_set set, kv_group_id group)
 {
     return ((set.bits >> group.value) & 1) != 0;

@@ -152,7 +152,8 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
         node->settings.free_bytes = file_free_bytes;
     }
     node_crew_open(node);
-    enum status status = open_log(node, error);
+    enum status status = node_directory_open(node, error);
+    status = status == STATUS_OK ? open_log(node, error) : status;
     if (status == STATUS_OK) {
         status = open_net(node, error);
     }
@@ -244,6 +245,20 @@ enum status node_run(struct node *node, struct node_error *error)
     }
 }
 
+void node_member_close(struct node_member *member)
+{
+    node_retention_close(&member->retention);
+    node_transfer_close(member);
+    node_backup_forget(member);
+    order_effects_close(&member->effects);
+    order_effects_close(&member->handled);
+    order_destroy(&member->order);
+    member->application.ops->destroy(member->application.state);
+    node_reads_close(member);
+    trace_close(member->trace);
+    kv_free(member->trace);
+}
+
 void node_close(struct node **node)
 {
     struct node *closed = *node;
@@ -255,17 +270,9 @@ void node_close(struct node **node)
     node_peers_close(closed);
     node_crew_close(closed);
     for (uint32_t i = 0; i < closed->member_count; i++) {
-        struct node_member *member = &closed->members[i];
-        node_retention_close(&member->retention);
-        node_transfer_close(member);
-        node_backup_forget(member);
-        order_effects_close(&member->effects);
-        order_effects_close(&member->handled);
-        order_destroy(&member->order);
-        member->application.ops->destroy(member->application.state);
-        node_reads_close(member);
-        trace_close(&member->trace);
+        node_member_close(&closed->members[i]);
     }
+    node_directory_close(&closed->directory);
     node_outbox_close(&closed->outbox);
     node_waiters_close(&closed->waiters);
     node_watches_close(&closed->watches);

@@ -105,6 +105,7 @@ struct node_port {
     struct node_member *member;
     kv_instant now;
     bool leads;
+    const struct wire_directory *directory; /* the node's copy */
 };
 
 /* What an application says through its port; inputs are borrowed until the call returns. */
@@ -127,6 +128,10 @@ void node_port_submit(const struct node_port *port, const struct order_submit *s
 /* A computation, for the workers of the node or for its own thread. It comes back through the slot `worked`, once, or is dropped when
  * the node ends; `owner` is filled in. */
 void node_port_work(const struct node_port *port, const struct node_work *work);
+
+/* One more line of a status, if there is room. */
+void node_note(struct kv_buffer *notes, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
 /* Slots are called by the node's thread, never block, and keep no pointer to their inputs, but may keep entries by reference. */
 struct node_application_ops {
@@ -166,6 +171,11 @@ struct node_application_ops {
     void (*tick)(void *state, const struct node_port *port);
     /* When the next tick is due. NULL: never. */
     kv_instant (*deadline)(const void *state);
+    /* Of group 0: the directory; and, at its leader, have it changed. NULL: the cluster does not change. */
+    const struct wire_directory *(*directory)(const void *state);
+    void (*redirect)(void *state, const struct node_port *port, const struct wire_directory *next);
+    void (*notes)(const void *state, struct kv_buffer *ret); /* by node_note; may be NULL */
+
     struct node_application_status (*status)(const void *state);
     void (*destroy)(void *state);
 
@@ -219,6 +229,7 @@ struct node_settings {
     const char *config_path;          /* where it came from (node_links.h); may be NULL */
     const char *
         faults_path; /* for tests: a text for net_faults_parse, obeyed as it changes; may be NULL */
+    const struct wire_directory *joins; /* of another node, for an empty directory; or NULL */
     enum net_transport transport;
     const char
         *key_path; /* node_door.h; the file need not exist. NULL: the node knows no keys or users */

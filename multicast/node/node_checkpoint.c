@@ -82,7 +82,9 @@ bool node_checkpoint_can_begin(const struct node_member *member)
     /* What the order has delivered must have gone to the application. */
     const bool between = !member->touched && member->effects.delivery_count == 0 &&
                          member->effects.remote_count == 0;
-    return member->application.ops->freeze != NULL && between &&
+    /* Before that it does not know who the members were. */
+    const bool admitted = raft_commit(raft).value >= raft_roll(raft)->admitted.value;
+    return member->application.ops->freeze != NULL && between && admitted &&
            order_delivered_index(member->order).value > raft_snapshot_index(raft).value &&
            !raft_is_sending_snapshot(raft);
 }

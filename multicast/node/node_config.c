@@ -404,3 +404,46 @@ bool node_config_hosts(const struct node_config *config, kv_group_id group, kv_n
     }
     return false;
 }
+
+kv_group_set node_config_to_directory(const struct node_config *config, uint32_t founded,
+                                      kv_node_id self, struct wire_directory *ret)
+{
+    struct wire_wanted *wanted = &ret->wanted;
+    kv_group_set hosted = {0};
+    wire_directory_found(ret, founded > 0 ? founded
+                                          : 1); /* a user of the multicast may have one group */
+    ret->partitions = config->partitions;
+    ret->moves = config->partitions - founded; /* as many births at least */
+    wanted->group_count = config->group_count;
+    memcpy(wanted->name, config->name, sizeof config->name);
+    for (uint32_t i = 0; i < config->node_count; i++) {
+        struct wire_directory_node *node = &wanted->nodes[config->nodes[i].node.value];
+        node->state = WIRE_NODE_IN;
+        memcpy(node->endpoint, config->nodes[i].endpoint, sizeof node->endpoint);
+    }
+    for (uint16_t g = 0; g < config->group_count; g++) {
+        wanted->founders[g] = wanted->voters[g] = ret->members[g].config = config->groups[g];
+        hosted.bits |= (uint64_t)node_config_hosts(config, (kv_group_id){g}, self) << g;
+    }
+    return hosted;
+}
+
+void node_config_of_directory(const struct wire_directory *directory, struct node_config *ret)
+{
+    const struct wire_wanted *wanted = &directory->wanted;
+    snprintf(ret->name, sizeof ret->name, "%.*s", NODE_CONFIG_NAME_BYTES_MAX, wanted->name);
+    ret->partitions = directory->partitions;
+    ret->group_count = wanted->group_count;
+    ret->node_count = 0;
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (wanted->nodes[id].state == WIRE_NODE_IN ||
+            wanted->nodes[id].state == WIRE_NODE_LEAVING) {
+            struct node_config_node *node = &ret->nodes[ret->node_count++];
+            *node = (struct node_config_node){.node = {id}};
+            memcpy(node->endpoint, wanted->nodes[id].endpoint, sizeof node->endpoint);
+        }
+    }
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        ret->groups[g] = directory->members[g].config;
+    }
+}

@@ -16,7 +16,7 @@
 #define KV_NODE_CONFIG_H
 
 #include "multicast/base/status.h"
-#include "multicast/wire/message.h"
+#include "multicast/wire/directory.h"
 
 #define NODE_CONFIG_NAME_BYTES_MAX 64
 
@@ -77,5 +77,12 @@ static inline const char *node_config_listen(const struct node_config_node *node
 
 /* Whether group g has a member on node. */
 bool node_config_hosts(const struct node_config *config, kv_group_id group, kv_node_id node);
+
+/* Version 0 of the directory, of a store that began with `founded` partitions. Returns the groups that have a member on `self`. */
+kv_group_set node_config_to_directory(const struct node_config *config, uint32_t founded,
+                                      kv_node_id self, struct wire_directory *ret);
+
+/* Set name, partitions, the nodes that are not out, and all groups, born or not, with their members. */
+void node_config_of_directory(const struct wire_directory *directory, struct node_config *ret);
 
 #endif

@@ -158,8 +158,10 @@ enum status node_door_open(struct node *node, struct node_error *error)
                    access(mark.text, F_OK) == 0;
     door->wanted = said(node);
     if (door->wanted == NODE_SECURITY_UNSAID) {
-        door->wanted =
-            door->marked || (has_key && is_new(node)) ? NODE_SECURITY_KEYS : NODE_SECURITY_NONE;
+        door->wanted = door->marked || (has_key && (is_new(node) || (node->settings.joins != NULL &&
+                                                                     node->member_count == 0)))
+                           ? NODE_SECURITY_KEYS
+                           : NODE_SECURITY_NONE;
         door->shy =
             door->wanted == NODE_SECURITY_NONE && is_new(node) && !net_server_is_local(node->net);
     }

@@ -171,10 +171,11 @@ static void report_role(struct node *node, struct node_member *member)
 
 static void report_trace(struct node *node, struct node_member *member)
 {
-    if (member->trace.text.size > 0) {
-        kv_buffer_append(&member->trace.text, "", 1);
-        node->settings.report((const char *)member->trace.text.data, node->settings.report_context);
-        kv_buffer_clear(&member->trace.text);
+    if (member->trace->text.size > 0) {
+        kv_buffer_append(&member->trace->text, "", 1);
+        node->settings.report((const char *)member->trace->text.data,
+                              node->settings.report_context);
+        kv_buffer_clear(&member->trace->text);
     }
 }
 

@@ -317,7 +317,7 @@ enum status node_identity_settle(const char *directory, const struct node_identi
     if (identity->partitions != 0 && identity->partitions != config->partitions) {
         snprintf(text, sizeof text,
                  "%.300s was made for %u partitions, and the cluster file says %u: %u it is, since "
-                 "their number cannot change; put that back into the cluster file",
+                 "a file cannot change that; put that back into the cluster file",
                  directory, identity->partitions, config->partitions, identity->partitions);
         report(text, report_context);
         config->partitions = identity->partitions;

@@ -12,6 +12,7 @@
 #include "multicast/node/node_compare.h"
 #include "multicast/node/node_crew.h"
 #include "multicast/node/node_door.h"
+#include "multicast/node/node_directory.h"
 #include "multicast/node/node_doubt.h"
 #include "multicast/node/node_level.h"
 #include "multicast/node/node_links.h"
@@ -56,7 +57,9 @@ struct node_member {
     struct order_effects effects;
     struct order_effects handled; /* being carried out: what follows from it goes into `effects` */
     struct node_application application;
-    struct trace trace;
+    struct trace *trace; /* owned; the cores borrow it, and members move */
+    uint64_t directed;   /* names the directory that it has been told of */
+
     uint64_t appended; /* persist sequence handed to the log */
     uint64_t durable;  /* persist sequence synced and told to raft */
     bool touched;      /* had an event since the last flush */
@@ -99,6 +102,7 @@ struct node {
     struct log *log;
     struct net_server *net;
     struct node_links links;
+    struct node_directory directory;
     struct node_door door;
     struct node_outbox outbox;
     struct node_level level;
@@ -151,6 +155,10 @@ enum status node_set_aside(struct node *node, const struct node_member *member);
 enum status node_void_records(struct node *node, struct node_member *member,
                               struct node_error *error);
 
+/* node_recover.c: one more member, a blank one. node.c: free all that a member has. */
+enum status node_member_begin(struct node *node, kv_group_id group, struct node_error *error);
+void node_member_close(struct node_member *member);
+
 /* node_recover.c: a random number, not 0. */
 uint64_t node_random(const struct node *node);
 
@@ -199,8 +207,9 @@ void node_reads_give_up(struct node *node, struct node_member *member); /* now a
 void node_reads_close(struct node_member *member);
 
 /* node_status.c */
-void node_note(struct kv_buffer *notes, const char *format, ...)
-    __attribute__((format(printf, 2, 3))); /* one more line, if there is room */
+
+bool node_refuses_version(struct node *node, const struct net_route *route,
+                          uint16_t version); /* a client that would miss keys */
 void node_on_hello(struct node *node, const struct net_route *route,
                    const struct wire_hello *hello);
 void node_on_status_request(struct node *node, const struct net_route *route,

@@ -130,11 +130,28 @@ void node_level_maybe_raise(struct node *node)
     struct kv_buffer body = {0};
     wire_level_encode(wanted, &body);
     node_port_submit(
-        &port, &(struct order_submit){
-                   .id = level->id,
-                   .destinations = {UINT64_MAX >> (KV_GROUPS_MAX - node->config->group_count)},
-                   .body = kv_buffer_slice(&body),
-                   .by_application = true});
+        &port, &(struct order_submit){.id = level->id,
+                                      .destinations = kv_group_set_up_to(node->config->partitions),
+                                      .body = kv_buffer_slice(&body),
+                                      .by_application = true});
+    kv_buffer_close(&body);
+}
+
+/* A partition that was born behind a LEVEL orders it for itself. */
+static void catch_up(struct node *node, struct node_member *member)
+{
+    const struct node_port port = node_port_of(node, member);
+    struct kv_buffer body = {0};
+    if (member->group.value <= node->directory.copy.founded ||
+        !raft_can_serve(order_raft(member->order)) ||
+        level_of(member).number >= node->level.in_force.number) {
+        return;
+    }
+    wire_level_encode(node->level.in_force, &body);
+    node_port_submit(&port, &(struct order_submit){.id = wire_level_id(node_clock_physical()),
+                                                   .destinations = kv_group_set_of(member->group),
+                                                   .body = kv_buffer_slice(&body),
+                                                   .by_application = true});
     kv_buffer_close(&body);
 }
 
@@ -169,6 +186,9 @@ void node_level_tick(struct node *node)
 {
     struct node_level *level = &node->level;
     node_level_look(node);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        catch_up(node, &node->members[i]);
+    }
     if (is_good_moment(node)) {
         node_level_maybe_raise(node);
     }

@@ -20,6 +20,11 @@ static bool is_peer(const struct node *node, uint16_t id)
     return node->links.of[id].endpoint[0] != '\0' && id != node->self.value;
 }
 
+static bool is_in(const struct node *node, uint16_t id)
+{
+    return node->directory.copy.wanted.nodes[id].state != WIRE_NODE_OUT;
+}
+
 enum status node_links_set(struct node *node, kv_node_id peer, const char *endpoint)
 {
     struct node_links *links = &node->links;
@@ -40,7 +45,7 @@ enum status node_links_set(struct node *node, kv_node_id peer, const char *endpo
 enum status node_links_open(struct node *node, struct node_error *error)
 {
     const struct net_settings settings = {
-        .listen = node_config_listen(node_config_find(node->config, node->self)),
+        .listen = node_config_listen(node_config_find(node->settings.config, node->self)),
         .transport = node->settings.transport,
         .refusal = node_guard_refusal,
         .refusal_context = node,
@@ -56,13 +61,16 @@ enum status node_links_open(struct node *node, struct node_error *error)
         snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", settings.listen, why);
     }
     for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {
-        const struct node_config_node *peer = &node->config->nodes[i];
+        /* The file may know of a move that the directory does not; if it is wrong, that node says so [N3]. */
+        const struct node_config_node *peer =
+            node_config_find(node->settings.config, node->config->nodes[i].node);
+        peer = peer != NULL ? peer : &node->config->nodes[i];
         status = node_links_set(node, peer->node, peer->endpoint);
         if (status != STATUS_OK) {
             snprintf(error->text, sizeof error->text, "cannot connect to %s", peer->endpoint);
         }
     }
-    node->links.file = *node->config;
+    node->links.file = *node->settings.config;
     return status;
 }
 
@@ -169,7 +177,7 @@ uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX
     uint32_t count = 0;
     for (uint16_t id = 1; id <= node->links.last; id++) {
         struct node_link *link = &node->links.of[id];
-        if (link->endpoint[0] != '\0') {
+        if (link->endpoint[0] != '\0' && is_in(node, id)) {
             ret[count++] = (struct wire_node){{id}, kv_slice_of_text(reachable_form(node, link))};
         }
     }
@@ -179,7 +187,8 @@ uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX
 void node_links_notes(const struct node *node, struct kv_buffer *ret)
 {
     for (uint16_t id = 1; id <= node->links.last; id++) {
-        const char *why = is_peer(node, id) ? net_server_why(node->net, (kv_node_id){id}) : "";
+        const char *why =
+            is_peer(node, id) && is_in(node, id) ? net_server_why(node->net, (kv_node_id){id}) : "";
         if (why[0] != '\0') {
             node_note(ret, "link.%u=%s: %s", (unsigned)id, node->links.of[id].endpoint, why);
         }

@@ -127,6 +127,18 @@ static void maybe_greet(struct node *node, kv_node_id to)
     }
 }
 
+/* A node that has been added may never have been started. */
+static bool votes_somewhere(const struct node *node, kv_node_id peer)
+{
+    for (uint32_t g = 0; g < node->config->group_count; g++) {
+        const struct wire_config_member *member = wire_config_find(&node->config->groups[g], peer);
+        if (member != NULL && member->voter) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Greet those who have not; and take part, if nobody is waited for. */
 static void ask_around(struct node *node)
 {
@@ -135,7 +147,7 @@ static void ask_around(struct node *node)
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const kv_node_id peer = node->config->nodes[i].node;
         if (!kv_node_equal(peer, node->self) && peers->of[peer.value].tag.value == 0) {
-            all = false;
+            all = all && !votes_somewhere(node, peer);
             maybe_greet(node, peer);
         }
     }
@@ -262,6 +274,7 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
     ask_around(node);
     if (first || greeting->asks) {
         greet(node, frame->from);
+        node_directory_tell(node, frame->from);
     }
 }
 

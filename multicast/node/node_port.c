@@ -8,6 +8,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .node = node,
         .member = member,
         .now = node->now,
+        .directory = &node->directory.copy,
         .leads = raft_role(order_raft(member->order)) == RAFT_LEADER,
     };
 }

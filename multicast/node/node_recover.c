@@ -28,10 +28,13 @@ static void make_member(struct node *node, struct node_member *member)
     const kv_group_id group = member->group;
     member->application = node->settings.application(group, node->settings.application_context);
     uint64_t timeout = node->settings.election_timeout_us;
+    const struct wire_directory *copy = &node->directory.copy;
+    const bool exists = copy->wanted.version > 0 && group.value <= copy->partitions; /* [N7] */
     struct order_settings settings = {
         .look_ahead_us = ORDER_LOOK_AHEAD_US,
         .company_us = node->settings.company_us,
-        .group_count = node->config->group_count,
+        /* A log may name a group before the node has heard of it. */
+        .group_count = node->settings.level_max == 0 ? node->config->group_count : KV_GROUPS_MAX,
         .groups = node->config->groups,
         .oracle_first = node->settings.oracle_first,
     };
@@ -42,9 +45,9 @@ static void make_member(struct node *node, struct node_member *member)
         .heartbeat_us = timeout / HEARTBEATS_PER_TIMEOUT,
         .news_us = timeout / HEARTBEATS_PER_TIMEOUT / NEWS_PER_HEARTBEAT,
         .tag = member->tag,
-        .lost = member->lost,
-        .bootstrap = node->config->groups[group.value],
-        .trace = &member->trace,
+        .lost = member->lost || exists,
+        .bootstrap = copy->wanted.founders[group.value],
+        .trace = member->trace,
     };
     if (getrandom(&settings.raft.seed, sizeof settings.raft.seed, 0) != sizeof settings.raft.seed) {
         settings.raft.seed = node->now.us * KV_NODES_MAX + node->self.value;
@@ -58,7 +61,8 @@ static void add_member(struct node *node, kv_group_id group)
     struct node_member *member = &node->members[node->member_count++];
     node->member_of[group.value] = (uint8_t)node->member_count;
     member->group = group;
-    member->trace.level = node->settings.trace;
+    member->trace = kv_alloc_zero(1, sizeof *member->trace);
+    member->trace->level = node->settings.trace;
     member->tag.value = log_id(node->log);
 }
 
@@ -95,6 +99,9 @@ static enum status stage_record(struct node *node, struct node_staging *staging,
                                 const struct log_record *record, struct node_error *error)
 {
     struct node_member *member = node_member_of(node, record->group);
+    if (member == NULL && node->directory.copy.wanted.version > 0) {
+        return STATUS_OK; /* of a member that has gone */
+    }
     if (member == NULL) {
         snprintf(
             error->text, sizeof error->text,
@@ -339,10 +346,25 @@ static void add_members(struct node *node)
 {
     for (uint32_t g = 0; g < node->config->group_count; g++) {
         kv_group_id group = {(uint16_t)g};
-        if (node_config_hosts(node->config, group, node->self)) {
+        if (kv_group_set_has(node->directory.hosted, group)) {
             add_member(node, group);
         }
     }
+}
+
+enum status node_member_begin(struct node *node, kv_group_id group, struct node_error *error)
+{
+    struct kv_buffer mark = {0};
+    add_member(node, group);
+    struct node_member *member = node_member_of(node, group);
+    const bool born =
+        group.value <= node->directory.copy.partitions; /* it may have been here before */
+    enum status status = born ? node_void_records(node, member, error) : STATUS_OK;
+    make_member(node, member);
+    member->cut.at = member->cut.scrub_at = node->now;
+    status = status == STATUS_OK ? open_state(node, member, &mark, error) : status;
+    kv_buffer_close(&mark);
+    return status;
 }
 
 enum status node_recover(struct node *node, struct node_error *error)

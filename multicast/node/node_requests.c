@@ -55,7 +55,11 @@ static bool order_request(struct node *node, struct node_member *member,
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NO_SPACE);
         return true;
     }
-    if (node->entry_bytes > node->settings.log_bytes_max) {
+    const bool unborn =
+        node->settings.level_max != 0 &&
+        request->destinations.bits >
+            kv_group_set_up_to(node->config->partitions).bits; /* or not heard of yet */
+    if (unborn || node->entry_bytes > node->settings.log_bytes_max) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
         return true;
     }
@@ -226,6 +230,10 @@ static void on_checkpoint_request(struct node *node, const struct net_route *rou
 void node_on_client(struct node *node, const struct net_route *route,
                     const struct wire_message *message)
 {
+    if ((message->kind == WIRE_MESSAGE_REQUEST || message->kind == WIRE_MESSAGE_WATCH_REQUEST) &&
+        node_refuses_version(node, route, route->version)) {
+        return;
+    }
     switch (message->kind) {
     case WIRE_MESSAGE_HELLO:
         node_on_hello(node, route, &message->as.hello);

@@ -6,7 +6,7 @@
 
 #include "multicast/node/node_internal.h"
 
-/* The bucket map of this version: home of bucket b is partition 1 + b % partitions. */
+/* Of a cluster that has never changed; it rises with each change of what is wanted, and each birth. */
 #define MAP_VERSION 1
 
 void node_refuse(struct node *node, const struct net_route *route, enum wire_refusal_reason reason,
@@ -22,6 +22,17 @@ void node_refuse(struct node *node, const struct net_route *route, enum wire_ref
     node_outbox_answer(&node->outbox, route, &message);
 }
 
+bool node_refuses_version(struct node *node, const struct net_route *route, uint16_t version)
+{
+    const bool refuses = version < WIRE_LEVEL_ELASTIC &&
+                         node->directory.copy.partitions > node->directory.copy.founded;
+    if (refuses) {
+        node_refuse(node, route, WIRE_REFUSAL_VERSION,
+                    "partitions have been added, which this libkv cannot follow; take a newer one");
+    }
+    return refuses;
+}
+
 /* The believed leader of a group: from the member here, or the group's first member. */
 static kv_node_id believed_leader(struct node *node, kv_group_id group)
 {
@@ -33,6 +44,9 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
 {
     if (hello->version_min > WIRE_VERSION || hello->version_max < WIRE_VERSION_MIN) {
         node_refuse(node, route, WIRE_REFUSAL_VERSION, "no common version of the protocol");
+        return;
+    }
+    if (node_refuses_version(node, route, hello->version_max)) {
         return;
     }
     struct wire_node nodes[KV_NODES_MAX];
@@ -47,13 +61,18 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
     }
     /* What is in force, not what this node knows: the client speaks it to all nodes. */
     const uint16_t level = node->level.in_force.number;
+    const struct wire_directory *copy = &node->directory.copy;
+    if (copy->wanted.version > 0 && level < WIRE_LEVEL_ELASTIC) {
+        return; /* it has just joined */
+    }
     struct net_route back = *route;
     back.version = hello->version_max < level ? hello->version_max : level;
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
     message.as.welcome = (struct wire_welcome){
         .version = back.version,
         .cluster_name = kv_slice_of_text(node->config->name),
-        .map_version = MAP_VERSION,
+        .map_version = MAP_VERSION + copy->wanted.version + copy->partitions - copy->founded,
+        .directory = kv_buffer_slice(&node->directory.bytes),
         .partitions = node->config->partitions,
         .node_count = node_links_welcome(node, nodes),
         .nodes = nodes,
@@ -118,6 +137,7 @@ void node_on_status_request(struct node *node, const struct net_route *route,
     }
     node_doubts_alarm(node, &alarm);
     node_door_notes(node, &notes);
+    node_directory_notes(node, &notes);
     node_links_notes(node, &notes);
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {

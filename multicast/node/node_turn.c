@@ -150,6 +150,7 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         WIRE_CASES_OF(APPLICATION)
         return on_application_message(node, member, message);
     case WIRE_MESSAGE_GREETING:
+    case WIRE_MESSAGE_NEWS:
         WIRE_CASES_OF(ASKED)
         WIRE_CASES_OF(ANSWERED)
         return false;
@@ -157,10 +158,27 @@ static bool on_peer(struct node *node, const struct wire_message *message)
     return false;
 }
 
+static bool is_of_this_epoch(const struct node *node, const struct wire_frame_reader *frame)
+{
+    return frame->epoch.value != 0 && frame->epoch.value == node->level.in_force.epoch.value;
+}
+
+/* Of any other node of this cluster only NEWS is heard: it may have been added while this one was away. */
+static bool is_known(const struct node *node, kv_node_id peer)
+{
+    return node_config_find(node->config, peer) != NULL;
+}
+
 /* A message of another node; `heard`: node_peers_on_frame. */
 static void on_node(struct node *node, const struct wire_message *message, bool heard)
 {
-    if (message->kind == WIRE_MESSAGE_GREETING) {
+    if (message->kind == WIRE_MESSAGE_NEWS) {
+        if (is_of_this_epoch(node, &node->reader)) {
+            node_directory_on_news(node, message->from, &message->as.news);
+        }
+    } else if (!heard && !is_known(node, message->from)) {
+        node_directory_on_stranger(node, message->from);
+    } else if (message->kind == WIRE_MESSAGE_GREETING) {
         node_peers_on_greeting(node, &node->reader, &message->as.greeting);
     } else if (heard && message->kind == WIRE_MESSAGE_HELLO) {
         node_level_on_hello(node, message->from, &message->as.hello);
@@ -195,7 +213,7 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
         return frame->to.value == 0 || kv_node_equal(frame->to, node->self);
     }
     return kv_node_equal(frame->to, node->self) && !kv_node_equal(frame->from, node->self) &&
-           node_config_find(node->config, frame->from) != NULL &&
+           (is_known(node, frame->from) || is_of_this_epoch(node, frame)) &&
            net_server_admit(node->net, route, frame->from);
 }
 
@@ -213,7 +231,8 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
         node->frames_dropped++;
         return;
     }
-    bool heard = reader->from.value != 0 && node_peers_on_frame(node, reader);
+    bool heard = reader->from.value != 0 && is_known(node, reader->from) &&
+                 node_peers_on_frame(node, reader);
     struct wire_message message;
     while ((status = wire_frame_next(reader, &message)) == STATUS_OK) {
         if (reader->from.value == 0) {
@@ -222,7 +241,7 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
             }
         } else {
             on_node(node, &message, heard);
-            if (!heard && message.kind == WIRE_MESSAGE_GREETING) {
+            if (!heard && message.kind == WIRE_MESSAGE_GREETING && is_known(node, reader->from)) {
                 heard =
                     node_peers_on_frame(node, reader); /* it may be the one that was waited for */
             }
@@ -373,6 +392,7 @@ bool node_turn(struct node *node)
     node->now = node_clock();
     node->outbox.now = node->now;
     node_look_at_space(node);
+    node_directory_turn(node);
     receive(node);
     const bool computed = node_crew_collect(node);
     node_links_turn(node);

@@ -101,7 +101,8 @@ static bool keeps_promise(const struct order *order, const struct wire_entry *en
     case WIRE_ENTRY_RESOLVING:
         return (entry->kind == WIRE_ENTRY_REMOTE || reaches) &&
                entry->source.value < order->settings.group_count &&
-               !kv_group_equal(entry->source, order->group);
+               (!kv_group_equal(entry->source, order->group) ||
+                (entry->kind == WIRE_ENTRY_REMOTE && kv_message_id_is_own(entry->id)));
     }
     return false;
 }

@@ -55,8 +55,8 @@ struct order_settings {
     uint64_t
         company_us; /* 0: nothing waits, and retries follow no measure; else usually ORDER_COMPANY_US */
     uint32_t group_count; /* of `groups` */
-    const struct wire_config
-        *groups;       /* borrowed while the core lives; [g] are the members of group g */
+    const struct wire_config *
+        groups; /* borrowed while the core lives; [g] are the members of group g as far as known, and may change between steps */
     bool no_fast_path; /* facts by FIX only; for measurements */
     /* A message to group 0 and others is submitted to group 0 alone, which tells the others when it has committed it, and then
      * its proposal is a fact that they tell each other: they never wait for a group 0 that has lost its quorum. */

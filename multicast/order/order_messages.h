@@ -24,7 +24,8 @@ struct order_fact {
     kv_term ack_term; /* fast path: the highest term heard of (rule 18) */
     kv_index ack_index;
     kv_timestamp ack_lts;
-    uint16_t acks; /* members of that group, by position in its configuration */
+    uint16_t acks; /* members of that group, by the rank of their ids in this configuration: */
+    uint64_t ack_digest;
 };
 
 struct order_message {

@@ -5,15 +5,15 @@
  * evaluated here, one message delay before the other leader could tell. */
 #include "multicast/order/order_internal.h"
 
-/* Position of a voter in its group's configuration, or -1. */
+/* Rank of a voter in its group's configuration, which one digest has in any order; or -1. */
 static int voter_position(const struct wire_config *members, kv_node_id node)
 {
+    const struct wire_config_member *member = wire_config_find(members, node);
+    int rank = 0;
     for (uint32_t i = 0; i < members->count; i++) {
-        if (kv_node_equal(members->members[i].node, node)) {
-            return members->members[i].voter ? (int)i : -1;
-        }
+        rank += members->members[i].node.value < node.value;
     }
-    return -1;
+    return member != NULL && member->voter ? rank : -1;
 }
 
 static uint32_t voters_of(const struct wire_config *members)
@@ -44,7 +44,8 @@ void order_on_ack(struct order *order, const struct wire_message *message)
     bool same = ack->speaker.term.value == fact->ack_term.value &&
                 ack->index.value == fact->ack_index.value &&
                 kv_timestamp_compare(ack->lts, fact->ack_lts) == 0;
-    if (!same) {
+    if (!same || ack->config_digest != fact->ack_digest) {
+        fact->ack_digest = ack->config_digest;
         fact->ack_term = ack->speaker.term;
         fact->ack_index = ack->index;
         fact->ack_lts = ack->lts;

@@ -103,5 +103,8 @@ enum status order_on_remote(struct order *order, const struct order_remote *remo
     entry->source = remote->source;
     entry->timestamp = remote->timestamp;
     entry->reach = order_tail_reach(order);
+    if (kv_group_equal(remote->source, order->group)) {
+        return order_append(order, entry); /* a decision: a bucket waits for it */
+    }
     return order_append_in_company(order, entry);
 }

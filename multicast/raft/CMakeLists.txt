@@ -2,7 +2,7 @@ kv_core(kv_raft raft.c raft_config.c raft_effects.c raft_election.c raft_invaria
   raft_on_append.c raft_on_append_reply.c raft_on_snapshot_chunk.c raft_on_snapshot_reply.c
   raft_on_admitted.c raft_on_roll_call.c raft_on_roll_reply.c
   raft_on_timeout_now.c raft_on_vote_reply.c raft_on_vote_request.c raft_read.c raft_readmit.c raft_replicate.c raft_roll_call.c
-  raft_transfer.c LIBS kv_wire)
+  raft_transfer.c raft_wanted.c LIBS kv_wire)
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit/raft)
 set(cluster ${tests}/raft_cluster.c ${tests}/raft_cluster_check.c)

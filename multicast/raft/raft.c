@@ -316,6 +316,9 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
         return raft_on_propose(raft, event->entry);
     case RAFT_EVENT_CHANGE:
         return raft_on_change(raft, event->config);
+    case RAFT_EVENT_WANTED:
+        raft->wanted = *event->config;
+        return STATUS_OK;
     case RAFT_EVENT_READ:
         return raft_on_read(raft, event->token);
     case RAFT_EVENT_TRANSFER:
@@ -365,7 +368,9 @@ enum status raft_step(struct raft *raft, const struct raft_event *event,
 
 kv_instant raft_deadline(const struct raft *raft)
 {
-    return raft->role == RAFT_LEADER ? raft_replicate_deadline(raft) : raft_election_deadline(raft);
+    return raft->role == RAFT_LEADER
+               ? kv_instant_min(raft_replicate_deadline(raft), raft_walk_deadline(raft))
+               : raft_election_deadline(raft);
 }
 
 enum raft_role raft_role(const struct raft *raft)
@@ -426,6 +431,11 @@ uint64_t raft_persist_sequence(const struct raft *raft)
 const struct wire_config *raft_config(const struct raft *raft)
 {
     return &raft->configs[raft->config_count - 1].config;
+}
+
+kv_index raft_config_index(const struct raft *raft)
+{
+    return raft->configs[raft->config_count - 1].index;
 }
 
 bool raft_config_is_settled(const struct raft *raft)

@@ -99,6 +99,7 @@ enum raft_event_kind {
     RAFT_EVENT_DURABLE, /* records up to `sequence` are synced */
     RAFT_EVENT_PROPOSE, /* leader: append `entry` (kind, reach, ... set; index and term are set here) */
     RAFT_EVENT_CHANGE, /* leader: append a CONFIG entry with `config`: one voter more or less, or learners; a learner votes only with the one in force */
+    RAFT_EVENT_WANTED, /* the voters are to become those of `config`, whenever this member leads */
     RAFT_EVENT_READ,   /* leader: confirm leadership for read `token` */
     RAFT_EVENT_TRANSFER, /* leader: hand over to `node`, or to the best voter if none */
     RAFT_EVENT_LINK,  /* the link to `node` is as `link` says; repeated while any of it is true */
@@ -228,6 +229,8 @@ uint64_t raft_persist_sequence(const struct raft *raft); /* last one given out *
 const struct wire_config *
 raft_config(const struct raft *raft);                 /* latest in the log, committed or not */
 bool raft_config_is_settled(const struct raft *raft); /* that configuration is committed */
+kv_index
+raft_config_index(const struct raft *raft);   /* of its entry, or of a snapshot behind that */
 bool raft_can_serve(const struct raft *raft); /* leads, and an entry of its own term is committed */
 bool raft_is_sending_snapshot(
     const struct raft *raft); /* a later SNAPSHOT_SAVED would make a member start anew */

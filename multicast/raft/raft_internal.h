@@ -138,7 +138,8 @@ struct raft {
     uint32_t config_count, config_capacity;
     struct raft_peer peers[KV_MEMBERS_MAX];
     uint32_t peer_count;
-    int self_position; /* in the configuration; -1: not a member */
+    struct wire_config wanted; /* none: the members stay who they are */
+    int self_position;         /* in the configuration; -1: not a member */
 
     /* Follower: what the leader of this term was told, so that nothing is said twice. */
     uint64_t told_round;
@@ -151,6 +152,9 @@ struct raft {
     uint64_t chunk_round;       /* numbers the pieces of snapshots sent */
     kv_node_id transfer_target; /* none: not handing over */
     kv_instant transfer_until;
+    kv_instant
+        walk_at; /* the next look at its members: a busy leader has no heartbeats, nor has one that is alone */
+
     bool transfer_told;              /* TIMEOUT_NOW was sent since the last heartbeat */
     struct raft_read_waiting *reads; /* ring */
     uint32_t read_first, read_count, read_capacity;
@@ -271,6 +275,8 @@ void raft_on_admitted(struct raft *raft, const struct wire_message *message);
 /* raft_readmit.c */
 void raft_readmit(struct raft *raft, kv_node_id node, const struct wire_roll_call *call);
 void raft_maybe_promote(struct raft *raft);
+kv_instant raft_walk_deadline(const struct raft *raft);
+void raft_maybe_walk(struct raft *raft); /* raft_wanted.c */
 
 /* raft_invariants.c */
 struct raft_before {

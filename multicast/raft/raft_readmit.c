@@ -66,11 +66,14 @@ void raft_readmit(struct raft *raft, kv_node_id node, const struct wire_roll_cal
     raft_forget_peer(raft, node, call->tag, was_voter);
 }
 
-/* Learners that were voters: as the bootstrap says, or as this leader has seen. */
+/* Learners that are wanted; else those that were voters: as the bootstrap says, or as this leader has seen. */
 static bool raft_is_to_return(const struct raft *raft, const struct raft_peer *peer)
 {
     const struct wire_config *bootstrap = &raft->settings.bootstrap;
     bool returns = peer->returns;
+    if (raft->wanted.count > 0) {
+        return !peer->voter && wire_config_find(&raft->wanted, peer->node) != NULL;
+    }
     for (uint32_t i = 0; i < bootstrap->count; i++) {
         returns = returns || (bootstrap->members[i].voter &&
                               kv_node_equal(bootstrap->members[i].node, peer->node));
@@ -80,6 +83,7 @@ static bool raft_is_to_return(const struct raft *raft, const struct raft_peer *p
 
 void raft_maybe_promote(struct raft *raft)
 {
+    raft->walk_at = kv_instant_add(raft->now, raft->settings.heartbeat_us);
     if (raft->settings.tag.value == 0 || !raft_can_serve(raft) || !raft_config_is_settled(raft) ||
         raft->transfer_target.value != 0) {
         return;
@@ -105,4 +109,5 @@ void raft_maybe_promote(struct raft *raft)
         }
         peer->catch_up = raft->commit;
     }
+    raft_maybe_walk(raft);
 }

@@ -38,10 +38,16 @@ bool raft_ignore_while_blank(struct raft *raft, const struct wire_message *messa
             raft->caller.leader = message->from;
         }
         break;
+    case WIRE_MESSAGE_SNAPSHOT_CHUNK:
+        if (raft->caller.leader.value == 0 ||
+            message->as.snapshot_chunk.term.value > raft->caller.term.value) {
+            raft->caller.leader = message->from;
+        }
+        break;
     case WIRE_MESSAGE_VOTE_REQUEST:
     case WIRE_MESSAGE_VOTE_REPLY:
     case WIRE_MESSAGE_APPEND_REPLY:
-    case WIRE_MESSAGE_SNAPSHOT_CHUNK:
+
     case WIRE_MESSAGE_SNAPSHOT_REPLY:
     case WIRE_MESSAGE_TIMEOUT_NOW:
         WIRE_CASES_OF(ORDER)

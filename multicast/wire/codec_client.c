@@ -99,6 +99,17 @@ void wire_read_welcome(struct wire_reader *reader, struct wire_welcome *ret)
     ret->value_bytes_max = wire_read_u32(reader);
     ret->command_keys_max = wire_read_u32(reader);
     ret->session_outstanding_max = wire_read_u32(reader);
+    ret->directory = (kv_slice){0};
+}
+
+void wire_pack_welcome_tail(struct kv_buffer *packer, const struct wire_welcome *message)
+{
+    wire_pack_bytes(packer, message->directory);
+}
+
+void wire_read_welcome_tail(struct wire_reader *reader, struct wire_welcome *ret)
+{
+    ret->directory = wire_read_bytes(reader, WIRE_DIRECTORY_BYTES_MAX);
 }
 
 /* Something is asked of at least one group, and a read of exactly one. */

@@ -51,6 +51,7 @@ enum {
     WIRE_FIELDS_CHECKPOINT_REPLY = 1,
     WIRE_FIELDS_COMPARE = 1,
     WIRE_FIELDS_GREETING = 5,
+    WIRE_FIELDS_NEWS = 2,
     WIRE_FIELDS_ROLL_CALL = 2,
     WIRE_FIELDS_ROLL_REPLY = 6,
     WIRE_FIELDS_ADMITTED = 3,
@@ -75,6 +76,7 @@ WIRE_MESSAGE_MAP(X)
 
 /* X(NAME, name, level, fields) Messages that have a tail in frames of this level and above. */
 #define WIRE_TAIL_MAP(X)                                                                           \
+    X(WELCOME, welcome, WIRE_LEVEL_ELASTIC, 1)                                                     \
     X(DONE, done, WIRE_LEVEL_CROSS, 1)                                                             \
     X(FORGET, forget, WIRE_LEVEL_CROSS, 1)                                                         \
     X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 5)

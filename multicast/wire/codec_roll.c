@@ -96,3 +96,15 @@ void wire_read_greeting(struct wire_reader *reader, struct wire_greeting *ret)
     ret->your_stamp.start = wire_read_u64(reader);
     ret->your_stamp.synced = wire_read_u64(reader);
 }
+
+void wire_pack_news(struct kv_buffer *packer, const struct wire_news *message)
+{
+    wire_pack_text(packer, message->endpoint);
+    wire_pack_bytes(packer, message->directory);
+}
+
+void wire_read_news(struct wire_reader *reader, struct wire_news *ret)
+{
+    ret->endpoint = wire_read_text(reader, WIRE_ENDPOINT_BYTES_MAX - 1);
+    ret->directory = wire_read_bytes(reader, WIRE_DIRECTORY_BYTES_MAX);
+}

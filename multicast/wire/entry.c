@@ -52,3 +52,34 @@ const char *wire_entry_kind_name(enum wire_entry_kind kind)
     }
     return "UNKNOWN";
 }
+
+const struct wire_config_member *wire_config_find(const struct wire_config *config, kv_node_id node)
+{
+    for (uint32_t i = 0; i < config->count; i++) {
+        if (kv_node_equal(config->members[i].node, node)) {
+            return &config->members[i];
+        }
+    }
+    return NULL;
+}
+
+void wire_config_remove(struct wire_config *config, kv_node_id node)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < config->count; i++) {
+        if (!kv_node_equal(config->members[i].node, node)) {
+            config->members[kept++] = config->members[i];
+        }
+    }
+    config->count = kept;
+}
+
+bool wire_config_alike(const struct wire_config *a, const struct wire_config *b)
+{
+    bool equal = a->count == b->count;
+    for (uint32_t i = 0; equal && i < a->count; i++) {
+        const struct wire_config_member *other = wire_config_find(b, a->members[i].node);
+        equal = other != NULL && other->voter == a->members[i].voter;
+    }
+    return equal;
+}

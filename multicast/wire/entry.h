@@ -72,4 +72,12 @@ struct wire_config {
     } members[KV_MEMBERS_MAX];
 };
 
+/* The member on a node, or NULL. */
+const struct wire_config_member *wire_config_find(const struct wire_config *config,
+                                                  kv_node_id node);
+void wire_config_remove(struct wire_config *config, kv_node_id node);
+
+/* The same voters and learners, in any order. */
+bool wire_config_alike(const struct wire_config *a, const struct wire_config *b);
+
 #endif

@@ -19,13 +19,16 @@ enum {
     WIRE_LEVEL_CROSS = 4,
     /* Steps and a guard for versions and ends of keys; ends as bonds and in votes. */
     WIRE_LEVEL_ENDS = 5,
+
     /* Users: USER, their table in the oracle's state, ACCESS_REQUEST and ACCESS_REPLY between nodes. */
     WIRE_LEVEL_USERS = 6,
+    /* The directory and NEWS, homes in commands, hand-over of buckets, birth of partitions. */
+    WIRE_LEVEL_ELASTIC = 7,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_USERS
+#define WIRE_VERSION     WIRE_LEVEL_ELASTIC
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -60,7 +60,8 @@
 /* Nodes among themselves. */
 #define WIRE_NODE_MESSAGES(X)                                                                      \
     X(COMPARE, compare, 31, MEMBER, MEMBER, "digests of the state at positions of the sequence")   \
-    X(GREETING, greeting, 43, NODE, NODE, "who I am, and what I last saw of you")
+    X(GREETING, greeting, 43, NODE, NODE, "who I am, and what I last saw of you")                  \
+    X(NEWS, news, 44, NODE, NODE, "where I am, and my copy of the directory")
 
 /* What clients ask of a node. */
 #define WIRE_ASKED_MESSAGES(X)                                                                     \
@@ -206,6 +207,7 @@ struct wire_welcome {
     uint32_t value_bytes_max;
     uint32_t command_keys_max;
     uint32_t session_outstanding_max;
+    kv_slice directory; /* the node's copy; from WIRE_LEVEL_ELASTIC on */
 };
 
 /* How a request is to be served. */

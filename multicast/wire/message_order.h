@@ -111,7 +111,8 @@ struct wire_signal_ack {
 };
 
 /* [docs/protocol/locks.md, K6] What has the oracle among its destinations enters the order there (decision 0006), so a group that
- * wants it asks the oracle's leader; repeated until it is delivered. */
+ * wants it asks the oracle's leader; repeated until it is delivered. With an id without a session it is an errand
+ * (docs/protocol/elastic.md, B12): said once, to any group, whose leader gives it an id. */
 struct wire_forward {
     struct wire_speaker speaker;
     kv_message_id id; /* a group's own */

@@ -63,4 +63,12 @@ struct wire_greeting {
     struct wire_stamp your_stamp;
 };
 
+/* An encoded directory (directory.h) with all nodes and groups has half as much. */
+#define WIRE_DIRECTORY_BYTES_MAX ((size_t)80 * 1024)
+
+struct wire_news {
+    kv_slice endpoint; /* of the sender; shorter than WIRE_ENDPOINT_BYTES_MAX */
+    kv_slice directory;
+};
+
 #endif

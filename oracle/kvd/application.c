@@ -6,6 +6,8 @@
  * 3. What a step of the engine asks for is carried out before the next one. */
 #include "oracle/kvd/application.h"
 
+#include <inttypes.h>
+
 #include "multicast/base/assert.h"
 #include "partition/command/command.h"
 #include "multicast/wire/codec.h"
@@ -13,6 +15,7 @@
 #include "oracle/kvd/state.h"
 #include "oracle/oracle_machine.h"
 #include "partition/engine/engine.h"
+#include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
 
 struct application {
@@ -52,9 +55,12 @@ static bool is_well_formed(struct application *application, const struct wire_re
 
 static bool is_above_level(struct application *application, const struct wire_request *request)
 {
-    return engine_level(application->engine).number < WIRE_LEVEL_ENDS &&
+    const uint16_t level = engine_level(application->engine).number;
+    const struct wire_command *command = &application->command;
+    return level < WIRE_LEVEL_ELASTIC &&
            wire_command_decode(request->body, &application->command) == STATUS_OK &&
-           wire_command_needs_ends(&application->command);
+           (command->op == WIRE_OP_DIRECTORY || command->home_count > 0 ||
+            (level < WIRE_LEVEL_ENDS && wire_command_needs_ends(command)));
 }
 
 static enum node_admission application_admit(void *state, const struct wire_request *request,
@@ -195,6 +201,7 @@ static void step(struct application *application, const struct node_port *port,
 {
     event.now = port->now;
     event.leads = port->leads;
+    event.directory = port->directory;
     event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
     engine_step(application->engine, &event, &application->effects);
     if (is_sound(application)) {
@@ -320,6 +327,50 @@ static struct node_application_status application_status(const void *state)
     };
 }
 
+static const struct wire_directory *application_directory(const void *state)
+{
+    return oracle_machine_directory(&((const struct application *)state)->oracle);
+}
+
+/* As an errand of the oracle to itself. */
+static void application_redirect(void *state, const struct node_port *port,
+                                 const struct wire_directory *next)
+{
+    struct application *application = state;
+    struct kv_buffer value = {0}, body = {0};
+    wire_command_begin_directory(&application->command, next, &value);
+    wire_command_encode(&application->command, &body);
+    application_message(
+        application, port,
+        &(struct wire_message){.kind = WIRE_MESSAGE_FORWARD,
+                               .as.forward = {.id = {.sequence = next->wanted.version},
+                                              .destinations = kv_group_set_of(KV_GROUP_ORACLE),
+                                              .body = kv_buffer_slice(&body)}});
+    kv_buffer_close(&value);
+    kv_buffer_close(&body);
+}
+
+static void application_notes(const void *state, struct kv_buffer *ret)
+{
+    const struct application *application = state;
+    if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
+        const struct engine_pauses pauses = engine_pauses(application->engine);
+        if (pauses.count > 0) {
+            node_note(ret, "pause.%u=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
+                      pauses.median_us, pauses.longest_us);
+        }
+        return;
+    }
+    const struct oracle_rebalance told = oracle_machine_rebalance(&application->oracle);
+    if (told.trials > 0) {
+        node_note(ret,
+                  "rebalance=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+                  " %" PRIu64,
+                  told.trials, told.moved, told.moved_again, told.commands, told.crossing,
+                  told.crossing_after, told.planned);
+    }
+}
+
 static enum status application_open(void *state, const char *directory, struct kv_buffer *ret_mark,
                                     struct node_error *error)
 {
@@ -437,6 +488,9 @@ static const struct node_application_ops application_ops = {
     .tick = application_tick,
     .deadline = application_deadline,
     .status = application_status,
+    .directory = application_directory,
+    .redirect = application_redirect,
+    .notes = application_notes,
     .destroy = application_destroy,
     .open = application_open,
     .freeze = application_freeze,
@@ -457,11 +511,12 @@ struct node_application application_new(kv_group_id group, void *context)
 {
     const struct application_context *given = context;
     const struct node_config *config = given->config;
+    const uint32_t founded = given->founded != 0 ? given->founded : config->partitions;
     struct application *application = kv_alloc_zero(1, sizeof *application);
     bool is_oracle = kv_group_equal(group, KV_GROUP_ORACLE);
-    struct machine machine = is_oracle                ? oracle_machine_new(config->partitions, 0)
-                             : given->machine != NULL ? given->machine(group, config->partitions)
-                                                      : kv_machine_new(group, config->partitions);
+    struct machine machine = is_oracle                ? oracle_machine_new(founded, 0)
+                             : given->machine != NULL ? given->machine(group, founded)
+                                                      : kv_machine_new(group, founded);
     application->group = group;
     application->oracle = is_oracle ? machine : (struct machine){0};
     application->engine = engine_new(group, machine, 0);

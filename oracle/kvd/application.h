@@ -13,6 +13,8 @@
 struct application_context {
     const struct node_config *config;
     kv_node_id self;
+    uint32_t founded; /* partitions that the store began with; 0: those of the configuration */
+
     uint64_t state_bytes; /* a multiple of 4096 */
     struct machine (*machine)(kv_group_id group,
                               uint32_t partitions); /* of a partition; NULL: the KV machine */

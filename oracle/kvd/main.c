@@ -18,8 +18,11 @@
 #include "multicast/node/node_door.h"
 #include "oracle/kvd/application.h"
 #include "oracle/kvd/check.h"
+#include "multicast/node/node_directory.h"
+#include "oracle/kvd/join.h"
 #include "oracle/kvd/learn.h"
 #include "oracle/kvd/restore.h"
+#include "oracle/kvd/salvage.h"
 
 #define KVD_VERSION "0.1.0"
 
@@ -47,6 +50,9 @@ struct options {
     const char *config_path;
     const char *directory;
     const char *listen;
+    const char *join;
+    const struct wire_directory *joins; /* what came of that */
+
     const char *check_directory;
     const char *restore_file;
     uint64_t restore_clock;
@@ -71,9 +77,11 @@ struct options {
 
 static const char usage_text[] =
     "usage: kvd --config FILE --node N --dir DIR     run node N of a cluster\n"
+    "       kvd --join HOST:PORT --node N --dir DIR  run a node that 'kvctl node add' has named\n"
     "       kvd --dev [--listen HOST:PORT]           run a whole store in one process\n"
     "       kvd check DIR                            verify the files of a stopped node\n"
     "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
+    "       kvd salvage BACKUP DIR...\n"
     "                                                make the data of a node of a new cluster\n"
     "\n"
     "  --config FILE        the cluster file (docs/cluster-file.md)\n"
@@ -82,7 +90,8 @@ static const char usage_text[] =
     "  --dev                one node, one oracle, partitions, no configuration; without --dir the "
     "data\n"
     "                       is in a temporary directory and removed at the end\n"
-    "  --listen HOST:PORT   with --dev: where to listen (127.0.0.1:7400)\n"
+    "  --listen HOST:PORT   with --dev: where to listen (127.0.0.1:7400); with --join: another "
+    "address\n"
     "  --partitions N       with --dev: how many partitions (2)\n"
     "  --log-mib-max N      answer BUSY when the log holds more than N MiB (8192)\n"
     "  --state-gib-max N    what the checkpoints of one group may take on disk (256)\n"
@@ -182,6 +191,7 @@ static void read_options(int argc, char **argv, struct options *ret)
         DIR,
         DEV,
         LISTEN,
+        JOIN,
         PARTITIONS,
         LOG_MIB,
         SEGMENT_MIB,
@@ -206,6 +216,7 @@ static void read_options(int argc, char **argv, struct options *ret)
         {"node", required_argument, NULL, NODE},
         {"dir", required_argument, NULL, DIR},
         {"dev", no_argument, NULL, DEV},
+        {"join", required_argument, NULL, JOIN},
         {"listen", required_argument, NULL, LISTEN},
         {"partitions", required_argument, NULL, PARTITIONS},
         {"log-mib-max", required_argument, NULL, LOG_MIB},
@@ -242,6 +253,9 @@ static void read_options(int argc, char **argv, struct options *ret)
             break;
         case DEV:
             ret->dev = true;
+            break;
+        case JOIN:
+            ret->join = optarg;
             break;
         case LISTEN:
             ret->listen = optarg;
@@ -354,7 +368,12 @@ static void check_options(const struct options *options)
     if (options->restore_file == NULL && options->restore_clock != 0) {
         usage_error("%s", "--clock goes with restore");
     }
-    if (options->dev) {
+    if (options->join != NULL) {
+        if (options->dev || options->config_path != NULL || options->restore_file != NULL ||
+            options->partitions != 0 || options->node == 0 || options->directory == NULL) {
+            usage_error("%s", "--join goes with --node and --dir, in the place of --config");
+        }
+    } else if (options->dev) {
         if (options->restore_file != NULL) {
             usage_error("%s", "restore needs a cluster file, not --dev");
         }
@@ -412,6 +431,19 @@ static int exit_status_of(enum status status)
     return EXIT_FAILED;
 }
 
+/* Partitions that the store began with; 0: it has never changed, as far as this node knows. */
+static uint32_t founded_with(const struct options *options, const char *directory)
+{
+    struct wire_directory *kept = kv_alloc(sizeof *kept);
+    struct node_error error;
+    const bool has = node_directory_read(directory, kept, &(kv_group_set){0}, &error) == STATUS_OK;
+    const uint32_t founded = has                      ? kept->founded
+                             : options->joins != NULL ? options->joins->founded
+                                                      : 0;
+    kv_free(kept);
+    return founded;
+}
+
 /* What the directory was made for counts; the cluster file may have been changed since. */
 static enum status settle(const struct options *options, struct node_config *config,
                           const char *directory)
@@ -424,6 +456,10 @@ static enum status settle(const struct options *options, struct node_config *con
         status = learn_identity(directory, config, identity, &error);
     }
     if (status == STATUS_OK) {
+        if (founded_with(options, directory) != 0) { /* the node itself compares those */
+            identity->partitions = 0;
+            memset(identity->groups, 0, sizeof identity->groups);
+        }
         status = node_identity_settle(directory, identity, self, config, report, NULL, &error);
     }
     kv_free(identity);
@@ -473,6 +509,7 @@ static int run_node(const struct options *options, struct node_config *config,
         .oracle_first = true, /* docs/decisions/0006-oracle-first.md */
         .level_max = level_max(),
         .config_path = options->config_path,
+        .joins = options->joins,
         .faults_path = getenv("KV_LINK_FAULTS"),
         .transport = options->transport,
         .key_path = key_path(options),
@@ -492,6 +529,7 @@ static int run_node(const struct options *options, struct node_config *config,
     for (uint32_t lives = 0; again && lives < LIVES_MAX; lives += status == STATUS_CORRUPT) {
         struct node *node = NULL;
         struct node_error error = {{0}};
+        context.founded = founded_with(options, directory);
         status = node_open(&settings, &node, &error);
         again = status == STATUS_OK; /* what is damaged at the start is for a person to look at */
         if (again) {
@@ -583,9 +621,35 @@ static int run_cluster_node(const struct options *options)
     return result;
 }
 
+static int run_joined(struct options *options)
+{
+    const struct join_settings settings = {options->join,
+                                           options->directory,
+                                           options->identity,
+                                           options->listen,
+                                           {(uint16_t)options->node}};
+    struct node_config *config = kv_alloc_zero(1, sizeof *config);
+    struct wire_directory *directory = kv_alloc(sizeof *directory);
+    struct node_error error = {{0}};
+    const enum status status = join_cluster(&settings, directory, config, &error);
+    int result = status == STATUS_INVALID ? EXIT_BAD_CONFIG : exit_status_of(status);
+    if (status == STATUS_OK) {
+        options->joins = directory;
+        result = run_node(options, config, options->directory);
+    } else {
+        report(error.text, NULL);
+    }
+    kv_free(directory);
+    kv_free(config);
+    return result;
+}
+
 int main(int argc, char **argv)
 {
     struct options options = {0};
+    if (argc > 3 && strcmp(argv[1], "salvage") == 0) {
+        return salvage_run(argv[2], argv + 3, (uint32_t)argc - 3);
+    }
     char **words = all_words(argc, argv, &argc);
     read_options(argc, words, &options);
     arm_failpoints();
@@ -593,5 +657,7 @@ int main(int argc, char **argv)
         return exit_status_of(check_directory(options.check_directory, stdout));
     }
     check_options(&options);
-    return options.dev ? run_dev(&options) : run_cluster_node(&options);
+    return options.dev            ? run_dev(&options)
+           : options.join != NULL ? run_joined(&options)
+                                  : run_cluster_node(&options);
 }

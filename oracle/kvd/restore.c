@@ -11,6 +11,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/file/file.h"
 #include "multicast/node/node_checkpoint.h"
+#include "multicast/node/node_directory.h"
 #include "multicast/node/node_identity.h"
 #include "multicast/node/node_records.h"
 #include "multicast/wire/codec.h"
@@ -118,7 +119,7 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
 static enum status restore_group(struct restore *restore, kv_group_id group)
 {
     const struct restore_settings *settings = restore->settings;
-    const uint32_t partitions = settings->config->partitions;
+    const uint32_t partitions = restore->head.partitions - restore->head.added;
     const struct machine machine = kv_group_equal(group, KV_GROUP_ORACLE)
                                        ? oracle_machine_new(partitions, 0)
                                        : kv_machine_new(group, partitions);
@@ -214,6 +215,19 @@ static enum status check_directory(struct restore *restore)
     return fail_file(restore, file_fail_call(&error, -errno, path, "cannot be used"), &error);
 }
 
+/* The cluster file cannot say how many partitions the store began with. */
+static enum status make_directory(struct restore *restore)
+{
+    struct wire_directory *directory = kv_alloc(sizeof *directory);
+    const kv_group_set hosted = node_config_to_directory(
+        restore->settings->config, restore->head.partitions - restore->head.added,
+        restore->settings->self, directory);
+    const enum status status =
+        node_directory_write(restore->making, directory, hosted, restore->error);
+    kv_free(directory);
+    return status;
+}
+
 static enum status restore_all(struct restore *restore)
 {
     const struct restore_settings *settings = restore->settings;
@@ -235,6 +249,7 @@ static enum status restore_all(struct restore *restore)
         node_identity_of(settings->config, settings->self, &identity);
         status = node_identity_write(restore->making, &identity, restore->error);
     }
+    status = status == STATUS_OK && restore->head.added > 0 ? make_directory(restore) : status;
     status = status == STATUS_OK ? give_name(restore) : status;
     if (status != STATUS_OK) {
         file_remove_tree(restore->making); /* half a node would be in the way of the next try */

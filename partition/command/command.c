@@ -140,6 +140,7 @@ void wire_command_begin(struct wire_command *command, enum wire_op op)
     command->target = KV_GROUP_ORACLE;
     command->key_count = 0;
     command->owner_count = 0;
+    command->home_count = 0;
     command->value_count = 0;
     command->number = 0;
     command->limit = 0;

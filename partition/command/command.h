@@ -70,7 +70,16 @@
     X(USER, user, 50, 1, 1, 1, false, "oracle: change the user of this name")                      \
     X(USERS, users, 51, 0, 0, 0, true, "oracle: one row, the table of users")                      \
     X(MARK, mark, 30, 0, 0, 0, false,                                                              \
-      "to all groups: a cut between what stands before it and what behind; changes nothing")
+      "to all groups: a cut between what stands before it and what behind; changes nothing")       \
+    X(DIRECTORY, directory, 40, 1, 1, 1, false,                                                    \
+      "oracle: want what the directory in the value wants; MISMATCH unless it is the next "        \
+      "version")                                                                                   \
+    X(HANDOVER, handover, 41, 0, 0, 0, false, "by a partition alone: a bucket gets another home")  \
+    X(COPY, copy, 42, 0, WIRE_COPY_ROWS_MAX, 2, false,                                             \
+      "by a partition alone: rows ahead of their bucket; values: value, version; none: drop them") \
+    X(BIRTH, birth, 43, 0, 0, 0, false, "by a new group alone: it is a partition from now on")
+
+#define WIRE_COPY_ROWS_MAX (KV_COMMAND_KEYS_MAX / 2)
 
 enum wire_op {
 #define X(NAME, name, number, min, max, values, read_only, meaning) WIRE_OP_##NAME = number,
@@ -83,6 +92,9 @@ enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
 /* `number` of a SCAN whose rows have no values; the answer's is how many keys the partition has. */
 enum { WIRE_SCAN_KEYS = 1 };
+
+/* `number` of a MOVE that the oracle wants, not a person. */
+enum { WIRE_MOVE_OWN = 1 };
 
 /* The two lists of steps of a command. Every other command on keys has its steps in the first. */
 enum wire_branch { WIRE_BRANCH_THEN, WIRE_BRANCH_ELSE };
@@ -112,6 +124,9 @@ struct wire_command {
      * which is then that of all keys. */
     uint32_t owner_count;
     uint8_t owners[KV_COMMAND_KEYS_MAX];
+    /* The believed home of each key, in the same way; 0 of them: those that the store was founded with [elastic.md, B0, B1]. */
+    uint32_t home_count;
+    uint8_t homes[KV_COMMAND_KEYS_MAX];
     uint32_t value_count;                 /* key_count * values per key; but see rights.h */
     kv_slice values[KV_COMMAND_KEYS_MAX]; /* at most KV_VALUE_BYTES_MAX each */
     /* INCR: what to add; TICK: us; REVOKE, SESSION_END: renewals that it knows of; UNLOCK: 0, or the sequence of a LOCK that is withdrawn,

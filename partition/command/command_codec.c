@@ -4,7 +4,7 @@
  *   command    [op, [key ...], [value ...], number, limit]                          most of them
  *              [op, [key ...], [value ...], number, limit, placement, txn]          if one of the two is there
  *              [op, [key ...], [value ...], number, limit, placement, txn, lock]    if there is a lock
- *   placement  [exec, policy, target, owners] or nil, if all of that is zero; owners: one byte per key, or none
+ *   placement  [exec, policy, target, owners] or nil, if all of that is zero; owners: one byte per key, or none; behind them homes, if there are any
  *   txn        [guards, then, [step ...]] or nil; how many of the steps are guards and the first branch
  *   step       [kind, key, operand ...]
  *   lock       [token clock, token group, no wait, shared, ttl, session clock, session group]
@@ -93,10 +93,12 @@ static bool numbers_fit(const struct wire_command *command)
     const bool limited = command->op == WIRE_OP_SCAN || command->op == WIRE_OP_HISTORY ||
                          command->op == WIRE_OP_LOCKS || command->op == WIRE_OP_SESSIONS;
     const bool counts = command->op == WIRE_OP_TICK || command->op == WIRE_OP_REVOKE ||
-                        command->op == WIRE_OP_SESSION_END || command->op == WIRE_OP_UNLOCK;
+                        command->op == WIRE_OP_SESSION_END || command->op == WIRE_OP_UNLOCK ||
+                        wire_op_is_passage(command->op);
     return (command->number == 0 || command->op == WIRE_OP_INCR ||
             (counts && command->number > 0) ||
             (command->op == WIRE_OP_SCAN && command->number == WIRE_SCAN_KEYS) ||
+            (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN) ||
             (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }
@@ -146,7 +148,7 @@ static bool lock_fits(const struct wire_command *command)
 static bool has_placement(const struct wire_command *command)
 {
     return command->exec || command->policy != WIRE_POLICY_EXCHANGE || command->target.value != 0 ||
-           command->owner_count > 0;
+           command->owner_count > 0 || command->home_count > 0;
 }
 
 /* Who names a target has a use for it; owners and the oracle's search for them exclude each other. */
@@ -159,6 +161,7 @@ static bool placement_fits(const struct wire_command *command)
     return (on_keys || !has_placement(command)) &&
            (command->policy == WIRE_POLICY_EXCHANGE || wire_op_is_access(command->op)) &&
            needs_target == (command->target.value != 0) &&
+           (command->home_count == 0 || command->home_count == command->key_count) &&
            (command->owner_count == 0 ||
             (command->owner_count == command->key_count && !command->exec));
 }
@@ -190,11 +193,14 @@ static void pack_placement(struct kv_buffer *packer, const struct wire_command *
         wire_pack_nil(packer);
         return;
     }
-    wire_pack_array(packer, PLACEMENT_FIELDS);
+    wire_pack_array(packer, PLACEMENT_FIELDS + (command->home_count > 0));
     wire_pack_bool(packer, command->exec);
     wire_pack_uint(packer, command->policy);
     wire_pack_uint(packer, command->target.value);
     wire_pack_bytes(packer, kv_slice_of(command->owners, command->owner_count));
+    if (command->home_count > 0) {
+        wire_pack_bytes(packer, kv_slice_of(command->homes, command->home_count));
+    }
 }
 
 static void pack_step(struct kv_buffer *packer, const struct wire_step *step)
@@ -316,21 +322,28 @@ static void read_keys(struct wire_reader *reader, const struct wire_op_shape *sh
     }
 }
 
+static uint32_t read_partitions(struct wire_reader *reader, uint8_t ret[KV_COMMAND_KEYS_MAX])
+{
+    const kv_slice bytes = wire_read_bytes(reader, KV_COMMAND_KEYS_MAX);
+    for (size_t i = 0; i < bytes.size; i++) {
+        ret[i] = bytes.data[i];
+        wire_reader_require(reader, ret[i] >= 1 && ret[i] < KV_GROUPS_MAX);
+    }
+    return (uint32_t)bytes.size;
+}
+
 static void read_placement(struct wire_reader *reader, struct wire_command *ret)
 {
     if (wire_read_nil(reader)) {
         return;
     }
-    wire_read_arity(reader, PLACEMENT_FIELDS);
+    const uint32_t fields = wire_read_array(reader, UINT32_MAX);
     ret->exec = wire_read_bool(reader);
     ret->policy = (enum wire_policy)wire_read_uint(reader, WIRE_POLICY_BORROW);
     ret->target.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
-    const kv_slice owners = wire_read_bytes(reader, KV_COMMAND_KEYS_MAX);
-    ret->owner_count = (uint32_t)owners.size;
-    for (uint32_t i = 0; i < ret->owner_count; i++) {
-        ret->owners[i] = owners.data[i];
-        wire_reader_require(reader, owners.data[i] >= 1 && owners.data[i] < KV_GROUPS_MAX);
-    }
+    ret->owner_count = read_partitions(reader, ret->owners);
+    ret->home_count = fields > PLACEMENT_FIELDS ? read_partitions(reader, ret->homes) : 0;
+    wire_reader_require(reader, fields == PLACEMENT_FIELDS + (ret->home_count > 0));
     wire_reader_require(reader, has_placement(ret)); /* else it is a nil */
 }
 

@@ -67,6 +67,10 @@ unsigned wire_command_use(const struct wire_command *command, uint32_t i)
     case WIRE_OP_USER:
     case WIRE_OP_USERS:
     case WIRE_OP_MARK:
+    case WIRE_OP_DIRECTORY:
+    case WIRE_OP_HANDOVER:
+    case WIRE_OP_COPY:
+    case WIRE_OP_BIRTH:
         break;
     }
     KV_UNREACHABLE(); /* has no keys */
@@ -123,6 +127,10 @@ static enum wire_step_kind step_of(enum wire_op op)
     case WIRE_OP_USER:
     case WIRE_OP_USERS:
     case WIRE_OP_MARK:
+    case WIRE_OP_DIRECTORY:
+    case WIRE_OP_HANDOVER:
+    case WIRE_OP_COPY:
+    case WIRE_OP_BIRTH:
         break;
     }
     KV_UNREACHABLE();
@@ -175,7 +183,9 @@ static struct parties parties_of(const struct wire_command *command, uint32_t i,
                                  kv_group_set destinations, uint32_t partitions)
 {
     struct parties parties = {.owner = wire_command_owner(command, i, destinations),
-                              .home = wire_home_of(command->keys[i], partitions),
+                              .home = command->home_count > 0
+                                          ? (kv_group_id){command->homes[i]}
+                                          : wire_home_of(command->keys[i], partitions),
                               .target = moves_to(command)};
     const bool away = !kv_group_equal(parties.owner, parties.home);
     if (command->op == WIRE_OP_CREATE) {
@@ -230,11 +240,51 @@ bool wire_command_writes(const struct wire_command *command, uint32_t i, kv_grou
     return true; /* P10 */
 }
 
-/* The oracle and all partitions. */
-static kv_group_set all_groups(uint32_t partitions)
+void wire_command_name_homes(struct wire_command *command, const struct wire_homes *homes,
+                             uint32_t partitions)
 {
-    KV_ASSERT(partitions < KV_GROUPS_MAX);
-    return (kv_group_set){UINT64_MAX >> (KV_GROUPS_MAX - 1 - partitions)};
+    bool named = command->target.value > partitions;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        const uint32_t bucket = wire_bucket_of(command->keys[i]);
+        command->homes[i] = homes->of[bucket];
+        named = named || command->homes[i] != 1 + bucket % partitions ||
+                (i < command->owner_count && command->owners[i] > partitions);
+    }
+    command->home_count = named ? command->key_count : 0;
+}
+
+void wire_command_begin_passage(struct wire_command *command, enum wire_op op,
+                                struct wire_passage passage)
+{
+    wire_command_begin(command, op);
+    command->number =
+        (passage.bucket * KV_GROUPS_MAX + passage.from.value) * KV_GROUPS_MAX + passage.to.value;
+}
+
+struct wire_passage wire_command_passage(const struct wire_command *command)
+{
+    const uint64_t number = (uint64_t)command->number;
+    return (struct wire_passage){.bucket = number / KV_GROUPS_MAX / KV_GROUPS_MAX % KV_BUCKETS,
+                                 .from = {number / KV_GROUPS_MAX % KV_GROUPS_MAX},
+                                 .to = {number % KV_GROUPS_MAX}};
+}
+
+static kv_group_set passage_destinations(const struct wire_command *command)
+{
+    const struct wire_passage passage = wire_command_passage(command);
+    kv_group_set set = kv_group_set_of(passage.to);
+    if (command->op != WIRE_OP_COPY) {
+        set.bits |= kv_group_set_of(KV_GROUP_ORACLE).bits | kv_group_set_of(passage.from).bits;
+    }
+    return set;
+}
+
+static bool fits_passage(const struct wire_command *command, kv_group_set destinations)
+{
+    const int groups = command->op == WIRE_OP_HANDOVER ? 3 : command->op == WIRE_OP_BIRTH ? 2 : 1;
+    return wire_command_passage(command).to.value != 0 &&
+           destinations.bits == passage_destinations(command).bits &&
+           kv_group_set_count(destinations) == groups;
 }
 
 bool wire_command_goes_to_all(const struct wire_command *command)
@@ -247,7 +297,10 @@ kv_group_set wire_command_destinations(const struct wire_command *command, uint3
 {
     kv_group_set set = {0};
     if (wire_command_goes_to_all(command)) {
-        return all_groups(partitions);
+        return kv_group_set_up_to(partitions);
+    }
+    if (wire_op_is_passage(command->op)) {
+        return passage_destinations(command);
     }
     if (command->exec) {
         return kv_group_set_of(KV_GROUP_ORACLE);
@@ -294,9 +347,10 @@ static bool fits_alone(const struct wire_command *command, kv_group_set destinat
     return true;
 }
 
-static bool is_partition(kv_group_id group, uint32_t partitions)
+/* Who names homes knows that there may be more. Whether they are born is asked before it is ordered. */
+static bool is_partition(const struct wire_command *command, kv_group_id group, uint32_t partitions)
 {
-    return group.value >= 1 && group.value <= partitions;
+    return group.value >= 1 && (group.value <= partitions || command->home_count > 0);
 }
 
 /* A message without keys, or one by which the oracle is to run a command. `execution`: of a group in its own name. */
@@ -306,10 +360,14 @@ static bool fits_oracle(const struct wire_command *command, bool on_keys, kv_gro
     if (command->op == WIRE_OP_TICK) {
         return execution && kv_group_set_count(destinations) == 1;
     }
+    if (wire_op_is_passage(command->op)) {
+        return execution && fits_passage(command, destinations);
+    }
     const bool only_read = wire_op_reads_everything(command->op) || command->op == WIRE_OP_LOCKS ||
                            command->op == WIRE_OP_SESSIONS || command->op == WIRE_OP_USERS;
     const bool own = command->op == WIRE_OP_REVOKE || command->op == WIRE_OP_EXPIRE;
-    return destinations.bits == kv_group_set_of(KV_GROUP_ORACLE).bits && !execution &&
+    return destinations.bits == kv_group_set_of(KV_GROUP_ORACLE).bits &&
+           (!execution || command->op == WIRE_OP_DIRECTORY) &&
            (command->exec ? on_keys && !own : !only_read);
 }
 
@@ -320,12 +378,14 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
     const bool on_keys = wire_op_is_access(command->op) || wire_op_is_per_key(command->op) ||
                          wire_op_is_lock(command->op);
     const bool expires = command->op == WIRE_OP_EXPIRE;
-    if ((command->target.value != 0 && !is_partition(command->target, partitions)) ||
+    if ((command->target.value != 0 && !is_partition(command, command->target, partitions)) ||
         (command->op == WIRE_OP_GET && command->number != 0)) {
         return false;
     }
     if (wire_command_goes_to_all(command)) {
-        return destinations.bits == all_groups(partitions).bits &&
+        /* All that there were at some time: the oracle judges whether there are more [B9]. */
+        return (destinations.bits & (destinations.bits + 1)) == 0 &&
+               destinations.bits >= kv_group_set_up_to(partitions).bits &&
                execution == (command->op == WIRE_OP_SESSION_END);
     }
     if (!on_keys || command->exec) {
@@ -335,7 +395,7 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
         return false; /* nobody but a group itself */
     }
     for (uint32_t i = 0; i < command->owner_count; i++) {
-        if (!is_partition((kv_group_id){command->owners[i]}, partitions)) {
+        if (!is_partition(command, (kv_group_id){command->owners[i]}, partitions)) {
             return false;
         }
     }
@@ -364,4 +424,14 @@ kv_group_id wire_command_replier(const struct wire_command *command, kv_group_se
         return command->target;
     }
     return wire_command_owner(command, 0, destinations);
+}
+
+void wire_command_begin_directory(struct wire_command *command, const struct wire_directory *next,
+                                  struct kv_buffer *room)
+{
+    kv_buffer_clear(room);
+    wire_directory_encode(next, room);
+    wire_command_begin(command, WIRE_OP_DIRECTORY);
+    command->keys[command->key_count++] = kv_slice_of_text("wanted");
+    command->values[command->value_count++] = kv_buffer_slice(room);
 }

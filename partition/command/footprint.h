@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* footprint: which groups a command goes to, and what each of them has to do with each of its keys. Pure functions of the
- * command and the number of partitions, the same at clients, oracle and partitions. Rules: docs/protocol/placement.md.
+ * command and the number of partitions that the store was founded with, the same at clients, oracle and partitions. Rules: docs/protocol/placement.md.
  *
  * A key has an owner (the partition that the command believes it to be in), a home (by the bucket map), perhaps a target
  * (where the command brings it), and the oracle, which knows the keys that are away from home. Home is the authority on
@@ -8,6 +8,7 @@
 #ifndef KV_COMMAND_FOOTPRINT_H
 #define KV_COMMAND_FOOTPRINT_H
 
+#include "multicast/wire/directory.h"
 #include "partition/command/command.h"
 
 /* What a group is to a key of a command: bits. */
@@ -93,5 +94,43 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
 /* The one group that has the whole answer: the oracle if it is a destination (it is where the client's request went), else
  * the one that executes for others, else the owner of the first key. */
 kv_group_id wire_command_replier(const struct wire_command *command, kv_group_set destinations);
+
+/* [elastic.md, B1] Let a command whose keys, owners and target are set name these homes, unless a store that never changed would take it. */
+void wire_command_name_homes(struct wire_command *command, const struct wire_homes *homes,
+                             uint32_t partitions);
+
+/* Whether a command of so many bytes has room for owners and homes. */
+static inline bool wire_command_has_room(const struct wire_command *command, size_t size)
+{
+    return size + 2 * command->key_count + WIRE_BODY_FIXED_BYTES_MAX <= KV_BODY_BYTES_MAX;
+}
+
+/* What HANDOVER, COPY and BIRTH are about; it is their `number`. Of a BIRTH: `to` alone. */
+struct wire_passage {
+    uint32_t bucket;
+    kv_group_id from, to;
+};
+
+static inline bool wire_op_is_passage(enum wire_op op)
+{
+    return wire_op_is_in(op, WIRE_OP_BIT(HANDOVER) | WIRE_OP_BIT(COPY) | WIRE_OP_BIT(BIRTH));
+}
+
+void wire_command_begin_passage(struct wire_command *command, enum wire_op op,
+                                struct wire_passage passage);
+struct wire_passage wire_command_passage(const struct wire_command *command);
+
+/* Whether only a group itself may send it. */
+static inline bool wire_command_is_own(const struct wire_command *command)
+{
+    return wire_op_is_in(command->op, WIRE_OP_BIT(TICK) | WIRE_OP_BIT(EXPIRE) |
+                                          WIRE_OP_BIT(REVOKE) | WIRE_OP_BIT(SESSION_END)) ||
+           wire_op_is_passage(command->op) ||
+           (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN);
+}
+
+/* A DIRECTORY command; it borrows from `room`, which is cleared first. */
+void wire_command_begin_directory(struct wire_command *command, const struct wire_directory *next,
+                                  struct kv_buffer *room);
 
 #endif

@@ -45,9 +45,13 @@ enum wire_user_role wire_command_needs(const struct wire_command *command)
     case WIRE_OP_USER:
     case WIRE_OP_USERS:
     case WIRE_OP_MARK:
+    case WIRE_OP_DIRECTORY:
         return WIRE_USER_ADMIN;
     case WIRE_OP_REVOKE:
     case WIRE_OP_TICK:
+    case WIRE_OP_HANDOVER:
+    case WIRE_OP_COPY:
+    case WIRE_OP_BIRTH:
     case WIRE_OP_EXPIRE:
     case WIRE_OP_SESSION_END:
         break;

@@ -29,7 +29,7 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     TAILQ_INIT(&engine->reads);
     TAILQ_INIT(&engine->scans);
     TAILQ_INIT(&engine->gated);
-    engine->gate.at = KV_INSTANT_NEVER;
+    engine->gate.at = engine->fences.at = engine->errands.at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->ready);
     TAILQ_INIT(&engine->jobs.wanting);
     engine_sessions_init(&engine->sessions, sessions_max == 0 ? KV_SESSIONS_MAX : sessions_max);
@@ -102,14 +102,18 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     engine_run_ready(engine);
     engine_maybe_dispatch(engine);
     engine_maybe_time(engine);
+    engine_fences_decide(engine);
+    engine_maybe_drive(engine, event->directory);
     engine_effects_settle(effects);
     engine->effects = NULL;
 }
 
 kv_instant engine_deadline(const struct engine *engine)
 {
-    return kv_instant_min(kv_instant_min(engine->wake, engine->dispatch_at),
-                          kv_instant_min(engine->gate.at, engine->time_at));
+    const kv_instant elastic = kv_instant_min(engine->fences.at, engine->errands.at);
+    return kv_instant_min(
+        kv_instant_min(kv_instant_min(engine->wake, engine->dispatch_at), elastic),
+        kv_instant_min(engine->gate.at, engine->time_at));
 }
 
 uint64_t engine_digest(const struct engine *engine)

@@ -81,6 +81,7 @@ struct engine_event {
     bool leads; /* this member leads its group; for every kind */
     uint32_t
         jobs_max; /* computations that may be out, for every kind; 0: they are done inside of the step. May change at any time */
+    const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
     struct wire_entry *entry;
     kv_timestamp timestamp; /* DELIVER: final */
     uint64_t position;      /* DELIVER: in the group's delivered sequence; 0: nobody will watch */
@@ -215,6 +216,12 @@ uint32_t engine_unfinished(const struct engine *engine);
 /* Messages that are remembered, finished or not; votes that came early included. */
 uint32_t engine_runs(const struct engine *engine);
 
+/* How long buckets have waited for their hand-over while this member led; the median is that of the last ones. */
+struct engine_pauses {
+    uint64_t count, median_us, longest_us;
+};
+struct engine_pauses engine_pauses(const struct engine *engine);
+
 uint64_t engine_keys(const struct engine *engine);
 uint64_t engine_sessions(const struct engine *engine);
 
@@ -255,6 +262,10 @@ void engine_cut_end(struct engine *engine, bool taken);
  * cut had not executed, so the state is not that of a cut; nothing changed. */
 KV_MUST_CHECK enum status engine_begin_anew(struct engine *engine, kv_timestamp cut,
                                             kv_timestamp anew);
+
+/* The same for a state that is of no cut: the commands that wait are shown to `tell`, and dropped. Returns how many. */
+uint32_t engine_abandon(struct engine *engine, kv_timestamp anew,
+                        void (*tell)(void *context, kv_slice body), void *context);
 
 /* OK, or the damage that a store has met (store.h): then the effects and answers of the last call are void, and so is the state.
  * Ask behind each step, read and admission. */

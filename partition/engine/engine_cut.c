@@ -76,6 +76,20 @@ static void engine_forget_all(struct engine *engine, struct engine_run_list *lis
     }
 }
 
+static void engine_forget_clients(struct engine *engine, kv_timestamp anew)
+{
+    KV_ASSERT(TAILQ_EMPTY(&engine->reads) && TAILQ_EMPTY(&engine->scans));
+    engine_forget_all(engine, &engine->waiting);
+    engine_forget_all(engine, &engine->held);
+    engine_forget_all(engine, &engine->done);
+    engine_forget_all(engine, &engine->expected);
+    engine_sessions_clear(&engine->sessions);
+    engine->sessions.floor.registered = anew;
+    engine->machine.ops->renew(engine->machine.state);
+    engine->cursor = anew;
+    engine->level.epoch = (kv_epoch){0};
+}
+
 enum status engine_begin_anew(struct engine *engine, kv_timestamp cut, kv_timestamp anew)
 {
     struct engine_run *run;
@@ -90,15 +104,20 @@ enum status engine_begin_anew(struct engine *engine, kv_timestamp cut, kv_timest
     if (kv_timestamp_compare(engine->cursor, cut) < 0) {
         return STATUS_CORRUPT; /* it was saved before the cut */
     }
-    KV_ASSERT(TAILQ_EMPTY(&engine->reads) && TAILQ_EMPTY(&engine->scans));
-    engine_forget_all(engine, &engine->waiting);
-    engine_forget_all(engine, &engine->held);
-    engine_forget_all(engine, &engine->done);
-    engine_forget_all(engine, &engine->expected);
-    engine_sessions_clear(&engine->sessions);
-    engine->sessions.floor.registered = anew;
-    engine->machine.ops->renew(engine->machine.state);
-    engine->cursor = anew;
-    engine->level.epoch = (kv_epoch){0};
+    engine_forget_clients(engine, anew);
     return STATUS_OK;
+}
+
+uint32_t engine_abandon(struct engine *engine, kv_timestamp anew,
+                        void (*tell)(void *context, kv_slice body), void *context)
+{
+    const struct engine_run *run;
+    uint32_t count = 0;
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        tell(context, run->body);
+        count++;
+    }
+    engine_forget_clients(engine, anew);
+    return count;
 }

@@ -194,6 +194,17 @@ static void engine_deliver_level(struct engine *engine, kv_slice body)
     }
 }
 
+static void engine_deliver_elastic(struct engine *engine, kv_message_id id)
+{
+    const struct machine_elastic *elastic = &engine->footprint.elastic;
+    if (elastic->bears && kv_session_is_none(engine->sessions.floor)) {
+        engine->sessions.floor.registered = engine->cursor;
+    }
+    if (elastic->receipt.value != 0 && engine->leads) {
+        engine_send_ack(engine, id, elastic->receipt, KV_NODE_NONE);
+    }
+}
+
 void engine_on_deliver(struct engine *engine, const struct engine_event *event)
 {
     struct wire_entry *entry = event->entry;
@@ -227,6 +238,7 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
                                             .time_us = engine->clock.now_us};
     if (engine_open(engine, wire_entry_body(entry), &context)) {
         const kv_session_id ends = engine->footprint.ends;
+        engine_deliver_elastic(engine, entry->id);
         if (engine->footprint.passes_us > 0) {
             engine_deliver_time(engine, timestamp);
         }

@@ -25,13 +25,35 @@ void engine_answer_verdict(struct engine *engine, enum wire_verdict verdict)
     engine_answer_encode(engine);
 }
 
+static kv_timestamp engine_arrived(const struct engine *engine)
+{
+    const struct engine_run *run;
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        if (run->brings) {
+            return (kv_timestamp){{run->timestamp.clock.value - 1}, {KV_GROUPS_MAX - 1}};
+        }
+    }
+    return engine->cursor;
+}
+
 bool engine_open(struct engine *engine, kv_slice body, const struct machine_context *context)
 {
     engine->opened = NULL;
     if (engine->jobs.computed != NULL) {
         engine_job_drop_computed(engine);
     }
-    return engine->machine.ops->open(engine->machine.state, context, body, &engine->footprint);
+    struct machine_context told = *context;
+    told.level = engine->level.number;
+    told.arrived = engine->cursor;
+    engine->footprint.elastic = (struct machine_elastic){0};
+    const bool opened =
+        engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);
+    if (engine->bringing_count == 0 || !opened || !context->read || !engine->footprint.everything) {
+        return opened;
+    }
+    told.arrived = engine_arrived(engine); /* a walk that no other read should pay for */
+    return engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);
 }
 
 enum machine_outcome engine_execute(struct engine *engine, const struct machine_vote *votes,

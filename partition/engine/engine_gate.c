@@ -94,6 +94,7 @@ void engine_gate_open(struct engine *engine)
             engine_queue_ready(engine, run);
         } else {
             engine_lock_on_gate(engine, run);
+            engine_fence_advance(engine, run);
         }
     }
     engine->gate = (struct engine_gate){.at = KV_INSTANT_NEVER};

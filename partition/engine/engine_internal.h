@@ -12,6 +12,8 @@
 
 #include "partition/engine/engine_effects.h"
 #include "multicast/base/round_trip.h"
+#include "partition/engine/engine_errand.h"
+#include "partition/engine/engine_fence.h"
 #include "partition/engine/engine_forecast.h"
 #include "partition/engine/engine_signal.h"
 #include "partition/engine/engine_gate.h"
@@ -102,7 +104,8 @@ struct engine_run {
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
     bool inside_waits; /* it has a token, and not its turn inside */
-    bool releases, mere;
+    bool releases, mere, brings;
+    struct engine_fenced fenced;
     enum engine_open open; /* as what it is counted (engine_gate.h) */
     uint64_t job;          /* WORKING: its number */
     uint64_t time_us;      /* at its delivery */
@@ -144,9 +147,11 @@ struct engine {
     struct engine_run_list ready; /* all places granted: their turn has come */
     struct engine_queue *queues;  /* uthash, by key */
     struct engine_jobs jobs;
+    struct engine_fences fences;
+    struct engine_errands errands;
     struct engine_forecasts forecasts;
     struct kv_round_trip round_trip; /* from a vote to its acknowledgement */
-    uint32_t run_count, waiting_count, expected_count, gated_count;
+    uint32_t run_count, bringing_count, waiting_count, expected_count, gated_count;
     uint32_t open[ENGINE_OPENS];     /* of `waiting`; of NOTHING it says nothing */
     const struct engine_run *opened; /* whose command the machine has open; NULL: another's */
 

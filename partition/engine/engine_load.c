@@ -170,16 +170,14 @@ struct saved_vote {
     kv_slice payload;
 };
 
-static bool engine_load_vote(const struct engine *engine, struct state_reader *reader,
-                             struct saved_vote *ret)
+static bool engine_load_vote(struct state_reader *reader, struct saved_vote *ret)
 {
     ret->group.value = state_read_u16(reader);
     ret->flags = state_read_u8(reader);
     ret->verdict = state_read_u8(reader);
     ret->payload = engine_load_bytes(reader);
     return !reader->failed && ret->group.value < KV_GROUPS_MAX &&
-           !kv_group_equal(ret->group, engine->group) && ret->flags <= ENGINE_SAVED_VOTE_FLAGS &&
-           ret->payload.size < KV_BODY_BYTES_MAX &&
+           ret->flags <= ENGINE_SAVED_VOTE_FLAGS && ret->payload.size < KV_BODY_BYTES_MAX &&
            ((ret->flags & ENGINE_SAVED_PRESENT) != 0 || ret->flags == 0);
 }
 
@@ -189,7 +187,7 @@ static bool engine_load_votes(const struct engine *engine, struct engine_run *ru
     struct saved_vote vote;
     const uint8_t signals = state_read_u8(reader);
     for (uint32_t i = 0; i < signals; i++) {
-        if (!engine_load_vote(engine, reader, &vote) || engine_signal_of(run, vote.group) != NULL) {
+        if (!engine_load_vote(reader, &vote) || engine_signal_of(run, vote.group) != NULL) {
             return false;
         }
         struct engine_signal *signal = engine_signal_add(run, vote.group);
@@ -206,7 +204,8 @@ static bool engine_load_votes(const struct engine *engine, struct engine_run *ru
         run->owed = kv_alloc_zero(owed_count, sizeof(*run->owed));
     }
     for (uint32_t i = 0; i < owed_count; i++) {
-        if (!engine_load_vote(engine, reader, &vote) || engine_owed_of(run, vote.group) != NULL) {
+        if (!engine_load_vote(reader, &vote) || kv_group_equal(vote.group, engine->group) ||
+            engine_owed_of(run, vote.group) != NULL) {
             return false;
         }
         struct engine_owed *owed = &run->owed[run->owed_count++];

@@ -76,15 +76,6 @@ static void engine_inside_add(struct engine_run *run, struct engine_lock *lock, 
     TAILQ_INSERT_TAIL(&lock->inside, inside, link);
 }
 
-static void engine_unblock(struct engine *engine, struct engine_run *run)
-{
-    KV_ASSERT(run->blocked > 0);
-    run->blocked--;
-    if (run->blocked == 0) {
-        engine_queue_ready(engine, run);
-    }
-}
-
 /* ---- Places ---- */
 
 static void engine_inside_enter(struct engine *engine, struct engine_run *run)
@@ -109,7 +100,7 @@ static void engine_inside_enter(struct engine *engine, struct engine_run *run)
     if (lock != NULL) {
         engine_lock_advance(engine, lock);
     }
-    engine_unblock(engine, run);
+    engine_queue_unblock(engine, run);
 }
 
 /* A place in front of another one, of a command that holds or will hold, in a mode that excludes it. */
@@ -207,7 +198,7 @@ static void engine_lock_end(struct engine *engine, struct engine_lock *lock)
         if (run->refusal == WIRE_VERDICT_OK) {
             run->refusal = WIRE_VERDICT_LOCK_LOST;
         }
-        engine_unblock(engine, run);
+        engine_queue_unblock(engine, run);
     }
     kv_free(lock);
 }
@@ -247,7 +238,7 @@ void engine_lock_advance(struct engine *engine, struct engine_lock *lock)
     lock->advancing = false;
     if (first != NULL && first->run->inside_waits) {
         first->run->inside_waits = false;
-        engine_unblock(engine, first->run);
+        engine_queue_unblock(engine, first->run);
     }
 }
 

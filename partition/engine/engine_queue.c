@@ -31,13 +31,22 @@ bool engine_queue_is_free(const struct engine *engine)
             return false;
         }
     }
-    return true;
+    return LIST_EMPTY(&engine->fences.all) || engine_fence_is_free(engine);
 }
 
 void engine_queue_ready(struct engine *engine, struct engine_run *run)
 {
     run->is_ready = true;
     TAILQ_INSERT_TAIL(&engine->ready, run, ready);
+}
+
+void engine_queue_unblock(struct engine *engine, struct engine_run *run)
+{
+    KV_ASSERT(run->blocked > 0);
+    run->blocked--;
+    if (run->blocked == 0) {
+        engine_queue_ready(engine, run);
+    }
 }
 
 static void engine_queue_grant(struct engine *engine, struct engine_place *place)
@@ -120,10 +129,11 @@ void engine_queue_enter(struct engine *engine, struct engine_run *run)
     if (engine->gate.closed && !run->local) {
         engine_gate_enter(engine, run);
     }
-    run->blocked--;
-    if (run->blocked == 0) {
-        engine_queue_ready(engine, run);
-    }
+    run->brings = footprint->elastic.brings;
+    engine->bringing_count += run->brings;
+    engine_fence_enter(engine, run);
+    engine_queue_unblock(engine, run);
+    engine_fence_advance(engine, run);
 }
 
 /* A reader that leaves others in front or readers behind it changes nobody's turn. */
@@ -142,6 +152,9 @@ void engine_queue_leave(struct engine *engine, struct engine_run *run)
     if (run->gated) {
         engine_gate_leave(engine, run);
     }
+    engine->bringing_count -= run->brings;
+    run->brings = false;
+    engine_fence_leave(engine, run);
     engine_lock_leave(engine, run);
     for (uint32_t i = 0; i < run->place_count; i++) {
         struct engine_queue *queue = run->places[i].queue;

@@ -34,6 +34,9 @@ void engine_queue_enter(struct engine *engine, struct engine_run *run);
 /* The run's turn has come. */
 void engine_queue_ready(struct engine *engine, struct engine_run *run);
 
+/* It waits for one thing less. */
+void engine_queue_unblock(struct engine *engine, struct engine_run *run);
+
 /* All places of a run; whose turn comes by that is put into `ready`. */
 void engine_queue_leave(struct engine *engine, struct engine_run *run);
 

@@ -110,8 +110,7 @@ void engine_send_request(struct engine *engine, kv_message_id id, kv_group_id gr
         ->as.signal_request.id = id;
 }
 
-static void engine_send_ack(struct engine *engine, kv_message_id id, kv_group_id group,
-                            kv_node_id to)
+void engine_send_ack(struct engine *engine, kv_message_id id, kv_group_id group, kv_node_id to)
 {
     engine_signal_send(engine, WIRE_MESSAGE_SIGNAL_ACK, group, kv_node_equal(to, KV_NODE_NONE), to)
         ->as.signal_ack.id = id;
@@ -124,7 +123,10 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
     KV_ASSERT(owed != NULL && !owed->ready); /* E7 */
     owed->ready = true;
     owed->verdict = (uint8_t)verdict;
-    if (payload) {
+    if (payload && run->fenced.fence != NULL && kv_group_set_has(run->tells, group)) {
+        const struct kv_buffer *decided = &engine_signal_of(run, engine->group)->payload;
+        kv_buffer_append(&owed->payload, decided->data, decided->size);
+    } else if (payload) {
         engine->machine.ops->payload(engine->machine.state, group, &owed->payload);
         KV_ASSERT(owed->payload.size < KV_BODY_BYTES_MAX);
     }
@@ -238,6 +240,9 @@ static void engine_on_acknowledged(struct engine *engine, kv_message_id id, kv_g
 {
     struct engine_run *run = engine_run_find(engine, id);
     struct engine_owed *owed = run == NULL ? NULL : engine_owed_of(run, group);
+    if (run == NULL && kv_message_id_is_own(id)) {
+        engine_on_receipt(engine, id.sequence);
+    }
     if (owed == NULL || !owed->ready || owed->acknowledged) {
         return; /* a member that is behind hears it before it has voted: it will ask */
     }
@@ -266,6 +271,11 @@ void engine_send_forward(struct engine *engine, const struct machine_dispatch *d
 static void engine_on_forward(struct engine *engine, const struct wire_message *message)
 {
     const struct wire_forward *forward = &message->as.forward;
+    if (kv_session_is_none(forward->id.session)) {
+        engine_on_errand(engine, &(struct machine_errand){forward->id.sequence, forward->body,
+                                                          forward->destinations});
+        return;
+    }
     if (!engine->leads || !kv_message_id_is_own(forward->id) ||
         !kv_group_set_has(forward->destinations, engine->group) ||
         kv_group_set_count(forward->destinations) < 2 ||
@@ -303,7 +313,9 @@ void engine_on_remote(struct engine *engine, const struct wire_entry *entry)
     const kv_slice body = wire_entry_body(entry);
     struct engine_run *run = engine_signal_run(engine, entry->id, entry->timestamp, true);
     struct engine_signal *signal = run == NULL ? NULL : engine_signal_slot(run, entry->source);
-    if (engine->leads && entry->kind == WIRE_ENTRY_REMOTE) { /* of a RESOLVING, DONE says it */
+    const bool decision = kv_group_equal(entry->source, engine->group);
+    if (engine->leads && !decision &&
+        entry->kind == WIRE_ENTRY_REMOTE) { /* of a RESOLVING, DONE says it */
         engine_send_ack(engine, entry->id, entry->source, KV_NODE_NONE);
     }
     if (signal == NULL || body.size == 0) {
@@ -311,6 +323,7 @@ void engine_on_remote(struct engine *engine, const struct wire_entry *entry)
     }
     engine_signal_take(signal, body.data[0], kv_slice_of(body.data + 1, body.size - 1));
     signal->logged = true;
+    engine_fence_advance(engine, run);
     if (run->state == ENGINE_RUN_FINISHED) {
         engine_run_maybe_forget(engine, run);
     } else {

@@ -25,6 +25,7 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
 
 void engine_send_signal(struct engine *engine, struct engine_run *run, struct engine_owed *owed,
                         bool everyone, kv_node_id to);
+void engine_send_ack(struct engine *engine, kv_message_id id, kv_group_id group, kv_node_id to);
 void engine_send_request(struct engine *engine, kv_message_id id, kv_group_id group);
 
 /* Have the oracle's leader order it. */

@@ -43,7 +43,7 @@ static bool engine_retry_signals(struct engine *engine, struct engine_run *run)
     bool open = false;
     for (uint32_t i = 0; i < run->signal_count; i++) {
         struct engine_signal *signal = &run->signals[i];
-        if (signal->logged) {
+        if (signal->logged || kv_group_equal(signal->group, engine->group)) {
             continue;
         }
         open = true;

@@ -15,6 +15,7 @@
 #ifndef KV_ENGINE_MACHINE_H
 #define KV_ENGINE_MACHINE_H
 
+#include "multicast/wire/directory.h"
 #include "partition/command/command.h"
 #include "partition/store/store.h"
 
@@ -33,6 +34,8 @@ struct machine_context {
     uint64_t
         position; /* in the group's delivered sequence; 0: not known, of what was loaded unfinished */
     uint64_t time_us; /* ordered time at its delivery: the same at every member [locks.md, K4] */
+    uint16_t level;   /* the member's, of now: nothing that is replicated may depend on it */
+    kv_timestamp arrived; /* of a read: all rows that messages up to this one bring are here */
     bool read; /* it is not a message: it runs here, on the state as it is, and changes nothing */
 };
 
@@ -42,11 +45,25 @@ struct machine_variable {
     bool write;   /* alone in its queue; readers share it */
 };
 
+/* What a command has to do with buckets and new groups [elastic.md]. Zero, unless `open` sets it. */
+struct machine_elastic {
+    bool
+        fences; /* it takes all keys of `bucket`, and its vote is what `decide` gives at a leader, through the log [B3, B4] */
+    bool brings; /* rows may come here by it [B10] */
+    bool bears;  /* it is this group's birth: clients of before are unknown here [B8] */
+    uint16_t bucket;
+    kv_group_id receipt; /* is told of its delivery [F2]; 0: nobody */
+};
+
+/* A variable of this size stands for a bucket, or for the births of groups. */
+#define MACHINE_ELASTIC_VARIABLE_BYTES (KV_KEY_BYTES_MAX + 2)
+
 /* What a command touches, and whose votes it needs. */
 struct machine_footprint {
     uint32_t count; /* a variable that comes twice comes in the same mode */
     struct machine_variable
-        variables[KV_COMMAND_KEYS_MAX + 1]; /* the keys, and a lock's or a session's own */
+        variables[KV_COMMAND_KEYS_MAX +
+                  2]; /* the keys, a lock's or a session's own, and that of births */
     bool
         cuts; /* a mark: the state between what stands before it and what behind is wanted (engine_cut) */
     bool everything; /* a read of a range: it waits for whatever was delivered before it */
@@ -62,6 +79,7 @@ struct machine_footprint {
         ends; /* no message of this client runs any more that is delivered behind; {0}: none */
     uint64_t passes_us; /* so much time has passed at this group, since `since` was delivered */
     kv_timestamp since;
+    struct machine_elastic elastic;
     bool computes; /* `take` is to be asked; set by every open of a machine that has that slot */
     kv_group_set awaits;  /* groups whose votes are needed to execute */
     kv_group_set tells;   /* groups that get this group's vote at its turn */
@@ -95,6 +113,14 @@ struct machine_dispatch {
     kv_group_set destinations;
     uint64_t floor; /* of the message that asked for it */
     kv_slice body;  /* borrows until the machine's next change */
+};
+
+/* What a leader does of its own accord, to bring about what the directory wants. It may be lost or come twice. [elastic.md, B12] */
+struct machine_errand {
+    uint64_t number; /* given to the machine; the `sequence` of its id, wherever it is ordered */
+    kv_slice body;   /* empty: there is none; borrows until the next one */
+    kv_group_set
+        destinations; /* the lowest orders it first; none: it is a hint for the oracle's leader */
 };
 
 /* Changes that somebody wants to see. Everything delivered at positions from `first` to `last` has executed since this machine was
@@ -166,6 +192,19 @@ struct machine_ops {
     /* Whether it wants to be told how time passes; if so, and `us` is not 0, a command to this group alone that says that `us` have
      * passed, since a moment at which this member had been given what is up to `since`. NULL: it never does. */
     bool (*tick)(void *state, uint64_t us, kv_timestamp since, struct machine_dispatch *ret);
+    /* The next four are a leader's alone, change nothing that is replicated, and may be NULL. */
+
+    /* The vote on a command that fences, with its payload. Nothing in front of it touches the bucket. */
+    enum wire_verdict (*decide)(void *state, struct kv_buffer *ret);
+
+    /* Behind each step: perhaps an errand. Returns when it wants to be asked again at the latest. `directory` NULL: the lead is over. */
+    kv_instant (*drive)(void *state, const struct wire_directory *directory, kv_instant now,
+                        struct machine_errand *ret);
+
+    /* The errand of this number has been delivered at another group; a hint of another group has come. */
+    void (*receipt)(void *state, uint64_t number);
+    void (*hear)(void *state, kv_slice hint);
+
     /* Digest of the whole content; equal for equal contents however they came about; O(1). */
     uint64_t (*digest)(const void *state);
     /* Number of keys, for status. */

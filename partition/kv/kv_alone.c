@@ -37,7 +37,10 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
     placement_tally_begin(tally, command);
     for (uint32_t i = 0; i < command->key_count; i++) {
         struct kv_state state;
-        if (kv_presence_of(machine, command->keys[i], &state) == KV_ELSEWHERE) {
+        if (kv_is_false_home(machine, i, &tally->keys[i].hint)) {
+            tally->verdict = WIRE_VERDICT_STALE;
+            tally->keys[i].has_hint = true;
+        } else if (kv_presence_of(machine, command->keys[i], &state) == KV_ELSEWHERE) {
             tally->verdict = WIRE_VERDICT_STALE;
             tally->keys[i].has_hint = true;
             tally->keys[i].hint = kv_place_of(machine, command->keys[i]);
@@ -70,6 +73,11 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
 static void alone_delete(struct kv_machine *machine, struct wire_answer *ret)
 {
     const kv_slice key = machine->command.keys[0];
+    if (kv_is_false_home(machine, 0, &ret->places[0])) {
+        ret->verdict = WIRE_VERDICT_STALE;
+        ret->place_count = 1;
+        return;
+    }
     if (kv_is_hidden(machine, key)) {
         wire_answer_begin(ret, WIRE_VERDICT_NOT_FOUND);
         return;

@@ -210,6 +210,8 @@ bool kv_bond_is_end(const struct kv_map_row *row)
     const kv_slice name = row->key;
     const bool has_key = row->value.size >= 1 && row->value.size <= KV_KEY_BYTES_MAX;
     switch (name.size == 0 ? 0 : name.data[0]) {
+    case KV_COPY_KIND:
+        return name.size == KV_COPY_NAME_BYTES;
     case KIND_ALIVE:
         return name.size == 1 + TIMESTAMP_BYTES && row->value.size == 0 &&
                session_in(name).group.value < KV_GROUPS_MAX;

@@ -27,6 +27,9 @@ struct kv_bond {
 
 #define KV_BOND_NONE ((struct kv_bond){.until_us = 0})
 
+/* `ends` has the copies of rows that go ahead of their bucket, too (kv_handover.c). */
+enum { KV_COPY_KIND = 'C', KV_COPY_NAME_BYTES = 19 };
+
 struct kv_bonds {
     struct store *of_keys;
     struct store *ends;

@@ -58,6 +58,7 @@ static void let_go(struct kv_machine *machine, kv_slice key)
 {
     (void)store_remove(machine->rows, key);
     kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
+    kv_note_left(machine, key, machine->command.target);
     kv_moved_put(&machine->moved, key, machine->command.target, machine->context.timestamp);
 }
 
@@ -344,8 +345,8 @@ static void execute_access(struct kv_machine *machine, struct wire_answer *ret)
     placement_answer_rows(tally, ret);
 }
 
-void kv_execute(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count,
-                struct wire_answer *ret)
+void kv_execute_shared(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count,
+                       struct wire_answer *ret)
 {
     const struct wire_command *command = &machine->command;
     if (command->policy == WIRE_POLICY_BORROW && !is_target(machine)) {

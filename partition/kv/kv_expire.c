@@ -142,6 +142,11 @@ static void add(struct kv_machine *machine, const struct kv_due *due, uint64_t h
         command->owner_count = 1;
         command->owners[0] = (uint8_t)machine->group.value;
     }
+    /* A partition hears of a hand-over between two others by the directory alone. */
+    const bool told = away && machine->drive.moves > 0 &&
+                      machine->drive.homes.of[wire_bucket_of(due->key)] != machine->group.value;
+    wire_command_name_homes(command, told ? &machine->drive.homes : &machine->homes,
+                            machine->partitions);
     expire->number = ++expires->numbered;
     expire->key_hash = hash;
     expire->version = due->version;

@@ -13,6 +13,7 @@
 #include "partition/kv/kv_arena.h"
 #include "partition/kv/kv_bonds.h"
 #include "partition/kv/kv_changes.h"
+#include "partition/kv/kv_elastic.h"
 #include "partition/kv/kv_expire.h"
 #include "partition/kv/kv_machine.h"
 #include "partition/store/store.h"
@@ -62,7 +63,15 @@ struct kv_machine {
     struct kv_bonds bonds;
     struct kv_expires expires; /* what this member wants as a leader; not part of the state */
     kv_group_id group;
-    uint32_t partitions;
+    uint32_t partitions; /* that the store was founded with */
+    struct wire_homes
+        homes; /* true of which buckets are this partition's; of the others, whom to ask next */
+    uint64_t homes_digest; /* 0: those of the founding */
+    struct kv_left left;
+    struct kv_drive drive;
+    uint32_t copy_rows; /* that make a COPY full */
+    uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
+    struct kv_buffer report; /* of the HANDOVER that is open, for the oracle */
 
     struct machine_context context; /* of the command that is open */
     struct wire_command command;
@@ -126,8 +135,8 @@ void kv_vote_payload(struct kv_machine *machine, kv_group_id to, struct kv_buffe
 
 /* ---- kv_execute.c ---- */
 
-void kv_execute(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count,
-                struct wire_answer *ret);
+void kv_execute_shared(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count,
+                       struct wire_answer *ret);
 
 /* What the one who executed for others tells `to`. */
 void kv_execute_report(struct kv_machine *machine, kv_group_id to, struct kv_buffer *ret);
@@ -168,8 +177,14 @@ struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key);
 
 bool kv_has_stub(const struct kv_machine *machine, kv_slice key);
 void kv_set_stub(struct kv_machine *machine, kv_slice key, kv_group_id group);
+void kv_put_stub(struct kv_machine *machine, kv_slice key,
+                 kv_group_id group); /* of one that was there before */
+void kv_note_left(struct kv_machine *machine, kv_slice key, kv_group_id to);
 void kv_drop_stub(struct kv_machine *machine, kv_slice key);
 kv_group_id kv_home_of(const struct kv_machine *machine, kv_slice key);
+
+/* [B1] Whether the command that is open relies on this partition as the home of key i, and it is not; then *ret is the hint. */
+bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret);
 
 /* ---- kv_lives.c ---- */
 

@@ -20,6 +20,9 @@ static void add_variable(struct kv_machine *machine, kv_timestamp session, bool 
     footprint->variables[footprint->count++] = (struct machine_variable){
         .key = kv_slice_of(machine->session_variable, sizeof(machine->session_variable)),
         .write = write};
+    if (machine->group.value > machine->partitions) {
+        placement_take_births(false, footprint); /* which brings the sessions of before */
+    }
 }
 
 /* Ordered time at which it has lasted for `us`, at the least. */

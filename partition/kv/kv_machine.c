@@ -41,8 +41,7 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         return opens_read(machine, ret);
     }
     const bool ticks = command->op == WIRE_OP_TICK;
-    const bool own = ticks || command->op == WIRE_OP_EXPIRE || command->op == WIRE_OP_REVOKE ||
-                     command->op == WIRE_OP_SESSION_END;
+    const bool own = wire_command_is_own(command);
     if (kv_session_is_none(context->id.session) != ticks ||
         kv_message_id_is_own(context->id) != own) {
         return false; /* a registration goes to the oracle; and nobody else says so */
@@ -51,6 +50,12 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         !wire_command_fits(command, context->destinations, kv_message_id_is_execution(context->id),
                            machine->partitions)) {
         return false;
+    }
+    if (wire_op_is_passage(command->op)) {
+        machine->keeps = true;
+        kv_buffer_clear(&machine->report);
+        placement_passage(command, context, machine->bucket_variable, ret);
+        return true;
     }
     placement_footprint(command, context, machine->partitions, ret);
     kv_lives_open(machine, ret);
@@ -61,7 +66,9 @@ static enum wire_verdict kv_machine_vote(void *state)
 {
     struct kv_machine *machine = state;
     const enum wire_op op = machine->command.op;
-    return op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE ? WIRE_VERDICT_OK : kv_vote(machine);
+    return op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE || wire_op_is_passage(op)
+               ? WIRE_VERDICT_OK
+               : kv_vote(machine);
 }
 
 static void kv_machine_payload(void *state, kv_group_id to, struct kv_buffer *ret)
@@ -70,10 +77,21 @@ static void kv_machine_payload(void *state, kv_group_id to, struct kv_buffer *re
     const bool executes = machine->command.policy == WIRE_POLICY_BORROW &&
                           kv_group_equal(machine->command.target, machine->group) &&
                           !kv_group_equal(to, machine->group);
-    if (executes) {
+    if (wire_op_is_passage(machine->command.op)) {
+        kv_buffer_append(ret, machine->report.data,
+                         kv_group_equal(to, KV_GROUP_ORACLE) ? machine->report.size : 0);
+    } else if (executes) {
         kv_execute_report(machine, to, ret);
     } else {
         kv_vote_payload(machine, to, ret);
+    }
+}
+
+static void note_use(struct kv_machine *machine)
+{
+    machine->drive.in_use = machine->drive.in_use || machine->context.id.attempt != KV_ATTEMPT_OWN;
+    if (machine->drive.samples_left > 0) {
+        kv_drive_sample(machine);
     }
 }
 
@@ -82,7 +100,10 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
 {
     struct kv_machine *machine = state;
     const enum wire_op op = machine->command.op;
-    if (op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE) {
+    note_use(machine);
+    if (wire_op_is_passage(op)) {
+        ret->verdict = kv_handover_execute(machine, votes, count);
+    } else if (op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE) {
         ret->verdict = count > 0 ? votes[0].verdict : WIRE_VERDICT_OK; /* a NO is its own */
     } else if (op == WIRE_OP_EXPIRE && kv_group_set_count(machine->context.destinations) == 1 &&
                count > 0) {
@@ -94,13 +115,14 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
         kv_branch_reset(machine);
         kv_alone_execute(machine, ret);
     } else {
-        kv_execute(machine, votes, count, ret);
+        kv_execute_shared(machine, votes, count, ret);
     }
     return MACHINE_DONE;
 }
 
 static bool kv_machine_read(void *state, struct wire_answer *ret)
 {
+    note_use(state);
     return kv_read(state, ret);
 }
 
@@ -108,7 +130,7 @@ static uint64_t kv_machine_digest(const void *state)
 {
     const struct kv_machine *machine = state;
     /* An odd factor: a stub and a row with the same hash must not look alike. */
-    return store_digest(machine->rows) +
+    return machine->homes_digest + store_digest(machine->rows) +
            store_digest(machine->stubs) * UINT64_C(0x9e3779b97f4a7c15) +
            store_digest(machine->bonds.of_keys) * UINT64_C(0xd6e8feb86659fd93) +
            store_digest(machine->bonds.ends) * UINT64_C(0xa0761d6478bd642f);
@@ -150,6 +172,10 @@ static void kv_machine_clear(struct kv_machine *machine)
     store_clear(machine->bonds.ends, /* base */ NULL);
     kv_expires_clear(&machine->expires);
     kv_moved_clear(&machine->moved);
+    kv_left_clear(&machine->left);
+    kv_drive_clear(&machine->drive);
+    wire_homes_found(&machine->homes, machine->partitions);
+    machine->homes_digest = 0;
     kv_changes_clear(&machine->changes);
 }
 
@@ -212,6 +238,7 @@ static void kv_machine_destroy(void *state)
     store_destroy(&machine->bonds.ends);
     kv_expires_close(&machine->expires);
     kv_buffer_close(&machine->ticked);
+    kv_buffer_close(&machine->report);
     kv_arena_close(&machine->arena);
     kv_free(machine);
 }
@@ -224,6 +251,9 @@ static const struct machine_ops kv_machine_ops = {
     .read = kv_machine_read,
     .dispatch = kv_machine_dispatch,
     .tick = kv_machine_tick,
+    .decide = kv_handover_decide,
+    .drive = kv_drive,
+    .receipt = kv_drive_receipt,
     .digest = kv_machine_digest,
     .keys = kv_machine_keys,
     .stores = kv_machine_stores,
@@ -237,7 +267,7 @@ static const struct machine_ops kv_machine_ops = {
 struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
 {
     KV_ASSERT(partitions >= 1 && partitions < KV_GROUPS_MAX);
-    KV_ASSERT(group.value >= 1 && group.value <= partitions);
+    KV_ASSERT(group.value >= 1 && group.value < KV_GROUPS_MAX);
     struct kv_machine *machine = kv_alloc_zero(1, sizeof(*machine));
     machine->rows = store_new();
     machine->stubs = store_new();
@@ -245,5 +275,13 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
     kv_expires_clear(&machine->expires);
     machine->group = group;
     machine->partitions = partitions;
+    machine->copy_rows = WIRE_COPY_ROWS_MAX;
+    wire_homes_found(&machine->homes, partitions);
     return (struct machine){.ops = &kv_machine_ops, .state = machine};
+}
+
+void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows)
+{
+    KV_ASSERT(machine->ops == &kv_machine_ops && rows >= 1 && rows <= WIRE_COPY_ROWS_MAX);
+    ((struct kv_machine *)machine->state)->copy_rows = rows;
 }

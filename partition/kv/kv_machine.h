@@ -12,7 +12,10 @@
 
 #include "partition/engine/machine.h"
 
-/* An empty machine of partition `group` of `partitions` (both from 1). */
+/* An empty machine of partition `group` of a store that was founded with `partitions` (both from 1). */
 struct machine kv_machine_new(kv_group_id group, uint32_t partitions);
+
+/* So many rows of a bucket go ahead together. For tests, whose buckets are small. */
+void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows);
 
 #endif

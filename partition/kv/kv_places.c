@@ -6,7 +6,41 @@
 
 kv_group_id kv_home_of(const struct kv_machine *machine, kv_slice key)
 {
-    return wire_home_of(key, machine->partitions);
+    return (kv_group_id){machine->homes.of[wire_bucket_of(key)]};
+}
+
+bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret)
+{
+    const struct wire_command *command = &machine->command;
+    if (machine->homes_digest == 0 && command->home_count == 0) {
+        return false;
+    }
+    const kv_group_id home = kv_home_of(machine, command->keys[i]);
+    const kv_group_id named = command->home_count > 0
+                                  ? (kv_group_id){command->homes[i]}
+                                  : wire_home_of(command->keys[i], machine->partitions);
+    if (!kv_group_equal(named, machine->group) || kv_group_equal(home, machine->group)) {
+        return false;
+    }
+    const unsigned duties = wire_command_duties(command, i, machine->group,
+                                                machine->context.destinations, machine->partitions);
+    *ret = (struct wire_place){.key = i, .verdict = WIRE_VERDICT_STALE, .group = home};
+    const bool removes = (wire_command_use(command, i) & WIRE_USE_REMOVE) != 0;
+    return (duties & WIRE_DUTY_HOME) != 0 || removes;
+}
+
+static void keep_listed(struct kv_machine *machine, kv_slice key)
+{
+    if (machine->drive.lists != NULL) {
+        kv_lists_add(machine->drive.lists, key);
+    }
+}
+
+void kv_note_left(struct kv_machine *machine, kv_slice key, kv_group_id to)
+{
+    if (machine->context.level >= WIRE_LEVEL_ELASTIC) { /* it is saved */
+        kv_left_note(&machine->left, key, to, machine->context.timestamp);
+    }
 }
 
 bool kv_has_stub(const struct kv_machine *machine, kv_slice key)
@@ -55,6 +89,7 @@ struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key)
 void kv_bind(struct kv_machine *machine, kv_slice key, kv_timestamp version,
              const struct kv_bond *bond)
 {
+    keep_listed(machine, key); /* every row that is put comes by here */
     if (kv_bond_is_none(bond) && store_count(machine->bonds.of_keys) == 0) {
         return;
     }
@@ -90,6 +125,15 @@ bool kv_remove_row(struct kv_machine *machine, kv_slice key)
 
 void kv_set_stub(struct kv_machine *machine, kv_slice key, kv_group_id group)
 {
+    if (machine->command.op == WIRE_OP_CREATE) {
+        kv_note_left(machine, key, group); /* a scan may not know of that partition */
+    }
+    kv_put_stub(machine, key, group);
+}
+
+void kv_put_stub(struct kv_machine *machine, kv_slice key, kv_group_id group)
+{
+    keep_listed(machine, key);
     const uint8_t value = (uint8_t)group.value;
     _Static_assert(KV_GROUPS_MAX <= UINT8_MAX, "a group is one byte of a stub");
     store_put(machine->stubs, key, kv_slice_of(&value, sizeof(value)), machine->context.timestamp);

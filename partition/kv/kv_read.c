@@ -20,10 +20,29 @@ static int64_t first_end_ms(const struct kv_machine *machine, const struct wire_
     return (int64_t)first;
 }
 
+/* [B10] A place for this partition: up to when all rows have arrived; and one for each that rows of the page have left for: when. */
+static void tell_passages(const struct kv_machine *machine, struct wire_answer *ret)
+{
+    kv_timestamp last[KV_GROUPS_MAX];
+    const kv_slice to = ret->more ? ret->rows[ret->row_count - 1].key : machine->command.keys[1];
+    if (!kv_left_last(&machine->left, machine->command.keys[0], to, last) &&
+        machine->context.level < WIRE_LEVEL_ELASTIC) {
+        return;
+    }
+    last[machine->group.value] = machine->context.arrived;
+    for (uint16_t g = 1; g < KV_GROUPS_MAX; g++) {
+        if (last[g].clock.value != 0) {
+            ret->places[ret->place_count++] =
+                (struct wire_place){.verdict = WIRE_VERDICT_OK, .group = {g}, .version = last[g]};
+        }
+    }
+}
+
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
 {
     if (machine->command.op == WIRE_OP_SCAN) {
         kv_read_scan(machine, ret);
+        tell_passages(machine, ret);
     } else {
         kv_branch_reset(machine);
         kv_alone_execute(machine, ret); /* nothing is written: every step only reads */

@@ -11,12 +11,17 @@
  *
  *   u8 form (5)  u16 group  u32 partitions  u64 rows  u64 digest  u64 stubs  u64 digest  and so on
  *
+ * Once rows have left at WIRE_LEVEL_ELASTIC, or a bucket has come, the forms are 6 and 7, and behind `partitions` stand
+ *
+ *   u32 buckets whose home has changed, each: u16 bucket  u8 home;  for each group: u64+u16 when a row left for it last
+ *
  * The engine wraps it in a checksum; the checks here hold against bytes that were made to harm. */
 #include "partition/engine/state_bytes.h"
 #include "partition/kv/kv_internal.h"
 
-#define KV_SAVE_FORM      4
-#define KV_SAVE_FORM_HEAD 5
+#define KV_SAVE_FORM         4
+#define KV_SAVE_FORM_HEAD    5
+#define KV_SAVE_FORM_ELASTIC 2 /* more */
 
 static void kv_save_store(struct store *store, struct kv_buffer *ret)
 {
@@ -39,11 +44,58 @@ static void kv_save_sum(const struct store *store, struct kv_buffer *ret)
     state_write_u64(ret, store_digest(store));
 }
 
+static void kv_save_elastic(const struct kv_machine *machine, const kv_timestamp *left,
+                            struct kv_buffer *ret)
+{
+    struct wire_homes first;
+    uint32_t count = 0;
+    wire_homes_found(&first, machine->partitions);
+    for (uint16_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        count += machine->homes.of[bucket] != first.of[bucket];
+    }
+    state_write_u32(ret, count);
+    for (uint16_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        if (machine->homes.of[bucket] != first.of[bucket]) {
+            state_write_u16(ret, bucket);
+            state_write_u8(ret, machine->homes.of[bucket]);
+        }
+    }
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        state_write_timestamp(ret, left[g]);
+    }
+}
+
+static bool kv_load_elastic(struct kv_machine *machine, struct state_reader *reader)
+{
+    for (uint32_t count = state_read_u32(reader); count > 0; count--) {
+        const uint16_t bucket = state_read_u16(reader);
+        const kv_group_id home = {state_read_u8(reader)};
+        if (bucket >= KV_BUCKETS || home.value == 0 || home.value >= KV_GROUPS_MAX) {
+            return false;
+        }
+        kv_set_home(machine, bucket, home);
+    }
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        machine->left.any[g] = state_read_timestamp(reader);
+        if (machine->left.any[g].group.value >= KV_GROUPS_MAX) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
 {
-    state_write_u8(ret, rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD);
+    kv_timestamp left[KV_GROUPS_MAX];
+    const bool elastic = kv_left_last(&machine->left, (kv_slice){0}, (kv_slice){0}, left) ||
+                         machine->homes_digest != 0;
+    state_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) +
+                                  (elastic ? KV_SAVE_FORM_ELASTIC : 0)));
     state_write_u16(ret, machine->group.value);
     state_write_u32(ret, machine->partitions);
+    if (elastic) {
+        kv_save_elastic(machine, left, ret);
+    }
     if (rows) {
         kv_save_store(machine->rows, ret);
         kv_save_store(machine->stubs, ret);
@@ -77,8 +129,7 @@ static bool kv_load_row(struct state_reader *reader, kv_slice *before, struct kv
 static bool kv_is_stub(const struct kv_machine *machine, const struct kv_map_row *row)
 {
     struct kv_map_row here;
-    return row->value.size == 1 && row->value.data[0] >= 1 &&
-           row->value.data[0] <= machine->partitions &&
+    return row->value.size == 1 && row->value.data[0] >= 1 && row->value.data[0] < KV_GROUPS_MAX &&
            row->value.data[0] != machine->group.value &&
            kv_group_equal(kv_home_of(machine, row->key), machine->group) &&
            !store_get(machine->rows, row->key, &here); /* P1 */
@@ -115,8 +166,11 @@ bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base
 {
     struct state_reader reader = {bytes, false};
     const uint8_t form = bases == NULL ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD;
-    if (state_read_u8(&reader) != form || state_read_u16(&reader) != machine->group.value ||
-        state_read_u32(&reader) != machine->partitions) {
+    const uint8_t found = state_read_u8(&reader);
+    const bool elastic = found == form + KV_SAVE_FORM_ELASTIC;
+    if ((found != form && !elastic) || state_read_u16(&reader) != machine->group.value ||
+        state_read_u32(&reader) != machine->partitions ||
+        (elastic && !kv_load_elastic(machine, &reader))) {
         return false;
     }
     const bool loaded = bases == NULL

@@ -19,6 +19,16 @@ static void vote_stale(struct kv_machine *machine, uint32_t i)
     item->version = place.version;
 }
 
+static bool vote_false_home(struct kv_machine *machine, uint32_t i)
+{
+    struct wire_place home;
+    if (!kv_is_false_home(machine, i, &home)) {
+        return false;
+    }
+    placement_vote_item(&machine->own, i, WIRE_VERDICT_STALE)->group = home.group;
+    return true;
+}
+
 /* Whether another group has to know if key i exists: to keep stub and map right, or to execute on it. */
 static bool existence_matters(const struct kv_machine *machine, uint32_t i)
 {
@@ -33,6 +43,10 @@ static size_t vote_presence(struct kv_machine *machine, enum wire_verdict *ret)
     size_t lent = 0;
     for (uint32_t i = 0; i < command->key_count; i++) {
         machine->mine[i] = (duties_of(machine, i, machine->group) & WIRE_DUTY_OWNER) != 0;
+        if (vote_false_home(machine, i)) {
+            *ret = WIRE_VERDICT_STALE;
+            continue;
+        }
         if (!machine->mine[i]) {
             continue;
         }
@@ -128,6 +142,9 @@ static void vote_keys(struct kv_machine *machine)
         const unsigned duties = duties_of(machine, i, machine->group);
         const struct kv_state *state = kv_branch_state(machine, i);
         machine->mine[i] = (duties & WIRE_DUTY_OWNER) != 0;
+        if (vote_false_home(machine, i)) {
+            continue;
+        }
         if (command->op == WIRE_OP_CREATE) {
             if ((duties & WIRE_DUTY_HOME) != 0 &&
                 (state->present || kv_has_stub(machine, command->keys[i]))) {

@@ -13,6 +13,8 @@
 #include "partition/command/footprint.h"
 #include "partition/engine/machine.h"
 
+struct wire_reader;
+
 /* ---- Votes ---- */
 
 /* What is known of the steps of one branch that concern the voter's keys. */
@@ -67,6 +69,9 @@ struct placement_item *placement_vote_item(struct placement_vote *vote, uint32_t
 
 /* Append the encoded vote: at most KV_SIGNAL_BYTES_MAX of values and rows (asserted). */
 void placement_vote_encode(const struct placement_vote *vote, struct kv_buffer *ret);
+
+void placement_pack_bond(struct kv_buffer *packer, const struct placement_bond *bond);
+void placement_read_bond(struct wire_reader *reader, struct placement_bond *ret);
 
 /* Decode a payload of another group. STATUS_CORRUPT: it is no vote on this command. */
 KV_MUST_CHECK enum status placement_vote_decode(kv_slice bytes, const struct wire_command *command,
@@ -130,5 +135,22 @@ void placement_answer_keys(const struct placement_tally *tally, kv_timestamp tim
 /* What a command touches at a group, and whose votes it needs there. `execution`: the oracle takes all keys (D3). */
 void placement_footprint(const struct wire_command *command, const struct machine_context *context,
                          uint32_t partitions, struct machine_footprint *ret);
+
+/* ---- Buckets and births [elastic.md] ---- */
+
+/* The footprint of HANDOVER, COPY or BIRTH; it borrows from `variable`. */
+void placement_passage(const struct wire_command *command, const struct machine_context *context,
+                       uint8_t variable[MACHINE_ELASTIC_VARIABLE_BYTES],
+                       struct machine_footprint *ret);
+
+/* Add the variable that a BIRTH writes, and that those read to whom it matters which groups and sessions there are [B8]. */
+void placement_take_births(bool write, struct machine_footprint *ret);
+
+/* Whether all votes are OK; then *ret is the payload of that of `group`. */
+bool placement_all_agree(const struct machine_vote *votes, uint32_t count, kv_group_id group,
+                         kv_slice *ret);
+
+/* A hint [W1] is one array of keys behind the other, each of a command that used 2 to so many together. */
+#define PLACEMENT_HINT_KEYS_MAX 16
 
 #endif

@@ -58,6 +58,8 @@ void placement_footprint(const struct wire_command *command, const struct machin
         return;
     }
     footprint_variables(command, context, partitions, ret);
+    ret->elastic.brings = holder && kv_group_equal(command->target, context->group) &&
+                          command->policy != WIRE_POLICY_BORROW;
     ret->answers =
         kv_group_equal(wire_command_replier(command, context->destinations), context->group);
     if (command->policy == WIRE_POLICY_BORROW) {
@@ -66,4 +68,40 @@ void placement_footprint(const struct wire_command *command, const struct machin
         ret->tells = executes ? (kv_group_set){0} : ret->awaits;
         ret->reports = executes ? others : (kv_group_set){0};
     }
+}
+
+void placement_take_births(bool write, struct machine_footprint *ret)
+{
+    static const uint8_t births[MACHINE_ELASTIC_VARIABLE_BYTES] = {UINT8_MAX, UINT8_MAX};
+    ret->variables[ret->count++] =
+        (struct machine_variable){kv_slice_of(births, sizeof births), write};
+}
+
+void placement_passage(const struct wire_command *command, const struct machine_context *context,
+                       uint8_t variable[MACHINE_ELASTIC_VARIABLE_BYTES],
+                       struct machine_footprint *ret)
+{
+    const struct wire_passage passage = wire_command_passage(command);
+    const kv_group_set others = kv_group_set_without(context->destinations, context->group);
+    const bool receives = kv_group_equal(passage.to, context->group);
+    *ret = (struct machine_footprint){.awaits = others, .tells = others, .answers = receives};
+    if (command->op == WIRE_OP_BIRTH) {
+        ret->elastic.bears = receives;
+        placement_take_births(true, ret);
+        return;
+    }
+    variable[0] = (uint8_t)(passage.bucket >> 8);
+    variable[1] = (uint8_t)passage.bucket;
+    ret->variables[ret->count++] =
+        (struct machine_variable){kv_slice_of(variable, MACHINE_ELASTIC_VARIABLE_BYTES), true};
+    if (command->op == WIRE_OP_COPY) {
+        ret->elastic.receipt = passage.from;
+        return;
+    }
+    /* [F6] As with the policy borrow; and each awaits its own decision. */
+    ret->elastic = (struct machine_elastic){
+        .fences = true, .brings = receives, .bucket = (uint16_t)passage.bucket};
+    ret->tells = receives ? (kv_group_set){0} : kv_group_set_of(passage.to);
+    ret->reports = receives ? others : (kv_group_set){0};
+    ret->awaits.bits = ret->tells.bits | ret->reports.bits | kv_group_set_of(context->group).bits;
 }

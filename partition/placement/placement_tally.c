@@ -255,3 +255,15 @@ void placement_answer_keys(const struct placement_tally *tally, kv_timestamp tim
         }
     }
 }
+
+bool placement_all_agree(const struct machine_vote *votes, uint32_t count, kv_group_id group,
+                         kv_slice *ret)
+{
+    bool agree = true;
+    *ret = (kv_slice){0};
+    for (uint32_t i = 0; i < count; i++) {
+        agree = agree && votes[i].verdict == WIRE_VERDICT_OK;
+        *ret = kv_group_equal(votes[i].group, group) ? votes[i].payload : *ret;
+    }
+    return agree;
+}

@@ -52,7 +52,7 @@ static void pack_value(struct kv_buffer *packer, bool present, kv_slice value)
     }
 }
 
-static void pack_bond(struct kv_buffer *packer, const struct placement_bond *bond)
+void placement_pack_bond(struct kv_buffer *packer, const struct placement_bond *bond)
 {
     if (bond->end_ms != 0) {
         wire_pack_array(packer, 1);
@@ -88,7 +88,7 @@ void placement_vote_encode(const struct placement_vote *vote, struct kv_buffer *
         wire_pack_uint(ret, item->group.value);
         wire_pack_uint(ret, item->version.clock.value);
         wire_pack_uint(ret, item->version.group.value);
-        pack_bond(ret, &item->bond);
+        placement_pack_bond(ret, &item->bond);
         bytes += item->has_value ? item->value.size : 0;
     }
     wire_pack_array(ret, vote->row_count);
@@ -135,7 +135,7 @@ static void read_branch(struct wire_reader *reader, const struct wire_command *c
     ret->bytes = (uint32_t)wire_read_uint(reader, UINT32_MAX);
 }
 
-static void read_bond(struct wire_reader *reader, struct placement_bond *ret)
+void placement_read_bond(struct wire_reader *reader, struct placement_bond *ret)
 {
     *ret = (struct placement_bond){0};
     if (wire_read_nil(reader)) {
@@ -168,7 +168,7 @@ static void read_item(struct wire_reader *reader, const struct wire_command *com
     ret->group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     ret->version.clock.value = wire_read_uint(reader, UINT64_MAX);
     ret->version.group.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
-    read_bond(reader, &ret->bond);
+    placement_read_bond(reader, &ret->bond);
     wire_reader_require(reader, ret->present || !ret->has_value);
 }
 

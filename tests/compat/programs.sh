@@ -33,6 +33,14 @@ await 10 "$KV_RELEASED/bin/kvctl" status
 fields() { "$1" status -o json | jq -r '[paths | map(strings) | join(".")] | unique[]'; }
 same "fields that are gone" "" "$(fields "$KV_RELEASED/bin/kvctl" | grep -vxFf <(fields kvctl))"
 
+say "its binaries follow a node that is added, and are refused once a partition is"
+expect 0 kvctl cluster add-node --timeout 60s
+expect 0 kvctl node even --timeout 60s
+expect 0 "$KV_RELEASED/bin/kvctl" --endpoints "$endpoints" mput a 2 b 2 c 2 d 2
+expect 0 kvctl partition add --yes --timeout 120s
+expect 7 "$KV_RELEASED/bin/kvctl" --endpoints "$endpoints" put a 3 --timeout 2s
+same "what it was refused" 2 "$(kvctl get a)"
+
 say "its scripts with these programs"
 for script in pipe_shapes placement; do expect 0 bash "$source/tests/system/$script.sh"; done
 done_

@@ -49,10 +49,11 @@ static void describe(char text[REFERENCE_TEXT_BYTES], const struct reference_key
              key->group.value, group);
 }
 
-static bool all_agree(const struct reference_key *key, struct engine *const *engines,
-                      uint32_t partitions, char text[REFERENCE_TEXT_BYTES])
+static bool all_agree(const struct reference_key *key, kv_group_id home,
+                      struct engine *const *engines, uint32_t partitions,
+                      char text[REFERENCE_TEXT_BYTES])
 {
-    const kv_group_id home = wire_home_of(key->key, partitions);
+
     for (uint32_t g = 1; g <= partitions; g++) {
         if (!is_right_at(key, engines[g], (kv_group_id){(uint16_t)g}, home)) {
             describe(text, key, g);
@@ -72,15 +73,17 @@ bool reference_places_agree(const struct reference *reference, struct engine *co
     struct reference_key key;
     bool agree = true;
     for (uint32_t i = 0; agree && reference_at(reference, i, &key); i++) {
-        agree = all_agree(&key, engines, partitions, text);
+        agree = all_agree(&key, wire_home_of(key.key, partitions), engines, partitions, text);
     }
     return agree;
 }
 
-bool reference_place_is_one(kv_slice key, struct engine *const *engines, uint32_t partitions,
+bool reference_place_is_one(kv_slice key, const struct wire_homes *homes,
+                            struct engine *const *engines, uint32_t partitions,
                             char text[REFERENCE_TEXT_BYTES])
 {
-    struct reference_key found = {.key = key, .group = wire_home_of(key, partitions)};
+    const kv_group_id home = {homes->of[wire_bucket_of(key)]};
+    struct reference_key found = {.key = key, .group = home};
     struct kv_buffer value = {0};
     for (uint32_t g = 1; g <= partitions && !found.present; g++) {
         const struct wire_answer *answer = ask(engines[g], WIRE_OP_GET, key);
@@ -91,7 +94,7 @@ bool reference_place_is_one(kv_slice key, struct engine *const *engines, uint32_
         }
     }
     found.value = kv_buffer_slice(&value);
-    const bool one = all_agree(&found, engines, partitions, text);
+    const bool one = all_agree(&found, home, engines, partitions, text);
     kv_buffer_close(&value);
     return one;
 }

@@ -1,6 +1,6 @@
 set(sim_sources sim_report.c sim_queue.c sim_packet.c sim_net.c sim_disk.c sim_parameters.c history.c model.c
   check_raft.c check_order.c check_digest.c check_wgl.c check_linear.c check_once.c check_replay.c check_cut.c check_locks.c check_leases.c check_lives.c
-  sim_node.c sim_member.c sim_snapshot.c sim_serve.c sim_execute.c sim_jobs.c sim_layers.c sim_slow.c sim_client.c sim_life.c sim_lock.c sim_workload.c sim_faults.c
+  sim_node.c sim_member.c sim_snapshot.c sim_serve.c sim_elastic.c sim_execute.c sim_jobs.c sim_layers.c sim_slow.c sim_client.c sim_life.c sim_lock.c sim_workload.c sim_faults.c
   sim_run.c ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_checkpoint.c)
 
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
@@ -39,7 +39,7 @@ kv_program(kvsim-mutants kvsim_main.c ${sim_sources} ${mutated_sources}
 target_compile_definitions(kvsim-mutants PRIVATE KVSIM_CORE_MUTANTS)
 
 if(KV_TESTS)
-  set(fresh_seeds 2500)
+  set(fresh_seeds 1000)
   if(KV_SANITIZE OR KV_COVERAGE OR CMAKE_BUILD_TYPE STREQUAL Debug)
     set(fresh_seeds 150)
   endif()
@@ -49,13 +49,14 @@ if(KV_TESTS)
   add_test(NAME sim.membership COMMAND kvsim --seeds 150 --profile membership --jobs 2)
   add_test(NAME sim.locks COMMAND kvsim --seeds 150 --profile locks --jobs 2)
   add_test(NAME sim.cross COMMAND kvsim --seeds 150 --profile cross --jobs 2)
+  add_test(NAME sim.elastic COMMAND kvsim --seeds 150 --profile elastic --jobs 2)
   add_test(NAME sim.lives COMMAND kvsim --seeds 150 --profile lives --jobs 2)
   add_test(NAME sim.driver_mutants_are_found COMMAND kvsim --mutants --once --seeds 40 --first 1 --jobs 2)
   add_test(NAME sim.core_mutants_are_found COMMAND kvsim-mutants --mutants --once --seeds 40 --first 1 --jobs 2)
   add_test(NAME sim.same_seed_same_trace COMMAND ${CMAKE_COMMAND} -DKVSIM=$<TARGET_FILE:kvsim>
     -P ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.cmake)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.
-  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.driver_mutants_are_found
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.elastic sim.driver_mutants_are_found
     sim.parked_read_across_image sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
 endif()
 

@@ -34,8 +34,8 @@ void check_cut_keep(struct check_cut *check, kv_timestamp timestamp, kv_group_id
     engine_save(engine, &state->state);
 }
 
-static struct engine *engine_of(const struct check_cut_state *state, uint32_t partitions,
-                                struct sim_report *report)
+static struct engine *engine_of(struct check_cut *check, const struct check_cut_state *state,
+                                uint32_t partitions, struct sim_report *report)
 {
     const struct machine machine = kv_group_equal(state->group, KV_GROUP_ORACLE)
                                        ? oracle_machine_new(partitions, 0)
@@ -48,11 +48,14 @@ static struct engine *engine_of(const struct check_cut_state *state, uint32_t pa
     } else {
         engine_check(engine);
     }
+    if (kv_group_equal(state->group, KV_GROUP_ORACLE)) {
+        check->homes = oracle_machine_directory(&machine)->homes;
+    }
     return engine;
 }
 
 /* The engines that begin anew with the states of all groups; false: not all have cut. */
-static bool begin_anew(const struct check_cut *check, kv_timestamp timestamp, uint32_t groups,
+static bool begin_anew(struct check_cut *check, kv_timestamp timestamp, uint32_t groups,
                        struct engine **engines, struct sim_report *report)
 {
     for (uint32_t g = 0; g < groups; g++) {
@@ -61,8 +64,8 @@ static bool begin_anew(const struct check_cut *check, kv_timestamp timestamp, ui
         }
     }
     for (uint32_t g = 0; g < groups; g++) {
-        engines[g] =
-            engine_of(find(check, timestamp, (kv_group_id){(uint16_t)g}), groups - 1, report);
+        engines[g] = engine_of(check, find(check, timestamp, (kv_group_id){(uint16_t)g}),
+                               groups - 1 - check->added, report);
     }
     return true;
 }
@@ -101,7 +104,7 @@ void check_cut_places(struct check_cut *check, const kv_slice *keys, uint32_t ke
             continue;
         }
         for (uint32_t k = 0; k < key_count && !report->failed; k++) {
-            if (!reference_place_is_one(keys[k], engines, groups - 1, text)) {
+            if (!reference_place_is_one(keys[k], &check->homes, engines, groups - 1, text)) {
                 sim_report_fail(report, "cut", "at the mark: %s", text);
             }
         }

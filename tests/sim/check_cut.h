@@ -8,6 +8,7 @@
 #ifndef KV_SIM_CHECK_CUT_H
 #define KV_SIM_CHECK_CUT_H
 
+#include "multicast/wire/directory.h"
 #include "multicast/base/bytes.h"
 #include "tests/reference/reference.h"
 #include "tests/sim/sim_report.h"
@@ -15,6 +16,9 @@
 struct engine;
 
 struct check_cut {
+    uint32_t added;          /* of the partitions, since the store began */
+    struct wire_homes homes; /* at the cut that is being checked */
+
     struct check_cut_state {
         kv_timestamp timestamp;
         kv_group_id group;

@@ -344,10 +344,11 @@ static int run_mutants(struct command_line *line)
             continue;
         }
         line->options.mutant = mutants[i].mutant;
-        line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0    ? SIM_PROFILE_LOCKS
-                                : strncmp(mutants[i].name, "life_", 5) == 0  ? SIM_PROFILE_LIVES
-                                : strncmp(mutants[i].name, "cross_", 6) == 0 ? SIM_PROFILE_CROSS
-                                                                             : profile;
+        line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0      ? SIM_PROFILE_LOCKS
+                                : strncmp(mutants[i].name, "life_", 5) == 0    ? SIM_PROFILE_LIVES
+                                : strncmp(mutants[i].name, "cross_", 6) == 0   ? SIM_PROFILE_CROSS
+                                : strncmp(mutants[i].name, "elastic_", 8) == 0 ? SIM_PROFILE_ELASTIC
+                                                                               : profile;
         line->count = count;
         struct shared *shared = run_many(line, /* quiet */ true, line->once);
         if (atomic_load(&shared->violations) == 0) {

@@ -183,6 +183,10 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_USER:
     case WIRE_OP_USERS:
     case WIRE_OP_MARK:
+    case WIRE_OP_DIRECTORY:
+    case WIRE_OP_HANDOVER:
+    case WIRE_OP_COPY:
+    case WIRE_OP_BIRTH:
     case WIRE_OP_LOCK:
     case WIRE_OP_UNLOCK:
     case WIRE_OP_KEEPALIVE:

@@ -54,6 +54,7 @@
     X(cuts)                                                                                        \
     X(transfers)                                                                                   \
     X(changes)                                                                                     \
+    X(handovers)                                                                                   \
     X(snapshots)                                                                                   \
     X(installs)                                                                                    \
     X(packets)                                                                                     \
@@ -130,6 +131,8 @@ struct sim {
     struct wire_config bootstrap[SIM_GROUPS_MAX];
     struct wire_config
         addressees[SIM_GROUPS_MAX]; /* whom other groups talk to: all nodes if members change */
+    uint64_t change_at;             /* of the directory */
+    struct kv_buffer directory;     /* scratch */
     bool healed;                    /* the liveness phase has begun */
     bool finished;
     uint64_t healed_at;
@@ -160,5 +163,19 @@ static inline bool sim_checks(const struct sim *sim, enum sim_checker checker)
 {
     return (sim->options.checkers & checker) != 0;
 }
+
+static inline uint32_t sim_last_group(const struct sim *sim)
+{
+    return (uint32_t)(sim->parameters.partitions + sim->parameters.added);
+}
+
+/* sim_elastic.c: in each loop of a node; and what it adds to a WELCOME. */
+void sim_elastic_turn(struct sim *sim, struct sim_node *node);
+void sim_elastic_welcome(struct sim *sim, const struct sim_node *node,
+                         struct wire_welcome *welcome);
+
+/* That of the oracle's leader, or NULL; whether all that it wants has come true. */
+const struct wire_directory *sim_elastic_directory(const struct sim *sim);
+bool sim_elastic_is_settled(const struct sim *sim);
 
 #endif

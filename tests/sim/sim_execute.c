@@ -17,6 +17,9 @@ struct machine sim_machine_new(const struct sim *sim, kv_group_id group)
         return oracle_machine_new(partitions, 0);
     }
     const struct machine machine = kv_machine_new(group, partitions);
+    if (sim->parameters.copy_rows > 0) {
+        kv_machine_set_copy_rows(&machine, (uint32_t)sim->parameters.copy_rows);
+    }
     return sim->parameters.jobs_max > 0 ? sim_slow_new(machine) : machine;
 }
 
@@ -130,6 +133,7 @@ void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *memb
     const bool inside = member->carrying;
     event.now = sim_node_now(sim, node);
     event.leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
+    event.directory = &node->directory;
     event.jobs_max = sim_jobs_max(sim);
     engine_step(member->engine, &event, &member->executions);
     sim_jobs_begin(sim, node, member);

@@ -19,7 +19,7 @@ static struct sim_node *any_node(struct sim *sim)
 /* A node that leads a random group, or NULL. */
 static struct sim_node *any_leader(struct sim *sim, struct sim_member **ret)
 {
-    uint64_t group = below(sim, sim->parameters.partitions + 1);
+    uint64_t group = below(sim, sim_last_group(sim) + 1);
     for (uint64_t n = 1; n <= sim->parameters.nodes; n++) {
         struct sim_node *node = &sim->nodes[n];
         struct sim_member *member = &node->members[group];
@@ -189,7 +189,7 @@ static bool knows_readmission(const struct sim *sim, uint64_t group, const struc
 static bool is_back(const struct sim *sim, const struct sim_node *node)
 {
     bool back = node->state != SIM_NODE_DOWN;
-    for (uint64_t group = 0; back && group <= sim->parameters.partitions; group++) {
+    for (uint64_t group = 0; back && group <= sim_last_group(sim); group++) {
         const struct order *order = node->members[group].order;
         if (order == NULL) {
             continue;
@@ -217,7 +217,7 @@ static void empty_disk(struct sim *sim, struct sim_node *node)
     sim_disk_empty(&node->disk, kv_prng_next(&sim->faults) | 1);
     sim->emptied = node->id;
     sim->counters.emptied++;
-    for (uint64_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint64_t group = 0; group <= sim_last_group(sim); group++) {
         sim->emptied_at[group] = sim->raft[group].count;
         check_raft_emptied(&sim->raft[group], node->id);
     }

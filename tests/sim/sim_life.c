@@ -112,7 +112,7 @@ bool sim_lives_are_over(struct sim *sim, struct engine *const *engines)
 {
     struct wire_command *command = &sim->work.command;
     bool over = true;
-    for (uint32_t group = 1; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 1; group <= sim_last_group(sim); group++) {
         struct kv_buffer body = {0};
         wire_command_begin(command, WIRE_OP_SCAN);
         command->keys[0] = kv_slice_of_text(CHECK_LIVES_PREFIX);

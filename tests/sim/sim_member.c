@@ -31,7 +31,7 @@ void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
                                                .seed = kv_prng_next(&sim->timing),
                                                .tag = {node->disk.tag},
                                                .bootstrap = sim->bootstrap[group.value]},
-                                      .group_count = (uint32_t)sim->parameters.partitions + 1,
+                                      .group_count = sim_last_group(sim) + 1,
                                       .groups = sim->addressees,
                                       .look_ahead_us = sim->parameters.look_ahead_us,
                                       .company_us = sim->parameters.company_us,

@@ -124,6 +124,28 @@
       "a vote goes ahead while its keys are taken (rule 42c)")                                     \
     X(CROSS_FORECAST_ANY_TIME, cross_forecast_any_time, CORE,                                      \
       "a vote ahead counts for another timestamp (rule 42)")                                       \
+    X(ELASTIC_HOME_UNJUDGED, elastic_home_unjudged, CORE,                                          \
+      "whoever is named as home does not judge whether it is")                                     \
+    X(ELASTIC_UNLISTED, elastic_unlisted, CORE, "a key that is put behind the walk is not listed") \
+    X(ELASTIC_FENCE_OVERTAKEN, elastic_fence_overtaken, CORE,                                      \
+      "commands behind a hand-over do not wait for it")                                            \
+    X(ELASTIC_FENCE_OVERTAKES, elastic_fence_overtakes, CORE,                                      \
+      "a hand-over does not wait for those in front")                                              \
+    X(ELASTIC_LOCKS_IGNORED, elastic_locks_ignored, CORE,                                          \
+      "a bucket is handed over with a held lock")                                                  \
+    X(ELASTIC_OWN_DECISION, elastic_own_decision, CORE,                                            \
+      "a member goes by its own patience, not by the log")                                         \
+    X(ELASTIC_ANY_VERSION, elastic_any_version, CORE,                                              \
+      "any copy will do, whatever has been written since")                                         \
+    X(ELASTIC_REPORT_IGNORED, elastic_report_ignored, CORE,                                        \
+      "the old home lets go although the new one lacks copies")                                    \
+    X(ELASTIC_STUBS_STAY, elastic_stubs_stay, CORE, "the new home gets no stubs")                  \
+    X(ELASTIC_BONDS_STAY, elastic_bonds_stay, CORE, "keys lose their ttl in a hand-over")          \
+    X(ELASTIC_NO_SESSIONS, elastic_no_sessions, CORE,                                              \
+      "a new partition is not told which sessions are alive")                                      \
+    X(ELASTIC_COPY_UNORDERED, elastic_copy_unordered, CORE, "COPY does not take the bucket")       \
+    X(ELASTIC_ENTRY_STAYS, elastic_entry_stays, CORE,                                              \
+      "the oracle keeps the entry of a key whose home has come to it")                             \
     X(LOCK_TOKEN_UNCHECKED, lock_token_unchecked, CORE, "owners do not look at tokens")            \
     X(LOCK_RENEWAL_IGNORED, lock_renewal_ignored, CORE,                                            \
       "a lock ends whether it has been renewed or not")                                            \

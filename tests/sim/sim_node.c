@@ -75,7 +75,7 @@ static bool hosts(const struct sim *sim, const struct sim_node *node, uint32_t g
 
 static void open_members(struct sim *sim, struct sim_node *node)
 {
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         if (hosts(sim, node, group)) {
             sim_member_open(sim, node, (kv_group_id){(uint16_t)group});
         }
@@ -90,6 +90,7 @@ void sim_node_start(struct sim *sim, kv_node_id id)
 {
     struct sim_node *node = &sim->nodes[id.value];
     node->id = id;
+    wire_directory_found(&node->directory, (uint32_t)sim->parameters.partitions);
     node->sync_us_max = sim->parameters.sync_us_max;
     node->disk.tag = kv_prng_next(&sim->timing) | 1;
     node->disk.through_codec = sim->parameters.through_codec != 0;
@@ -137,7 +138,7 @@ void sim_node_crash(struct sim *sim, struct sim_node *node)
 
 static void report_restart(struct sim *sim, struct sim_node *node)
 {
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         struct sim_member *member = &node->members[group];
         if (member->order == NULL) {
             continue;
@@ -267,7 +268,7 @@ static void tell_links(struct sim *sim, struct sim_node *node, struct sim_member
 
 static void handle_timers(struct sim *sim, struct sim_node *node)
 {
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         struct sim_member *member = &node->members[group];
         if (member->order == NULL) {
             continue;
@@ -285,7 +286,7 @@ static void handle_timers(struct sim *sim, struct sim_node *node)
 
 static void flush(struct sim *sim, struct sim_node *node)
 {
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         struct sim_member *member = &node->members[group];
         if (member->order == NULL || !member->touched || sim->report.failed) {
             continue;
@@ -320,7 +321,7 @@ static void begin_sync(struct sim *sim, struct sim_node *node)
 static void check_deeply(struct sim *sim, struct sim_node *node)
 {
     if (kv_prng_chance(&sim->timing, 1, 64)) {
-        for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+        for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
             if (node->members[group].order != NULL) {
                 engine_check(node->members[group].engine);
             }
@@ -336,18 +337,22 @@ void sim_node_on_run(struct sim *sim, struct sim_node *node, uint64_t at)
     node->run_at = UINT64_MAX;
     if (node->synced) {
         node->synced = false;
-        for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+        for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
             if (node->members[group].order != NULL) {
                 sim_member_durable(sim, node, &node->members[group]);
             }
         }
     }
+    if (sim->parameters.elastic_us > 0) {
+        sim_node_wake(sim, node, sim->now + sim->parameters.election_us); /* without members, too */
+    }
     handle_inbox(sim, node);
     handle_timers(sim, node);
+    sim_elastic_turn(sim, node);
     flush(sim, node);
     begin_sync(sim, node);
     check_deeply(sim, node);
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         if (node->members[group].order != NULL) {
             const struct sim_member *member = &node->members[group];
             sim_node_wake(sim, node, virtual_time(node, order_deadline(member->order)));

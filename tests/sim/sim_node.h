@@ -84,6 +84,8 @@ struct sim_member {
     struct sim_incoming incoming;
     uint64_t snapshot_at; /* virtual time of the next local snapshot */
     bool saving;
+    uint64_t directed; /* names the directory that it was told of */
+
     bool touched;       /* since the last flush */
     kv_timestamp early; /* mutant EXECUTE_UNCOMMITTED: executed up to here */
     struct trace trace;
@@ -94,6 +96,8 @@ struct sim_node {
     enum sim_node_state state;
     uint64_t incarnation; /* of the process: an event of an earlier one is void */
     struct sim_disk disk;
+    struct wire_directory directory; /* its copy; survives a crash */
+
     bool synced; /* a sync has ended, the loop has not seen it yet */
     uint64_t sync_us_max;
     uint64_t resume_at; /* while PAUSED */

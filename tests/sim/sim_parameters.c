@@ -125,10 +125,23 @@ static void draw_healthy(struct kv_prng *prng, struct sim_parameters *p)
         UINT64_C(3) * ENGINE_TIME_US + 40 * hop + p->outstanding * (p->job_us_max + 8 * hop);
 }
 
+static void draw_elastic(struct kv_prng *prng, struct sim_parameters *p)
+{
+    p->added = kv_prng_between(prng, p->partitions == 1, 3 - p->partitions);
+    p->elastic_us = kv_prng_between(prng, 50, 1000) * MILLISECOND;
+    p->copy_rows = kv_prng_between(prng, 1, 6);
+    p->locks_percent = kv_prng_chance(prng, 1, 4) ? 30 : 0;
+    p->lives_percent = p->locks_percent == 0 && kv_prng_chance(prng, 1, 3) ? 40 : 0;
+    if (kv_prng_chance(prng, 1, 2)) { /* else few fences outlast their patience */
+        p->delay_us_max = p->delay_us_min + kv_prng_below(prng, 3 * MILLISECOND);
+    }
+}
+
 static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
 {
     switch (profile) {
     case SIM_PROFILE_ALL:
+    case SIM_PROFILE_ELASTIC:
         return;
     case SIM_PROFILE_CALM:
         clear_network(p);
@@ -180,6 +193,9 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
             kv_prng_between(&prng, 0, kv_prng_chance(&prng, 1, 4) ? 1000 : 50) * MILLISECOND;
     }
     apply_profile(profile, ret);
+    if (profile == SIM_PROFILE_ELASTIC) {
+        draw_elastic(&prng, ret);
+    }
     if (profile == SIM_PROFILE_LOCKS && kv_prng_chance(&prng, 1, 3)) {
         draw_healthy(&prng, ret);
     }

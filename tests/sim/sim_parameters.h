@@ -13,6 +13,9 @@
 #define SIM_PARAMETER_MAP(X)                                                                       \
     X(nodes, "nodes of the cluster")                                                               \
     X(partitions, "groups 1..n; each is a partition with a KV machine; group 0 is the oracle")     \
+    X(added, "partitions more, which are born during the run")                                     \
+    X(elastic_us, "mean time between changes of the directory; 0: it has none")                    \
+    X(copy_rows, "rows that make a COPY full")                                                     \
     X(members, "nodes of each group at the start")                                                 \
     X(clients, "clients")                                                                          \
     X(outstanding, "operations that a client has in flight")                                       \
@@ -97,6 +100,8 @@ struct sim_parameters {
     X(MEMBERSHIP, membership, "every fault, and always changes of members")                        \
     X(LOCKS, locks, "every fault, and clients that lock keys")                                     \
     X(CROSS, cross, "every fault, and mostly commands over partitions, whose votes may go ahead")  \
+    X(ELASTIC, elastic,                                                                            \
+      "every fault, while members, homes and partitions change by the directory")                  \
     X(LIVES, lives, "every fault, and keys that do not last")
 
 enum sim_profile {

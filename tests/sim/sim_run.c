@@ -56,7 +56,7 @@ void sim_note(struct sim *sim, uint32_t what, uint64_t a, uint64_t b)
 static void draw_members(struct sim *sim, struct kv_prng *prng)
 {
     uint32_t nodes = (uint32_t)sim->parameters.nodes;
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         struct wire_config *config = &sim->bootstrap[group];
         uint16_t order[SIM_NODES_MAX];
         for (uint32_t n = 0; n < nodes; n++) {
@@ -189,7 +189,7 @@ static bool has_converged(const struct sim *sim, uint32_t group)
 static void trace_members(struct sim *sim)
 {
     for (uint64_t n = 1; n <= sim->parameters.nodes; n++) {
-        for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+        for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
             const struct order *order = sim->nodes[n].members[group].order;
             if (order != NULL) {
                 const struct raft *raft = order_raft(order);
@@ -210,7 +210,7 @@ static void trace_members(struct sim *sim)
 static void fail_liveness(struct sim *sim)
 {
     trace_members(sim);
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         if (!has_converged(sim, group)) {
             sim_report_fail(&sim->report, "liveness",
                             "group %u: the members have not come together %" PRIu64
@@ -227,12 +227,14 @@ static void fail_liveness(struct sim *sim)
                             i, operation->client, (sim->now - sim->healed_at) / 1000);
         }
     }
-    sim_report_fail(&sim->report, "liveness", "the clients do not come to an end");
+    sim_report_fail(&sim->report, "liveness", "%s",
+                    sim_elastic_is_settled(sim) ? "the clients do not come to an end"
+                                                : "the directory does not come true");
 }
 
 static void find_engines(struct sim *sim, struct engine **ret)
 {
-    for (uint32_t group = 0; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 0; group <= sim_last_group(sim); group++) {
         const struct sim_member *longest = NULL;
         for (uint64_t n = 1; n <= sim->parameters.nodes; n++) {
             const struct sim_member *member = &sim->nodes[n].members[group];
@@ -263,12 +265,12 @@ static void on_phase(struct sim *sim)
         sim_faults_heal(sim);
         sim_clients_heal(sim);
     }
-    bool done = sim_clients_idle(sim);
-    for (uint32_t group = 0; done && group <= sim->parameters.partitions; group++) {
+    bool done = sim_clients_idle(sim) && sim_elastic_is_settled(sim);
+    for (uint32_t group = 0; done && group <= sim_last_group(sim); group++) {
         done = has_converged(sim, group);
     }
     const bool leases = sim->parameters.locks_percent > 0 || sim->parameters.lives_percent > 0;
-    const uint64_t locks = leases ? LIVENESS_LOCKS_US : 0;
+    const uint64_t locks = leases || sim->parameters.elastic_us > 0 ? LIVENESS_LOCKS_US : 0;
     done = done && (sim->parameters.lives_percent == 0 || are_lives_over(sim));
     if (done) {
         sim->finished = true;
@@ -376,7 +378,7 @@ static uint32_t final_value(struct sim *sim, struct engine **engines, struct che
     command->key_count = 1;
     command->keys[0] = kv_slice_of_text(key);
     wire_command_encode(command, &body);
-    for (uint32_t group = 1; group <= sim->parameters.partitions; group++) {
+    for (uint32_t group = 1; group <= sim_last_group(sim); group++) {
         kv_slice answer = engine_read(engines[group], kv_buffer_slice(&body));
         enum status status = wire_answer_decode(answer, &sim->work.answer);
         KV_ASSERT(status == STATUS_OK);
@@ -439,9 +441,12 @@ static void check_places(struct sim *sim, struct engine **engines)
             }
         }
     }
-    const uint32_t partitions = (uint32_t)sim->parameters.partitions;
+    const uint32_t partitions = sim_last_group(sim);
+    const struct wire_directory *directory = sim_elastic_directory(sim);
+    sim->counters.handovers = directory->moves;
+    sim->cuts.added = (uint32_t)sim->parameters.added;
     for (uint32_t k = 0; k < count && !sim->report.failed; k++) {
-        if (!reference_place_is_one(keys[k], engines, partitions, text)) {
+        if (!reference_place_is_one(keys[k], &directory->homes, engines, partitions, text)) {
             sim_report_fail(&sim->report, "places", "%s", text);
         }
     }
@@ -472,7 +477,8 @@ static void final_checks(struct sim *sim)
     check_lives_run(&sim->history, sim->parameters.clock_rate_permille, &sim->report, &lives);
     sim->counters.brief_keys = lives.bound;
     sim->counters.brief_keys_gone = lives.gone;
-    if ((sim->parameters.locks_percent > 0 || sim->parameters.lives_percent > 0) &&
+    if ((sim->parameters.locks_percent > 0 || sim->parameters.elastic_us > 0 ||
+         sim->parameters.lives_percent > 0) &&
         !sim->report.failed) {
         check_places(sim, engines);
     } else if (sim_checks(sim, SIM_CHECK_REPLAY) && sim_checks(sim, SIM_CHECK_ORDER) &&
@@ -518,6 +524,7 @@ static void tear_down(struct sim *sim)
         check_digest_close(&sim->states[group]);
     }
     history_close(&sim->history);
+    kv_buffer_close(&sim->directory);
     wire_frame_reader_close(&sim->reader);
 }
 

@@ -65,7 +65,7 @@ void sim_serve_hello(struct sim *sim, struct sim_node *node, uint32_t client,
         .cluster_name = kv_slice_of_text("sim"),
         .map_version = 1,
         .partitions = (uint32_t)sim->parameters.partitions,
-        .group_count = (uint32_t)sim->parameters.partitions + 1,
+        .group_count = sim_last_group(sim) + 1,
         .groups = sim->welcome_groups,
         .key_bytes_max = KV_KEY_BYTES_MAX,
         .value_bytes_max = KV_VALUE_BYTES_MAX,
@@ -73,6 +73,7 @@ void sim_serve_hello(struct sim *sim, struct sim_node *node, uint32_t client,
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
     };
     make_nodes(sim, welcome);
+    sim_elastic_welcome(sim, node, welcome);
     for (uint32_t g = 0; g < welcome->group_count; g++) {
         const kv_group_id group = {(uint16_t)g};
         const struct sim_member *member = &node->members[g];
@@ -154,6 +155,10 @@ static void on_ordered(struct sim *sim, struct sim_node *node, struct sim_member
         request->id.attempt >= KV_ATTEMPT_MAX ||
         !engine_fits(member->engine, request->body, request->id, request->destinations)) {
         reply_outcome(sim, node, client, member->group, request->id, WIRE_OUTCOME_MALFORMED);
+        return;
+    }
+    if (request->destinations.bits > kv_group_set_up_to(node->directory.partitions).bits) {
+        reply_outcome(sim, node, client, member->group, request->id, WIRE_OUTCOME_BUSY);
         return;
     }
     enum engine_admission admission =

@@ -116,6 +116,22 @@ static bool slow_tick(void *state, uint64_t us, kv_timestamp since, struct machi
     return behind(state)->ops->tick(behind(state)->state, us, since, ret);
 }
 
+static enum wire_verdict slow_decide(void *state, struct kv_buffer *ret)
+{
+    return behind(state)->ops->decide(behind(state)->state, ret);
+}
+
+static kv_instant slow_drive(void *state, const struct wire_directory *directory, kv_instant now,
+                             struct machine_errand *ret)
+{
+    return behind(state)->ops->drive(behind(state)->state, directory, now, ret);
+}
+
+static void slow_receipt(void *state, uint64_t number)
+{
+    behind(state)->ops->receipt(behind(state)->state, number);
+}
+
 static uint64_t slow_digest(const void *state)
 {
     return behind_const(state)->ops->digest(behind_const(state)->state);
@@ -164,6 +180,9 @@ static const struct machine_ops slow_ops = {
     .read = slow_read,
     .dispatch = slow_dispatch,
     .tick = slow_tick,
+    .decide = slow_decide,
+    .drive = slow_drive,
+    .receipt = slow_receipt,
     .digest = slow_digest,
     .keys = slow_keys,
     .stores = slow_stores,

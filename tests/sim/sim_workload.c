@@ -22,7 +22,10 @@ void sim_workload_keys(struct sim *sim)
             char name[16];
             snprintf(name, sizeof(name), "%c%u", family_letter[family], n);
             uint32_t group = wire_home_of(kv_slice_of_text(name), partitions).value;
-            if (found[group] < SIM_KEYS_MAX) {
+            const bool crowded =
+                sim->parameters.elastic_us == 0 ||
+                wire_bucket_of(kv_slice_of_text(name)) < 4 * partitions; /* several in a bucket */
+            if (crowded && found[group] < SIM_KEYS_MAX) {
                 memcpy(sim->work.keys[group][family][found[group]++], name, sizeof(name));
                 missing--;
             }

@@ -50,3 +50,10 @@ foreach(test documented placement ranges oracle_away workers link_faults bank)
   set_tests_properties(system.secure.${test} PROPERTIES LABELS system TIMEOUT 300
     ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_SECURE=1")
 endforeach()
+
+# A cluster that changes.
+foreach(test salvage elastic_planner elastic_nodes elastic_partitions elastic_bank)
+  add_test(NAME system.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+  set_tests_properties(system.${test} PROPERTIES LABELS system TIMEOUT 900 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+endforeach()
+set_tests_properties(system.elastic_bank PROPERTIES LABELS "system;long") # make bank

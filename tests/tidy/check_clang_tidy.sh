@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Every C file and header that is not listed in released_files.txt passes the checks of .clang-tidy.
 # usage: check_clang_tidy.sh [BUILD [FILE...]]     BUILD has compile_commands.json; default: build
+# ANALYZER_NODES bounds the paths that are followed in a function; `make lint` takes clang's own bound, and some minutes more.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 build="${1:-build}"
@@ -19,5 +20,5 @@ if [ $# -gt 1 ]; then sources=("${@:2}"); else mapfile -t sources < <(new_files 
 # The build may be gcc's, with warnings that clang does not know.
 printf '%s\n' "${sources[@]}" |
     xargs -n 1 -P "$(nproc)" clang-tidy -p "$build" --quiet --header-filter="$headers" \
-        --extra-arg=-Wno-unknown-warning-option 2>&1 | sed '/^[0-9]* warnings\? generated\.$/d'
+        --extra-arg={-Xclang,-analyzer-config,-Xclang,"max-nodes=${ANALYZER_NODES:-20000}"} --extra-arg=-Wno-unknown-warning-option 2>&1 | sed '/^[0-9]* warnings\? generated\.$/d'
 echo "check_clang_tidy: ok, ${#sources[@]} files"

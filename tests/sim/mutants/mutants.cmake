@@ -519,4 +519,73 @@ mutate(partition/engine/engine_forecast.c
   "kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0"
   "(PLANTED(CROSS_FORECAST_ANY_TIME) || kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0)")
 
+# elastic_home_unjudged
+mutate(partition/kv/kv_places.c
+  "return (duties & WIRE_DUTY_HOME) != 0 ||"
+  "return (!PLANTED(ELASTIC_HOME_UNJUDGED) && (duties & WIRE_DUTY_HOME) != 0) ||")
+
+# elastic_unlisted
+mutate(partition/kv/kv_places.c
+  "if (machine->drive.lists != NULL"
+  "if (!PLANTED(ELASTIC_UNLISTED) && machine->drive.lists != NULL")
+
+# elastic_fence_overtaken
+mutate(partition/engine/engine_fence.c
+  "if (touches(fence, run)"
+  "if (!PLANTED(ELASTIC_FENCE_OVERTAKEN) && touches(fence, run)")
+
+# elastic_fence_overtakes
+mutate(partition/engine/engine_fence.c
+  "if (touches(fence, front)"
+  "if (!PLANTED(ELASTIC_FENCE_OVERTAKES) && touches(fence, front)")
+
+# elastic_locks_ignored
+mutate(partition/engine/engine_fence.c
+  "wait_for_all(fence, &engine->held)"
+  "if (!PLANTED(ELASTIC_LOCKS_IGNORED)) wait_for_all(fence, &engine->held)")
+
+# elastic_own_decision
+mutate(partition/engine/engine_fence.c
+  "if (decision->present && decision->verdict"
+  "if (!(PLANTED(ELASTIC_OWN_DECISION) && run->blocked > 1) && decision->present && decision->verdict")
+
+# elastic_any_version
+mutate(partition/kv/kv_handover.c
+  "if (kv_timestamp_compare(listed->copied, state.version) == 0"
+  "if ((PLANTED(ELASTIC_ANY_VERSION) && listed->copied.clock.value != 0) || kv_timestamp_compare(listed->copied, state.version) == 0")
+
+mutate(partition/kv/kv_handover.c
+  "return kv_timestamp_compare(copy.version"
+  "return PLANTED(ELASTIC_ANY_VERSION) || kv_timestamp_compare(copy.version")
+
+# elastic_report_ignored
+mutate(partition/kv/kv_handover.c
+  "if (verdict != WIRE_VERDICT_OK"
+  "if (!(PLANTED(ELASTIC_REPORT_IGNORED) && verdict == WIRE_VERDICT_NOT_FOUND) && verdict != WIRE_VERDICT_OK")
+
+# elastic_stubs_stay
+mutate(partition/kv/kv_handover.c
+  "kv_put_stub(machine,"
+  "if (!PLANTED(ELASTIC_STUBS_STAY)) kv_put_stub(machine,")
+
+# elastic_bonds_stay
+mutate(partition/kv/kv_handover.c
+  "item.version, &bond)"
+  "item.version, PLANTED(ELASTIC_BONDS_STAY) ? &KV_BOND_NONE : &bond)")
+
+# elastic_no_sessions
+mutate(partition/kv/kv_handover.c
+  "wire_reader_rest(&reader) > 0"
+  "!PLANTED(ELASTIC_NO_SESSIONS) && wire_reader_rest(&reader) > 0")
+
+# elastic_copy_unordered
+mutate(partition/placement/placement_footprint.c
+  "ret->elastic.receipt ="
+  "ret->count -= PLANTED(ELASTIC_COPY_UNORDERED), ret->elastic.receipt =")
+
+# elastic_entry_stays
+mutate(oracle/oracle_directory.c
+  "if (key.size > 0"
+  "if (!PLANTED(ELASTIC_ENTRY_STAYS) && key.size > 0")
+
 file(WRITE ${OUT} "${text}")

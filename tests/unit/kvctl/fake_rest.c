@@ -2,7 +2,31 @@
 /* fake_rest: what of the library the fake store has no state for. */
 #include <stdlib.h>
 
+#include "client/lib/kv_directory.h"
 #include "tests/unit/kvctl/fake_client.h"
+
+/* ---- The directory: its feature level has none ---- */
+
+kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
+{
+    (void)client;
+    (void)ret;
+    return KV_REFUSED;
+}
+
+kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
+{
+    (void)client;
+    (void)next;
+    return KV_REFUSED;
+}
+
+uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
+{
+    (void)client;
+    (void)partitions;
+    return 0;
+}
 
 /* ---- Watches: of what has been put in `fake`, and nothing more ---- */
 

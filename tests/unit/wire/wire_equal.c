@@ -306,6 +306,11 @@ static bool equal_greeting(const struct wire_greeting *a, const struct wire_gree
            SAME(your_stamp.synced);
 }
 
+static bool equal_news(const struct wire_news *a, const struct wire_news *b)
+{
+    return SAME_BYTES(endpoint) && SAME_BYTES(directory);
+}
+
 static bool equal_refusal(const struct wire_refusal *a, const struct wire_refusal *b)
 {
     return SAME(reason) && SAME(version_min) && SAME(version_max) && SAME_BYTES(text);

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_directory: see the header. */
+#include "client/lib/kv_directory.h"
+
+#include "client/lib/kv_internal.h"
+#include "partition/command/footprint.h"
+
+kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
+{
+    const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
+    const uint64_t before = client_welcomes(client->core);
+    if (!kv_find_cluster(client, until_us)) {
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
+    }
+    while (client_welcomes(client->core) == before) {
+        if (!kv_may_wait(client, until_us)) {
+            kv_set_error(client, "no node of the cluster answers");
+            return kv_no_answer(client);
+        }
+        client_ask_map(client->core, 0);
+        kv_wait(client, until_us);
+        kv_turn(client);
+    }
+    if (wire_directory_decode(client_directory(client->core), ret) != STATUS_OK) {
+        kv_set_error(client,
+                     "this needs feature level %d, and the cluster has %u; upgrade all nodes",
+                     WIRE_LEVEL_ELASTIC, (unsigned)client_level(client->core).number);
+        return KV_REFUSED;
+    }
+    return KV_OK;
+}
+
+static void prepare(kv_client *client, void *context)
+{
+    const struct wire_directory *const *next = context;
+    wire_command_begin_directory(&client->command, *next, &client->piece);
+    client->prepared = true;
+    client->reordered = false;
+}
+
+kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
+{
+    return kv_try(client, prepare, &next) ? kv_execute(client, &(kv_op){0}, NULL) : KV_CLOSED;
+}
+
+uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
+{
+    return partitions - client_founded(client->core);
+}

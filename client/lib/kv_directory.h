@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_directory: the directory of a cluster, for the programs of this tree; no part of libkv's interface. The calls block, for the client's
+ * timeout at most, and a failure sets kv_client_error. */
+#ifndef CLIENT_LIB_KV_DIRECTORY_H
+#define CLIENT_LIB_KV_DIRECTORY_H
+
+#include "client/lib/kv.h"
+#include "multicast/wire/directory.h"
+
+/* The copy of some node, asked for now. KV_REFUSED: the cluster's feature level has none. */
+kv_status kv_directory_get(kv_client *client, struct wire_directory *ret);
+
+/* Want what `next` wants. KV_MISMATCH: its version is not the one behind the oracle's. */
+kv_status kv_directory_set(kv_client *client, const struct wire_directory *next);
+
+/* Partitions that have been added since the store began, of so many. */
+uint32_t kv_directory_added(const kv_client *client, uint32_t partitions);
+
+#endif

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_members: members come and go while the node runs. [docs/protocol/elastic.md, N6, N7]
+ *
+ * The file DIRECTORY says which groups have a member here. What is on disk of any other group is void: it is removed when the member goes,
+ * and again before one comes, so a kill in between leaves nothing that could be believed. */
+#include <stdio.h>
+
+#include "multicast/node/node_internal.h"
+
+static void remove_state(const struct node *node, kv_group_id group)
+{
+    char path[NODE_PATH_BYTES];
+    if (snprintf(path, sizeof path, "%s/state/%u", node->settings.directory,
+                 (unsigned)group.value) < (int)sizeof path) {
+        file_remove_tree(path);
+    }
+}
+
+static void open_member(struct node *node, kv_group_id group)
+{
+    const kv_group_set hosted = {node->directory.hosted.bits | kv_group_set_of(group).bits};
+    struct node_error error = {"the file DIRECTORY cannot be written"};
+    remove_state(node, group);
+    enum status status = node_member_begin(node, group, &error);
+    if (status == STATUS_OK && !node_directory_save(node, hosted)) {
+        status = STATUS_IO;
+    }
+    if (status != STATUS_OK) {
+        node->failure = file_fail(&node->failure_text, status, "%s", error.text);
+        return;
+    }
+    if (node->writer == NULL) {
+        node_writer_open(node);
+    }
+    node_report(node, "group %u: wants a member here -> calls the roll", (unsigned)group.value);
+}
+
+/* [N6] That it is not wanted is no reason: the others may still need its vote. */
+static bool is_gone(const struct node *node, const struct node_member *member)
+{
+    const struct wire_directory *copy = &node->directory.copy;
+    const struct wire_members *known = &copy->members[member->group.value];
+    return copy->wanted.nodes[node->self.value].state == WIRE_NODE_OUT ||
+           (wire_config_find(&known->config, node->self) == NULL &&
+            known->index.value >= raft_config_index(order_raft(member->order)).value);
+}
+
+/* The last member takes its place, so no other thread may have either of them. */
+static void maybe_close_member(struct node *node, struct node_member *member)
+{
+    const kv_group_id group = member->group;
+    struct node_member *last = &node->members[node->member_count - 1];
+    if (node_writer_has(node, member) || node_writer_has(node, last) ||
+        node_crew_status(node).out > 0 ||
+        !node_directory_save(node, kv_group_set_without(node->directory.hosted, group))) {
+        return;
+    }
+    node->entry_bytes -= member->held_bytes;
+    node->peers.witness.committed[group.value] = (struct node_committed){0};
+    node->peers.witness.doubted = kv_group_set_without(node->peers.witness.doubted, group);
+    node_transfer_forget(member);
+    node_member_close(member);
+    remove_state(node, group);
+    node->member_of[last->group.value] = node->member_of[group.value];
+    node->member_of[group.value] = 0;
+    if (member != last) {
+        *member = *last;
+    }
+    *last = (struct node_member){0};
+    node->member_count--;
+    node_report(node, "group %u: has no member here any more", (unsigned)group.value);
+}
+
+void node_members_follow(struct node *node)
+{
+    const struct wire_directory *copy = &node->directory.copy;
+    const uint64_t version = copy->wanted.version + copy->partitions;
+    for (uint16_t g = 0; g < copy->wanted.group_count && node->failure == STATUS_OK; g++) {
+        const kv_group_id group = {g};
+        const struct wire_config *voters = &copy->wanted.voters[g];
+        const bool founds =
+            g > copy->partitions && wire_config_find(&copy->wanted.founders[g], node->self) != NULL;
+        const bool wanted = founds || wire_config_find(voters, node->self) != NULL;
+        struct node_member *member = node_member_of(node, group);
+        if (member == NULL && wanted && !node->space.is_low) {
+            open_member(node, group);
+        } else if (member != NULL && member->directed != version) {
+            member->directed = version;
+            (void)node_step_raft(node, member,
+                                 (struct raft_event){.kind = RAFT_EVENT_WANTED, .config = voters});
+            node_tick_application(node, member);
+        } else if (member != NULL && !wanted && is_gone(node, member)) {
+            maybe_close_member(node, member);
+        }
+    }
+}

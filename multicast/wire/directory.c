@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* directory: see the header. As msgpack, one behind the other:
+ *
+ *   moves  founded  partitions  homes  version  name  retired  rebalance  wanted homes
+ *   [[id, state, endpoint] ...]  [[founders, voters, members, index] ...]
+ *
+ * Homes are a byte for each bucket; none if they are those of the founding. A configuration is nil where it is not known. */
+#include "multicast/wire/directory.h"
+
+#include <string.h>
+
+#include "multicast/wire/codec_internal.h"
+
+enum { NODE_FIELDS = 3, GROUP_FIELDS = 4 };
+
+void wire_homes_found(struct wire_homes *homes, uint32_t founded)
+{
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        homes->of[bucket] = bucket < founded ? (uint8_t)(1 + bucket) : homes->of[bucket - founded];
+    }
+}
+
+uint32_t wire_homes_count(const struct wire_homes *homes, kv_group_id group)
+{
+    uint32_t count = 0;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        count += homes->of[bucket] == group.value;
+    }
+    return count;
+}
+
+static void want_what_is(struct wire_directory *directory)
+{
+    struct wire_wanted *wanted = &directory->wanted;
+    wanted->group_count = directory->partitions + 1;
+    wanted->homes = directory->homes;
+    wanted->retired =
+        kv_group_set_without(kv_group_set_up_to(directory->partitions), KV_GROUP_ORACLE);
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        wanted->retired =
+            kv_group_set_without(wanted->retired, (kv_group_id){wanted->homes.of[bucket]});
+    }
+}
+
+void wire_directory_found(struct wire_directory *directory, uint32_t founded)
+{
+    memset(directory, 0, sizeof *directory);
+    directory->founded = directory->partitions = founded;
+    wire_homes_found(&directory->homes, founded);
+    want_what_is(directory);
+}
+
+void wire_directory_renew(struct wire_directory *directory)
+{
+    memset(&directory->wanted, 0, sizeof directory->wanted);
+    want_what_is(directory);
+}
+
+/* What a cluster file says gives way to anything that the oracle has said. */
+static bool merge_facts(struct wire_directory *directory, const struct wire_directory *other)
+{
+    const bool guessed = directory->moves == 0 && directory->wanted.version == 0;
+    if (other->moves <= directory->moves && !(guessed && other->wanted.version > 0)) {
+        return false;
+    }
+    directory->moves = other->moves;
+    directory->founded = other->founded;
+    directory->homes = other->homes;
+    if (guessed || other->partitions > directory->partitions) {
+        directory->partitions = other->partitions;
+    }
+    if (directory->wanted.version == 0) {
+        want_what_is(directory);
+    }
+    return true;
+}
+
+bool wire_directory_merge(struct wire_directory *directory, const struct wire_directory *other)
+{
+    bool newer = merge_facts(directory, other);
+    if (other->wanted.version > directory->wanted.version) {
+        directory->wanted = other->wanted;
+        newer = true;
+    }
+    for (uint32_t g = 0; g < directory->wanted.group_count; g++) {
+        struct wire_members *members = &directory->members[g];
+        if (other->members[g].index.value > members->index.value) {
+            *members = other->members[g];
+            newer = true;
+        } else if (members->index.value == 0) {
+            members->config = directory->wanted.founders[g];
+        }
+    }
+    return newer;
+}
+
+bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_wanted *next)
+{
+    bool may = next->group_count >= wanted->group_count;
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        may = may && next->nodes[id].state >= wanted->nodes[id].state;
+    }
+    for (uint32_t g = 0; g < next->group_count; g++) {
+        const struct wire_config *voters = &next->voters[g];
+        may = may && voters->count > 0 && next->founders[g].count > 0 &&
+              (wanted->founders[g].count == 0 ||
+               wire_config_alike(&wanted->founders[g], &next->founders[g]));
+        for (uint32_t i = 0; i < voters->count; i++) {
+            may = may && voters->members[i].voter &&
+                  next->nodes[voters->members[i].node.value].state == WIRE_NODE_IN;
+        }
+    }
+    return may;
+}
+
+void wire_wanted_even(struct wire_wanted *wanted)
+{
+    int excess[KV_GROUPS_MAX] = {0};
+    int buckets = KV_BUCKETS;
+    kv_group_set serving = {kv_group_set_up_to(wanted->group_count - 1).bits &
+                            ~wanted->retired.bits};
+    serving = kv_group_set_without(serving, KV_GROUP_ORACLE);
+    KV_ASSERT(serving.bits != 0);
+    for (int left = kv_group_set_count(serving); left > 0; left--) {
+        const int share = (buckets + left - 1) / left;
+        excess[kv_group_set_take(&serving).value] = -share;
+        buckets -= share;
+    }
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        excess[wanted->homes.of[bucket]]++;
+    }
+    uint8_t to = 0;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        uint8_t *home = &wanted->homes.of[bucket];
+        if (excess[*home] > 0) {
+            do {
+                to = (uint8_t)((to + 1) % KV_GROUPS_MAX);
+            } while (excess[to] >= 0); /* the sum is 0, so some partition lacks one */
+            excess[*home]--;
+            excess[to]++;
+            *home = to;
+        }
+    }
+}
+
+/* ---- Bytes ---- */
+
+static void pack_homes(struct kv_buffer *ret, const struct wire_homes *homes,
+                       const struct wire_homes *first)
+{
+    const bool same = memcmp(homes, first, sizeof *homes) == 0;
+    wire_pack_bytes(ret, kv_slice_of(homes->of, same ? 0 : KV_BUCKETS));
+}
+
+static void pack_members(struct kv_buffer *ret, const struct wire_config *config)
+{
+    if (config->count == 0) {
+        wire_pack_nil(ret);
+    } else {
+        wire_pack_config(ret, config);
+    }
+}
+
+void wire_directory_encode(const struct wire_directory *directory, struct kv_buffer *ret)
+{
+    const struct wire_wanted *wanted = &directory->wanted;
+    struct wire_homes first;
+    uint32_t nodes = 0;
+    wire_homes_found(&first, directory->founded);
+    wire_pack_uint(ret, directory->moves);
+    wire_pack_uint(ret, directory->founded);
+    wire_pack_uint(ret, directory->partitions);
+    pack_homes(ret, &directory->homes, &first);
+    wire_pack_uint(ret, wanted->version);
+    wire_pack_text(ret, kv_slice_of_text(wanted->name));
+    wire_pack_uint(ret, wanted->retired.bits);
+    wire_pack_uint(ret, wanted->rebalance);
+    pack_homes(ret, &wanted->homes, &first);
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        nodes += wanted->nodes[id].state != WIRE_NODE_NONE;
+    }
+    wire_pack_array(ret, nodes);
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (wanted->nodes[id].state != WIRE_NODE_NONE) {
+            wire_pack_array(ret, NODE_FIELDS);
+            wire_pack_uint(ret, id);
+            wire_pack_uint(ret, wanted->nodes[id].state);
+            wire_pack_text(ret, kv_slice_of_text(wanted->nodes[id].endpoint));
+        }
+    }
+    wire_pack_array(ret, wanted->group_count);
+    for (uint32_t g = 0; g < wanted->group_count; g++) {
+        wire_pack_array(ret, GROUP_FIELDS);
+        pack_members(ret, &wanted->founders[g]);
+        pack_members(ret, &wanted->voters[g]);
+        pack_members(ret, &directory->members[g].config);
+        wire_pack_uint(ret, directory->members[g].index.value);
+    }
+}
+
+static void read_homes(struct wire_reader *reader, struct wire_homes *ret)
+{
+    const kv_slice bytes = wire_read_bytes(reader, KV_BUCKETS);
+    if (bytes.size == KV_BUCKETS) {
+        memcpy(ret->of, bytes.data, KV_BUCKETS);
+    } else {
+        wire_reader_require(reader, bytes.size == 0);
+    }
+}
+
+static void read_name(struct wire_reader *reader, char *ret, size_t size)
+{
+    const kv_slice text = wire_read_text(reader, size - 1);
+    if (text.size > 0) {
+        memcpy(ret, text.data, text.size);
+    }
+    ret[text.size] = '\0';
+    kv_text_tame(ret);
+}
+
+static void read_members(struct wire_reader *reader, struct wire_config *ret)
+{
+    if (!wire_read_nil(reader)) {
+        wire_read_config(reader, ret);
+    }
+}
+
+static bool are_partitions(const struct wire_homes *homes, uint32_t group_count)
+{
+    uint32_t strays = 0;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        strays += homes->of[bucket] == 0 || homes->of[bucket] >= group_count;
+    }
+    return strays == 0;
+}
+
+enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
+{
+    struct wire_reader reader = wire_reader_of(bytes);
+    struct wire_wanted *wanted = &ret->wanted;
+    const uint64_t moves = wire_read_u64(&reader);
+    const uint32_t founded = wire_read_group(&reader).value;
+    if (founded == 0) {
+        return STATUS_CORRUPT;
+    }
+    wire_directory_found(ret, founded);
+    ret->moves = moves;
+    ret->partitions = wire_read_choice(&reader, founded, KV_GROUPS_MAX - 1);
+    read_homes(&reader, &ret->homes);
+    wanted->version = wire_read_u64(&reader);
+    read_name(&reader, wanted->name, sizeof wanted->name);
+    wanted->retired.bits = wire_read_u64(&reader);
+    wanted->rebalance = wire_read_choice(&reader, WIRE_REBALANCE_OFF, WIRE_REBALANCE_ON);
+    read_homes(&reader, &wanted->homes);
+    for (uint32_t left = wire_read_array(&reader, KV_NODES_MAX); left > 0; left--) {
+        wire_read_arity(&reader, NODE_FIELDS);
+        struct wire_directory_node *node = &wanted->nodes[wire_read_some_node(&reader).value];
+        node->state = wire_read_choice(&reader, WIRE_NODE_IN, WIRE_NODE_OUT);
+        read_name(&reader, node->endpoint, sizeof node->endpoint);
+    }
+    wanted->group_count = wire_read_array(&reader, KV_GROUPS_MAX);
+    for (uint32_t g = 0; g < wanted->group_count; g++) {
+        wire_read_arity(&reader, GROUP_FIELDS);
+        read_members(&reader, &wanted->founders[g]);
+        read_members(&reader, &wanted->voters[g]);
+        read_members(&reader, &ret->members[g].config);
+        ret->members[g].index.value = wire_read_u64(&reader);
+    }
+    const bool sound = wire_reader_finish(&reader) == STATUS_OK &&
+                       ret->partitions < wanted->group_count &&
+                       are_partitions(&ret->homes, wanted->group_count) &&
+                       are_partitions(&wanted->homes, wanted->group_count) &&
+                       !kv_group_set_has(wanted->retired, (kv_group_id){wanted->homes.of[0]});
+    return sound ? STATUS_OK : STATUS_CORRUPT;
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* directory: which nodes and groups a cluster has, and where its buckets are at home (docs/protocol/elastic.md). Pure.
+ *
+ * The oracle has the directory; nodes and clients have copies, which may be old. No rule of safety trusts a copy. It has three parts, and
+ * each has an age of its own:
+ *
+ *   what is wanted   `version`        changed by people, as a whole, if nobody else has changed it meanwhile
+ *   what is so       `moves`          changed by HANDOVER and BIRTH
+ *   who is member    each `index`     told by the groups' leaders; in copies only */
+#ifndef MULTICAST_WIRE_DIRECTORY_H
+#define MULTICAST_WIRE_DIRECTORY_H
+
+#include "multicast/base/status.h"
+#include "multicast/wire/message.h"
+
+enum wire_node_state {
+    WIRE_NODE_NONE, /* the id was never given */
+    WIRE_NODE_IN,
+    WIRE_NODE_LEAVING, /* no group wants it, some may still have it */
+    WIRE_NODE_OUT      /* for ever [N1] */
+};
+
+enum wire_rebalance { WIRE_REBALANCE_OFF, WIRE_REBALANCE_DRY, WIRE_REBALANCE_ON };
+
+/* A partition for each bucket. */
+struct wire_homes {
+    uint8_t of[KV_BUCKETS];
+};
+
+struct wire_wanted {
+    uint64_t version; /* 0: as the cluster file says; the oracle knows no nodes and members then */
+    char name[WIRE_CLUSTER_NAME_BYTES_MAX + 1];
+    struct wire_directory_node {
+        enum wire_node_state state;
+        char endpoint[WIRE_ENDPOINT_BYTES_MAX];
+    } nodes[KV_NODES_MAX + 1];
+    uint32_t group_count; /* those that are not born yet, too */
+    struct wire_config founders[KV_GROUPS_MAX];
+    struct wire_config voters[KV_GROUPS_MAX];
+    kv_group_set retired;
+    struct wire_homes homes;
+    enum wire_rebalance rebalance;
+};
+
+struct wire_directory {
+    struct wire_wanted wanted;
+    uint64_t moves;
+    uint32_t founded;    /* partitions that the store began with [B0] */
+    uint32_t partitions; /* 1..partitions are born */
+    struct wire_homes homes;
+    struct wire_members {
+        kv_index index; /* up to which the log was committed; 0: they are the founders */
+        struct wire_config config;
+    } members[KV_GROUPS_MAX];
+};
+
+/* The homes that a store of so many partitions begins with. */
+void wire_homes_found(struct wire_homes *homes, uint32_t founded);
+uint32_t wire_homes_count(const struct wire_homes *homes, kv_group_id group);
+
+/* Of a store that has never changed, without nodes. */
+void wire_directory_found(struct wire_directory *directory, uint32_t founded);
+
+/* Forget nodes and members, and want what is so: what a backup keeps [N2]. */
+void wire_directory_renew(struct wire_directory *directory);
+
+/* Take the parts of `other` that are newer. Returns whether there were any. */
+bool wire_directory_merge(struct wire_directory *directory, const struct wire_directory *other);
+
+/* Whether `next` may take the place of `wanted`: ids and groups stay what they are, and members are nodes. */
+bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_wanted *next);
+
+/* Spread the wanted homes evenly over the partitions that are not retired, of which there is one at least; as few as possible change. */
+void wire_wanted_even(struct wire_wanted *wanted);
+
+/* Append at most WIRE_DIRECTORY_BYTES_MAX. STATUS_CORRUPT: *ret is undefined. */
+void wire_directory_encode(const struct wire_directory *directory, struct kv_buffer *ret);
+KV_MUST_CHECK enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret);
+
+#endif

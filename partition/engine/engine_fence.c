@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_fence: see the header. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "partition/engine/engine_internal.h"
+
+/* How long a bucket waits for those in front: a few exchanges with other groups. */
+#define PATIENCE_US 20000
+
+/* A decision that is not committed after this time was refused by the log. */
+#define AGAIN_US 200000
+
+struct engine_edge {
+    struct engine_run *waits;
+    LIST_ENTRY(engine_edge) in_front, in_behind;
+};
+
+struct engine_fence {
+    struct engine_run *run;
+    uint32_t bucket;
+    bool agreed;   /* the decision is there, and a yes */
+    bool met_lock; /* in front of it */
+    kv_instant since, quiet_until;
+    struct kv_buffer payload; /* of what this member has written */
+    LIST_ENTRY(engine_fence) link;
+};
+
+static bool covers(const struct engine_fence *fence, kv_slice key)
+{
+    return key.size <= KV_KEY_BYTES_MAX && wire_bucket_of(key) == fence->bucket;
+}
+
+static bool touches(const struct engine_fence *fence, const struct engine_run *run)
+{
+    for (uint32_t i = 0; i < run->place_count; i++) {
+        const struct engine_queue *queue = run->places[i].queue;
+        if (queue != NULL && covers(fence, kv_slice_of(queue->key, queue->key_size))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool engine_fence_is_free(const struct engine *engine)
+{
+    const struct engine_fence *fence;
+    LIST_FOREACH(fence, &engine->fences.all, link)
+    {
+        for (uint32_t i = 0; i < engine->footprint.count; i++) {
+            if (covers(fence, engine->footprint.variables[i].key)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static void wait_for(struct engine_run *waits, struct engine_run *front)
+{
+    struct engine_edge *edge = kv_alloc(sizeof *edge);
+    edge->waits = waits;
+    waits->blocked++;
+    LIST_INSERT_HEAD(&waits->fenced.front, edge, in_front);
+    LIST_INSERT_HEAD(&front->fenced.behind, edge, in_behind);
+}
+
+static void drop_edge(struct engine_edge *edge)
+{
+    LIST_REMOVE(edge, in_front);
+    LIST_REMOVE(edge, in_behind);
+    kv_free(edge);
+}
+
+static void wait_for_all(struct engine_fence *fence, const struct engine_run_list *list)
+{
+    struct engine_run *front;
+    TAILQ_FOREACH(front, list, link)
+    {
+        if (touches(fence, front)) {
+            wait_for(fence->run, front);
+            fence->met_lock = fence->met_lock || front->lock != NULL;
+        }
+    }
+}
+
+void engine_fence_enter(struct engine *engine, struct engine_run *run)
+{
+    struct engine_fence *fence;
+    LIST_FOREACH(fence, &engine->fences.all, link)
+    {
+        if (touches(fence, run)) {
+            wait_for(run, fence->run);
+        }
+    }
+    if (!engine->footprint.elastic.fences) {
+        return;
+    }
+    fence = kv_alloc(sizeof *fence);
+    *fence = (struct engine_fence){
+        .run = run, .bucket = engine->footprint.elastic.bucket, .since = engine->now};
+    LIST_INSERT_HEAD(&engine->fences.all, fence, link);
+    run->fenced.fence = fence;
+    run->blocked++; /* for its decision */
+    wait_for_all(fence, &engine->held);
+    wait_for_all(fence, &engine->waiting);
+    wait_for_all(fence, &engine->reads);
+}
+
+static void note_pause(struct engine_fences *fences, uint64_t us)
+{
+    fences->last_us[fences->pauses.count++ % ENGINE_PAUSES_MAX] = us;
+    fences->pauses.longest_us = us > fences->pauses.longest_us ? us : fences->pauses.longest_us;
+}
+
+void engine_fence_leave(struct engine *engine, struct engine_run *run)
+{
+    struct engine_fence *fence = run->fenced.fence;
+    struct engine_edge *next;
+    for (struct engine_edge *edge = LIST_FIRST(&run->fenced.behind); edge != NULL; edge = next) {
+        next = LIST_NEXT(edge, in_behind);
+        engine_queue_unblock(engine, edge->waits);
+        drop_edge(edge);
+    }
+    for (struct engine_edge *edge = LIST_FIRST(&run->fenced.front); edge != NULL; edge = next) {
+        next = LIST_NEXT(edge, in_front);
+        drop_edge(edge);
+    }
+    if (fence == NULL) {
+        return;
+    }
+    if (fence->quiet_until.us != 0 && fence->since.us != 0) {
+        note_pause(&engine->fences, engine->now.us - fence->since.us);
+    }
+    run->fenced.fence = NULL;
+    LIST_REMOVE(fence, link);
+    kv_buffer_close(&fence->payload);
+    kv_free(fence);
+}
+
+void engine_fence_advance(struct engine *engine, struct engine_run *run)
+{
+    struct engine_fence *fence = run->fenced.fence;
+    if (fence == NULL || fence->agreed || run->gated) {
+        return;
+    }
+    const struct engine_signal *decision = engine_signal_of(run, engine->group);
+    if (decision->present && decision->verdict == WIRE_VERDICT_OK) {
+        fence->agreed = true;
+        engine_queue_unblock(engine, run);
+    } else if (decision->present) {
+        run->refusal = WIRE_VERDICT_LOCKED;
+        engine_queue_leave(engine, run);
+        engine_queue_ready(engine, run);
+    }
+}
+
+/* Returns when it is to be looked at again. */
+static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence)
+{
+    struct engine_run *run = fence->run;
+    const bool first = run->blocked == 1;
+    const kv_instant patience = kv_instant_add(fence->since, PATIENCE_US);
+    enum wire_verdict verdict = WIRE_VERDICT_LOCKED;
+    if (!kv_instant_reached(fence->quiet_until, engine->now)) {
+        return fence->quiet_until;
+    }
+    if (!first && !fence->met_lock && !kv_instant_reached(patience, engine->now)) {
+        return patience;
+    }
+    kv_buffer_clear(&fence->payload);
+    if (first && !fence->met_lock) {
+        engine_run_open(engine, run);
+        verdict = engine->machine.ops->decide(engine->machine.state, &fence->payload);
+    }
+    *engine_emit_append(engine) = (struct engine_append){
+        .id = run->id,
+        .source = engine->group,
+        .timestamp = run->timestamp,
+        .verdict = (uint8_t)verdict,
+        .payload = verdict == WIRE_VERDICT_OK ? kv_buffer_slice(&fence->payload) : (kv_slice){0}};
+    fence->quiet_until = kv_instant_add(engine->now, AGAIN_US);
+    return fence->quiet_until;
+}
+
+void engine_fences_decide(struct engine *engine)
+{
+    struct engine_fence *fence;
+    engine->fences.at = KV_INSTANT_NEVER;
+    LIST_FOREACH(fence, &engine->fences.all, link)
+    {
+        if (engine->leads && !engine_signal_of(fence->run, engine->group)->present) {
+            engine->fences.at = kv_instant_min(engine->fences.at, maybe_decide(engine, fence));
+        }
+    }
+}
+
+uint32_t engine_fence_blocks(const struct engine_run *run)
+{
+    const struct engine_edge *edge;
+    uint32_t blocks = run->fenced.fence != NULL && !run->fenced.fence->agreed;
+    LIST_FOREACH(edge, &run->fenced.front, in_front)
+    {
+        blocks++;
+    }
+    return blocks;
+}
+
+static int compare_times(const void *left, const void *right)
+{
+    const uint64_t a = *(const uint64_t *)left;
+    const uint64_t b = *(const uint64_t *)right;
+    return (a > b) - (a < b);
+}
+
+struct engine_pauses engine_pauses(const struct engine *engine)
+{
+    struct engine_pauses pauses = engine->fences.pauses;
+    uint64_t sorted[ENGINE_PAUSES_MAX];
+    const size_t count = pauses.count < ENGINE_PAUSES_MAX ? pauses.count : ENGINE_PAUSES_MAX;
+    memcpy(sorted, engine->fences.last_us, sizeof sorted);
+    qsort(sorted, count, sizeof sorted[0], compare_times);
+    pauses.median_us = sorted[count / 2];
+    return pauses;
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_fence: commands that take a whole bucket, and that a leader may give up. [docs/protocol/elastic.md, B3, B4]
+ *
+ * A fence waits for all in front of it that have a place for a key of its bucket, and all such behind it wait for the fence. And it waits
+ * for its decision: a REMOTE entry of the group itself, of which the first that is committed counts. Without a fence nobody pays anything. */
+#ifndef PARTITION_ENGINE_ENGINE_FENCE_H
+#define PARTITION_ENGINE_ENGINE_FENCE_H
+
+#include <sys/queue.h>
+
+#include "partition/engine/engine.h"
+
+struct engine_run;
+struct engine_edge;
+LIST_HEAD(engine_edge_list, engine_edge);
+
+/* Pauses of which the median is told. */
+#define ENGINE_PAUSES_MAX 256
+
+/* A run's part. */
+struct engine_fenced {
+    struct engine_edge_list front, behind; /* whom it waits for, and who waits for it */
+    struct engine_fence *fence;            /* NULL: it is none, or has left its places */
+};
+
+struct engine_fences {
+    LIST_HEAD(, engine_fence) all;
+    kv_instant at; /* when a leader looks at them next */
+    struct engine_pauses pauses;
+    uint64_t last_us[ENGINE_PAUSES_MAX];
+};
+
+/* Whether no fence stands in the way of the opened footprint. */
+bool engine_fence_is_free(const struct engine *engine);
+
+/* The run has taken the places of the opened footprint; it leaves them. */
+void engine_fence_enter(struct engine *engine, struct engine_run *run);
+void engine_fence_leave(struct engine *engine, struct engine_run *run);
+
+/* If the run is a fence whose decision is there, act on that. */
+void engine_fence_advance(struct engine *engine, struct engine_run *run);
+
+/* Behind a step: a leader writes the decisions that are due. */
+void engine_fences_decide(struct engine *engine);
+
+/* How much of run->blocked is for all that. */
+uint32_t engine_fence_blocks(const struct engine_run *run);
+
+#endif

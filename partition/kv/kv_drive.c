@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_drive: what the leader of a partition does so that the directory comes true. [docs/protocol/elastic.md, B7, B8, F2, F4, W1]
+ *
+ * All of it is in memory, and the next leader begins anew. One errand at a time, the first of these that there is:
+ *
+ * 1. BIRTH, if the group is the next to be born.
+ * 2. A COPY without rows, to itself, for copies of a bucket that is not wanted here any more.
+ * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays has its turn in the next round. */
+#include "multicast/wire/codec_internal.h"
+#include "partition/kv/kv_internal.h"
+
+/* Between two stretches of a walk, while clients are served. */
+#define WALK_PAUSE_US 1000
+
+/* Behind a round in which no bucket could go. */
+#define ROUND_PAUSE_US 500000
+
+/* A hint is sent so often, of so many commands and bytes at most. */
+#define HINT_US          200000
+#define HINT_SAMPLES_MAX 100
+#define HINT_BYTES_MAX   50000
+
+/* A timestamp as msgpack, at most. */
+#define VERSION_BYTES_MAX 10
+
+void kv_drive_clear(struct kv_drive *drive)
+{
+    kv_lists_destroy(&drive->lists);
+    kv_buffer_close(&drive->body);
+    kv_buffer_close(&drive->hint);
+    *drive = (struct kv_drive){0};
+}
+
+void kv_drive_receipt(void *state, uint64_t number)
+{
+    placement_pace_end(&((struct kv_machine *)state)->drive.pace, number);
+}
+
+void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint32_t bucket = wire_command_passage(&machine->command).bucket;
+    placement_pace_end(&drive->pace, machine->context.id.sequence);
+    if (drive->lists != NULL && verdict == WIRE_VERDICT_OK) {
+        drive->moved = true;
+        kv_lists_drop(drive->lists, bucket);
+    } else if (drive->lists != NULL && verdict == WIRE_VERDICT_NOT_FOUND) {
+        for (struct kv_listed *listed = drive->lists->of[bucket].keys; listed != NULL;
+             listed = listed->hh.next) {
+            listed->copied = (kv_timestamp){0};
+        }
+    }
+}
+
+/* machine->dispatch is the next errand. */
+static void begin_errand(struct kv_machine *machine, kv_instant now, struct machine_errand *ret)
+{
+    struct kv_drive *drive = &machine->drive;
+    kv_buffer_clear(&drive->body);
+    wire_command_encode(&machine->dispatch, &drive->body);
+    ret->body = kv_buffer_slice(&drive->body);
+    ret->destinations = wire_command_destinations(&machine->dispatch, machine->partitions);
+    (void)placement_pace_begin(&drive->pace, ret->number, now);
+}
+
+/* Rows that have not gone ahead, into the COPY in machine->dispatch. False: they are too few for one. */
+static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct kv_buffer *versions)
+{
+    struct wire_command *copy = &machine->dispatch;
+    struct kv_listed *taken[WIRE_COPY_ROWS_MAX];
+    uint32_t count = 0;
+    size_t bytes = 0;
+    kv_buffer_reserve(versions,
+                      (size_t)WIRE_COPY_ROWS_MAX * VERSION_BYTES_MAX); /* so it does not move */
+    for (struct kv_listed *listed = list->behind == NULL ? list->keys : list->behind->hh.next;
+         listed != NULL; listed = listed->hh.next) {
+        struct kv_map_row row;
+        if (!store_get(machine->rows, kv_listed_key(listed), &row) ||
+            kv_timestamp_compare(row.version, listed->copied) == 0) {
+            continue;
+        }
+        const size_t at = versions->size;
+        wire_pack_timestamp(versions, row.version);
+        listed->copied = row.version;
+        taken[count++] = listed;
+        copy->keys[copy->key_count++] = row.key;
+        copy->values[copy->value_count++] = row.value;
+        copy->values[copy->value_count++] = kv_slice_of(versions->data + at, versions->size - at);
+        bytes += row.value.size;
+        if (count == machine->copy_rows || bytes >= KV_COPY_BYTES_MAX) {
+            list->behind = listed;
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        taken[i]->copied = (kv_timestamp){0};
+    }
+    list->behind = NULL;
+    return false;
+}
+
+static bool is_to_leave(const struct kv_machine *machine, const struct wire_directory *directory,
+                        uint32_t bucket)
+{
+    return machine->homes.of[bucket] == machine->group.value &&
+           directory->wanted.homes.of[bucket] != machine->group.value;
+}
+
+/* Lists are made anew if a bucket lacks one. */
+static void begin_round(struct kv_machine *machine, const struct wire_directory *directory)
+{
+    struct kv_drive *drive = &machine->drive;
+    bool lacks = false;
+    drive->rests = true;
+    drive->bucket = 0;
+    drive->moved = false;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        if (is_to_leave(machine, directory, bucket)) {
+            drive->rests = false;
+            lacks = lacks || drive->lists == NULL || !drive->lists->of[bucket].kept;
+        }
+    }
+    if (lacks || drive->rests) {
+        kv_lists_destroy(&drive->lists);
+    }
+    if (lacks) {
+        drive->lists = kv_alloc_zero(1, sizeof *drive->lists);
+        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+            drive->lists->of[bucket].kept = is_to_leave(machine, directory, bucket);
+        }
+    }
+}
+
+static void send_next(struct kv_machine *machine, const struct wire_directory *directory,
+                      kv_instant now, struct machine_errand *ret)
+{
+    struct kv_drive *drive = &machine->drive;
+    for (; drive->bucket < KV_BUCKETS; drive->bucket++) {
+        const struct wire_passage passage = {
+            drive->bucket, machine->group, {directory->wanted.homes.of[drive->bucket]}};
+        struct kv_list *list = &drive->lists->of[passage.bucket];
+        struct kv_buffer versions = {0};
+        if (!list->kept || !is_to_leave(machine, directory, passage.bucket) ||
+            passage.to.value > directory->partitions) {
+            continue;
+        }
+        wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
+        if (!fill_copy(machine, list, &versions)) {
+            wire_command_begin_passage(&machine->dispatch, WIRE_OP_HANDOVER, passage);
+            drive->bucket++;
+        }
+        begin_errand(machine, now, ret);
+        kv_buffer_close(&versions);
+        return;
+    }
+    drive->pace.until = kv_instant_add(now, drive->moved ? 0 : ROUND_PAUSE_US);
+    begin_round(machine, directory);
+}
+
+static uint32_t stray_copies(const struct kv_machine *machine,
+                             const struct wire_directory *directory)
+{
+    uint32_t bucket = kv_handover_next_copied(machine, 0);
+    while (bucket < KV_BUCKETS && directory->wanted.homes.of[bucket] == machine->group.value) {
+        bucket = kv_handover_next_copied(machine, bucket + 1);
+    }
+    return bucket;
+}
+
+static void go_on(struct kv_machine *machine, const struct wire_directory *directory,
+                  kv_instant now, struct machine_errand *ret)
+{
+    struct kv_drive *drive = &machine->drive;
+    const uint32_t stray = drive->lists == NULL ? stray_copies(machine, directory) : KV_BUCKETS;
+    drive->pace = (struct placement_pace){.until = now};
+    if (machine->group.value == directory->partitions + 1 &&
+        machine->group.value < directory->wanted.group_count) {
+        wire_command_begin_passage(&machine->dispatch, WIRE_OP_BIRTH,
+                                   (struct wire_passage){.to = machine->group});
+        begin_errand(machine, now, ret);
+    } else if (stray < KV_BUCKETS) {
+        wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY,
+                                   (struct wire_passage){.bucket = stray, .to = machine->group});
+        begin_errand(machine, now, ret);
+    } else if (drive->lists == NULL) {
+        begin_round(machine, directory);
+    } else if (drive->lists->stage != KV_LISTS_WHOLE) {
+        kv_lists_walk(drive->lists, machine->rows, machine->stubs);
+        drive->pace.until = kv_instant_add(now, drive->in_use ? WALK_PAUSE_US : 1);
+    } else {
+        send_next(machine, directory, now, ret);
+        drive->rests = false; /* not before copies have been looked for */
+    }
+    drive->in_use = false;
+}
+
+/* ---- Hints ---- */
+
+void kv_drive_sample(struct kv_machine *machine)
+{
+    const struct wire_command *command = &machine->command;
+    struct kv_drive *drive = &machine->drive;
+    if (command->key_count < 2 || !wire_op_is_access(command->op) ||
+        drive->hint.size >= HINT_BYTES_MAX ||
+        !kv_group_equal(wire_command_owner(command, 0, machine->context.destinations),
+                        machine->group)) {
+        return;
+    }
+    const uint32_t count =
+        command->key_count < PLACEMENT_HINT_KEYS_MAX ? command->key_count : PLACEMENT_HINT_KEYS_MAX;
+    drive->samples_left--;
+    wire_pack_array(&drive->hint, count);
+    for (uint32_t i = 0; i < count; i++) {
+        wire_pack_bytes(&drive->hint,
+                        command->keys[(i + drive->samples_left) % command->key_count]);
+    }
+}
+
+static void send_hint(struct kv_drive *drive, kv_instant now, struct machine_errand *ret)
+{
+    const struct kv_buffer spare = drive->body;
+    drive->body = drive->hint;
+    drive->hint = spare;
+    kv_buffer_clear(&drive->hint);
+    drive->hint_at = kv_instant_add(now, HINT_US);
+    drive->samples_left = HINT_SAMPLES_MAX;
+    ret->body = kv_buffer_slice(&drive->body);
+}
+
+kv_instant kv_drive(void *state, const struct wire_directory *directory, kv_instant now,
+                    struct machine_errand *ret)
+{
+    struct kv_machine *machine = state;
+    struct kv_drive *drive = &machine->drive;
+    if (directory == NULL) {
+        kv_drive_clear(drive);
+        return KV_INSTANT_NEVER;
+    }
+    const uint64_t version = directory->wanted.version + directory->partitions;
+    drive->rests = drive->rests && drive->version == version;
+    drive->version = version;
+    if (drive->moves != directory->moves) {
+        drive->moves = directory->moves;
+        drive->homes = directory->homes;
+    }
+    if (!drive->rests && !placement_pace_waits(&drive->pace, now, drive->in_use)) {
+        go_on(machine, directory, now, ret);
+    } else if (directory->wanted.rebalance != WIRE_REBALANCE_OFF &&
+               kv_instant_reached(drive->hint_at, now)) {
+        send_hint(drive, now, ret);
+    }
+    return drive->rests ? KV_INSTANT_NEVER : drive->pace.until;
+}

@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_handover: a bucket changes its home, from P to Q; and a partition is born. [docs/protocol/elastic.md, B5, B8, F1-F7]
+ *
+ *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond, value or nil
+ *   Q's report       to the oracle: the keys that were away from home at Q
+ *   oracle's vote    on a BIRTH: the sessions that are alive
+ *
+ * all as msgpack, one behind the other. Copies are rows of the store `ends`: 'C', bucket, XXH3-128 of the key -> value. */
+#include <string.h>
+#include <xxhash.h>
+
+#include "multicast/wire/codec_internal.h"
+#include "partition/kv/kv_internal.h"
+
+/* Of values in a decision: what no COPY was full for, and one row that has changed since its own. */
+#define DECISION_VALUE_BYTES_MAX (KV_COPY_BYTES_MAX + (size_t)KV_VALUE_BYTES_MAX)
+
+enum { PREFIX_BYTES = KV_COPY_NAME_BYTES - sizeof(XXH128_canonical_t) };
+
+struct item {
+    kv_slice key;
+    kv_group_id owner;
+    kv_timestamp version;
+    struct placement_bond bond;
+    bool copied;
+    kv_slice value;
+};
+
+static uint64_t home_hash(uint32_t bucket, uint8_t home)
+{
+    const uint8_t bytes[] = {(uint8_t)(bucket >> 8), (uint8_t)bucket, home};
+    return XXH3_64bits(bytes, sizeof bytes);
+}
+
+void kv_set_home(struct kv_machine *machine, uint32_t bucket, kv_group_id home)
+{
+    machine->homes_digest +=
+        home_hash(bucket, (uint8_t)home.value) - home_hash(bucket, machine->homes.of[bucket]);
+    machine->homes.of[bucket] = (uint8_t)home.value;
+}
+
+/* ---- Copies ---- */
+
+/* Of an empty key: what all names of the bucket begin with. */
+static kv_slice name_of(uint32_t bucket, kv_slice key, uint8_t name[KV_COPY_NAME_BYTES])
+{
+    XXH128_canonical_t hash;
+    XXH128_canonicalFromHash(&hash, XXH3_128bits(key.data, key.size));
+    name[0] = KV_COPY_KIND;
+    name[1] = (uint8_t)(bucket >> 8);
+    name[2] = (uint8_t)bucket;
+    memcpy(name + PREFIX_BYTES, &hash, sizeof hash);
+    return kv_slice_of(name, key.size == 0 ? PREFIX_BYTES : KV_COPY_NAME_BYTES);
+}
+
+/* The bucket of the first copy from this name on, and its name. */
+static uint32_t next_copy(const struct kv_machine *machine, kv_slice from,
+                          uint8_t ret[KV_COPY_NAME_BYTES])
+{
+    struct store_cursor cursor;
+    struct kv_map_row row;
+    store_seek(machine->bonds.ends, from, &cursor);
+    if (!store_next(&cursor, &row) || row.key.data[0] != KV_COPY_KIND || !kv_bond_is_end(&row)) {
+        return KV_BUCKETS;
+    }
+    memcpy(ret, row.key.data, KV_COPY_NAME_BYTES);
+    return (uint32_t)ret[1] << 8 | ret[2];
+}
+
+uint32_t kv_handover_next_copied(const struct kv_machine *machine, uint32_t bucket)
+{
+    uint8_t name[KV_COPY_NAME_BYTES];
+    return next_copy(machine, name_of(bucket, (kv_slice){0}, name), name);
+}
+
+static void drop_copies(struct kv_machine *machine, uint32_t bucket)
+{
+    uint8_t name[KV_COPY_NAME_BYTES];
+    kv_slice from = name_of(bucket, (kv_slice){0}, name);
+    while (next_copy(machine, from, name) == bucket && !kv_is_damaged(machine)) {
+        from.size = sizeof name;
+        (void)store_remove(machine->bonds.ends, from);
+    }
+}
+
+static void keep_copies(struct kv_machine *machine, uint32_t bucket)
+{
+    const struct wire_command *command = &machine->command;
+    uint8_t name[KV_COPY_NAME_BYTES];
+    if (command->key_count == 0 || machine->homes.of[bucket] == machine->group.value) {
+        drop_copies(machine, bucket);
+        return;
+    }
+    for (size_t i = 0; i < command->key_count; i++) {
+        struct wire_reader version = wire_reader_of(command->values[2 * i + 1]);
+        store_put(machine->bonds.ends, name_of(bucket, command->keys[i], name),
+                  command->values[2 * i], wire_read_timestamp(&version));
+    }
+}
+
+/* [F6] A version is the timestamp of the one command that wrote the row: a copy of the same version is the row, however late it came. */
+static bool find_value(const struct kv_machine *machine, uint32_t bucket, struct item *item)
+{
+    uint8_t name[KV_COPY_NAME_BYTES];
+    struct kv_map_row copy;
+    if (!item->copied) {
+        return true;
+    }
+    if (!store_get(machine->bonds.ends, name_of(bucket, item->key, name), &copy)) {
+        return false;
+    }
+    item->value = copy.value;
+    return kv_timestamp_compare(copy.version, item->version) == 0;
+}
+
+/* ---- The decision ---- */
+
+/* Returns the bytes of its value that were packed. */
+static size_t pack_item(const struct kv_machine *machine, const struct kv_listed *listed,
+                        struct kv_buffer *ret)
+{
+    const kv_slice key = kv_listed_key(listed);
+    struct kv_state state;
+    const enum kv_presence presence = kv_presence_of(machine, key, &state);
+    if (presence == KV_ABSENT) {
+        return 0;
+    }
+    wire_pack_bytes(ret, key);
+    if (presence == KV_ELSEWHERE) {
+        wire_pack_group(ret, kv_place_of(machine, key).group);
+        return 0;
+    }
+    const struct placement_bond bond = kv_bond_sent(machine, &state.bond);
+    wire_pack_group(ret, machine->group);
+    wire_pack_timestamp(ret, state.version);
+    placement_pack_bond(ret, &bond);
+    if (kv_timestamp_compare(listed->copied, state.version) == 0) {
+        wire_pack_nil(ret);
+        return 0;
+    }
+    wire_pack_bytes(ret, state.value);
+    return state.value.size;
+}
+
+/* False: the list is over, or none. */
+static bool read_item(struct wire_reader *reader, struct wire_passage passage, struct item *ret)
+{
+    if (wire_reader_rest(reader) == 0) {
+        return false;
+    }
+    *ret = (struct item){.key = wire_read_bytes(reader, KV_KEY_BYTES_MAX)};
+    ret->owner = wire_read_group(reader);
+    wire_reader_require(reader, ret->key.size > 0 && ret->owner.value != 0 &&
+                                    wire_bucket_of(ret->key) == passage.bucket);
+    if (kv_group_equal(ret->owner, passage.from)) {
+        ret->version = wire_read_timestamp(reader);
+        placement_read_bond(reader, &ret->bond);
+        ret->copied = wire_read_nil(reader);
+        ret->value =
+            ret->copied ? (kv_slice){0} : wire_read_bytes(reader, (size_t)KV_VALUE_BYTES_MAX);
+    }
+    return reader->status == STATUS_OK;
+}
+
+enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
+{
+    struct kv_machine *machine = state;
+    const struct wire_passage passage = wire_command_passage(&machine->command);
+    const struct kv_lists *lists = machine->drive.lists;
+    size_t values = 0;
+    if (kv_group_equal(passage.to, machine->group)) {
+        return WIRE_VERDICT_OK;
+    }
+    if (lists == NULL || lists->stage != KV_LISTS_WHOLE || !lists->of[passage.bucket].kept) {
+        return WIRE_VERDICT_STALE;
+    }
+    KV_ASSERT(machine->homes.of[passage.bucket] == machine->group.value); /* else it has no list */
+    for (const struct kv_listed *listed = lists->of[passage.bucket].keys; listed != NULL;
+         listed = listed->hh.next) {
+        values += pack_item(machine, listed, ret);
+        if (values > DECISION_VALUE_BYTES_MAX || ret->size > (size_t)KV_SIGNAL_BYTES_MAX) {
+            return WIRE_VERDICT_TOO_LARGE;
+        }
+    }
+    return WIRE_VERDICT_OK;
+}
+
+/* ---- Execution ---- */
+
+static bool has_all_rows(const struct kv_machine *machine, struct wire_passage passage,
+                         kv_slice list)
+{
+    struct wire_reader reader = wire_reader_of(list);
+    struct item item;
+    while (read_item(&reader, passage, &item)) {
+        wire_reader_require(&reader, find_value(machine, passage.bucket, &item));
+    }
+    return reader.status == STATUS_OK;
+}
+
+static void take_bucket(struct kv_machine *machine, struct wire_passage passage, kv_slice list)
+{
+    struct wire_reader reader = wire_reader_of(list);
+    struct item item;
+    while (read_item(&reader, passage, &item) && find_value(machine, passage.bucket, &item)) {
+        if (kv_group_equal(item.owner, passage.from)) {
+            const struct kv_bond bond = kv_bond_received(machine, &item.bond);
+            store_put(machine->rows, item.key, item.value, item.version);
+            kv_bind(machine, item.key, item.version, &bond);
+        } else if (kv_group_equal(item.owner, passage.to)) {
+            wire_pack_bytes(&machine->report, item.key);
+        } else {
+            kv_put_stub(machine, item.key, item.owner);
+        }
+    }
+    drop_copies(machine, passage.bucket);
+}
+
+static void give_bucket(struct kv_machine *machine, struct wire_passage passage, kv_slice list)
+{
+    struct wire_reader reader = wire_reader_of(list);
+    struct item item;
+    while (read_item(&reader, passage, &item)) {
+        if (store_remove(machine->rows, item.key)) {
+            kv_bind(machine, item.key, item.version, &KV_BOND_NONE);
+        } else {
+            kv_drop_stub(machine, item.key);
+        }
+    }
+    kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);
+    kv_moved_clear(&machine->moved); /* it would hide the new home */
+}
+
+static enum wire_verdict hand_over(struct kv_machine *machine, const struct machine_vote *votes,
+                                   uint32_t count)
+{
+    const struct wire_passage passage = wire_command_passage(&machine->command);
+    kv_slice list;
+    enum wire_verdict verdict = placement_all_agree(votes, count, passage.from, &list)
+                                    ? WIRE_VERDICT_OK
+                                    : WIRE_VERDICT_PINNED;
+    if (kv_group_equal(passage.from, machine->group)) {
+        for (uint32_t i = 0; i < count; i++) {
+            verdict = votes[i].verdict == WIRE_VERDICT_NOT_FOUND ? WIRE_VERDICT_NOT_FOUND : verdict;
+        }
+        kv_drive_handed(machine, verdict);
+    }
+    if (verdict != WIRE_VERDICT_OK) {
+        return verdict;
+    }
+    if (kv_group_equal(passage.from, machine->group)) {
+        give_bucket(machine, passage, list);
+    } else if (has_all_rows(machine, passage, list)) {
+        take_bucket(machine, passage, list);
+    } else {
+        return WIRE_VERDICT_NOT_FOUND;
+    }
+    kv_set_home(machine, passage.bucket, passage.to);
+    return WIRE_VERDICT_OK;
+}
+
+static enum wire_verdict be_born(struct kv_machine *machine, const struct machine_vote *votes,
+                                 uint32_t count)
+{
+    kv_slice sessions;
+    if (!placement_all_agree(votes, count, KV_GROUP_ORACLE, &sessions)) {
+        return WIRE_VERDICT_STALE;
+    }
+    for (struct wire_reader reader = wire_reader_of(sessions); wire_reader_rest(&reader) > 0;) {
+        kv_session_begin(&machine->bonds, wire_read_timestamp(&reader));
+    }
+    return WIRE_VERDICT_OK;
+}
+
+enum wire_verdict kv_handover_execute(struct kv_machine *machine, const struct machine_vote *votes,
+                                      uint32_t count)
+{
+    machine->drive.rests = false;
+    if (machine->command.op == WIRE_OP_HANDOVER) {
+        return hand_over(machine, votes, count);
+    }
+    if (machine->command.op == WIRE_OP_BIRTH) {
+        return be_born(machine, votes, count);
+    }
+    keep_copies(machine, wire_command_passage(&machine->command).bucket);
+    kv_drive_receipt(machine, machine->context.id.sequence);
+    return WIRE_VERDICT_OK;
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* placement_pace: one errand at a time, and behind each a pause of three times as long as it took. [elastic.md, W5] */
+#ifndef PARTITION_PLACEMENT_PLACEMENT_PACE_H
+#define PARTITION_PLACEMENT_PLACEMENT_PACE_H
+
+#include "multicast/base/ids.h"
+
+/* An errand of which nothing is heard for so long is lost. */
+#define PLACEMENT_ERRAND_US 1000000
+
+/* Zero-initialise. */
+struct placement_pace {
+    uint64_t number; /* of the errand that is out; 0: none */
+    bool done;       /* it is */
+    kv_instant since, until;
+};
+
+static inline kv_instant placement_pace_begin(struct placement_pace *pace, uint64_t number,
+                                              kv_instant now)
+{
+    *pace = (struct placement_pace){
+        .number = number, .since = now, .until = kv_instant_add(now, PLACEMENT_ERRAND_US)};
+    return pace->until;
+}
+
+static inline void placement_pace_end(struct placement_pace *pace, uint64_t number)
+{
+    pace->done = pace->done || number == pace->number;
+}
+
+/* Whether the next one has to wait, until pace->until. Not `gentle`: there is nobody to make a pause for. */
+static inline bool placement_pace_waits(struct placement_pace *pace, kv_instant now, bool gentle)
+{
+    if (pace->done) {
+        *pace = (struct placement_pace){
+            .until = kv_instant_min(
+                pace->until, kv_instant_add(now, gentle ? 3 * (now.us - pace->since.us) : 0))};
+    }
+    return !kv_instant_reached(pace->until, now);
+}
+
+#endif
