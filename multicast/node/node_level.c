@@ -122,7 +122,8 @@ void node_level_maybe_raise(struct node *node)
     if (wanted.epoch.value == 0) {
         wanted.epoch.value = node_random(node);
     }
-    if (!wire_level_equal(wanted, level->wanted)) {
+    if (!wire_level_equal(wanted, level->wanted) || level->partitions != node->config->partitions) {
+        level->partitions = node->config->partitions;
         level->wanted = wanted;
         level->id = wire_level_id(node_clock_physical());
     }

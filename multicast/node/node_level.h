@@ -24,6 +24,7 @@ struct node_level {
     uint16_t common; /* what all nodes know, and since when that is so */
     kv_instant common_since;
     struct wire_level wanted; /* by this node as the oracle's leader */
+    uint32_t partitions;      /* that it goes to: other destinations need another id [X1] */
     kv_message_id id;         /* of that LEVEL */
 };
 

@@ -115,12 +115,12 @@ void kv_expires_done(struct kv_machine *machine)
 /* ---- The list ---- */
 
 /* Another id whenever it is wanted: one that did not help must not stand in the way of the next. What made it be wanted again was
- * delivered meanwhile, so the cursor is another one, at whichever member. */
+ * delivered meanwhile, so the cursor is another one, at whichever member. The body counts, since a hand-over can finish while the cursor
+ * stands still, and one id must never have two sets of destinations [X1]. */
 static void give_id(const struct kv_machine *machine, struct kv_expire *expire,
                     const struct machine_moment *now)
 {
-    const uint64_t parts[] = {expire->key_hash, expire->version.clock.value,
-                              expire->version.group.value, machine->group.value};
+    const uint64_t parts[] = {hash_of(kv_buffer_slice(&expire->body)), machine->group.value};
     expire->wanted_us = now->time_us;
     expire->id = (kv_message_id){.session = {now->cursor},
                                  .sequence = XXH3_64bits(parts, sizeof(parts)) | 1,
@@ -152,10 +152,10 @@ static void add(struct kv_machine *machine, const struct kv_due *due, uint64_t h
     expire->version = due->version;
     expire->destinations = away ? wire_command_destinations(command, machine->partitions)
                                 : kv_group_set_of(machine->group);
-    give_id(machine, expire, now);
     expires->away += away ? 1 : 0;
     kv_buffer_clear(&expire->body);
     wire_command_encode(command, &expire->body);
+    give_id(machine, expire, now);
 }
 
 /* Those that have waited for long come last, as others. */
