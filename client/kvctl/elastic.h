@@ -18,8 +18,8 @@
     X(NODE_EVEN, node_even)                                                                        \
     X(NODE_LIST, node_list)                                                                        \
     X(ADD_NODE, cluster_add_node)                                                                  \
-    X(EXPORT, cluster_export) X(PARTITION_ADD, partition_add)                                      \
-        X(PARTITION_RETIRE, partition_retire) X(REBALANCE, rebalance)
+    X(EXPORT, cluster_export)                                                                      \
+    X(PARTITION_ADD, partition_add) X(PARTITION_RETIRE, partition_retire) X(REBALANCE, rebalance)
 
 /* The `detail` of a command. */
 enum kvctl_elastic_act {

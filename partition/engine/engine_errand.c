@@ -48,9 +48,9 @@ void engine_maybe_drive(struct engine *engine, const struct wire_directory *dire
 {
     const struct machine *machine = &engine->machine;
     struct engine_errands *errands = &engine->errands;
-    const bool drives = engine->leads && directory != NULL &&
-                        directory->wanted.version + directory->moves > 0;
-if (machine->ops->drive == NULL || (!drives && !errands->drives)) {
+    const bool drives =
+        engine->leads && directory != NULL && directory->wanted.version + directory->moves > 0;
+    if (machine->ops->drive == NULL || (!drives && !errands->drives)) {
         return;
     }
     errands->drives = drives;
