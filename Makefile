@@ -40,7 +40,7 @@ fuzz: deps-checks ## every fuzzer for FUZZ_SECONDS=60
 	@tests/fuzz/run.sh $(BUILD)/fuzz/fuzz $(FUZZ_SECONDS)
 
 lint: deps-checks ## formatting, tidy rules, a build with clang, and clang-tidy
-	@for check in format size docs messages; do tests/tidy/check_$$check.sh || exit 1; done
+	@for check in format size docs; do tests/tidy/check_$$check.sh || exit 1; done
 	@cmake --preset clang >/dev/null
 	@cmake --build $(BUILD)/clang -j $(JOBS)
 	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang

@@ -202,6 +202,7 @@ static void client_on_message(struct client *client, const struct client_event *
     case WIRE_MESSAGE_CHECKPOINT_REPLY:
     case WIRE_MESSAGE_BACKUP_REPLY:
     case WIRE_MESSAGE_WORKERS_REPLY:
+    case WIRE_MESSAGE_INSPECT_REPLY:
     case WIRE_MESSAGE_ACCESS_REPLY:
     case WIRE_MESSAGE_WATCH_REPLY:
         WIRE_CASES_OF(RAFT)

@@ -325,6 +325,7 @@ static void kv_on_message(kv_client *client, uint32_t slot)
         return;
     }
     if (message->kind == WIRE_MESSAGE_STATUS_REPLY || message->kind == WIRE_MESSAGE_ACCESS_REPLY ||
+        message->kind == WIRE_MESSAGE_INSPECT_REPLY ||
         message->kind == WIRE_MESSAGE_TRANSFER_REPLY ||
         message->kind == WIRE_MESSAGE_CHECKPOINT_REPLY ||
         message->kind == WIRE_MESSAGE_WORKERS_REPLY || message->kind == WIRE_MESSAGE_BACKUP_REPLY) {

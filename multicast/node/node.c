@@ -47,7 +47,7 @@ void node_report(struct node *node, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(line, sizeof line, format, arguments);
     va_end(arguments);
-    node->settings.report(line, node->settings.report_context);
+    node_log(node, NODE_INFO, line);
 }
 
 struct node_member *node_member_of(struct node *node, kv_group_id group)
@@ -70,7 +70,7 @@ static void keep_identity(struct node *node)
         status = node_identity_write(node->settings.directory, &made, &error);
     }
     if (status != STATUS_OK) {
-        node_report(node, "%s", error.text);
+        node_complain(node, NODE_WARN, "%s", error.text);
     }
 }
 
@@ -222,6 +222,9 @@ enum status node_run(struct node *node, struct node_error *error)
         if (node->failure != STATUS_OK) {
             snprintf(error->text, sizeof error->text, "%s", node->failure_text.text);
             return node->failure;
+        }
+        if (node->settings.observer != NULL) {
+            node->settings.observer->turn(node->settings.observer, node, node->now);
         }
         bool stopping = node->stop_by.us != KV_INSTANT_NEVER.us;
         if (stopping && (!leads_anything(node) || kv_instant_reached(node->stop_by, node->now))) {

@@ -259,6 +259,7 @@ struct node_settings {
     void *application_context;
     void (*report)(const char *line, void *context); /* one line for the operator's log; required */
     void *report_context;
+    struct node_observer *observer; /* node_observer.h; must outlive the node; may be NULL */
 };
 
 /* A follower waits this long, and up to as much again, for its leader: several times what a loaded two-core machine or

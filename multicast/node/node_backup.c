@@ -32,8 +32,8 @@ void node_backup_forget(struct node_member *member)
 
 static void fail(struct node *node, struct node_member *member, const char *why)
 {
-    node_report(node, "group %u: no backup at %llu: %s", (unsigned)member->group.value,
-                (unsigned long long)member->backup.cut.clock.value, why);
+    node_complain(node, NODE_WARN, "group %u: no backup at %llu: %s", (unsigned)member->group.value,
+                  (unsigned long long)member->backup.cut.clock.value, why);
     member->backup.phase = NODE_BACKUP_FAILED;
 }
 

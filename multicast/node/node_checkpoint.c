@@ -221,8 +221,8 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
     }
     cut->not_before = kv_instant_add(node->now, CHECKPOINT_RETRY_US);
     cut->wanted = true;
-    node_report(node, "group %u: no room for a checkpoint (%s); the log grows",
-                (unsigned)member->group.value, status_text(result));
+    node_complain(node, NODE_WARN, "group %u: no room for a checkpoint (%s); the log grows",
+                  (unsigned)member->group.value, status_text(result));
 }
 
 /* ---- Pruning ---- */

@@ -240,7 +240,7 @@ void node_door_look(struct node *node)
     if (new_key || wanted != door->wanted) {
         door->wanted = wanted;
         if (!apply(node, new_key)) {
-            node_report(node, "%s -> goes on as before", door->trouble.text);
+            node_complain(node, NODE_WARN, "%s -> goes on as before", door->trouble.text);
         }
     }
     ensure_mark(node);

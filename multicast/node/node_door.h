@@ -72,6 +72,9 @@ void node_users_on_peer(struct node *node, const struct wire_message *message);
 bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from);
 bool node_guard_message(struct node *node, struct net_route *route, struct wire_message *message);
 
+/* Note in the audit what the user of a route has done, if the node has keys. */
+void node_guard_audit(struct node *node, const struct net_route *route, const char *deed);
+
 /* End the connections of those who are no longer let in. */
 void node_guard_sweep(struct node *node);
 

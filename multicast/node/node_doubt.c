@@ -18,7 +18,7 @@ static void raise_alarm(struct node *node, const char *what)
 {
     struct file_path path;
     char text[WIRE_ALARM_BYTES_MAX];
-    node_report(node, "ALARM: %s", what);
+    node_complain(node, NODE_ERROR, "ALARM: %s", what);
     if (file_path_join(&path, node->settings.directory, ALARM_FILE, NULL) == STATUS_OK) {
         snprintf(text, sizeof text, "%.400s; remove %.400s when that is dealt with", what,
                  path.text);
@@ -60,9 +60,10 @@ static void doubt(struct node *node, struct node_member *member)
     member->doubt.doubted = true;
     member->doubt.since = node->now;
     node->peers.witness.doubted.bits |= kv_group_set_of(member->group).bits;
-    node_report(node,
-                "group %u: takes no part, and begins anew when the others have a leader without it",
-                (unsigned)member->group.value);
+    node_complain(
+        node, NODE_WARN,
+        "group %u: takes no part, and begins anew when the others have a leader without it",
+        (unsigned)member->group.value);
 }
 
 void node_doubts_resume(struct node *node)
@@ -80,8 +81,9 @@ void node_doubts_resume(struct node *node)
 void node_doubt_directory(struct node *node, kv_node_id witness, bool used)
 {
     bool late = false;
-    node_report(node, "ALARM: %s is an older copy: node %u has seen this node further than it is",
-                node->settings.directory, (unsigned)witness.value);
+    node_complain(node, NODE_ERROR,
+                  "ALARM: %s is an older copy: node %u has seen this node further than it is",
+                  node->settings.directory, (unsigned)witness.value);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         if (used || member->doubt.took_part ||

@@ -30,6 +30,12 @@ static void note_record(struct node *node, struct node_member *member,
         node->entry_bytes += bytes;
         member->held_bytes += bytes;
         member->cut.log_bytes += bytes;
+        node_meter_pass(node,
+                        &(struct node_passage){
+                            .station = NODE_STATION_LOGGED,
+                            .group = member->group,
+                            .id = persist->entry->id,
+                            .body = kv_slice_of(persist->entry->body, persist->entry->body_size)});
     }
 }
 
@@ -57,7 +63,7 @@ static void append_records(struct node *node, struct node_member *member)
 static void sync_and_send(struct node *node)
 {
     struct file_error error = {{0}};
-    enum status status = log_sync(node->log, &error);
+    enum status status = node_meter_sync(node, &error);
     if (status != STATUS_OK) {
         node->failure_text = error;
         fail(node, status);
@@ -107,6 +113,7 @@ static void execute_deliveries(struct node *node, struct node_member *member,
         member->coming = delivery + 1;
         member->coming_count = effects->delivery_count - i - 1;
         member->position = delivery->position;
+        node_meter_deliver_entry(node, member->group, delivery->entry);
         ops->deliver(member->application.state, &port, delivery->entry, delivery->timestamp,
                      delivery->position);
         if (wire_is_level_id(delivery->entry->id)) {
@@ -173,8 +180,7 @@ static void report_trace(struct node *node, struct node_member *member)
 {
     if (member->trace->text.size > 0) {
         kv_buffer_append(&member->trace->text, "", 1);
-        node->settings.report((const char *)member->trace->text.data,
-                              node->settings.report_context);
+        node_log(node, NODE_DEBUG, (const char *)member->trace->text.data);
         kv_buffer_clear(&member->trace->text);
     }
 }
@@ -218,7 +224,7 @@ void node_sync(struct node *node)
 {
     if (node->failure == STATUS_OK) {
         struct file_error error = {{0}};
-        enum status status = log_sync(node->log, &error);
+        enum status status = node_meter_sync(node, &error);
         if (status != STATUS_OK) {
             node->failure_text = error;
             fail(node, status);

@@ -185,6 +185,15 @@ static const struct wire_user *without_name(const struct node *node, const struc
     return &users[net_server_who(node->net, route)->kind == KEYS_NODE];
 }
 
+void node_guard_audit(struct node *node, const struct net_route *route, const char *deed)
+{
+    const struct wire_user *user = route->user == 0 ? without_name(node, route)
+                                                    : wire_users_at(&node->door.users, route->user);
+    if (node->door.keys != NULL && user != NULL) {
+        node_audit_add(node, user->name, deed);
+    }
+}
+
 bool node_guard_message(struct node *node, struct net_route *route, struct wire_message *message)
 {
     const struct node_door *door = &node->door;

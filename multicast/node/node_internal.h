@@ -43,6 +43,7 @@ struct node_read {
     struct net_route route;
     kv_message_id id;
     struct kv_buffer body;
+    struct node_timing timing;
     bool runs;          /* the application has it */
     kv_instant give_up; /* when it is answered BUSY */
     kv_index
@@ -108,6 +109,7 @@ struct node {
     struct node_level level;
     struct node_peers peers;
     struct node_waiters waiters;
+    struct node_meter meter;
     struct node_watches watches;
     struct node_space space;
     struct node_crew crew;
@@ -138,6 +140,13 @@ kv_clock node_clock_physical(void);
 
 /* One line to the operator. */
 void node_report(struct node *node, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* node_observer.c: the same for what is not NODE_INFO. */
+void node_complain(struct node *node, enum node_severity severity, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+void node_log(struct node *node, enum node_severity severity, const char *lines);
+void node_on_inspect_request(struct node *node, const struct net_route *route,
+                             const struct wire_inspect_request *request);
 
 /* The member of a group, or NULL. */
 struct node_member *node_member_of(struct node *node, kv_group_id group);
@@ -207,7 +216,7 @@ void node_reads_give_up(struct node *node, struct node_member *member); /* now a
 void node_reads_close(struct node_member *member);
 
 /* node_status.c */
-
+struct wire_member_status node_member_status(const struct node_member *member);
 bool node_refuses_version(struct node *node, const struct net_route *route,
                           uint16_t version); /* a client that would miss keys */
 void node_on_hello(struct node *node, const struct net_route *route,

@@ -93,7 +93,7 @@ static void read_file(struct node *node)
     struct node_config *file = kv_alloc(sizeof *file);
     struct node_config_error error;
     if (node_config_read(node->settings.config_path, file, &error) != STATUS_OK) {
-        node_report(node, "%s -> goes on as before", error.text);
+        node_complain(node, NODE_WARN, "%s -> goes on as before", error.text);
     } else if (strcmp(file->name, node->config->name) == 0) {
         follow_endpoints(node, file);
         node->links.file = *file;
@@ -184,11 +184,24 @@ uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX
     return count;
 }
 
+static const char *why_down(const struct node *node, uint16_t id)
+{
+    return is_peer(node, id) && is_in(node, id) ? net_server_why(node->net, (kv_node_id){id}) : "";
+}
+
+uint32_t node_links_down(const struct node *node)
+{
+    uint32_t count = 0;
+    for (uint16_t id = 1; id <= node->links.last; id++) {
+        count += why_down(node, id)[0] != '\0';
+    }
+    return count;
+}
+
 void node_links_notes(const struct node *node, struct kv_buffer *ret)
 {
     for (uint16_t id = 1; id <= node->links.last; id++) {
-        const char *why =
-            is_peer(node, id) && is_in(node, id) ? net_server_why(node->net, (kv_node_id){id}) : "";
+        const char *why = why_down(node, id);
         if (why[0] != '\0') {
             node_note(ret, "link.%u=%s: %s", (unsigned)id, node->links.of[id].endpoint, why);
         }

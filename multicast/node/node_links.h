@@ -34,6 +34,9 @@ void node_links_turn(struct node *node);
 /* The nodes as the sender of the last frame can reach them; returns how many. Valid until the next call. */
 uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX]);
 
+/* How many peers are not connected. */
+uint32_t node_links_down(const struct node *node);
+
 /* Append a note (wire_status_reply) for each peer that is not connected. */
 void node_links_notes(const struct node *node, struct kv_buffer *ret);
 

@@ -70,7 +70,8 @@ static void open_witness(struct node *node)
                            &error);
     }
     if (status != STATUS_OK) {
-        node_report(node, "%s; an older copy of a data directory may go unnoticed", error.text);
+        node_complain(node, NODE_WARN, "%s; an older copy of a data directory may go unnoticed",
+                      error.text);
     }
     node_witness_init(&peers->witness, (wire_tag){log_id(node->log)}, log_recovered(node->log),
                       kv_buffer_slice(&saved));
@@ -183,8 +184,9 @@ static void on_foreign(struct node *node, kv_node_id from, kv_epoch theirs)
         return;
     }
     peers->of[from.value].foreign = theirs;
-    node_report(node, "node %u is of another cluster named %s, with id %016" PRIx64 " -> not heard",
-                (unsigned)from.value, node->config->name, theirs.value);
+    node_complain(node, NODE_WARN,
+                  "node %u is of another cluster named %s, with id %016" PRIx64 " -> not heard",
+                  (unsigned)from.value, node->config->name, theirs.value);
     for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
         count += peers->of[i].foreign.value == theirs.value;
     }

@@ -4,6 +4,7 @@
 
 struct node_port node_port_of(struct node *node, struct node_member *member)
 {
+    node_meter_step(node);
     return (struct node_port){
         .node = node,
         .member = member,
@@ -25,9 +26,12 @@ void node_port_answer(const struct node_port *port, const struct node_answer *an
 {
     struct net_route route;
     struct node_member *member = port->member;
-    if (!node_waiters_take(&port->node->waiters, member->group, answer->id, &route)) {
+    const struct node_timing *timing =
+        node_waiters_take(&port->node->waiters, member->group, answer->id, &route);
+    if (timing == NULL) {
         return;
     }
+    node_meter_answer(port->node, member->group, answer->id, timing);
     struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
     reply.as.reply = (struct wire_reply){
         .id = answer->id,
@@ -56,6 +60,7 @@ void node_port_send(const struct node_port *port, const struct wire_message *mes
               message->kind == WIRE_MESSAGE_SIGNAL_REQUEST ||
               message->kind == WIRE_MESSAGE_SIGNAL_ACK || message->kind == WIRE_MESSAGE_FORWARD ||
               message->kind == WIRE_MESSAGE_FORECAST);
+    node_meter_vote(port->node, NODE_STATION_VOTE_SENT, port->member->group, message);
     sent.from = port->node->self;
     sent.as.signal.speaker = order_speaker(order); /* first in all of them (wire/message.h) */
     if (message->to.value != 0) {

@@ -66,6 +66,8 @@ void node_read_begin(struct node *node, struct node_member *member, const struct
     }
     read->route = *route;
     read->id = request->id;
+    read->timing = (struct node_timing){0};
+    node_meter_take(node, &read->timing, request->body);
     kv_buffer_clear(&read->body);
     kv_buffer_append(&read->body, request->body.data, request->body.size);
 }
@@ -99,6 +101,7 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
     };
     node_outbox_answer(&port->node->outbox, &read->route, &reply);
     member->reads_served++;
+    node_meter_answer(port->node, member->group, read->id, &read->timing);
     end_read(member, read);
 }
 
@@ -114,6 +117,7 @@ void node_port_refuse_read(const struct node_port *port, uint64_t token)
 static void run_read(struct node *node, struct node_member *member, struct node_read *read)
 {
     const struct node_port port = node_port_of(node, member);
+    node_meter_deliver(node, &read->timing);
     read->runs = true;
     read->give_up = kv_instant_add(node->now, NODE_READ_WAIT_US);
     member->reads_running++;

@@ -265,12 +265,12 @@ enum status node_set_aside(struct node *node, const struct node_member *member)
             file_sync_name(NULL, kept, &error) != STATUS_OK) {
             break;
         }
-        node_report(node, "group %u: its checkpoint is kept in %s", (unsigned)member->group.value,
-                    kept);
+        node_complain(node, NODE_WARN, "group %u: its checkpoint is kept in %s",
+                      (unsigned)member->group.value, kept);
         return STATUS_OK;
     }
-    node_report(node, "group %u: %s cannot be set aside: %s", (unsigned)member->group.value,
-                member->state_path, error.text);
+    node_complain(node, NODE_ERROR, "group %u: %s cannot be set aside: %s",
+                  (unsigned)member->group.value, member->state_path, error.text);
     return STATUS_IO;
 }
 
@@ -299,7 +299,8 @@ enum status node_void_records(struct node *node, struct node_member *member,
  * empty disk (docs/decisions/0009-roll-call.md): its peers have what it needs, and it does not vote before it has. */
 static enum status discard(struct node *node, struct node_member *member, struct node_error *error)
 {
-    node_report(node, "group %u: ALARM: %s", (unsigned)member->group.value, error->text);
+    node_complain(node, NODE_ERROR, "group %u: ALARM: %s", (unsigned)member->group.value,
+                  error->text);
     enum status status = node_void_records(node, member, error);
     if (status != STATUS_OK) {
         return status;
@@ -314,7 +315,8 @@ static enum status discard(struct node *node, struct node_member *member, struct
         status = open_state(node, member, &mark, error);
     }
     kv_buffer_close(&mark);
-    node_report(node, "group %u: begins anew, from its peers", (unsigned)member->group.value);
+    node_complain(node, NODE_WARN, "group %u: begins anew, from its peers",
+                  (unsigned)member->group.value);
     return status;
 }
 

@@ -24,6 +24,7 @@ void node_answer_outcome(struct node *node, const struct net_route *route, kv_gr
             kv_node_equal(leader, node->self) && outcome == WIRE_OUTCOME_NOT_LEADER;
         reply.leader = self_but_not_leading ? KV_NODE_NONE : leader;
     }
+    node_meter_turn_away(node, group, id, outcome);
     answer_reply(node, route, group, &reply);
 }
 
@@ -35,6 +36,13 @@ static bool makes_room(const struct node *node, const struct node_member *member
     return application->ops->frees != NULL &&
            node_space_takes_frees(&node->space, node->settings.reserve_bytes) &&
            application->ops->frees(application->state, request);
+}
+
+static void await_answer(struct node *node, const struct node_member *member,
+                         const struct net_route *route, const struct wire_request *request)
+{
+    node_meter_take(node, node_waiters_add(&node->waiters, member->group, request->id, route),
+                    request->body);
 }
 
 /* Hand a request to the order; false: it was delivered before. */
@@ -69,7 +77,7 @@ static bool order_request(struct node *node, struct node_member *member,
     member->touched = true;
     enum status status = order_step(member->order, &event, &member->effects);
     if (status == STATUS_OK || status == STATUS_EXISTS) {
-        node_waiters_add(&node->waiters, member->group, request->id, route);
+        await_answer(node, member, route, request);
     } else if (status == STATUS_NOT_LEADER) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
     } else if (status == STATUS_FULL) {
@@ -109,7 +117,7 @@ static void answer_delivered(struct node *node, struct node_member *member,
     if (admission == NODE_RECORDED) {
         answer_recorded(node, member, route, &answer);
     } else if (admission == NODE_RUNNING) {
-        node_waiters_add(&node->waiters, member->group, request->id, route);
+        await_answer(node, member, route, request);
     } else if (admission != NODE_ELSEWHERE) {
         /* The application would take it: then it is the order that no longer knows the ids of this session. */
         node_answer_outcome(node, route, member->group, request->id,
@@ -139,7 +147,7 @@ static void on_ordered(struct node *node, struct node_member *member, const stru
         answer_recorded(node, member, route, &answer);
         return;
     case NODE_RUNNING:
-        node_waiters_add(&node->waiters, member->group, request->id, route);
+        await_answer(node, member, route, request);
         return;
     case NODE_ELSEWHERE:
         return; /* the client waits for that answer, not for this one */
@@ -167,11 +175,15 @@ static void on_stale_read(struct node *node, struct node_member *member,
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
         return; /* it has no state at all yet, not an old one */
     }
+    struct node_timing timing = {0};
+    node_meter_take(node, &timing, request->body);
+    node_meter_step(node);
     if (!member->application.ops->stale_read(member->application.state, request->body, &answer)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_MALFORMED);
         return;
     }
     member->reads_served++;
+    node_meter_answer(node, member->group, request->id, &timing);
     answer_reply(node, route, member->group,
                  &(struct wire_reply){.id = request->id,
                                       .outcome = WIRE_OUTCOME_ANSWERED,
@@ -189,6 +201,8 @@ static void on_request(struct node *node, const struct net_route *route, kv_grou
         node_answer_outcome(node, route, group, request->id, WIRE_OUTCOME_WRONG_GROUP);
         return;
     }
+    node_meter_pass(node, &(struct node_passage){NODE_STATION_RECEIVED, group, request->id,
+                                                 request->body, route});
     switch (request->mode) {
     case WIRE_REQUEST_ORDERED:
         on_ordered(node, member, route, request);
@@ -255,6 +269,9 @@ void node_on_client(struct node *node, const struct net_route *route,
         return;
     case WIRE_MESSAGE_WORKERS_REQUEST:
         node_crew_on_request(node, route, &message->as.workers_request);
+        return;
+    case WIRE_MESSAGE_INSPECT_REQUEST:
+        node_on_inspect_request(node, route, &message->as.inspect_request);
         return;
     case WIRE_MESSAGE_ACCESS_REQUEST:
         node_audit_answer(node, route); /* all else is the door's */

@@ -49,8 +49,8 @@ void node_look_at_space(struct node *node)
         node->members[i].cut.shrinks = node->space.is_low; /* what was free already */
     }
     if (node->space.is_low) {
-        node_report(
-            node,
+        node_complain(
+            node, NODE_WARN,
             "the disk of %s is almost full: %llu MiB are free, the reserve is %llu; what "
             "clients want to have ordered is refused until %llu MiB are free, but for deletes",
             settings->directory, mib(free_bytes), mib(settings->reserve_bytes),

@@ -86,7 +86,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
     node_outbox_answer(&node->outbox, &back, &message);
 }
 
-static struct wire_member_status status_of(const struct node_member *member)
+struct wire_member_status node_member_status(const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
     struct node_application_status application =
@@ -136,12 +136,15 @@ void node_on_status_request(struct node *node, const struct net_route *route,
         back.version = request->detail < WIRE_VERSION ? request->detail : WIRE_VERSION;
     }
     node_doubts_alarm(node, &alarm);
+    if (node->settings.observer != NULL) {
+        node->settings.observer->notes(node->settings.observer, &notes);
+    }
     node_door_notes(node, &notes);
     node_directory_notes(node, &notes);
     node_links_notes(node, &notes);
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {
-        members[i] = status_of(&node->members[i]);
+        members[i] = node_member_status(&node->members[i]);
         if (!node_guard_sees_all(node, route)) {
             members[i].keys = members[i].digest = 0;
         }

@@ -90,8 +90,9 @@ void node_transfer_on_dumped(struct node *node, struct node_member *member, enum
         result = file_open(NULL, member->image_path, FILE_READ, &file, &error);
     }
     if (result != STATUS_OK) {
-        node_report(node, "group %u: no image of its state could be written to %s (%s)",
-                    (unsigned)member->group.value, member->image_path, status_text(result));
+        node_complain(node, NODE_WARN,
+                      "group %u: no image of its state could be written to %s (%s)",
+                      (unsigned)member->group.value, member->image_path, status_text(result));
         return;
     }
     image->file = file;
@@ -154,11 +155,11 @@ static bool has_room(struct node *node, struct node_member *member,
         return true;
     }
     if (member->incoming.refused.value != chunk->index.value) {
-        node_report(node,
-                    "group %u: no room for an image of %llu bytes: it takes twice as much, %llu "
-                    "MiB are free, and the reserve is %llu; it is taken when there is room",
-                    (unsigned)member->group.value, (unsigned long long)chunk->total,
-                    (unsigned long long)free_bytes >> 20, (unsigned long long)reserve >> 20);
+        node_complain(node, NODE_WARN,
+                      "group %u: no room for an image of %llu bytes: it takes twice as much, %llu "
+                      "MiB are free, and the reserve is %llu; it is taken when there is room",
+                      (unsigned)member->group.value, (unsigned long long)chunk->total,
+                      (unsigned long long)free_bytes >> 20, (unsigned long long)reserve >> 20);
         member->incoming.refused = chunk->index;
     }
     return false;

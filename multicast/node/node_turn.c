@@ -29,6 +29,7 @@ static bool on_application_message(struct node *node, struct node_member *member
     if (member->application.ops->message == NULL || !order_hear(member->order, message)) {
         return false;
     }
+    node_meter_vote(node, NODE_STATION_VOTE_HEARD, member->group, message);
     member->application.ops->message(member->application.state, &port, message);
     return true;
 }
@@ -66,13 +67,14 @@ static void on_compare(struct node *node, struct node_member *member,
     case NODE_OPINION_NONE:
         return;
     case NODE_OPINION_OTHER:
-        node_report(
-            node, "group %u: ALARM: node %u has another state than this one at position %llu",
-            (unsigned)member->group.value, (unsigned)message->from.value, (unsigned long long)at);
+        node_complain(node, NODE_ERROR,
+                      "group %u: ALARM: node %u has another state than this one at position %llu",
+                      (unsigned)member->group.value, (unsigned)message->from.value,
+                      (unsigned long long)at);
         return;
     case NODE_OPINION_SELF:
-        node_report(node, "group %u: ALARM: at position %llu", (unsigned)member->group.value,
-                    (unsigned long long)at);
+        node_complain(node, NODE_ERROR, "group %u: ALARM: at position %llu",
+                      (unsigned)member->group.value, (unsigned long long)at);
         node_distrust(node, member, "its state is another one than that of a majority");
         return;
     }

@@ -15,6 +15,7 @@ struct waiter_key {
 struct node_waiter {
     struct waiter_key key;
     struct net_route route;
+    struct node_timing timing;
     struct node_waiter *older;
     struct node_waiter *newer;
     UT_hash_handle hh;
@@ -47,13 +48,13 @@ static void remove_waiter(struct node_waiters *waiters, struct node_waiter *wait
     waiters->count--;
 }
 
-void node_waiters_add(struct node_waiters *waiters, kv_group_id group, kv_message_id id,
-                      const struct net_route *route)
+struct node_timing *node_waiters_add(struct node_waiters *waiters, kv_group_id group,
+                                     kv_message_id id, const struct net_route *route)
 {
     struct node_waiter *waiter = find(waiters, group, id);
     if (waiter != NULL) {
         waiter->route = *route;
-        return;
+        return &waiter->timing;
     }
     if (waiters->count == NODE_WAITERS_MAX) {
         remove_waiter(waiters, waiters->first);
@@ -76,18 +77,26 @@ void node_waiters_add(struct node_waiters *waiters, kv_group_id group, kv_messag
     }
     waiters->last = waiter;
     waiters->count++;
+    return &waiter->timing;
 }
 
-bool node_waiters_take(struct node_waiters *waiters, kv_group_id group, kv_message_id id,
-                       struct net_route *ret)
+struct node_timing *node_waiters_timing(struct node_waiters *waiters, kv_group_id group,
+                                        kv_message_id id)
+{
+    struct node_waiter *waiter = find(waiters, group, id);
+    return waiter == NULL ? NULL : &waiter->timing;
+}
+
+const struct node_timing *node_waiters_take(struct node_waiters *waiters, kv_group_id group,
+                                            kv_message_id id, struct net_route *ret)
 {
     struct node_waiter *waiter = find(waiters, group, id);
     if (waiter == NULL) {
-        return false;
+        return NULL;
     }
     *ret = waiter->route;
     remove_waiter(waiters, waiter);
-    return true;
+    return &waiter->timing;
 }
 
 void node_waiters_close(struct node_waiters *waiters)

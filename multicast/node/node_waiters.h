@@ -4,6 +4,7 @@
 #define KV_NODE_WAITERS_H
 
 #include "multicast/net/net.h"
+#include "multicast/node/node_meter.h"
 #include "multicast/wire/message.h"
 
 struct node_waiter;
@@ -21,12 +22,16 @@ struct node_waiters {
 
 void node_waiters_close(struct node_waiters *waiters);
 
-/* Remember that `route` waits for message `id` of `group`; replaces an earlier route of the same message. */
-void node_waiters_add(struct node_waiters *waiters, kv_group_id group, kv_message_id id,
-                      const struct net_route *route);
+/* Remember that `route` waits for message `id` of `group`; replaces an earlier route of the same message. Timings are valid until the next one is added. */
+struct node_timing *node_waiters_add(struct node_waiters *waiters, kv_group_id group,
+                                     kv_message_id id, const struct net_route *route);
 
-/* Forget the waiter of a message and say where it was; false if nobody waits. */
-bool node_waiters_take(struct node_waiters *waiters, kv_group_id group, kv_message_id id,
-                       struct net_route *ret);
+/* NULL if nobody waits. */
+struct node_timing *node_waiters_timing(struct node_waiters *waiters, kv_group_id group,
+                                        kv_message_id id);
+
+/* Forget the waiter of a message and say where it was; NULL if nobody waits. */
+const struct node_timing *node_waiters_take(struct node_waiters *waiters, kv_group_id group,
+                                            kv_message_id id, struct net_route *ret);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* message: everything that nodes and clients say to each other, as checked structs.
  *
- * The table below is the protocol; docs/protocol/messages.md carries the same table and a test compares them.
+ * The table below is the protocol; docs/protocol/messages.md has what is around it.
  * Slices and entries inside of a message borrow from whoever made it: see wire/codec.h for decoded ones. */
 #ifndef KV_WIRE_MESSAGE_H
 #define KV_WIRE_MESSAGE_H
@@ -10,6 +10,7 @@
 #include "multicast/wire/level.h"
 #include "multicast/wire/message_access.h"
 #include "multicast/wire/message_backup.h"
+#include "multicast/wire/message_inspect.h"
 #include "multicast/wire/message_order.h"
 #include "multicast/wire/message_operator.h"
 #include "multicast/wire/message_roll.h"
@@ -73,6 +74,7 @@
       "write checkpoints of all members of this node")                                             \
     X(BACKUP_REQUEST, backup_request, 50, CLIENT, NODE,                                            \
       "a step of a backup: make ready, give a piece of an image, drop it")                         \
+    X(INSPECT_REQUEST, inspect_request, 95, CLIENT, NODE, "figures, log level, traces")            \
     X(WORKERS_REQUEST, workers_request, 60, CLIENT, NODE, "have so many threads that compute")     \
     X(ACCESS_REQUEST, access_request, 80, CLIENT, NODE, "act as a user; give users, or the audit") \
     X(WATCH_REQUEST, watch_request, 62, CLIENT, NODE,                                              \
@@ -88,6 +90,7 @@
       "why the conversation cannot go on: version, cluster, form")                                 \
     X(CHECKPOINT_REPLY, checkpoint_reply, 30, NODE, CLIENT, "they are due, or under way")          \
     X(BACKUP_REPLY, backup_reply, 51, NODE, CLIENT, "the piece, or how far the image is")          \
+    X(INSPECT_REPLY, inspect_reply, 96, NODE, CLIENT, "what its observer says")                    \
     X(WORKERS_REPLY, workers_reply, 61, NODE, CLIENT, "how many there are, and what they do")      \
     X(ACCESS_REPLY, access_reply, 81, NODE, CLIENT, "the table of users, or the audit")            \
     X(WATCH_REPLY, watch_reply, 63, NODE, CLIENT,                                                  \

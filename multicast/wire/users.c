@@ -226,6 +226,7 @@ enum wire_user_role wire_message_needs(enum wire_message_kind kind)
     case WIRE_MESSAGE_CHECKPOINT_REQUEST:
     case WIRE_MESSAGE_BACKUP_REQUEST:
     case WIRE_MESSAGE_WORKERS_REQUEST:
+    case WIRE_MESSAGE_INSPECT_REQUEST:
     case WIRE_MESSAGE_ACCESS_REQUEST:
         return WIRE_USER_ADMIN;
         WIRE_CASES_OF(RAFT)

@@ -88,6 +88,8 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_BACKUP_REPLY:
     case WIRE_MESSAGE_WORKERS_REQUEST:
     case WIRE_MESSAGE_WORKERS_REPLY:
+    case WIRE_MESSAGE_INSPECT_REQUEST:
+    case WIRE_MESSAGE_INSPECT_REPLY:
     case WIRE_MESSAGE_ACCESS_REQUEST:
     case WIRE_MESSAGE_ACCESS_REPLY:
     case WIRE_MESSAGE_WATCH_REQUEST:

@@ -257,6 +257,18 @@ static bool equal_workers_request(const struct wire_workers_request *a,
     return SAME(change) && SAME(workers);
 }
 
+static bool equal_inspect_request(const struct wire_inspect_request *a,
+                                  const struct wire_inspect_request *b)
+{
+    return SAME(number) && kv_slice_equal(a->question, b->question);
+}
+
+static bool equal_inspect_reply(const struct wire_inspect_reply *a,
+                                const struct wire_inspect_reply *b)
+{
+    return SAME(number) && kv_slice_equal(a->answer, b->answer);
+}
+
 static bool equal_access_request(const struct wire_access_request *a,
                                  const struct wire_access_request *b)
 {

@@ -497,6 +497,14 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
     case WIRE_MESSAGE_WORKERS_REPLY:
         random_workers(random, &ret->as.workers_reply);
         return;
+    case WIRE_MESSAGE_INSPECT_REQUEST:
+        ret->as.inspect_request = (struct wire_inspect_request){
+            any64(random), wire_random_bytes(random, KV_KEY_BYTES_MAX)};
+        return;
+    case WIRE_MESSAGE_INSPECT_REPLY:
+        ret->as.inspect_reply =
+            (struct wire_inspect_reply){any64(random), wire_random_bytes(random, KV_KEY_BYTES_MAX)};
+        return;
     case WIRE_MESSAGE_ACCESS_REQUEST:
         ret->as.access_request = (struct wire_access_request){
             WIRE_ACCESS_AS, any64(random), wire_random_bytes(random, WIRE_USER_NAME_BYTES_MAX)};

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_inspect: see the header. */
+#include "client/lib/kv_inspect.h"
+
+#include "client/lib/kv_internal.h"
+
+struct inspection {
+    struct kv_listener listener;
+    uint64_t number;
+    bool awaited[KV_NODES_MAX + 1];
+    uint32_t left;
+    kv_inspect_cb each;
+    void *context;
+};
+
+static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_message *message)
+{
+    struct inspection *inspection = (struct inspection *)listener;
+    const struct wire_inspect_reply *reply = &message->as.inspect_reply;
+    const uint16_t node = kv_node_of_slot(slot).value;
+    if (message->kind == WIRE_MESSAGE_INSPECT_REPLY && reply->number == inspection->number &&
+        inspection->awaited[node]) {
+        inspection->awaited[node] = false;
+        inspection->left--;
+        inspection->each(inspection->context, node,
+                         kv_bytes_of(reply->answer.data, reply->answer.size));
+    }
+}
+
+kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
+                     const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context)
+{
+    struct inspection inspection = {
+        .listener = {hear}, .number = kv_now_us(), .each = each, .context = context};
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_INSPECT_REQUEST,
+        .as.inspect_request = {inspection.number, kv_slice_of_text(question)}};
+    const uint64_t until_us = kv_now_us() + timeout_ms * 1000;
+    client->refused = false;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const kv_node_id id = {(uint16_t)kv_cluster_status_node(status, i).node};
+        if ((node == 0 || node == id.value) &&
+            kv_cluster_status_node_note(status, i, "version")[0] != '\0' &&
+            client_node_endpoint(client->core, id).size > 0) {
+            inspection.awaited[id.value] = true;
+            inspection.left++;
+            (void)kv_ask(client, id, &message);
+        }
+    }
+    client->listener = &inspection.listener;
+    for (kv_turn(client); inspection.left > 0 && kv_may_wait(client, until_us); kv_turn(client)) {
+        kv_wait(client, until_us);
+    }
+    client->listener = NULL;
+    return kv_no_answer(client) == KV_UNAVAILABLE ? KV_OK : kv_no_answer(client);
+}

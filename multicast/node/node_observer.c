@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_observer: what an observer may ask of its node, and the questions that the node hands to it. */
+#include "multicast/node/node_observer.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "multicast/node/node_internal.h"
+
+void node_log(struct node *node, enum node_severity severity, const char *lines)
+{
+    if (node->settings.observer != NULL) {
+        node->settings.observer->log(node->settings.observer, severity, lines);
+    } else {
+        node->settings.report(lines, node->settings.report_context);
+    }
+}
+
+void node_complain(struct node *node, enum node_severity severity, const char *format, ...)
+{
+    char line[NODE_ERROR_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    node_log(node, severity, line);
+}
+
+static struct node_member_facts facts_of(const struct node *node, const struct node_member *member)
+{
+    const struct wire_config *config = raft_config(order_raft(member->order));
+    struct node_member_facts facts = {
+        .status = node_member_status(member),
+        .buckets = wire_homes_count(&node->directory.copy.homes, member->group),
+        .checkpoints = member->cut.count,
+        .log_bytes_since_checkpoint = member->cut.log_bytes,
+    };
+    for (uint32_t i = 0; i < config->count; i++) {
+        facts.voters += config->members[i].voter;
+    }
+    return facts;
+}
+
+void node_facts(struct node *node, struct node_facts *ret)
+{
+    const struct net_counters net = net_server_counters(node->net);
+    const uint16_t level = node->level.in_force.number;
+    struct kv_buffer alarm = {0};
+    node_doubts_alarm(node, &alarm);
+    *ret = (struct node_facts){
+        .node = node->self,
+        .security = node->door.security,
+        .stopping = node->stop_by.us != KV_INSTANT_NEVER.us,
+        .alarmed = alarm.size > 0,
+        .no_space = node->space.is_low,
+        .level = level,
+        .level_max = node->settings.level_max > level ? node->settings.level_max : level,
+        .uptime_us = node->now.us - node->started.us,
+        .disk_free_bytes = node->space.free_bytes,
+        .reserve_bytes = node->settings.reserve_bytes,
+        .log_written_bytes = log_counters(node->log).bytes,
+        .log_held_bytes = node->entry_bytes,
+        .log_held_bytes_max = node->settings.log_bytes_max,
+        .received_bytes = net.bytes_in,
+        .sent_bytes = net.bytes_out,
+        .frames_dropped = node->frames_dropped + net.dropped_in,
+        .refusals = net_server_refused(node->net),
+        .key_ends_s = node->door.keys == NULL ? 0 : (uint64_t)keys_who(node->door.keys)->ends_s,
+        .peers_unreachable = node_links_down(node),
+        .workers = node_crew_status(node).workers,
+        .member_count = node->member_count,
+    };
+    kv_buffer_close(&alarm);
+    snprintf(ret->endpoint, sizeof ret->endpoint, "%s", net_server_endpoint(node->net));
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        ret->members[i] = facts_of(node, &node->members[i]);
+    }
+}
+
+const struct node_settings *node_settings_in_force(const struct node *node)
+{
+    return &node->settings;
+}
+
+const struct node_config *node_file_in_force(const struct node *node)
+{
+    return &node->links.file;
+}
+
+void node_set_debug(struct node *node, bool on)
+{
+    node->settings.trace = on ? TRACE_DECISION : TRACE_NONE;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node->members[i].trace->level = node->settings.trace;
+    }
+}
+
+void node_release_level(struct node *node)
+{
+    node->settings.level_max = WIRE_VERSION;
+}
+
+void node_on_inspect_request(struct node *node, const struct net_route *route,
+                             const struct wire_inspect_request *request)
+{
+    struct node_observer *observer = node->settings.observer;
+    struct kv_buffer answer = {0};
+    const char *deed = observer == NULL
+                           ? NULL
+                           : observer->inspect(observer, node, route, request->question, &answer);
+    if (deed != NULL) {
+        node_guard_audit(node, route, deed);
+    }
+    if (answer.size > KV_VALUE_BYTES_MAX) {
+        kv_buffer_clear(&answer);
+    }
+    node_outbox_answer(
+        &node->outbox, route,
+        &(struct wire_message){.kind = WIRE_MESSAGE_INSPECT_REPLY,
+                               .as.inspect_reply = {request->number, kv_buffer_slice(&answer)}});
+    kv_buffer_close(&answer);
+}

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_observer: what a node shows to the program that runs it, for metrics, logs and traces (oracle/monitor).
+ *
+ * Nothing that is observed reaches a log or a state. A node without an observer reads no clock for it.
+ *
+ * Threads.   Slots are called, and the functions below may be, by the node's thread only. Slots never block.
+ * Ownership. Inputs are borrowed until the call returns. */
+#ifndef MULTICAST_NODE_NODE_OBSERVER_H
+#define MULTICAST_NODE_NODE_OBSERVER_H
+
+#include "multicast/net/net.h"
+#include "multicast/node/node_config.h"
+#include "multicast/wire/message.h"
+
+struct node;
+
+enum node_severity { NODE_ERROR, NODE_WARN, NODE_INFO, NODE_DEBUG };
+
+/* X(NAME, "name") What the time from the turn that took a request to its answer consists of.
+ *   ordering   until it is delivered, or as a read confirmed; but for
+ *   sync       what this node spent in syncs of its log meanwhile
+ *   waiting    then, until its turn: for locks, earlier commands, votes of other groups, the thread pool
+ *   execution  the step of the application that answered it */
+#define NODE_PHASE_MAP(X)                                                                          \
+    X(ORDERING, "ordering") X(SYNC, "sync") X(WAITING, "waiting") X(EXECUTION, "execution")
+
+enum node_phase {
+#define X(NAME, name) NODE_PHASE_##NAME,
+    NODE_PHASE_MAP(X)
+#undef X
+        NODE_PHASES
+};
+
+/* Enough of a key to know it again; each request under way carries them. */
+#define NODE_LABEL_KEY_BYTES 45
+
+/* What the observer wants to know of a request when it is answered. */
+struct node_label {
+    uint16_t key_size; /* of the whole key */
+    uint8_t kind;
+    uint8_t key[NODE_LABEL_KEY_BYTES];
+};
+
+/* X(NAME, "name") Places that a command passes at a member. */
+#define NODE_STATION_MAP(X)                                                                        \
+    X(RECEIVED, "received")                                                                        \
+    X(LOGGED, "logged")                                                                            \
+    X(DELIVERED, "delivered") X(VOTE_SENT, "vote sent") X(VOTE_HEARD, "vote heard")                \
+        X(TURNED_AWAY, "turned away") X(ANSWERED, "answered")
+
+enum node_station {
+#define X(NAME, name) NODE_STATION_##NAME,
+    NODE_STATION_MAP(X)
+#undef X
+};
+
+struct node_passage {
+    enum node_station station;
+    kv_group_id group;
+    kv_message_id id;
+    kv_slice body;                 /* empty where it is not at hand */
+    const struct net_route *route; /* RECEIVED; else NULL */
+};
+
+/* The first member of the observer's own struct. All slots are required. */
+struct node_observer {
+    void (*log)(struct node_observer *self, enum node_severity severity, const char *lines);
+    /* Behind each turn: at least ten times a second, unless the node hangs. */
+    void (*turn)(struct node_observer *self, struct node *node, kv_instant now);
+    /* The body may be malformed. */
+    void (*label)(kv_slice body, struct node_label *ret);
+    void (*answered)(struct node_observer *self, kv_group_id group, const struct node_label *label,
+                     const uint64_t phases_us[NODE_PHASES]);
+    void (*turned_away)(struct node_observer *self, enum wire_outcome outcome);
+    void (*synced)(struct node_observer *self, uint64_t took_us);
+    /* Only while `traces`. */
+    void (*passed)(struct node_observer *self, const struct node_passage *passage);
+    /* Append the answer to an admin's question. Returns what the audit is to say of it, as a fixed text, or NULL. */
+    const char *(*inspect)(struct node_observer *self, struct node *node,
+                           const struct net_route *route, kv_slice question, struct kv_buffer *ret);
+    /* Append notes for a status, by node_note. */
+    void (*notes)(const struct node_observer *self, struct kv_buffer *ret);
+    bool traces;
+};
+
+/* How a node is at one moment. It has no pointers, so a copy may go to another thread. Counts are since the node was opened. */
+struct node_facts {
+    kv_node_id node;
+    char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* where a client on its machine reaches it */
+    enum node_security security;
+    bool stopping, alarmed, no_space;
+    uint16_t level, level_max;
+    uint64_t uptime_us;
+    uint64_t disk_free_bytes, reserve_bytes;
+    uint64_t log_written_bytes, log_held_bytes, log_held_bytes_max;
+    uint64_t received_bytes, sent_bytes, frames_dropped, refusals;
+    uint64_t key_ends_s; /* Unix time; 0: it has no key */
+    uint64_t peers_unreachable, workers;
+    uint32_t member_count;
+    struct node_member_facts {
+        struct wire_member_status status;
+        uint64_t voters, buckets, checkpoints, log_bytes_since_checkpoint;
+    } members[KV_GROUPS_MAX];
+};
+
+void node_facts(struct node *node, struct node_facts *ret);
+
+/* What it runs with, defaults filled in; and its cluster file as it was read last. Valid until the next turn. */
+const struct node_settings *node_settings_in_force(const struct node *node);
+const struct node_config *node_file_in_force(const struct node *node);
+
+/* Whether the cores tell their decisions, as NODE_DEBUG. */
+void node_set_debug(struct node *node, bool on);
+
+/* Stop holding the feature level back. */
+void node_release_level(struct node *node);
+
+#endif
