@@ -1,7 +1,7 @@
 cmake_minimum_required(VERSION 3.22)
 project(kv VERSION 0.1.0 LANGUAGES C)
 
-# Inside of another project (FetchContent, add_subdirectory) this is the client library, kv::kv, and nothing else.
+# Inside of another project (FetchContent, add_subdirectory) this is the libraries, kv::kv and kv::multicast.
 option(KV_PROGRAMS "build kvd, kvctl, kvgate, kvbench and the simulator, not only the client library" ${PROJECT_IS_TOP_LEVEL})
 set(KV_TESTS AUTO CACHE STRING "build the tests: ON, OFF, or AUTO: if cmocka is there")
 option(KV_FUZZ "build the fuzzers (clang)" OFF)
@@ -23,6 +23,13 @@ if(NOT KV_PROGRAMS)
   foreach(directory multicast/base multicast/wire partition/command multicast/net client/core client/lib)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${directory}/CMakeLists.txt)
       add_subdirectory(${directory})
+    endif()
+  endforeach()
+  # With libyaml also kv::multicast (multicast/multicast.h); it is built only for those who link it.
+  pkg_check_modules(YAML IMPORTED_TARGET yaml-0.1)
+  foreach(directory file raft order log node turns api)
+    if(YAML_FOUND AND EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/multicast/${directory})
+      add_subdirectory(multicast/${directory} EXCLUDE_FROM_ALL)
     endif()
   endforeach()
   return()

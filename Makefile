@@ -6,6 +6,7 @@ SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
+.PHONY: deb first-week
 .PHONY: elastic redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
 
 all: deps ## build everything into build/bin
@@ -32,6 +33,7 @@ sim: all ## SEEDS=2000 fresh seeds of the simulator, ten times as many of the mu
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 
 test-long: all ## the tests that take too long for make test
+	@cmake/install-dependencies.sh --first-week
 	@ctest --test-dir $(BUILD) --output-on-failure -L long
 
 fuzz: deps-checks ## every fuzzer for FUZZ_SECONDS=60
@@ -92,6 +94,16 @@ install: ## install into PREFIX=/usr/local
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
 	@cmake --install $(BUILD) --prefix $(or $(PREFIX),/usr/local)
+
+deb: ## Debian packages in build/deb
+	@cmake/install-dependencies.sh --packages
+	@cmake --preset release >/dev/null
+	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
+	@packaging/build.sh $(BUILD) $(BUILD)/deb
+
+first-week: all ## the manual's commands on three fresh Debian systems; lintian; completions (root)
+	@cmake/install-dependencies.sh --first-week
+	@ctest --test-dir $(BUILD) --output-on-failure -L operate -L long
 
 clean: ## remove build/
 	@rm -rf $(BUILD)

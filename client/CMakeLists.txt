@@ -1,4 +1,5 @@
 add_subdirectory(endpoints)
+add_subdirectory(survey)
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/core/CMakeLists.txt)
   add_subdirectory(core)
 endif()

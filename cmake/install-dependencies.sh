@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Install what building, testing and the demo need on Debian 12; does nothing, and needs no root, when all is there.
 # --programs: only what building the programs and the library needs. --checks: what all checks need, too.
+# --packages: what `make deb` needs. --first-week: what `make first-week` needs.
 set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
@@ -8,10 +9,14 @@ libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev lib
 tests="libcmocka-dev jq libnghttp2-dev
 libhiredis-dev redis-server redis-tools python3-redis python3-zmq curl openssl"
 checks="clang clang-format clang-tidy valgrind strace iproute2 openssl"
+packages="debhelper"
+operating="prometheus chromium"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;
---checks) wanted="$programs $tests $checks" ;;
+--checks) wanted="$programs $tests $checks $packages $operating" ;;
+--packages) wanted="$programs $packages" ;;
+--first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;
 *) wanted="$programs $tests" ;;
 esac
 
@@ -28,3 +33,11 @@ export DEBIAN_FRONTEND=noninteractive
 $as_root apt-get update -qq
 # shellcheck disable=SC2086
 $as_root apt-get install -y -qq --no-install-recommends $missing >/dev/null
+
+# The tests start their own servers.
+for package in $missing; do
+    case "$package" in prometheus | redis-server)
+        $as_root service "$package" stop >/dev/null 2>&1 || true
+        $as_root systemctl disable "$package" >/dev/null 2>&1 || true ;;
+    esac
+done

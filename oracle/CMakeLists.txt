@@ -15,6 +15,7 @@ if(KV_FUZZ)
     ${PROJECT_SOURCE_DIR}/tests/unit/engine/fixture.c LIBS kv_oracle kv_machine)
 endif()
 
+add_subdirectory(monitor)
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/kvd/CMakeLists.txt)
   add_subdirectory(kvd)
 endif()

@@ -261,6 +261,9 @@ kv_node_id client_leader_of(const struct client *client, kv_group_id group);
 
 struct client_counters client_counters(const struct client *client);
 
+/* Whether most nodes are of another cluster by now. */
+bool client_is_orphaned(const struct client *client);
+
 /* Why a node refused this client last: fixed or learnt text, "" if none did. */
 const char *client_refusal(const struct client *client);
 

@@ -63,7 +63,7 @@ struct client_endpoint {
 
 struct client_node {
     bool known;
-    bool foreign; /* its last word was that it is of another cluster */
+    enum wire_refusal_reason foreign; /* its last word was such a refusal; 0: it was none */
     bool connected;
     kv_instant heard;
     kv_instant silent_until;

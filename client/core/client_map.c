@@ -21,7 +21,7 @@ void client_heard(struct client *client, kv_node_id node)
 {
     if (node.value >= 1 && node.value <= KV_NODES_MAX) {
         client->nodes[node.value].heard = client->now;
-        client->nodes[node.value].foreign = false;
+        client->nodes[node.value].foreign = 0;
         client->nodes[node.value].silent_until = (kv_instant){0};
     }
 }
@@ -163,9 +163,9 @@ static void client_on_foreign(struct client *client, uint32_t slot, enum wire_re
     uint32_t known = 0, foreign = 0;
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         struct client_node *node = &client->nodes[id];
-        node->foreign = node->foreign || client_slot_of((kv_node_id){id}) == slot;
+        node->foreign = client_slot_of((kv_node_id){id}) == slot ? reason : node->foreign;
         known += node->known;
-        foreign += node->known && node->foreign;
+        foreign += node->known && node->foreign != 0;
     }
     if (2 * foreign <= known && reason != WIRE_REFUSAL_USER) {
         client->gone_at.us = 0;
@@ -411,6 +411,16 @@ uint32_t client_node_slot(struct client *client, kv_node_id node, struct client_
 kv_node_id client_leader_of(const struct client *client, kv_group_id group)
 {
     return group.value < KV_GROUPS_MAX ? client->groups[group.value].leader : KV_NODE_NONE;
+}
+
+bool client_is_orphaned(const struct client *client)
+{
+    uint32_t known = 0, foreign = 0;
+    for (uint16_t id = 1; id <= KV_NODES_MAX && client->gone_at.us != 0; id++) {
+        known += client->nodes[id].known;
+        foreign += client->nodes[id].known && client->nodes[id].foreign == WIRE_REFUSAL_CLUSTER;
+    }
+    return 2 * foreign > known;
 }
 
 const char *client_refusal(const struct client *client)

@@ -226,7 +226,8 @@ static bool turn_watcher(struct zeromq_door *door, uint32_t i)
             watcher->unsent == NULL ? EAGAIN : send_json(&watcher->to, watcher->unsent);
         if (failure != 0) {
             if ((failure != EAGAIN && failure != ENOBUFS) ||
-                kv_client_is_turned_away(watcher->client)) {
+                kv_client_is_turned_away(watcher->client) ||
+                kv_client_is_orphaned(watcher->client)) {
                 remove_watcher(door, i);
             }
             return false;

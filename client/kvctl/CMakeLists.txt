@@ -5,12 +5,14 @@ kv_library(kvctl_commands
   backup.c cluster.c cluster_file.c cluster_wait.c commands.c data.c encoding.c exit_code.c held.c lock.c locked.c health.c help.c operation.c
   operation_answer.c operation_txn.c options.c pipe.c placement.c process.c progress.c report.c request.c request_report.c restore.c salvage.c session.c status.c
   target.c txn.c txn_command.c txn_text.c watch.c workers.c
+  backup_commands.c backup_series.c completion.c doctor.c inspect.c records.c trace.c upgrade.c
   change.c cluster_gate.c demo.c prompt.c cluster_remove.c flight.c elastic.c elastic_nodes.c elastic_partitions.c elastic_rebalance.c guess.c input.c range.c shown.c
   cluster_secure.c health_keys.c keygen.c users.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
+target_link_libraries(kvctl_commands PUBLIC kv_survey)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
-kv_program(kvctl main.c LIBS kvctl_commands kv_client)
+kv_program(kvctl main.c LIBS kvctl_commands kv_survey kv_client)
 install(TARGETS kvctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 if(KV_TESTS)

@@ -6,12 +6,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/kvctl/command.h"
+#include "client/kvctl/backup.h"
 #include "client/kvctl/progress.h"
 #include "client/kvctl/report.h"
 #include "client/kvctl/target.h"
 #include "client/lib/kv_directory.h"
-#include "multicast/backup/backup_file.h"
+#include "multicast/backup/backup_chain.h"
 
 /* How long the leaders may take until no checkpoint is under way; and all groups until the mark is ordered. */
 #define PREPARE_MS 20000
@@ -29,6 +29,8 @@
 struct backup {
     const struct kvctl_options *options;
     const char *path;
+    const struct kvctl_parent *parent;
+    struct backup_increment *increment; /* NULL: it is full */
     kv_client *client;
     struct backup_head head;
     struct backup_writer *writer; /* NULL: not begun */
@@ -68,7 +70,12 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
              kv_cluster_status_name(status));
     backup->head.partitions = kv_cluster_status_partitions(status);
     kv_cluster_status_free(status);
-    return KVCTL_EXIT_OK;
+    const char *earlier = backup->parent->head.cluster;
+    return earlier[0] == '\0' || strcmp(earlier, backup->head.cluster) == 0
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(backup->options, KVCTL_EXIT_CONDITION,
+                            "backup: the one before is of cluster %s, not of %s; keep them apart",
+                            earlier, backup->head.cluster);
 }
 
 static bool may_come(kv_status status)
@@ -134,7 +141,8 @@ static enum status begin_group(struct backup *backup, uint32_t group, const kv_b
     enum status status = STATUS_OK;
     if (group == 0) {
         backup->head.cut.group.value = (uint16_t)piece->cut_group;
-        status = backup_writer_new(backup->path, &backup->head, &backup->writer, &backup->error);
+        status = backup_writer_new_since(backup->increment, backup->path, &backup->head,
+                                         &backup->writer, &backup->error);
     }
     backup->bytes[group] = piece->total;
     return status == STATUS_OK ? backup_writer_begin(backup->writer, piece->total, piece->digest)
@@ -175,7 +183,7 @@ static FILE *summary_of(const char *path)
     struct stat file, out;
     const bool same = stat(path, &file) == 0 && fstat(STDOUT_FILENO, &out) == 0 &&
                       file.st_dev == out.st_dev && file.st_ino == out.st_ino;
-    return same ? stderr : stdout;
+    return same || strcmp(path, "-") == 0 ? stderr : stdout;
 }
 
 static void print_summary(const struct backup *backup)
@@ -209,16 +217,22 @@ static void print_summary(const struct backup *backup)
     }
 }
 
-enum kvctl_exit kvctl_run_backup(const struct kvctl_command *command,
-                                 const struct kvctl_options *options)
+enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const char *path,
+                                  const struct kvctl_parent *parent)
 {
     struct backup *backup = kv_alloc_zero(1, sizeof *backup);
     backup->options = options;
-    backup->path = kvctl_arguments_of(command, options).words[0];
+    backup->path = path;
+    backup->parent = parent;
     backup->summary = summary_of(backup->path);
     kvctl_progress_begin(&backup->progress, options, "backup");
     kvctl_catch_signals();
-    enum kvctl_exit code = kvctl_connect_any(options, &backup->client);
+    /* The parent first: nodes drop an image that nobody reads for a while. */
+    enum kvctl_exit code =
+        parent->path == NULL || backup_increment_new(parent->path, path, &backup->increment,
+                                                     &backup->error) == STATUS_OK
+            ? kvctl_connect_any(options, &backup->client)
+            : fail_file(backup, STATUS_IO);
     code = code == KVCTL_EXIT_OK ? look_at_cluster(backup) : code;
     code = code == KVCTL_EXIT_OK ? make_mark(backup) : code;
     for (uint32_t g = 0; code == KVCTL_EXIT_OK && g <= backup->head.partitions; g++) {
@@ -232,6 +246,7 @@ enum kvctl_exit kvctl_run_backup(const struct kvctl_command *command,
         kv_backup_drop(backup->client, backup->head.cut.clock.value);
     }
     backup_writer_destroy(&backup->writer, NULL);
+    backup_increment_destroy(&backup->increment);
     kv_client_close(&backup->client);
     if (code == KVCTL_EXIT_OK) {
         print_summary(backup);

@@ -15,6 +15,7 @@
 #include "client/kvctl/cluster_file.h"
 #include "client/kvctl/cluster_gate.h"
 #include "client/kvctl/health.h"
+#include "client/kvctl/inspect.h"
 #include "client/kvctl/target.h"
 #include "client/kvctl/security.h"
 
@@ -447,6 +448,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
         fputc('\n', stdout);
         if (answered) {
             kvctl_health_print(status, &health, stdout);
+            kvctl_print_monitors(status);
         } else if (taken) {
             printf("! %s\n", other.text);
         } else {

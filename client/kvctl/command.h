@@ -33,6 +33,10 @@ const struct kvctl_command *kvctl_commands(uint32_t *ret_count);
 /* The command that the first words name. NULL if there is none. */
 const struct kvctl_command *kvctl_command_find(const char *const *words, uint32_t count);
 
+/* Check its options and the number of its arguments, and run it. */
+enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
+                                  const struct kvctl_options *options);
+
 /* Options that every command knows. */
 #define KVCTL_OPTIONS_ALL                                                                          \
     (KVCTL_BIT(OUTPUT) | KVCTL_BIT(QUIET) | KVCTL_BIT(VERBOSE) | KVCTL_BIT(HELP))
@@ -50,6 +54,9 @@ void kvctl_help_command(const struct kvctl_command *command, FILE *file);
 enum kvctl_exit kvctl_help_unknown(const struct kvctl_options *options,
                                    struct kvctl_arguments typed, bool asked);
 void kvctl_completion_bash(FILE *file);
+/* completion.c */
+void kvctl_completion_zsh(FILE *file);
+void kvctl_completion_fish(FILE *file);
 
 /* The functions of the table; detail is a kv_op_code for data, else nothing or an act. */
 enum kvctl_exit kvctl_run_data(const struct kvctl_command *command,

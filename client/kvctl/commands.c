@@ -6,8 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/backup.h"
 #include "client/kvctl/command.h"
 #include "client/kvctl/elastic.h"
+#include "client/kvctl/inspect.h"
 #include "client/kvctl/report.h"
 #include "client/kvctl/txn.h"
 #include "multicast/base/limits.h"
@@ -210,6 +212,29 @@ static const struct kvctl_command commands[] = {
      "  kvctl status\n"
      "  kvctl status -w --interval 500ms\n"
      "  kvctl status -o json\n"},
+    {"top", "", 0, 0, CLIENT | KVCTL_BIT(INTERVAL) | KVCTL_BIT(COUNT), KVCTL_INSPECT_TOP,
+     kvctl_run_inspect, "show rates, latencies, leaders, lag and locks as they change",
+     "What the status page shows. At a terminal until interrupted, else once.\n\n  kvctl top\n"},
+    {"slow", "", 0, 0, CLIENT | KVCTL_BIT(LIMIT), KVCTL_INSPECT_SLOW, kvctl_run_inspect,
+     "print the last slow commands, and where their time went",
+     "Exit code 5 if the part of a node is missing.\n\n  kvctl slow --limit 10\n"},
+    {"trace", "KEY | COMMAND...", 1, MANY, WRITE | READ | SPREAD, 0, kvctl_run_trace,
+     "show the way of one command through all nodes",
+     "One word is a key: it waits for anybody's command on it. More are a command that reads or "
+     "writes keys, which is executed. Times are by the nodes' own clocks.\n\n"
+     "  kvctl trace user:1\n  kvctl trace mput a 1 b 2\n  kvctl trace txn - <transfer\n"},
+    {"log", "[LEVEL] [NODE]", 0, 2, CLIENT | KVCTL_BIT(SLOW), KVCTL_INSPECT_LOG, kvctl_run_inspect,
+     "show or set what nodes log",
+     "LEVEL is error, warn, info or debug. Of all nodes, or of one; until they restart.\n\n"
+     "  kvctl log debug 2\n  kvctl log --slow 20ms\n"},
+    {"doctor", "", 0, 0, CLIENT, KVCTL_INSPECT_DOCTOR, kvctl_run_inspect,
+     "examine disks, clocks, limits, ports, versions and settings",
+     "Each finding says what to do. Exit code 9 for a problem, 10 for warnings.\n\n"
+     "  kvctl doctor\n"},
+    {"upgrade", "", 0, 0, CLIENT | KVCTL_BIT(DRY_RUN), KVCTL_INSPECT_UPGRADE, kvctl_run_inspect,
+     "raise the feature level that $KV_LEVEL_MAX holds back",
+     "From then on no node can go back to its old kvd. Exit code 4 unless all run the new one.\n\n"
+     "  kvctl upgrade --dry-run\n"},
     {"ttl", "KEY", 1, 1, CLIENT | KVCTL_BIT(ENCODING), KV_OP_TTL, kvctl_run_ttl,
      "print how long a key still lives",
      "In the form that --ttl takes; 'none' if it has no ttl, 'session' if it lasts as long as one. "
@@ -378,7 +403,12 @@ static const struct kvctl_command commands[] = {
      "  kvctl workers\n"
      "  kvctl workers 2\n"
      "  kvctl workers auto 3\n"},
-    {"backup", "FILE", 1, 1, CLIENT, 0, kvctl_run_backup,
+    {"backup check", "FILE...", 0, MANY, CLIENT, 0, kvctl_run_backup_check,
+     "read backups through, and verify their checksums",
+     "Needs no cluster. Exit code 1 if one is damaged, or lacks a file that it needs.\n\n"
+     "  kvctl backup check backups/*.kvb\n"},
+    {"backup", "FILE|DIR|-", 1, 1, CLIENT | KVCTL_BIT(EVERY) | KVCTL_BIT(KEEP) | KVCTL_BIT(SINCE),
+     0, kvctl_run_backup,
      "write the state of all groups at one moment into a file, while commands go on",
      "The moment is a point in the order of all commands: what stands before it is in the file, of "
      "all "
@@ -388,6 +418,10 @@ static const struct kvctl_command commands[] = {
      "(--timeout is for the answer of one node, default 30s); try again then.\n"
      "\n"
      "  kvctl backup monday.kvb\n"
+     "  kvctl backup - | gzip >monday.kvb.gz\n"
+     "  kvctl backup --since monday.kvb tuesday.kvb    incremental: keep them side by side\n"
+     "  kvctl backup --every 1h --keep 24 backups      full and incremental ones\n"
+     "  kvctl backup --keep 24 backups                 one more of those, for a timer\n"
      "  kvctl backup -o json monday.kvb\n"},
     {"salvage", "FILE DIR...", 2, MANY, KVCTL_BIT(KVD), 0, kvctl_run_salvage,
      "make a backup of a cluster that has lost a quorum for good",
@@ -398,13 +432,10 @@ static const struct kvctl_command commands[] = {
      LOCAL | KVCTL_BIT(SECURE) | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) |
          KVCTL_BIT(NAME) | KVCTL_BIT(KVD),
      0, kvctl_run_restore, "start a new local cluster from a backup",
-     "As 'kvctl cluster start', in a directory that is missing or empty. The number of partitions "
-     "is "
-     "that of the file; the number of nodes and the name are free (default: the file's name). The "
-     "file is checked as a whole before anything is made: exit code 1 if it is damaged, 2 if "
-     "--partitions says another number or the directory is not empty. Clients of the old cluster "
-     "that "
-     "come to the new one have to register anew; what they were not yet told about is in doubt.\n"
+     "As 'kvctl cluster start', in a directory that is missing or empty (else exit code 2). Name "
+     "and partitions are by default those of the file; with --partitions some are added or retired "
+     "afterwards. The file is checked before anything is made: exit code 1 if it is damaged. The "
+     "cluster has a new id, so running clients of the old one are refused.\n"
      "\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday --nodes 5 --name monday\n"},
@@ -507,7 +538,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl demo\n"},
     {"version", "", 0, 0, 0, 0, kvctl_run_version, "print the version", ""},
     {"help", "[COMMAND]", 0, 2, 0, 0, kvctl_run_help, "print the commands, or all about one", ""},
-    {"completion", "bash", 1, 1, 0, 0, kvctl_run_completion, "print a completion script for bash",
+    {"completion", "bash|zsh|fish", 1, 1, 0, 0, kvctl_run_completion, "print a completion script",
      "\n"
      "  source <(kvctl completion bash)\n"},
 };
@@ -547,8 +578,8 @@ struct kvctl_arguments kvctl_arguments_of(const struct kvctl_command *command,
     return (struct kvctl_arguments){options->arguments + skip, options->argument_count - skip};
 }
 
-static enum kvctl_exit check_command(const struct kvctl_command *command,
-                                     const struct kvctl_options *options)
+enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
+                                  const struct kvctl_options *options)
 {
     const uint64_t foreign = options->given & ~(command->options | KVCTL_OPTIONS_ALL);
     if (foreign != 0) {
@@ -562,7 +593,7 @@ static enum kvctl_exit check_command(const struct kvctl_command *command,
                           command->name, command->arguments[0] == '\0' ? "" : " ",
                           command->arguments, command->name);
     }
-    return KVCTL_EXIT_OK;
+    return command->run(command, options);
 }
 
 static enum kvctl_exit run(const struct kvctl_options *options, const char *error)
@@ -597,8 +628,7 @@ static enum kvctl_exit run(const struct kvctl_options *options, const char *erro
     if (options->identity != NULL) {
         setenv("KV_IDENTITY", options->identity, 1); /* also for the command that lock runs */
     }
-    const enum kvctl_exit code = check_command(command, options);
-    return code == KVCTL_EXIT_OK ? command->run(command, options) : code;
+    return kvctl_command_run(command, options);
 }
 
 enum kvctl_exit kvctl_main(int argc, char *const *argv)

@@ -76,6 +76,10 @@ void kvctl_elastic_result(const struct kvctl_elastic *elastic, json_t *json, con
 bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
                       uint32_t group, uint32_t size);
 
+/* Add or retire partitions of the local cluster in `path` until --partitions serve, and watch. Prints no result. */
+enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,
+                                        const struct kvctl_options *options, const char *path);
+
 /* "serving", "draining" or "resting". */
 const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group);
 

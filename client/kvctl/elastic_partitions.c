@@ -187,6 +187,15 @@ static enum kvctl_exit found_group(const struct kvctl_elastic *elastic, struct w
                            size);
 }
 
+static enum kvctl_exit add_one(const struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    if (wanted->retired.bits == 0) {
+        return found_group(elastic, wanted);
+    }
+    (void)kv_group_set_take(&wanted->retired);
+    return KVCTL_EXIT_OK;
+}
+
 static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     const struct wire_directory *directory = &elastic->directory;
@@ -197,11 +206,7 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
         return code;
     }
     for (uint32_t i = 0; i < elastic->subject && code == KVCTL_EXIT_OK; i++) {
-        if (wanted->retired.bits != 0) {
-            (void)kv_group_set_take(&wanted->retired);
-        } else {
-            code = found_group(elastic, wanted);
-        }
+        code = add_one(elastic, wanted);
     }
     if (code == KVCTL_EXIT_OK && directory->partitions == directory->founded &&
         wanted->group_count > directory->wanted.group_count) {
@@ -244,4 +249,68 @@ static enum kvctl_exit edit_retire(struct kvctl_elastic *elastic, struct wire_wa
 enum kvctl_exit kvctl_partition_retire(struct kvctl_elastic *elastic)
 {
     return change_and_watch(elastic, edit_retire);
+}
+
+/* ---- restore --partitions ---- */
+
+/* For the feature level of a backup of version 0.1 to rise: so often, with this pause. */
+#define LEVEL_LOOKS_MAX 300
+#define LEVEL_LOOK_MS   100
+
+static uint32_t serving(const struct wire_wanted *wanted)
+{
+    return wanted->group_count - 1 - (uint32_t)kv_group_set_count(wanted->retired);
+}
+
+static enum kvctl_exit edit_resize(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    while (serving(wanted) < elastic->subject && code == KVCTL_EXIT_OK) {
+        code = add_one(elastic, wanted);
+    }
+    for (uint32_t group = wanted->group_count - 1; serving(wanted) > elastic->subject; group--) {
+        wanted->retired.bits |= UINT64_C(1) << group;
+    }
+    wire_wanted_even(wanted);
+    return code;
+}
+
+static enum kvctl_exit resize(struct kvctl_elastic *elastic)
+{
+    kv_status status = kv_directory_get(elastic->client, &elastic->directory);
+    kvctl_elastic_ask(elastic);
+    if (status == KV_OK ? serving(&elastic->directory.wanted) == elastic->subject
+                        : elastic->status != NULL &&
+                              kv_cluster_status_partitions(elastic->status) == elastic->subject) {
+        return KVCTL_EXIT_OK;
+    }
+    for (uint32_t looks = 0; status == KV_REFUSED && looks < LEVEL_LOOKS_MAX; looks++) {
+        kvctl_pause(LEVEL_LOOK_MS);
+        status = kv_directory_get(elastic->client, &elastic->directory);
+    }
+    if (status != KV_OK) {
+        return kvctl_fail_status(elastic->options, elastic->client, status,
+                                 "restore: the cluster runs, but --partitions");
+    }
+    const enum kvctl_exit code = kvctl_elastic_change(elastic, edit_resize);
+    return code == KVCTL_EXIT_OK ? watch_buckets(elastic) : code;
+}
+
+enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,
+                                        const struct kvctl_options *options, const char *path)
+{
+    struct kvctl_elastic *elastic = kv_alloc_zero(1, sizeof *elastic);
+    struct kvctl_target target;
+    elastic->command = command;
+    elastic->options = options;
+    elastic->subject = options->partitions;
+    elastic->began_us = elastic->told_us = kv_now_us();
+    enum kvctl_exit code = kvctl_target_of_path(options, path, &target);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect(options, &target, &elastic->client) : code;
+    code = code == KVCTL_EXIT_OK ? resize(elastic) : code;
+    kvctl_target_close(&target);
+    kv_cluster_status_free(elastic->status);
+    kv_client_close(&elastic->client);
+    kv_free(elastic);
+    return code;
 }

@@ -356,6 +356,10 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct kvctl_he
         json_t *node = node_json(kv_cluster_status_node(status, i));
         set_number(node, "level_max", kv_cluster_status_node_level(status, i));
         kvctl_health_keys_json(status, i, node);
+        const char *monitor = kv_cluster_status_node_note(status, i, "monitor");
+        if (monitor[0] != '\0') {
+            json_object_set_new(node, "monitor", json_string(monitor));
+        }
         json_array_append_new(nodes, node);
     }
     for (uint32_t group = 0; group < health->group_count; group++) {

@@ -129,15 +129,18 @@ void kvctl_completion_bash(FILE *file)
             "    -o|--output) list='plain json table' ;;\n"
             "    --policy) list='exchange move borrow' ;;\n"
             "    --cluster|--dir|--kvd|txn) COMPREPLY=($(compgen -f -- \"$word\")); return ;;\n");
-    fprintf(file, "    cluster) list='");
-    print_seconds("cluster", file);
-    fprintf(file, "' ;;\n    leader) list='");
-    print_seconds("leader", file);
-    fprintf(file, "' ;;\n    partition) list='");
-    print_seconds("partition", file);
-    fprintf(file, "' ;;\n    session) list='");
-    print_seconds("session", file);
-    fprintf(file, "' ;;\n    completion) list='bash' ;;\n    *) list='");
+    for (uint32_t i = 0; i < count; i++) {
+        char first[LINE_WIDTH];
+        const size_t size = strcspn(commands[i].name, " ");
+        snprintf(first, sizeof first, "%.*s", (int)size, commands[i].name);
+        if (commands[i].name[size] == ' ' &&
+            (i == 0 || strncmp(commands[i].name, commands[i - 1].name, size + 1) != 0)) {
+            fprintf(file, "    %s) list='", first);
+            print_seconds(first, file);
+            fprintf(file, "' ;;\n");
+        }
+    }
+    fprintf(file, "    completion) list='bash zsh fish' ;;\n    *) list='");
     const char *last = "";
     for (uint32_t i = 0; i < count; i++) {
         const size_t size = strcspn(commands[i].name, " ");
@@ -253,10 +256,15 @@ enum kvctl_exit kvctl_run_completion(const struct kvctl_command *command,
                                      const struct kvctl_options *options)
 {
     const char *shell = kvctl_arguments_of(command, options).words[0];
-    if (strcmp(shell, "bash") != 0) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "completion: only bash is known, not '%s'",
-                          shell);
+    if (strcmp(shell, "bash") == 0) {
+        kvctl_completion_bash(stdout);
+    } else if (strcmp(shell, "zsh") == 0) {
+        kvctl_completion_zsh(stdout);
+    } else if (strcmp(shell, "fish") == 0) {
+        kvctl_completion_fish(stdout);
+    } else {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "completion: bash, zsh and fish are known, not '%s'", shell);
     }
-    kvctl_completion_bash(stdout);
     return kvctl_flush(options, KVCTL_EXIT_OK);
 }

@@ -148,6 +148,7 @@ static bool number_of(struct kvctl_options *options, enum kvctl_option option, u
     } numbers[] = {
         {KVCTL_OPTION_LIMIT, &options->limit, UINT32_MAX},
         {KVCTL_OPTION_COUNT, &options->count, UINT32_MAX},
+        {KVCTL_OPTION_KEEP, &options->keep, UINT32_MAX},
         {KVCTL_OPTION_DAYS, &options->days, KVCTL_DAYS_MAX},
         {KVCTL_OPTION_ON, &options->on, KV_GROUPS_MAX - 1},
         {KVCTL_OPTION_TO, &options->to, KV_NODES_MAX},
@@ -173,6 +174,7 @@ static const char **text_of(struct kvctl_options *options, enum kvctl_option opt
            : option == KVCTL_OPTION_CLUSTER  ? &options->cluster
            : option == KVCTL_OPTION_PREFIX   ? &options->prefix
            : option == KVCTL_OPTION_AFTER    ? &options->after
+           : option == KVCTL_OPTION_SINCE    ? &options->since
            : option == KVCTL_OPTION_FROM     ? &options->from
            : option == KVCTL_OPTION_DIR      ? &options->directory
            : option == KVCTL_OPTION_NAME     ? &options->name
@@ -229,6 +231,8 @@ static bool set_option(struct kvctl_options *options, enum kvctl_option option, 
              option == KVCTL_OPTION_TTL ? "49 days" : "a day");
     return option == KVCTL_OPTION_TTL        ? kvctl_ttl_parse(value, &options->ttl_ms)
            : option == KVCTL_OPTION_TIMEOUT  ? kvctl_time_parse(value, &options->timeout_ms)
+           : option == KVCTL_OPTION_SLOW     ? kvctl_time_parse(value, &options->slow_ms)
+           : option == KVCTL_OPTION_EVERY    ? kvctl_time_parse(value, &options->every_ms)
            : option == KVCTL_OPTION_INTERVAL ? kvctl_time_parse(value, &options->interval_ms)
                                              : true; /* a switch: its bit says all */
 }
@@ -243,6 +247,7 @@ static bool is_negative_number(const char *text)
 static const struct option abbreviations[] = {
     {"st", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_STALE},
     {"se", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_SESSION},
+    {"k", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_KVD},
     {"pa", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PARTITIONS},
     {"i", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_INTERVAL},
     {NULL, 0, NULL, 0},

@@ -36,8 +36,12 @@
     X(YES, "yes", 'y', NULL, "do not ask")                                                         \
     X(WATCH, "watch", 'w', NULL, "repeat until interrupted")                                       \
     X(INTERVAL, "interval", 0, "TIME", "time between repetitions; default: 1s")                    \
+    X(SLOW, "slow", 0, "TIME", "commands that take so long go into the slow log")                  \
+    X(EVERY, "every", 0, "TIME", "go on making backups, so far apart")                             \
+    X(KEEP, "keep", 0, "N", "remove all but the last N backups and those that they need")          \
+    X(SINCE, "since", 0, "FILE", "write only what this backup has not")                            \
     X(FROM, "from", 0, "GROUP:INDEX,...", "go on where a watch has ended; default: from now on")   \
-    X(COUNT, "count", 0, "N", "end behind so many changes")                                        \
+    X(COUNT, "count", 0, "N", "end behind so many changes, or screens of top")                     \
     X(POLICY, "policy", 0, "NAME",                                                                 \
       "exchange (default), move or borrow: how a command over several partitions is executed")     \
     X(ON, "on", 0, "PARTITION", "the partition to create on, or where move and borrow execute")    \
@@ -100,12 +104,16 @@ struct kvctl_options {
     uint64_t given; /* set of the options on the command line */
     enum kvctl_output output;
     enum kvctl_encoding encoding;
-    uint64_t timeout_ms;  /* 0: the default of the command */
-    uint64_t interval_ms; /* 0: the default */
-    uint64_t ttl_ms;      /* 0: the default */
-    kv_token token;       /* {0,0}: not given */
-    kv_token session;     /* the same */
-    uint32_t behind;      /* arguments in front of "--" */
+    uint64_t timeout_ms;        /* 0: the default of the command */
+    uint64_t interval_ms;       /* 0: the default */
+    uint64_t ttl_ms;            /* 0: the default */
+    uint64_t slow_ms, every_ms; /* 0: not given */
+    uint32_t keep;              /* the same */
+    const char *since;          /* NULL: not given */
+    bool traced;                /* the command stood behind `trace` */
+    kv_token token;             /* {0,0}: not given */
+    kv_token session;           /* the same */
+    uint32_t behind;            /* arguments in front of "--" */
     const char *endpoints, *cluster, *prefix, *from, *directory, *name, *kvd; /* NULL: not given */
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
     const char *after;                                                        /* NULL: not given */

@@ -70,4 +70,10 @@ void kvctl_print_pairs(const struct kvctl_request *request, const kv_result *res
 void kvctl_request_tell(const struct kvctl_request *request, const kv_result *result,
                         uint64_t start_us);
 
+/* The two ways of kvctl_request_execute; the second is in trace.c. */
+enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *request,
+                                               kv_client **client, kvctl_print_result print);
+enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_client **client,
+                                    kvctl_print_result print);
+
 #endif

@@ -144,6 +144,13 @@ static bool has_verdicts(const kv_op *op, const kv_result *result)
 enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_client **client,
                                       kvctl_print_result print)
 {
+    return request->options->traced ? kvctl_request_trace(request, client, print)
+                                    : kvctl_request_execute_untraced(request, client, print);
+}
+
+enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *request,
+                                               kv_client **client, kvctl_print_result print)
+{
     kv_result *result = NULL;
     const uint64_t start_us = kv_now_us();
     kv_status status = kvctl_execute(client, &request->op, &result);

@@ -9,6 +9,7 @@
 
 #include "client/kvctl/cluster.h"
 #include "client/kvctl/cluster_file.h"
+#include "client/kvctl/elastic.h"
 #include "client/kvctl/progress.h"
 
 /* The checking of the file, as it is told. */
@@ -38,11 +39,6 @@ static enum kvctl_exit check_file(struct kvctl_cluster *cluster)
     }
     cluster->backup_bytes = checking.total;
     kvctl_progress_tell(&checking.progress, "check", checking.total, checking.total);
-    if (options->partitions != 0 && options->partitions != cluster->head.partitions) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "restore: %s has %u partitions, and a cluster made of it, too; not %u",
-                          cluster->backup, cluster->head.partitions, options->partitions);
-    }
     return KVCTL_EXIT_OK;
 }
 
@@ -100,6 +96,9 @@ enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_open(cluster, false) : code;
     code = code == KVCTL_EXIT_OK ? check_directory(cluster) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_start(cluster) : code;
+    if (code == KVCTL_EXIT_OK && options->partitions != 0) {
+        code = kvctl_partitions_resize(command, options, cluster->local.directory);
+    }
     free(absolute);
     kvctl_cluster_close(cluster);
     return kvctl_flush(options, code);

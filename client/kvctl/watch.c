@@ -84,7 +84,7 @@ static enum kvctl_exit follow(const struct kvctl_options *options, const kv_clie
     uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
     kv_change change;
     while (!kvctl_interrupted() && !ferror(stdout)) {
-        if (kv_client_is_turned_away(client)) {
+        if (kv_client_is_turned_away(client) || kv_client_is_orphaned(client)) {
             return kvctl_fail_status(options, client, KV_REFUSED, "watch");
         }
         if (kv_client_is_out_of_memory(client)) {

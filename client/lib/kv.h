@@ -524,6 +524,9 @@ uint32_t kv_watch_positions(const kv_watch *watch, kv_watch_position *ret, uint3
  * second, also without changes; each dead node that is asked first adds two. The watch goes on asking, and misses nothing. */
 uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition);
 
+/* Whether the cluster has been restored or made anew: kv_watch_next gives false, operations are refused. Open a new client, and read anew. */
+bool kv_client_is_orphaned(const kv_client *client);
+
 void kv_watch_close(kv_watch **watch);
 
 /* The partition that a key is in, as far as this client knows; 0 if it has not heard from the cluster yet. */

@@ -309,6 +309,11 @@ void kv_feed(kv_client *client, const struct client_event *event)
     kv_carry_out(client);
 }
 
+bool kv_client_is_orphaned(const kv_client *client)
+{
+    return !client->spent && client_is_orphaned(client->core);
+}
+
 /* ---- Turns ---- */
 
 static void kv_on_message(kv_client *client, uint32_t slot)
@@ -345,6 +350,10 @@ static void kv_on_message(kv_client *client, uint32_t slot)
                                            .slot = slot,
                                            .message = message,
                                            .epoch = client->reader.epoch});
+    if (message->kind == WIRE_MESSAGE_REFUSAL && kv_client_is_orphaned(client)) {
+        kv_set_error(client, "%s", client_refusal(client->core));
+        client->refused = true; /* ends the waits that go past the core, as that of a watch */
+    }
     if (client->cluster.value == 0 && client_cluster_name(client->core).size > 0) {
         client->cluster = wire_cluster_id(client_cluster_name(client->core));
     }

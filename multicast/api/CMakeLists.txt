@@ -8,3 +8,9 @@ if(KV_TESTS)
     COMMAND ${PROJECT_SOURCE_DIR}/tests/system/multicast_log.sh $<TARGET_FILE:multicast_log>)
   set_tests_properties(system.multicast_log PROPERTIES LABELS system TIMEOUT 300)
 endif()
+
+# For other projects: the header and the code, without this project's warnings and definitions.
+add_library(kv_multicast_public INTERFACE)
+target_include_directories(kv_multicast_public INTERFACE ${PROJECT_SOURCE_DIR})
+target_link_libraries(kv_multicast_public INTERFACE $<LINK_ONLY:kv_multicast>)
+add_library(kv::multicast ALIAS kv_multicast_public)

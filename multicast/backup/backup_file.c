@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "multicast/backup/backup_chain.h"
 #include "multicast/backup/backup_internal.h"
 #include "multicast/base/assert.h"
 #include "multicast/file/file_reader.h"
@@ -18,6 +19,7 @@
 struct reader {
     const char *path;
     struct file_reader *file;
+    struct backup_chain *chain; /* of an increment, in the place of that */
     XXH3_state_t *hash;
     uint64_t done, total; /* bytes of the file */
     const struct backup_progress *progress;
@@ -40,8 +42,12 @@ static void get(struct reader *reader, void *ret, size_t size)
         return;
     }
     struct file_error error = {{0}};
-    if (!file_reader_get(reader->file, ret, size)) {
+    if (reader->chain != NULL) {
+        reader->status = backup_chain_read(reader->chain, reader->done, ret, size, &error);
+    } else if (!file_reader_get(reader->file, ret, size)) {
         reader->status = file_reader_status(reader->file, &error);
+    }
+    if (reader->status != STATUS_OK) {
         snprintf(reader->error->text, sizeof reader->error->text, "%.460s, at byte %llu",
                  error.text, (unsigned long long)reader->done);
         return;
@@ -122,7 +128,9 @@ static void get_end(struct reader *reader)
     if (get_number(reader, 8) != digest) {
         fail(reader, STATUS_CORRUPT, "its digest is not the one of its bytes");
     }
-    if (reader->status == STATUS_OK && !file_reader_is_at_end(reader->file)) {
+    if (reader->status == STATUS_OK &&
+        (reader->chain != NULL ? reader->done < reader->total
+                               : !file_reader_is_at_end(reader->file))) {
         fail(reader, STATUS_CORRUPT, "there is something behind its end");
     }
 }
@@ -134,12 +142,16 @@ enum status backup_file_check(const char *path, const struct backup_progress *pr
     struct stat about;
     struct file_error failure = {{0}};
     struct reader reader = {.path = path, .progress = progress, .error = error};
-    reader.status = file_reader_new(path, 0, UINT64_MAX, &reader.file, &failure);
+    reader.status = backup_is_increment(path)
+                        ? backup_chain_open(path, &reader.chain, &failure)
+                        : file_reader_new(path, 0, UINT64_MAX, &reader.file, &failure);
     if (reader.status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "%s", failure.text);
         return reader.status;
     }
-    reader.total = stat(path, &about) == 0 ? (uint64_t)about.st_size : 0; /* for the progress */
+    reader.total = reader.chain != NULL      ? backup_chain_bytes(reader.chain)
+                   : stat(path, &about) == 0 ? (uint64_t)about.st_size
+                                             : 0; /* for the progress */
     reader.hash = XXH3_createState();
     KV_ASSERT(reader.hash != NULL);
     XXH3_64bits_reset(reader.hash);
@@ -154,5 +166,6 @@ enum status backup_file_check(const char *path, const struct backup_progress *pr
     kv_free(piece);
     XXH3_freeState(reader.hash);
     file_reader_destroy(&reader.file);
+    backup_chain_close(&reader.chain);
     return reader.status;
 }

@@ -45,6 +45,13 @@ struct backup_writer;
 KV_MUST_CHECK enum status backup_writer_new(const char *path, const struct backup_head *head,
                                             struct backup_writer **ret, struct file_error *error);
 
+/* The same as an increment (backup_chain.h), which is borrowed as long as the writer lives; NULL: whole. */
+struct backup_increment;
+KV_MUST_CHECK enum status backup_writer_new_since(struct backup_increment *increment,
+                                                  const char *path, const struct backup_head *head,
+                                                  struct backup_writer **ret,
+                                                  struct file_error *error);
+
 /* The image of the next group follows: so many bytes, with this digest. Then all of it, in pieces. */
 KV_MUST_CHECK enum status backup_writer_begin(struct backup_writer *writer, uint64_t bytes,
                                               uint64_t digest);
@@ -71,7 +78,8 @@ struct backup_progress {
     void *context;
 };
 
-/* Read and check all of it; parts[g] is group g's. progress may be NULL. IO; VERSION; CORRUPT: a person is told where and why. */
+/* Read and check all of it, or all that an increment stands for;
+ * parts[g] is group g's. progress may be NULL. IO; VERSION; CORRUPT: a person is told where and why. */
 KV_MUST_CHECK enum status
 backup_file_check(const char *path, const struct backup_progress *progress, struct backup_head *ret,
                   struct backup_part ret_parts[KV_GROUPS_MAX], struct backup_error *error);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "multicast/backup/backup_chain.h"
 #include "multicast/backup/backup_file.h"
 #include "multicast/backup/backup_internal.h"
 #include "multicast/base/assert.h"
@@ -11,6 +12,7 @@
 
 struct backup_writer {
     struct file_writer *file;
+    struct backup_increment *increment;
     XXH3_state_t *all, *part;
     uint32_t groups, begun; /* images */
     uint64_t left;          /* of the image that was begun */
@@ -19,7 +21,11 @@ struct backup_writer {
 
 static void put(struct backup_writer *writer, const void *data, size_t size)
 {
-    file_writer_put(writer->file, data, size);
+    if (writer->increment != NULL) {
+        backup_increment_put(writer->increment, kv_slice_of(data, size));
+    } else {
+        file_writer_put(writer->file, data, size);
+    }
     XXH3_64bits_update(writer->all, data, size);
 }
 
@@ -49,6 +55,13 @@ static void put_head(struct backup_writer *writer, const struct backup_head *hea
 enum status backup_writer_new(const char *path, const struct backup_head *head,
                               struct backup_writer **ret, struct file_error *error)
 {
+    return backup_writer_new_since(NULL, path, head, ret, error);
+}
+
+enum status backup_writer_new_since(struct backup_increment *increment, const char *path,
+                                    const struct backup_head *head, struct backup_writer **ret,
+                                    struct file_error *error)
+{
     struct file_writer *file;
     *ret = NULL;
     const enum status status = file_writer_new(path, FILE_WRITER_SECRET, &file, error);
@@ -57,6 +70,10 @@ enum status backup_writer_new(const char *path, const struct backup_head *head,
     }
     struct backup_writer *writer = kv_alloc_zero(1, sizeof *writer);
     writer->file = file;
+    writer->increment = increment;
+    if (increment != NULL) {
+        backup_increment_begin(increment, file);
+    }
     writer->all = XXH3_createState();
     writer->part = XXH3_createState();
     KV_ASSERT(writer->all != NULL && writer->part != NULL);
@@ -117,6 +134,9 @@ enum status backup_writer_finish(struct backup_writer **writer_ref, struct file_
         return status;
     }
     put_number(writer, XXH3_64bits_digest(writer->all), 8);
+    if (writer->increment != NULL) {
+        backup_increment_end(writer->increment);
+    }
     status = file_writer_commit(&writer->file, error);
     release(writer_ref);
     return status;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 /* Bytes of one write: fewer cost calls, more only memory. */
 #define WRITER_BYTES ((size_t)256 * 1024)
@@ -44,6 +45,16 @@ static enum status find_target(struct file_writer *writer, const char *path)
 static enum status open_target(struct file_writer *writer, const char *path,
                                enum file_writer_kind kind)
 {
+    if (strcmp(path, "-") == 0) {
+        writer->streams = true;
+        writer->path = writer->making = (struct file_path){"stdout"};
+        writer->handle = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
+        const off_t at = lseek(STDOUT_FILENO, 0, SEEK_CUR);
+        writer->offset = at < 0 ? 0 : (uint64_t)at;
+        return writer->handle >= 0
+                   ? STATUS_OK
+                   : file_fail_call(&writer->error, -errno, "stdout", "cannot be used");
+    }
     enum status status = find_target(writer, path);
     if (status != STATUS_OK) {
         return status;

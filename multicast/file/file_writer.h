@@ -4,7 +4,7 @@
  * The first failure sticks: what is put behind it goes nowhere, and file_writer_commit tells it. So code that writes a format has no
  * error paths.
  *
- * A pipe, a terminal or a device takes what is written as it comes, and keeps its name; so does the file behind a link.
+ * A pipe, a terminal or a device takes what is written as it comes, and keeps its name; so does the file behind a link. "-" is stdout.
  *
  * Threads. One at a time. */
 #ifndef KV_FILE_FILE_WRITER_H

@@ -23,6 +23,8 @@
 #include "oracle/kvd/learn.h"
 #include "oracle/kvd/restore.h"
 #include "oracle/kvd/salvage.h"
+#include "oracle/monitor/monitor.h"
+#include "oracle/monitor/monitor_log.h"
 
 #define KVD_VERSION "0.1.0"
 
@@ -61,8 +63,8 @@ struct options {
     enum net_transport transport;
     enum node_security security;
     const char *identity;
+    struct monitor_settings monitor;
     bool dev;
-    bool trace;
     bool unsafe_no_sync;
     bool workers_fixed;
     uint32_t workers;
@@ -81,8 +83,8 @@ static const char usage_text[] =
     "       kvd --dev [--listen HOST:PORT]           run a whole store in one process\n"
     "       kvd check DIR                            verify the files of a stopped node\n"
     "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
-    "       kvd salvage BACKUP DIR...\n"
     "                                                make the data of a node of a new cluster\n"
+    "       kvd salvage BACKUP DIR...                make a backup of what is left of a cluster\n"
     "\n"
     "  --config FILE        the cluster file (docs/cluster-file.md)\n"
     "  --node N             which of its nodes this is\n"
@@ -109,6 +111,11 @@ static const char usage_text[] =
     "  --transport NAME     direct (default) or zeromq; also $KV_TRANSPORT (docs/links.md)\n"
     "  --identity FILE      its key (keys/node-N.pem beside the cluster file; docs/security.md)\n"
     "  --security WORD      none, both or keys, in place of what the cluster file says\n"
+    "  --monitor HOST:PORT  status page, /metrics, /livez, /readyz (a free port of 127.0.0.1); or "
+    "off\n"
+    "  --log-format WORD    text (default), logfmt or json\n"
+    "  --log-level WORD     error, warn, info (default) or debug; kvctl log changes it\n"
+    "  --slow-ms N          commands that take so long go into the slow log (100)\n"
     "  --trace              print the decisions of the protocol cores\n"
     "  --unsafe-no-sync     answer before data is durable; for measurements only\n"
     "  --failpoints         list the points at which KV_FAILPOINTS can end or fail this program\n"
@@ -123,21 +130,11 @@ static const char usage_text[] =
     "             69 directory or port in use; 74 the disk failed; 78 cluster file or keys are "
     "wrong\n";
 
+/* What does not come through the monitor: troubles of links, and a cluster file that differs. */
 static void report(const char *line, void *context)
 {
     (void)context;
-    struct timespec now;
-    struct tm calendar;
-    char stamp[32];
-    clock_gettime(CLOCK_REALTIME, &now);
-    gmtime_r(&now.tv_sec, &calendar);
-    strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%S", &calendar);
-    size_t size = strlen(line);
-    size -= size > 0 && line[size - 1] == '\n';
-    char *tame = memcpy(kv_alloc_zero(size + 1, 1), line, size);
-    kv_text_tame(tame); /* it may quote a peer */
-    fprintf(stderr, "%s.%03ldZ kvd: %s\n", stamp, now.tv_nsec / 1000000, tame);
-    kv_free(tame);
+    monitor_log(NODE_WARN, line, NULL);
 }
 
 static _Noreturn void usage_error(const char *format, const char *what)
@@ -205,6 +202,10 @@ static void read_options(int argc, char **argv, struct options *ret)
         TRANSPORT,
         IDENTITY,
         SECURITY,
+        MONITOR,
+        LOG_FORMAT,
+        LOG_LEVEL,
+        SLOW_MS,
         TRACE,
         NO_SYNC,
         POINTS,
@@ -231,6 +232,14 @@ static void read_options(int argc, char **argv, struct options *ret)
         {"transport", required_argument, NULL, TRANSPORT},
         {"identity", required_argument, NULL, IDENTITY},
         {"security", required_argument, NULL, SECURITY},
+        {"monitor", required_argument, NULL, MONITOR},
+        {"log-format", required_argument, NULL, LOG_FORMAT},
+        {"log-level", required_argument, NULL, LOG_LEVEL},
+        {"slow-ms", required_argument, NULL, SLOW_MS},
+        /* Scripts may have these abbreviations of --log-mib-max. */
+        {"lo", required_argument, NULL, LOG_MIB},
+        {"log", required_argument, NULL, LOG_MIB},
+        {"log-", required_argument, NULL, LOG_MIB},
         {"trace", no_argument, NULL, TRACE},
         {"unsafe-no-sync", no_argument, NULL, NO_SYNC},
         {"failpoints", no_argument, NULL, POINTS},
@@ -306,8 +315,24 @@ static void read_options(int argc, char **argv, struct options *ret)
                 usage_error("--security takes none, both or keys, not '%s'", optarg);
             }
             break;
+        case MONITOR:
+            ret->monitor.address = optarg;
+            break;
+        case LOG_FORMAT:
+            if (!monitor_log_set_format(optarg)) {
+                usage_error("--log-format takes text, logfmt or json, not '%s'", optarg);
+            }
+            break;
+        case LOG_LEVEL:
+            if (!monitor_log_set_level(optarg)) {
+                usage_error("--log-level takes error, warn, info or debug, not '%s'", optarg);
+            }
+            break;
+        case SLOW_MS:
+            ret->monitor.slow_ms = number_option(optarg, "--slow-ms", MONITOR_SLOW_MS_MAX);
+            break;
         case TRACE:
-            ret->trace = true;
+            (void)monitor_log_set_level("debug");
             break;
         case NO_SYNC:
             ret->unsafe_no_sync = true;
@@ -467,7 +492,7 @@ static enum status settle(const struct options *options, struct node_config *con
         return STATUS_OK; /* it is new */
     }
     if (status != STATUS_OK) {
-        report(error.text, NULL);
+        monitor_log(NODE_ERROR, error.text, NULL);
     }
     return status;
 }
@@ -482,6 +507,43 @@ static const char *key_path(const struct options *options)
                  (uint16_t)options->node);
     }
     return options->identity != NULL ? options->identity : path;
+}
+
+static int run_lives(const struct options *options, struct node_settings *settings,
+                     struct application_context *context)
+{
+    struct monitor_settings wanted = options->monitor;
+    struct monitor *monitor = NULL;
+    struct node_error error = {{0}};
+    wanted.version = KVD_VERSION;
+    wanted.cluster = settings->config->name;
+    wanted.key_path = settings->key_path;
+    const enum status made = monitor_new(&wanted, &monitor, &error);
+    if (made != STATUS_OK) {
+        monitor_log(NODE_ERROR, error.text, NULL);
+        return made == STATUS_INVALID ? EXIT_USAGE : exit_status_of(made);
+    }
+    settings->observer = monitor_observer(monitor);
+    enum status status = STATUS_CORRUPT;
+    bool again = true;
+    for (uint32_t lives = 0; again && lives < LIVES_MAX; lives += status == STATUS_CORRUPT) {
+        struct node *node = NULL;
+        context->founded = founded_with(options, settings->directory);
+        status = node_open(settings, &node, &error);
+        again = status == STATUS_OK; /* what is damaged at the start is for a person to look at */
+        if (again) {
+            status = node_run(node, &error);
+            /* What cannot be trusted is set aside by then. */
+            again = status == STATUS_CORRUPT || status == STATUS_END;
+        }
+        if (status != STATUS_OK) {
+            settings->observer->log(settings->observer, NODE_ERROR, error.text);
+        }
+        monitor_on_closed(monitor);
+        node_close(&node);
+    }
+    monitor_destroy(&monitor);
+    return exit_status_of(status);
 }
 
 static int run_node(const struct options *options, struct node_config *config,
@@ -501,7 +563,7 @@ static int run_node(const struct options *options, struct node_config *config,
         .directory = directory,
         .unsafe_no_sync = options->unsafe_no_sync,
         .stop_fd = open_stop_signal(),
-        .trace = options->trace ? TRACE_DECISION : TRACE_NONE,
+        .trace = monitor_log_shows(NODE_DEBUG) ? TRACE_DECISION : TRACE_NONE,
         .election_timeout_us = options->dev ? DEV_ELECTION_TIMEOUT_US : 0,
         .log_bytes_max = options->log_bytes_max,
         .segment_bytes = options->segment_bytes,
@@ -524,26 +586,9 @@ static int run_node(const struct options *options, struct node_config *config,
         .workers_fixed = options->workers_fixed,
         .workers = options->workers,
     };
-    enum status status = STATUS_CORRUPT;
-    bool again = true;
-    for (uint32_t lives = 0; again && lives < LIVES_MAX; lives += status == STATUS_CORRUPT) {
-        struct node *node = NULL;
-        struct node_error error = {{0}};
-        context.founded = founded_with(options, directory);
-        status = node_open(&settings, &node, &error);
-        again = status == STATUS_OK; /* what is damaged at the start is for a person to look at */
-        if (again) {
-            status = node_run(node, &error);
-            /* What cannot be trusted is set aside by then. */
-            again = status == STATUS_CORRUPT || status == STATUS_END;
-        }
-        if (status != STATUS_OK) {
-            report(error.text, NULL);
-        }
-        node_close(&node);
-    }
+    const int result = run_lives(options, &settings, &context);
     close(settings.stop_fd);
-    return exit_status_of(status);
+    return result;
 }
 
 static int run_restore(const struct options *options, const struct node_config *config)
@@ -637,7 +682,7 @@ static int run_joined(struct options *options)
         options->joins = directory;
         result = run_node(options, config, options->directory);
     } else {
-        report(error.text, NULL);
+        monitor_log(NODE_ERROR, error.text, NULL);
     }
     kv_free(directory);
     kv_free(config);
@@ -657,6 +702,7 @@ int main(int argc, char **argv)
         return exit_status_of(check_directory(options.check_directory, stdout));
     }
     check_options(&options);
+    monitor_log_set_node(options.dev ? 1 : (uint32_t)options.node);
     return options.dev            ? run_dev(&options)
            : options.join != NULL ? run_joined(&options)
                                   : run_cluster_node(&options);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "multicast/backup/backup_chain.h"
 #include "multicast/backup/backup_file.h"
 #include "multicast/base/assert.h"
 #include "multicast/file/file.h"
@@ -27,6 +28,7 @@
 #define RESTORE_POSITIONS_APART (UINT64_C(1) << 36)
 
 struct restore {
+    struct file_path whole; /* the backup, or what it stands for if it is an increment */
     const struct restore_settings *settings;
     struct node_error *error;
     struct backup_head head;
@@ -84,7 +86,7 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
                                  struct engine *engine)
 {
     const struct backup_part *part = &restore->parts[group.value];
-    const struct state_image_source source = {.path = restore->settings->file,
+    const struct state_image_source source = {.path = restore->whole.text,
                                               .offset = part->offset,
                                               .bytes = part->bytes,
                                               .digest = part->digest};
@@ -228,6 +230,17 @@ static enum status make_directory(struct restore *restore)
     return status;
 }
 
+static enum status expand(struct restore *restore)
+{
+    struct file_error error = {{0}};
+    enum status status = file_path_join(&restore->whole, restore->making, "backup", &error);
+    status = status == STATUS_OK
+                 ? backup_chain_expand(restore->settings->file, restore->whole.text, &error)
+                 : status;
+    snprintf(restore->error->text, sizeof restore->error->text, "%s", error.text);
+    return status;
+}
+
 static enum status restore_all(struct restore *restore)
 {
     const struct restore_settings *settings = restore->settings;
@@ -239,6 +252,9 @@ static enum status restore_all(struct restore *restore)
     status = make(restore, "");
     status = status == STATUS_OK ? make_log(restore) : status;
     status = status == STATUS_OK ? make(restore, "/state") : status;
+    snprintf(restore->whole.text, sizeof restore->whole.text, "%s", settings->file);
+    const bool expands = backup_is_increment(settings->file);
+    status = status == STATUS_OK && expands ? expand(restore) : status;
     for (uint16_t g = 0; g < settings->config->group_count && status == STATUS_OK; g++) {
         if (node_config_hosts(settings->config, (kv_group_id){g}, settings->self)) {
             status = restore_group(restore, (kv_group_id){g});
@@ -250,6 +266,9 @@ static enum status restore_all(struct restore *restore)
         status = node_identity_write(restore->making, &identity, restore->error);
     }
     status = status == STATUS_OK && restore->head.added > 0 ? make_directory(restore) : status;
+    if (status == STATUS_OK && expands) {
+        file_remove_tree(restore->whole.text);
+    }
     status = status == STATUS_OK ? give_name(restore) : status;
     if (status != STATUS_OK) {
         file_remove_tree(restore->making); /* half a node would be in the way of the next try */

@@ -13,13 +13,15 @@ bank() {
     done
 }
 
-# roll DIRECTORY_OF_KVD: each node writes a checkpoint for the next program to read.
-roll() {
-    for node in 1 2 3; do
-        expect 0 kvctl checkpoint "$node"
-        expect 0 kvctl cluster restart "$node" --kvd "$1/kvd" --timeout 60s
-        await 60 kvctl status
-    done
+# The steps are those of the manual. A host is a node of the local cluster, and its package is a directory of programs.
+. "$(dirname "$0")/../operate/manual.sh"
+hosts="1 2 3"
+scp() { mkdir -p "$work/host-$host"; }
+ssh() { eval "${2//\/etc\/kv/$work/host-$1}"; }
+apt-get() { ln -sf "$debs/kvd" "$work/host-$host/kvd"; }
+systemctl() {
+    kvctl checkpoint "$host" # for the next program to read
+    env "$(cat "$work/host-$host/level.env")" kvctl cluster restart "$host" --kvd "$(realpath "$work/host-$host/kvd")" --timeout 60s
 }
 
 start --nodes 3 --partitions 3 --kvd "$old/kvd"
@@ -27,7 +29,8 @@ bank >"$work/bank.json" 2>"$work/bank.err" &
 banker=$!
 for bin in "$KV_BIN" "$old" "$KV_BIN"; do
     say "node by node to $bin"
-    KV_LEVEL_MAX=2 roll "$bin"
+    debs="$bin" manual upgrade
+    expect "$([ "$bin" = "$old" ] && echo 4 || echo 0)" kvctl upgrade --dry-run --timeout 60s
     expect 0 status_is '.level == 2 and .id == null'
 done
 
@@ -36,7 +39,7 @@ gate=(redis-cli -u "redis://$(kvctl cluster status -o json | jq -r .gate.redis)"
 has "below the level" TRYAGAIN "$("${gate[@]}" setex ending 1000 v)"
 
 say "nobody holds the level any more"
-roll "$KV_BIN"
+manual upgrade-finish
 await 20 status_is '.level > 2 and .level == .nodes[0].level_max and .id != null'
 same "at the level" OK "$("${gate[@]}" setex ending 1000 v)"
 touch "$work/stop"

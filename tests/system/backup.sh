@@ -133,7 +133,6 @@ expect 1 kvctl restore "$work/short" --dir "$new"
 has "why" "too early" "$err"
 expect 1 kvctl restore "$old/cluster.yaml" --dir "$new"
 expect 1 kvctl restore "$work/nothing" --dir "$new"
-expect 2 kvctl restore "$work/backup.1" --dir "$new" --partitions 3
 same "what is there" "" "$(ls "$new" 2>/dev/null)"
 mkdir -p "$new" && touch "$new/something"
 expect 2 kvctl restore "$work/backup.1" --dir "$new"

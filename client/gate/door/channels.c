@@ -161,7 +161,8 @@ void door_channels_turn(struct door_tenant *tenant)
             on_change(tenant, kind, &change);
         }
         if (!gate_account_check(tenant->account, feed->link.client) ||
-            kv_client_is_out_of_memory(feed->link.client)) {
+            kv_client_is_out_of_memory(feed->link.client) ||
+            kv_client_is_orphaned(feed->link.client)) {
             drop_subscribers(tenant);
         }
         door_link_arm(tenant->door, &feed->link, count == CHANGES_MAX ? 0 : GATE_LOOK_MS);

@@ -186,7 +186,7 @@ static bool more_events(struct http_request *request)
     }
     add_event(request, changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : NULL);
     return gate_account_check(request->account, request->client) &&
-           !kv_client_is_out_of_memory(request->client);
+           !kv_client_is_out_of_memory(request->client) && !kv_client_is_orphaned(request->client);
 }
 
 void http_on_watch(struct http_request *request)

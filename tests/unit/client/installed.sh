@@ -62,4 +62,11 @@ FetchContent_MakeAvailable(kv)"
 export PKG_CONFIG_PATH= PKG_CONFIG_LIBDIR="$work/packages"
 run "FetchContent" cmake -G Ninja -S "$work/fetches" -B "$work/fetches/build"
 run "a program with FetchContent" cmake --build "$work/fetches/build" --target hello
+
+unset PKG_CONFIG_LIBDIR
+cat >>"$work/fetches/CMakeLists.txt" <<END
+add_executable(service "$source/docs/examples/multicast_log.c")
+target_link_libraries(service PRIVATE kv::multicast)
+END
+run "a service with kv::multicast" cmake --build "$work/fetches/build"
 echo "installed, found and fetched"

@@ -3,7 +3,24 @@
 #include <stdlib.h>
 
 #include "client/lib/kv_directory.h"
+#include "client/lib/kv_inspect.h"
 #include "tests/unit/kvctl/fake_client.h"
+
+/* ---- Surveys: its nodes have no monitors ---- */
+
+kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
+                     const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context)
+{
+    (void)client, (void)status, (void)node, (void)question, (void)timeout_ms, (void)each,
+        (void)context;
+    return KV_OK;
+}
+
+kv_status kv_execute(kv_client *client, const kv_op *op, kv_result **ret)
+{
+    (void)client, (void)op, (void)ret;
+    return KV_REFUSED;
+}
 
 /* ---- The directory: its feature level has none ---- */
 
@@ -216,6 +233,12 @@ kv_status kv_audit(kv_client *client, uint32_t node,
     (void)each;
     (void)context;
     return KV_REFUSED;
+}
+
+bool kv_client_is_orphaned(const kv_client *client)
+{
+    (void)client;
+    return false;
 }
 
 bool kv_client_is_turned_away(const kv_client *client)

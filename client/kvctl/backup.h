@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* backup: what the files of `kvctl backup` share. A function that returns an exit code has reported its failure. Inputs are borrowed. */
+#ifndef CLIENT_KVCTL_BACKUP_H
+#define CLIENT_KVCTL_BACKUP_H
+
+#include "client/kvctl/command.h"
+#include "multicast/backup/backup_file.h"
+
+/* An earlier backup that has been checked. */
+struct kvctl_parent {
+    struct backup_head head; /* a cluster of another name is refused; "": any */
+    const char *path;        /* NULL: the new one is full all the same */
+};
+
+/* One backup into a file, and its summary. */
+enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const char *path,
+                                  const struct kvctl_parent *parent);
+
+/* --every, --keep */
+enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options, const char *directory);
+
+enum kvctl_exit kvctl_run_backup_check(const struct kvctl_command *command,
+                                       const struct kvctl_options *options);
+
+#endif

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* survey: what all nodes say of themselves at one moment, and the tables that the status page and `kvctl top` make of it.
+ *
+ * Nodes may be down, or of a version without a monitor: what they do not say is null in the tables. No answer is trusted to have its form.
+ *
+ * Threads.   That of the client.
+ * Ownership. Inputs are borrowed unless said otherwise; JSON that is returned is the caller's. */
+#ifndef CLIENT_SURVEY_SURVEY_H
+#define CLIENT_SURVEY_SURVEY_H
+
+#include <jansson.h>
+
+#include "client/lib/kv.h"
+#include "multicast/base/limits.h"
+
+/* What nodes get for an answer by default; one that is down takes all of it. */
+#define SURVEY_TIMEOUT_MS 1000
+
+/* All zero: none. */
+struct survey {
+    kv_cluster_status *status;
+    uint64_t timeout_ms; /* of each question */
+    uint64_t asked_us;   /* Unix time of the last one */
+    json_t *answers
+        [KV_NODES_MAX +
+         1]; /* to it, by node: objects, with the Unix time of their arrival as "heard_us"; NULL: none */
+};
+
+/* Find the nodes. Statuses of kv_cluster_status_get; close it in any case. */
+kv_status survey_open(struct survey *survey, kv_client *client, uint64_t timeout_ms);
+void survey_close(struct survey *survey);
+
+/* Ask all nodes, or one, a question of oracle/monitor/monitor.h, which is freed. Statuses of kv_inspect. */
+kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, json_t *question);
+
+/* Take a new survey in the place of *last, and make the view of the time between the two. *ret is set for KV_OK only.
+ *
+ *   cluster, level, time_ms, rate, p50_ms, p99_ms, lag
+ *   open       whether no node has keys
+ *   problems   sentences
+ *   tables     nodes, groups, commands, locks, slow: arrays of objects whose fields are the columns; _ms and _bytes name units */
+kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret);
+
+/* The last `most` slow commands in the answers to "report", oldest first. */
+json_t *survey_slow(const struct survey *survey, size_t most);
+
+/* Put a row, which is taken, behind the last one whose "time_us" is not later. */
+void survey_insert_by_time(json_t *rows, json_t *row);
+
+/* A field as a number, or as a text; 0 and "" if it is none. The object may be NULL. */
+double survey_number(const json_t *object, const char *name);
+const char *survey_word(const json_t *object, const char *name);
+
+/* Any bytes as a JSON string: as they are if they are printable UTF-8, else with \xNN. */
+json_t *survey_text(const void *bytes, size_t size);
+
+/* Microseconds since 1970. */
+uint64_t survey_clock_us(void);
+
+#endif

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* survey_view: two surveys become tables. Page and terminal only draw them, so they cannot disagree. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/survey/latency.h"
+#include "client/survey/survey.h"
+
+/* Rows that fit a screen; `kvctl locks` and `kvctl slow` have all. */
+#define LOCK_ROWS_MAX 20
+#define SLOW_ROWS_MAX 5
+
+/* What the oracle says of a lock: "held write TOKEN CLIENT AGE LEFT". */
+#define LOCK_TEXT_BYTES 160
+enum { LOCK_STATE, LOCK_MODE, LOCK_TOKEN, LOCK_CLIENT, LOCK_AGE_MS, LOCK_WORDS };
+
+struct view {
+    const struct survey *now, *before;
+    json_t *problems;
+    struct latency all; /* commands in between */
+    double rate;        /* of them, per second */
+    uint64_t lag;
+    bool open, oracle_serves;
+};
+
+/* Seconds between two reports of a node; 0 if there are not two of one process. */
+static double seconds_of(const struct view *view, uint32_t node)
+{
+    const json_t *now = view->now->answers[node];
+    const json_t *before = view->before->answers[node];
+    return json_equal(json_object_get(now, "started_us"), json_object_get(before, "started_us"))
+               ? (survey_number(now, "steady_us") - survey_number(before, "steady_us")) / 1e6
+               : 0;
+}
+
+static json_t *quantile(const struct latency *latency, double share)
+{
+    return latency_count(latency) == 0 ? json_null()
+                                       : json_real(latency_quantile_ms(latency, share));
+}
+
+static json_t *known(bool is_known, uint64_t number)
+{
+    return is_known ? json_integer((json_int_t)number) : json_null();
+}
+
+static json_t *text_of(const char *text)
+{
+    return text[0] == '\0' ? json_null() : survey_text(text, strlen(text));
+}
+
+static json_t *node_row(struct view *view, uint32_t place)
+{
+    const kv_cluster_status *status = view->now->status;
+    const kv_node_status node = kv_cluster_status_node(status, place);
+    const char *alarm = kv_cluster_status_node_alarm(status, place);
+    const char *security = kv_cluster_status_node_note(status, place, "security");
+    struct latency sync = {0};
+    if (seconds_of(view, node.node) > 0) {
+        latency_add_gain(&sync, json_object_get(view->now->answers[node.node], "sync"),
+                         json_object_get(view->before->answers[node.node], "sync"));
+    }
+    view->open = view->open && (security[0] == '\0' || strcmp(security, "none") == 0);
+    const char *trouble = !node.reachable    ? "does not answer"
+                          : alarm[0] != '\0' ? "has an alarm; see kvctl status"
+                          : node.no_space    ? "refuses writes: its disk is almost full"
+                                             : NULL;
+    if (trouble != NULL) {
+        json_array_append_new(view->problems, json_sprintf("node %u %s", node.node, trouble));
+    }
+    return json_pack(
+        "{si ss so so so so so so}", "node", node.node, "state", node.reachable ? "up" : "down",
+        "endpoint", text_of(node.endpoint), "version",
+        text_of(kv_cluster_status_node_note(status, place, "version")), "uptime_ms",
+        known(node.reachable, node.uptime_ms), "disk_free_bytes",
+        known(node.reachable, node.disk_free), "sync_p99_ms", quantile(&sync, 0.99), "refused",
+        known(security[0] != '\0',
+              strtoull(kv_cluster_status_node_note(status, place, "refused"), NULL, 10)));
+}
+
+static json_t *group_row(struct view *view, uint32_t group)
+{
+    const kv_cluster_status *status = view->now->status;
+    kv_member_status best = {0};
+    kv_member_status leader = {0};
+    uint64_t applied_least = UINT64_MAX;
+    uint32_t voting = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.group == group) {
+            voting += strcmp(member.role, "learner") != 0;
+            applied_least = member.applied < applied_least ? member.applied : applied_least;
+            best = member.applied >= best.applied ? member : best;
+            leader =
+                strcmp(member.role, "leader") == 0 && member.term >= leader.term ? member : leader;
+        }
+    }
+    const json_t *more =
+        json_array_get(json_object_get(view->now->answers[best.node], "groups"), group);
+    const double voters = survey_number(more, "voters");
+    const bool heard = best.node != 0;
+    const uint64_t lag = heard ? best.applied - applied_least : 0;
+    view->lag = lag > view->lag ? lag : view->lag;
+    view->oracle_serves = view->oracle_serves || (group == 0 && leader.node != 0);
+    if (leader.node == 0) {
+        json_array_append_new(view->problems, json_sprintf("group %u has no leader", group));
+    }
+    return json_pack(
+        "{si so so so so so sO? so so}", "group", group, "leader",
+        known(leader.node != 0, leader.node), "term", known(heard, best.term), "voting",
+        voters > 0 ? json_sprintf("%u of %.0f", voting, voters) : json_sprintf("%u", voting), "lag",
+        known(heard, lag), "keys", known(heard && group != 0, best.keys), "buckets",
+        group == 0 ? NULL : json_object_get(more, "buckets"), "waiting", known(heard, best.waiting),
+        "since_checkpoint",
+        known(heard, best.applied > best.checkpoint ? best.applied - best.checkpoint : 0));
+}
+
+static const json_t *counts_of(const struct survey *survey, uint32_t node, const char *command)
+{
+    return json_object_get(json_object_get(survey->answers[node], "commands"), command);
+}
+
+/* NULL: there was no such command in between. */
+static json_t *command_row(struct view *view, const char *command)
+{
+    struct latency latency = {0};
+    double rate = 0;
+    for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
+        if (seconds_of(view, node) > 0) {
+            const json_t *now = counts_of(view->now, node, command);
+            const json_t *before = counts_of(view->before, node, command);
+            const uint64_t counted = latency_count(&latency);
+            latency_add_gain(&latency, now, before);
+            latency_add_gain(&view->all, now, before);
+            rate += (double)(latency_count(&latency) - counted) / seconds_of(view, node);
+        }
+    }
+    view->rate += rate;
+    return rate == 0 ? NULL
+                     : json_pack("{ss sf so so}", "command", command, "per_second", rate, "p50_ms",
+                                 quantile(&latency, 0.5), "p99_ms", quantile(&latency, 0.99));
+}
+
+static json_t *command_rows(struct view *view)
+{
+    json_t *rows = json_array();
+    json_t *names = json_object();
+    for (uint32_t node = 1; node <= KV_NODES_MAX; node++) {
+        json_object_update(names, json_object_get(view->now->answers[node], "commands"));
+    }
+    json_object_del(names, "locks"); /* those are the questions of surveys */
+    for (void *at = json_object_iter(names); at != NULL; at = json_object_iter_next(names, at)) {
+        json_array_append_new(rows, command_row(view, json_object_iter_key(at)));
+    }
+    json_decref(names);
+    return rows;
+}
+
+/* Tokens are left out: who has one can write under the lock. */
+static json_t *lock_row(kv_bytes key, kv_bytes value)
+{
+    char text[LOCK_TEXT_BYTES];
+    char *rest = text;
+    const char *words[LOCK_WORDS];
+    snprintf(text, sizeof text, "%.*s", (int)value.size,
+             value.size == 0 ? "" : (const char *)value.data);
+    for (uint32_t i = 0; i < LOCK_WORDS; i++) {
+        words[i] = rest == NULL ? "" : strsep(&rest, " ");
+    }
+    return json_pack("{so ss ss ss sI}", "key", survey_text(key.data, key.size), "state",
+                     words[LOCK_STATE], "for", words[LOCK_MODE], "client", words[LOCK_CLIENT],
+                     "age_ms", strtoll(words[LOCK_AGE_MS], NULL, 10));
+}
+
+static json_t *lock_rows(struct view *view, kv_client *client)
+{
+    const kv_op op = {.code = KV_OP_LOCKS,
+                      .limit = LOCK_ROWS_MAX,
+                      .deadline_us = kv_now_us() + view->now->timeout_ms * 1000};
+    json_t *rows = json_array();
+    kv_result *result = NULL;
+    if (!view->oracle_serves || kv_execute(client, &op, &result) != KV_OK) {
+        json_array_append_new(view->problems, json_string("the oracle does not tell the locks"));
+    }
+    for (uint32_t i = 0; i < kv_result_count(result); i++) {
+        json_array_append_new(rows, lock_row(kv_result_key(result, i), kv_result_value(result, i)));
+    }
+    kv_result_free(result);
+    return rows;
+}
+
+static json_t *view_of(const struct survey *now, const struct survey *before, kv_client *client)
+{
+    struct view view = {.now = now, .before = before, .problems = json_array(), .open = true};
+    json_t *nodes = json_array();
+    json_t *groups = json_array();
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(now->status); i++) {
+        json_array_append_new(nodes, node_row(&view, i));
+    }
+    for (uint32_t group = 0; group <= kv_cluster_status_partitions(now->status); group++) {
+        json_array_append_new(groups, group_row(&view, group));
+    }
+    json_t *tables = json_pack("{so so so so so}", "nodes", nodes, "groups", groups, "commands",
+                               command_rows(&view), "locks", lock_rows(&view, client), "slow",
+                               survey_slow(now, SLOW_ROWS_MAX));
+    return json_pack(
+        "{so si sI so so so sI sb so so}", "cluster", text_of(kv_cluster_status_name(now->status)),
+        "level", kv_cluster_status_level(now->status), "time_ms",
+        (json_int_t)(now->asked_us / 1000), "rate",
+        before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
+        quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag", (json_int_t)view.lag,
+        "open", view.open, "problems", view.problems, "tables", tables);
+}
+
+kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret)
+{
+    struct survey now;
+    kv_status status = survey_open(&now, client, timeout_ms);
+    if (status == KV_OK) {
+        status = survey_ask(&now, client, 0,
+                            json_pack("{ss si}", "ask", "report", "slow", SLOW_ROWS_MAX));
+    }
+    if (status == KV_OK) {
+        *ret = view_of(&now, last, client);
+    }
+    survey_close(last);
+    *last = now;
+    return status;
+}

@@ -1,0 +1,88 @@
+# Alert rules for Prometheus; a job is one cluster. tests/operate/test_alerts.py causes each of them.
+groups:
+  - name: kv
+    rules:
+      - alert: KvNodeDown
+        expr: up{job="kv"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: "Start its kvd; if the machine is lost: kvctl node replace."
+      - alert: KvNoLeader
+        expr: max by (job, group) (kv_group_has_leader) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.group }} has no leader, and serves nothing"
+          description: "Bring a majority of its nodes back; kvctl status names them."
+      - alert: KvPeerUnreachable
+        expr: kv_peers_unreachable > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach all nodes"
+          description: "kvctl doctor says which, and why."
+      - alert: KvReplicaLagging
+        expr: kv_group_applied_index < on (job, group) group_left max by (job, group) (kv_group_applied_index offset 1m)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is more than a minute behind in group {{ $labels.group }}"
+          description: "Look at its disk and network. Take no other node down."
+      - alert: KvFrequentElections
+        expr: min by (job, group) (max_over_time(kv_group_term[15m]) - min_over_time(kv_group_term[15m])) > 5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} keeps changing its leader"
+          description: "Look for slow syncs and lost packets: kvctl doctor."
+      - alert: KvSlowSync
+        expr: histogram_quantile(0.99, rate(kv_log_sync_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs of {{ $labels.instance }} take more than 250 ms"
+          description: "Give it an SSD of its own."
+      - alert: KvSlowCommands
+        expr: histogram_quantile(0.99, sum by (job, command, le) (rate(kv_command_duration_seconds_bucket{command!="lock"}[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.command }} takes more than 250 ms"
+          description: "kvctl slow shows where the time goes."
+      - alert: KvDiskLow
+        expr: kv_disk_free_bytes < 8 * kv_disk_reserve_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse writes"
+          description: "Enlarge the disk; or delete keys, then kvctl checkpoint."
+      - alert: KvRequestsRejected
+        expr: rate(kv_requests_rejected_total{reason=~"busy|no_space"}[1m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects requests: {{ $labels.reason }}"
+          description: "Make room on its disk, or lower the load."
+      - alert: KvDataDamaged
+        expr: kv_alarm == 1 or kv_errors_total > (kv_errors_total offset 1h or 0 * kv_errors_total)
+        for: 0s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found data that it cannot trust"
+          description: "Read the ALARM in its log, and suspect its disk."
+      - alert: KvAccessRefused
+        expr: rate(kv_access_refused_total[5m]) > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing somebody"
+          description: "Its log has address, user and reason."
+      - alert: KvCertificateExpires
+        expr: (kv_certificate_expiry_timestamp_seconds > 0) - time() < 30 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} ends within 30 days"
+          description: "kvctl keygen node ID, and replace its file."

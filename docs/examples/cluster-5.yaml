@@ -1,0 +1,16 @@
+# Five machines, each group on all of them: any two may fail. Without `groups` each has three members, which is faster.
+cluster: main
+partitions: 4
+security: keys
+nodes:
+  - {id: 1, endpoint: "tcp://db1:7400", listen: "tcp://*:7400"}
+  - {id: 2, endpoint: "tcp://db2:7400", listen: "tcp://*:7400"}
+  - {id: 3, endpoint: "tcp://db3:7400", listen: "tcp://*:7400"}
+  - {id: 4, endpoint: "tcp://db4:7400", listen: "tcp://*:7400"}
+  - {id: 5, endpoint: "tcp://db5:7400", listen: "tcp://*:7400"}
+groups:
+  - {id: 0, members: [1, 2, 3, 4, 5]}
+  - {id: 1, members: [2, 3, 4, 5, 1]}
+  - {id: 2, members: [3, 4, 5, 1, 2]}
+  - {id: 3, members: [4, 5, 1, 2, 3]}
+  - {id: 4, members: [5, 1, 2, 3, 4]}

@@ -1,0 +1,6 @@
+global: {scrape_interval: 15s, evaluation_interval: 15s}
+rule_files: [alerts.yml]
+scrape_configs:
+  - job_name: kv
+    static_configs:
+      - targets: ["db1:7480", "db2:7480", "db3:7480"]

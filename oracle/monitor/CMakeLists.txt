@@ -1,0 +1,13 @@
+pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
+
+# The page is part of the program.
+foreach(file index.html page.css page.js)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS page/${file})
+  file(READ page/${file} bytes HEX)
+  string(REGEX REPLACE "(..)" "\\\\x\\1" bytes "${bytes}")
+  file(GENERATE OUTPUT ${file}.inc CONTENT "\"${bytes}\"\n")
+endforeach()
+
+kv_library(kv_monitor monitor.c monitor_http.c monitor_inspect.c monitor_log.c monitor_metrics.c monitor_page.c monitor_trace.c
+  LIBS kv_survey kv_client kv_node kv_command PkgConfig::MICROHTTPD PkgConfig::SODIUM)
+target_include_directories(kv_monitor PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# The packages have no error by lintian; their completions complete, and their cluster files are valid.
+. "$(dirname "$0")/../system/lib.sh"
+expect 0 "$(dirname "$0")/../../packaging/build.sh" "$KV_BIN/.." "$work"
+expect 0 lintian --fail-on error "$work"/*.deb
+echo "$out"
+dpkg-deb -x "$work"/kv-client_*.deb "$work/root"
+cd "$work/root/usr/share" || exit 1
+
+in_bash() { bash -c '. bash-completion/completions/kvctl; COMP_WORDS=($0) COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _kvctl; echo "${COMPREPLY[@]}"' "$1"; }
+in_fish() { fish -c 'source fish/vendor_completions.d/kvctl.fish; complete -C $argv' "$1"; }
+in_zsh() {
+    timeout 60 zsh -fc 'zmodload zsh/zpty; zpty shell zsh -fi
+        zpty -w shell "fpath+=(\$PWD/zsh/vendor-completions); autoload compinit; compinit -uD; kvctl() { echo \$@ \$((6 * 7))END }"
+        zpty -w shell "$0"; zpty -r shell said "*42END*"; echo $said' "$1"$'\t'
+}
+for shell in bash fish zsh; do
+    has "$shell: a command" doctor "$("in_$shell" 'kvctl doc')"
+    has "$shell: a second word" replace "$("in_$shell" 'kvctl node rep')"
+    has "$shell: an option" --every "$("in_$shell" 'kvctl backup --ev')"
+    has "$shell: a choice" base64 "$("in_$shell" 'kvctl get --encoding ba')"
+done
+has "the man page" "kvctl node replace 2" "$(man -l man/man1/kvctl.1.gz)"
+for nodes in 1 3 5; do
+    mkdir "$work/$nodes" && cp "doc/kv-client/examples/cluster-$nodes.yaml" "$work/$nodes/cluster.yaml"
+    expect 0 kvctl keygen --cluster "$work/$nodes"
+    has "keys" "node-$nodes.pem" "$out"
+done
+done_

@@ -1,0 +1,72 @@
+"""A real Prometheus scrapes a real cluster with the rules of docs/examples; each alert is caused. Only their waiting times are cut."""
+import json
+import os
+import re
+import urllib.parse
+
+from rig import SMALL_LOG, SOURCE, Case, fetch_json, kill, kvctl, monitors, restart, run, until
+
+EXAMPLES = SOURCE / "docs/examples"
+
+
+class Alerts(Case):
+    def setUp(self):
+        super().setUp()
+        self.faults = self.work / "faults"
+        self.faults.touch()
+        # No outgoing connection takes a port of this address while its node restarts.
+        kvctl("cluster", "start", "--secure", "--partitions", 1,
+              env={**os.environ, "KVD_OPTIONS": SMALL_LOG + "--monitor 127.0.0.2:0", "KV_LINK_FAULTS": str(self.faults)})
+        self.targets = [url.removeprefix("http://") for url in monitors()]
+        rules = (EXAMPLES / "alerts.yml").read_text()
+        self.untried = set(re.findall(r"alert: (\w+)", rules))
+        (self.work / "alerts.yml").write_text(re.sub(r"for: \w+", "for: 0s", rules).replace("offset 1m", "offset 1s"))
+        config = (EXAMPLES / "prometheus.yml").read_text().replace("15s", "300ms")
+        (self.work / "prometheus.yml").write_text(re.sub(r"targets: .*", "targets: " + json.dumps(self.targets), config))
+        log = self.work / "prometheus.log"
+        self.spawn("prometheus", f"--config.file={self.work}/prometheus.yml", f"--storage.tsdb.path={self.work}/tsdb",
+                   "--web.listen-address=127.0.0.1:0", stderr=self.enterContext(log.open("w")))
+        self.prometheus = until(lambda: re.search(r'"Listening on" address=(\S+)\n', log.read_text()))[1]
+
+    def query(self, text):
+        return fetch_json(f"http://{self.prometheus}/api/v1/query?query={urllib.parse.quote(text)}").get("data", {}).get("result")
+
+    def fires(self, *names, by=lambda: None):
+        for name in names:
+            until(lambda: (by(), self.query(f'ALERTS{{alertname="{name}",alertstate="firing"}}'))[1], name)
+            self.untried.remove(name)
+
+    def restart(self, node, options="", **environment):
+        restart(node, f"--monitor {self.targets[node - 1]} {options}", **environment)
+
+    def test_each_alert_fires_for_its_cause(self):
+        write = lambda: kvctl("put", "k", "v", code=None, timeout="2s")
+        lead = lambda *to: kvctl("leader", "transfer", 1, *to, code=None, timeout="5s")
+        run("promtool", "check", "config", EXAMPLES / "prometheus.yml")
+        kvctl("put", "k", "v")
+        # The others may be right about the machine of the test.
+        until(lambda: self.query("sum(kv_ready) == 3") and self.query('ALERTS{alertname!~"KvSlow.*|KvDiskLow|KvFrequent.*|KvRequests.*|KvAccess.*"}') == [])
+        for panel in json.loads((EXAMPLES / "dashboard.json").read_text())["panels"]:
+            until(lambda: self.query(panel["targets"][0]["expr"].replace("$job", "kv").replace("$__rate_interval", "1m")), panel["title"])
+
+        self.fires("KvFrequentElections", by=lead)
+        stranger = kvctl("keygen", "user", "stranger", timeout=None).stdout.strip()
+        self.fires("KvAccessRefused", by=lambda: kvctl("get", "k", "--identity", stranger, code=None, timeout="2s"))
+        kvctl("keygen", "node", 1, "--days", 1, timeout=None)
+        self.fires("KvCertificateExpires")
+        self.faults.write_text("3 cut_in cut_out\n")
+        self.fires("KvReplicaLagging", by=write)
+        self.faults.write_text("\n")
+
+        kill(2, 3)
+        self.fires("KvNodeDown", "KvPeerUnreachable", "KvNoLeader")
+        checkpoint, = (self.cluster / "node-3/data/state/1").glob("*.mdb")
+        checkpoint.write_bytes(b"rot" * 10000)
+        self.restart(2, KV_FAILPOINTS="wal.before_sync=delay:300@1+")
+        self.fires("KvSlowSync", "KvSlowCommands", by=write)
+        self.restart(2)
+        self.restart(3)
+        self.fires("KvDataDamaged")
+        self.restart(1, "--reserve-mib 1048576")
+        self.fires("KvDiskLow", "KvRequestsRejected", by=lambda: (lead("--to", 1), write()))
+        self.assertEqual(self.untried, set())

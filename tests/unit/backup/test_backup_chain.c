@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An increment stands for exactly the whole backup, or is refused. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include <cmocka.h>
+
+#include "multicast/backup/backup_chain.h"
+#include "multicast/backup/backup_file.h"
+
+#define IMAGE_BYTES ((size_t)200 * 1000)
+
+static char directory[] = "/tmp/kv-chain-XXXXXX";
+static uint8_t image[IMAGE_BYTES];
+
+static uint64_t any(void)
+{
+    static uint64_t count;
+    count++;
+    return XXH3_64bits(&count, sizeof count);
+}
+
+static enum status write_backup(const char *path, const char *parent)
+{
+    const struct backup_head head = {.partitions = 1, .cluster = "test"};
+    struct backup_increment *increment = NULL;
+    struct backup_writer *writer = NULL;
+    const enum status status =
+        parent == NULL ? STATUS_OK : backup_increment_new(parent, path, &increment, NULL);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    assert_int_equal(backup_writer_new_since(increment, path, &head, &writer, NULL), STATUS_OK);
+    for (const uint8_t *half = image; half < image + IMAGE_BYTES; half += IMAGE_BYTES / 2) {
+        assert_int_equal(
+            backup_writer_begin(writer, IMAGE_BYTES / 2, XXH3_64bits(half, IMAGE_BYTES / 2)),
+            STATUS_OK);
+        assert_int_equal(backup_writer_piece(writer, kv_slice_of(half, IMAGE_BYTES / 2)),
+                         STATUS_OK);
+    }
+    assert_int_equal(backup_writer_finish(&writer, NULL), STATUS_OK);
+    backup_increment_destroy(&increment);
+    return STATUS_OK;
+}
+
+static bool is_sound(const char *path)
+{
+    struct backup_part parts[KV_GROUPS_MAX];
+    return backup_file_check(path, NULL, &(struct backup_head){0}, parts,
+                             &(struct backup_error){""}) == STATUS_OK;
+}
+
+static struct kv_buffer load(const char *path)
+{
+    struct kv_buffer bytes = {0};
+    assert_int_equal(file_load(NULL, path, 2 * IMAGE_BYTES, &bytes, NULL), STATUS_OK);
+    return bytes;
+}
+
+static void the_longest_chain_of_insertions_is_small_and_exact(void **state)
+{
+    (void)state;
+    char path[16] = "full";
+    char parent[16];
+    assert_int_equal(write_backup(path, NULL), STATUS_OK);
+    for (int i = 1; i < BACKUP_CHAIN_FILES_MAX; i++) {
+        const size_t at = any() % (IMAGE_BYTES - 7);
+        memmove(image + at + 7, image + at, IMAGE_BYTES - at - 7);
+        memcpy(parent, path, sizeof path);
+        snprintf(path, sizeof path, "%d", i);
+        assert_int_equal(write_backup(path, parent), STATUS_OK);
+        struct kv_buffer bytes = load(path);
+        assert_true(is_sound(path) && bytes.size < IMAGE_BYTES / 10);
+        kv_buffer_close(&bytes);
+    }
+    assert_int_equal(write_backup("more", path), STATUS_FULL);
+    assert_int_equal(write_backup("2", "5"), STATUS_INVALID);
+    assert_int_equal(write_backup("whole", NULL), STATUS_OK);
+    assert_int_equal(backup_chain_expand(path, "expanded", NULL), STATUS_OK);
+    struct kv_buffer whole = load("whole");
+    struct kv_buffer expanded = load("expanded");
+    assert_true(kv_slice_equal(kv_buffer_slice(&whole), kv_buffer_slice(&expanded)));
+    kv_buffer_close(&whole);
+    kv_buffer_close(&expanded);
+}
+
+static bool is_sound_with(const struct kv_buffer *bytes, size_t size)
+{
+    (void)unlink("changed");
+    FILE *file = fopen("changed", "wb");
+    assert_int_equal(fwrite(bytes->data, 1, size, file), size);
+    assert_int_equal(fclose(file), 0);
+    return is_sound("changed");
+}
+
+static void any_damage_and_any_other_parent_are_noticed(void **state)
+{
+    (void)state;
+    assert_int_equal(write_backup("parent", NULL), STATUS_OK);
+    image[0]++;
+    assert_int_equal(write_backup("child", "parent"), STATUS_OK);
+    struct kv_buffer bytes = load("child");
+    assert_true(is_sound_with(&bytes, bytes.size));
+    for (size_t at = 0; at < bytes.size; at++) {
+        assert_false(is_sound_with(&bytes, at));
+        bytes.data[at] ^= 0x81;
+        assert_false(is_sound_with(&bytes, bytes.size));
+        bytes.data[at] ^= 0x81;
+    }
+    kv_buffer_close(&bytes);
+    assert_int_equal(write_backup("parent", NULL), STATUS_OK);
+    assert_false(is_sound("child"));
+    assert_int_equal(rename("child", "parent"), 0);
+    assert_false(is_sound("parent")); /* its own */
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_longest_chain_of_insertions_is_small_and_exact),
+        cmocka_unit_test(any_damage_and_any_other_parent_are_noticed),
+    };
+    if (mkdtemp(directory) == NULL || chdir(directory) != 0) {
+        return 1;
+    }
+    for (size_t i = 0; i < IMAGE_BYTES; i++) {
+        image[i] = (uint8_t)any();
+    }
+    const int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    file_remove_tree(directory);
+    return failed;
+}
