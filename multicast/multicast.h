@@ -109,7 +109,7 @@ typedef struct {
 } multicast_cluster;
 
 typedef struct {
-    const char *cluster_file;         /* docs/cluster-file.md; groups are 0 to `partitions` */
+    const char *cluster_file;         /* docs/operations.md; groups are 0 to `partitions` */
     const multicast_cluster *cluster; /* if cluster_file is NULL */
     uint32_t node;                    /* which one this is */
     const char *directory;            /* of its log; made if it does not exist */

@@ -9,7 +9,7 @@ kv_test(unit log_damage ${tests}/test_log_damage.c ${doubles} LIBS kv_log)
 kv_test(unit log_format ${tests}/test_log_format.c LIBS kv_log)
 kv_fuzzer(log ${PROJECT_SOURCE_DIR}/tests/fuzz/fuzz_log.c ${PROJECT_SOURCE_DIR}/tests/unit/file/file_io_fault.c LIBS kv_log)
 
-# Not a test: what docs/log.md quotes. ninja measure_log && bin/measure_log DIRECTORY
+# Not a test: what docs/bench.md quotes. ninja measure_log && bin/measure_log DIRECTORY
 if(KV_TESTS)
   kv_program(measure_log ${tests}/measure_log.c LIBS kv_log)
   set_target_properties(measure_log PROPERTIES EXCLUDE_FROM_ALL ON)

@@ -45,8 +45,9 @@ struct node_label {
 #define NODE_STATION_MAP(X)                                                                        \
     X(RECEIVED, "received")                                                                        \
     X(LOGGED, "logged")                                                                            \
-    X(DELIVERED, "delivered") X(VOTE_SENT, "vote sent") X(VOTE_HEARD, "vote heard")                \
-        X(TURNED_AWAY, "turned away") X(ANSWERED, "answered")
+    X(DELIVERED, "delivered")                                                                      \
+    X(VOTE_SENT, "vote sent")                                                                      \
+    X(VOTE_HEARD, "vote heard") X(TURNED_AWAY, "turned away") X(ANSWERED, "answered")
 
 enum node_station {
 #define X(NAME, name) NODE_STATION_##NAME,

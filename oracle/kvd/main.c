@@ -86,7 +86,7 @@ static const char usage_text[] =
     "                                                make the data of a node of a new cluster\n"
     "       kvd salvage BACKUP DIR...                make a backup of what is left of a cluster\n"
     "\n"
-    "  --config FILE        the cluster file (docs/cluster-file.md)\n"
+    "  --config FILE        the cluster file (docs/operations.md)\n"
     "  --node N             which of its nodes this is\n"
     "  --dir DIR            where its data is; made if it does not exist\n"
     "  --dev                one node, one oracle, partitions, no configuration; without --dir the "

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* salvage: a backup from what is left of a cluster that has lost a quorum for good. [docs/elastic.md, "Salvage"] */
+/* salvage: a backup from what is left of a cluster that has lost a quorum for good. [docs/protocol/elastic.md, "Salvage"] */
 #ifndef ORACLE_KVD_SALVAGE_H
 #define ORACLE_KVD_SALVAGE_H
 

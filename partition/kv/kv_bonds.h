@@ -7,7 +7,7 @@
  *   'A' session                  -> nothing   the session has begun and not ended
  *   'S' session, version, key    -> key       a key that is bound to it
  *   'T' time, version, key       -> key       a key that lasts until then
- *   'U' end, version, key        -> key       a key that no command sees from then on [docs/gate.md, R17]
+ *   'U' end, version, key        -> key       a key that no command sees from then on [gate.md, R17]
  *
  * All of it is replicated state. Whether a key is to go is derived from it, and so is the same whatever happened first: the end of
  * a session here, or the arrival of a key that is bound to it. */

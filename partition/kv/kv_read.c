@@ -9,7 +9,7 @@ _Static_assert(KV_SCAN_BYTES_MAX + KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX +
                    KV_BODY_BYTES_MAX,
                "a page fits a body");
 
-/* [docs/gate.md, R18] A read has the time of the last delivery. So its reader is told how long the answer holds at most; 0: for ever. */
+/* [gate.md, R18] A read has the time of the last delivery. So its reader is told how long the answer holds at most; 0: for ever. */
 static int64_t first_end_ms(const struct kv_machine *machine, const struct wire_answer *answer)
 {
     uint64_t first = 0;

@@ -130,7 +130,7 @@ static void step_end(struct kv_machine *machine, const struct wire_step *step,
                           : (struct kv_bond){.end_ms = end_ms < 1 ? 1 : (uint64_t)end_ms};
 }
 
-/* [docs/gate.md, R17] */
+/* [gate.md, R17] */
 static const struct kv_state *seen(const struct kv_machine *machine, const struct kv_state *stored)
 {
     static const struct kv_state absent = {.present = false};

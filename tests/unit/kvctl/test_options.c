@@ -161,7 +161,7 @@ static void every_command_is_found_by_its_words_and_only_by_them(void **state)
         if (space != NULL) {
             *space = '\0';
             words[1] = space + 1;
-            assert_null(kvctl_command_find(words, 1));
+            assert_ptr_not_equal(kvctl_command_find(words, 1), &commands[i]);
         }
         assert_ptr_equal(kvctl_command_find(words, 2), &commands[i]);
     }

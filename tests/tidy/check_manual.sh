@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# The manual stays short, each link to a heading finds it, and the table of docs/limits.md says what the compiler makes of the sources.
+set -euo pipefail
+cd "$(dirname "$0")/../../docs"
+status=0
+complain() { echo "check_manual: $*"; status=1; }
+
+words="$(cat ../README.md {kvctl,client,gate,operations,limits,security,bench}.md | wc -w)"
+[ "$words" -le 12000 ] || complain "the pages for users have $words words; they have at most 12000"
+
+while IFS=':#' read -r page target heading; do
+    target="${target#](}"
+    [ -z "$target" ] && file="$page" || file="$(dirname "$page")/$target"
+    sed -n 's/^#\+ //p' "$file" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-' | grep -x "$heading" >/dev/null || complain "$page: $file has no #$heading"
+done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../README.md ./*.md ./*/*.md)
+
+declare -A units=([bytes]=1 [MiB]=$((1 << 20)) [GiB]=$((1 << 30)) [day]=86400000 [days]=86400000)
+declare -A claims
+while IFS='|' read -r _ what limit source _; do
+    read -r number unit <<<"$limit"
+    [[ "$source" =~ \[(.*)\]\((.*)\) ]] || complain "limits.md:$what has no source"
+    claims[${BASH_REMATCH[2]}]+="_Static_assert((${BASH_REMATCH[1]}) / ${units[${unit:-bytes}]} == $number, \"$what\");"
+done < <(grep '^| ' limits.md | tail -n +2)
+[ "${#claims[@]}" -gt 0 ] || complain "limits.md has no table"
+for file in "${!claims[@]}"; do
+    # Of a C file only the numbers: it may include what the build makes.
+    { echo '#include <stdint.h>'; [[ $file == *.h ]] && echo "#include \"$PWD/$file\"" || grep -E '^#define \w+ +[0-9]+$' "$file"; echo "${claims[$file]}"; } |
+        cc -D_GNU_SOURCE -I.. -fsyntax-only -x c - || complain "limits.md differs from $file"
+done
+[ "$status" = 0 ] && echo "check_manual: ok, $words words"
+exit "$status"
