@@ -20,7 +20,7 @@ include(GNUInstallDirs)
 include(cmake/KvTargets.cmake)
 
 if(NOT KV_PROGRAMS)
-  foreach(directory multicast/base multicast/wire partition/command multicast/net client/core client/lib)
+  foreach(directory multicast/base multicast/wire partition/command multicast/net multicast/counter multicast/sealed client/core client/lib)
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${directory}/CMakeLists.txt)
       add_subdirectory(${directory})
     endif()
@@ -45,4 +45,4 @@ add_subdirectory(bench)
 add_subdirectory(tests)
 
 # What `make install` builds: all that has an install rule.
-add_custom_target(kv_installed DEPENDS kvd kvctl kvgate kvbench kv_shared kv_static)
+add_custom_target(kv_installed DEPENDS kvd kvcounter kvctl kvgate kvbench kv_shared kv_static)

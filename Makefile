@@ -32,6 +32,13 @@ sim: all ## SEEDS=2000 fresh seeds of the simulator, ten times as many of the mu
 	@$(BUILD)/bin/kvsim --seeds $(SEEDS) --first $$(date +%s) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 
+.PHONY: sim-sealed services
+sim-sealed: all ## 100,000 fresh seeds with liars, for each kind of service
+	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed $$kind $$(date +%s)000000 100000 || exit 1; done
+
+services: all ## services whose members may lie, beside one whose members only stop
+	@bench/services.sh $(BUILD)/bin
+
 test-long: all ## the tests that take too long for make test
 	@cmake/install-dependencies.sh --first-week
 	@ctest --test-dir $(BUILD) --output-on-failure -L long

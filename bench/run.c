@@ -12,6 +12,7 @@
 
 #include "bench/driver.h"
 #include "bench/worker.h"
+#include "client/lib/service_card.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
 
@@ -410,6 +411,11 @@ static enum bench_end open_control(struct benchmark *benchmark, const char *endp
         return fail(benchmark, endpoints, kv_status_text(status));
     }
     status = bench_usage_read(benchmark->control, settings->timeout_ms, &benchmark->result->before);
+    if (status == KV_REFUSED && service_is_card(endpoints)) {
+        benchmark->result->before =
+            (struct bench_usage){.partitions = 1}; /* members that may lie tell no counters */
+        status = KV_OK;
+    }
     if (status != KV_OK) {
         const char *why = kv_client_error(benchmark->control);
 

@@ -83,6 +83,7 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     kv_buffer_append(&client->cluster_name, settings->cluster_name.data,
                      settings->cluster_name.size);
     client->endpoint_count = settings->endpoint_count;
+    client->hellos_at_once = settings->greets_all ? settings->endpoint_count : 0;
     for (uint32_t i = 0; i < settings->endpoint_count; i++) {
         KV_ASSERT(settings->endpoints[i].size <= WIRE_ENDPOINT_BYTES_MAX);
         client->endpoints[i].text = client_copy(settings->endpoints[i]);

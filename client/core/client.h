@@ -101,7 +101,8 @@ struct client_settings {
     uint32_t endpoint_count;  /* 1..CLIENT_ENDPOINTS_MAX */
     kv_slice
         endpoints[CLIENT_ENDPOINTS_MAX]; /* "tcp://host:port", at most WIRE_ENDPOINT_BYTES_MAX */
-    struct trace *trace;                 /* may be NULL */
+    bool greets_all;     /* at once: most endpoints are places that a node may come to */
+    struct trace *trace; /* may be NULL */
 };
 
 /* An operation to start. */

@@ -116,7 +116,7 @@ struct client {
     struct kv_buffer cluster_name;
     struct client_node nodes[KV_NODES_MAX + 1];
     struct client_group groups[KV_GROUPS_MAX];
-    uint32_t endpoint_count;
+    uint32_t endpoint_count, hellos_at_once;
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
     kv_instant hello_at; /* say hello again */
     kv_instant hello_last;

@@ -80,6 +80,11 @@ void client_say_hello(struct client *client)
     effect->as.send.as.hello = (struct wire_hello){WIRE_VERSION_MIN, WIRE_VERSION};
     client->counters.hellos++;
     client->hello_last = client->now;
+    if (kv_node_equal(node, KV_NODE_NONE) && client->hellos_at_once > 0 &&
+        client->counters.hellos % client->hellos_at_once != 0) {
+        client->hello_at = client->now;
+        return;
+    }
     client->hello_at = kv_instant_add(client->now, client->hello_us);
     client->hello_us = client_backoff(client->hello_us, CLIENT_HELLO_US_MAX, 1);
 }

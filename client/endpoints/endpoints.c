@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "client/endpoints/endpoints_internal.h"
+#include "client/lib/service_card.h"
 
 #define SCHEME     "tcp://"
 #define SCHEME_LEN (sizeof SCHEME - 1)
@@ -117,11 +118,29 @@ void endpoints_finish(struct endpoints_builder *builder, struct kv_endpoints *re
     *builder = (struct endpoints_builder){0};
 }
 
+/* The library reads it again, but could not say what is wrong with it. */
+static enum status endpoints_from_card(const char *path, struct kv_endpoints *ret,
+                                       struct kv_endpoints_error *error)
+{
+    struct service_card card;
+    const char *why = service_card_read(path, &card);
+    if (why != NULL) {
+        snprintf(error->text, sizeof error->text, "%.300s: %s", path, why);
+        return STATUS_INVALID;
+    }
+    *ret = (struct kv_endpoints){.list = strcpy(kv_alloc(strlen(path) + 1), path), .count = 1};
+    return STATUS_OK;
+}
+
 enum status kv_endpoints_from_list(const char *list, const char *origin, struct kv_endpoints *ret,
                                    struct kv_endpoints_error *error)
 {
     struct endpoints_builder builder = {0};
     const char *at = list;
+
+    if (service_is_card(list)) {
+        return endpoints_from_card(list, ret, error);
+    }
 
     for (;;) {
         size_t size = strcspn(at, ",");

@@ -10,6 +10,7 @@
 
 #include "client/endpoints/endpoints.h"
 #include "client/endpoints/endpoints_internal.h"
+#include "client/lib/service_card.h"
 #include "multicast/file/file.h"
 #include "multicast/node/node_config.h"
 
@@ -164,6 +165,9 @@ static bool is_copy(const char *file, struct kv_endpoints_error *error)
 enum status endpoints_from_own_file(const char *path, struct kv_endpoints *ret,
                                     struct kv_endpoints_error *error)
 {
+    if (service_is_card(path)) {
+        return kv_endpoints_from_list(path, path, ret, error);
+    }
     const enum status status = kv_endpoints_from_file(path, ret, error);
     if (status == STATUS_OK && is_copy(ret->file, error)) {
         kv_endpoints_close(ret);

@@ -12,6 +12,7 @@
 #include "client/kvctl/inspect.h"
 #include "client/kvctl/report.h"
 #include "client/kvctl/txn.h"
+#include "client/service/service_commands.h"
 #include "multicast/base/limits.h"
 #include "client/kvctl/security.h"
 
@@ -38,7 +39,7 @@
 
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
-    {"get", "KEY", 1, 1, READ | KVCTL_BIT(RAW), KV_OP_GET, kvctl_run_data,
+    {"get", "KEY", 1, 1, READ | KVCTL_BIT(RAW) | KVCTL_BIT(RECEIPT), KV_OP_GET, kvctl_run_data,
      "print the value of a key",
      "Exit code 3 if there is none.\n"
      "\n"
@@ -531,6 +532,7 @@ static const struct kvctl_command commands[] = {
      "at a terminal it asks first, unless --yes or -q; in a script it does not.\n"
      "\n"
      "  kvctl cluster destroy --dir /tmp/kv\n"},
+    KVCTL_SERVICE_COMMANDS,
     {"demo", "", 0, 0, KVCTL_BIT(YES), 0, kvctl_run_demo, "make a cluster and lead through it",
      "On a cluster of its own, which is removed in the end. At a terminal it waits for Enter "
      "between the steps, unless --yes.\n"

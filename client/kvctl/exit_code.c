@@ -40,6 +40,7 @@ enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write)
         return KVCTL_EXIT_UNAVAILABLE;
     case KV_IN_DOUBT:
     case KV_PROTOCOL:
+    case KV_UNVERIFIED:
         return is_write ? KVCTL_EXIT_IN_DOUBT : KVCTL_EXIT_UNAVAILABLE;
     case KV_REFUSED:
         return KVCTL_EXIT_AUTH;
@@ -92,6 +93,7 @@ const char *kvctl_hint(kv_status status)
         return "see 'kvctl status', or give it longer with --timeout";
     case KV_IN_DOUBT:
     case KV_PROTOCOL:
+    case KV_UNVERIFIED:
         return "read the key before you send the write again";
     case KV_BUSY:
         return "try again in a moment";

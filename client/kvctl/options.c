@@ -249,6 +249,7 @@ static const struct option abbreviations[] = {
     {"se", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_SESSION},
     {"k", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_KVD},
     {"pa", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PARTITIONS},
+    {"re", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_REPLICAS},
     {"i", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_INTERVAL},
     {NULL, 0, NULL, 0},
 };

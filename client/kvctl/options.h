@@ -68,6 +68,9 @@
     X(REPLICAS, "replicas", 0, "N",                                                                \
       "members of each group; default of a new cluster: 3, or as many as there are nodes")         \
     X(NAME, "name", 0, "NAME", "name of a new cluster; default: demo")                             \
+    X(RECEIPT, "receipt", 0, NULL, "print the signed answer of a service, for 'service verify'")   \
+    X(ANYWAY, "anyway", 0, NULL, "even if the loss of one zone would stop the service")            \
+    X(UNIT, "unit", 0, NULL, "only print a systemd unit that does this")                           \
     X(KVD, "kvd", 0, "FILE", "the kvd program; default: next to kvctl, else from $PATH")
 
 enum kvctl_option {

@@ -58,6 +58,7 @@ extern "C" {
     X(REFUSED, -6, "the cluster does not accept this client or operation; not executed")           \
     X(CLOSED, -7, "the client was closed; not executed")                                           \
     X(NETWORK, -8, "a socket could not be made")                                                   \
+    X(UNVERIFIED, -20, "no answer that the service's key confirms; may have been executed")        \
     X(PROTOCOL, -9, "an answer could not be understood; may have been executed")                   \
     X(NO_SPACE, -10, "the disk of the group's leader is full; not executed")
 
@@ -117,7 +118,7 @@ typedef struct kv_client_options {
 } kv_client_options;
 
 /* Prepare a client for the nodes at "host:port,host:port,..." (any subset of the cluster; the first 16 are used to find the others;
- * "tcp://" in front is fine). Connects when it is first used: a cluster that is down shows in the first operation. options may be NULL.
+ * "tcp://" in front is fine), or for the service of a file "NAME.kvs". Connects when it is first used: a cluster that is down shows in the first operation. options may be NULL.
  * KV_INVALID, KV_NETWORK, KV_CLOSED (no memory): *ret is NULL. */
 kv_status kv_client_open(const char *endpoints, const kv_client_options *options, kv_client **ret);
 

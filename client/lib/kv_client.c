@@ -148,14 +148,35 @@ static void kv_open_work(kv_client *client, void *settings)
     }
 }
 
+/* If the endpoints name the file of a service, they and the options become what that says. */
+static bool kv_read_card(const char **endpoints, kv_client_options *options,
+                         struct service_card *card)
+{
+    card->sealed = false;
+    if (!service_is_card(*endpoints)) {
+        return true;
+    }
+    if (service_card_read(*endpoints, card) != NULL ||
+        (options->cluster_name[0] != '\0' && strcmp(options->cluster_name, card->name) != 0)) {
+        return false;
+    }
+    *endpoints = card->endpoints;
+    options->cluster_name = card->name;
+    options->identity = service_card_identity(card, options->identity);
+    options->keyless = options->keyless || options->identity == NULL;
+    return true;
+}
+
 kv_status kv_client_open(const char *endpoints, const kv_client_options *options, kv_client **ret)
 {
     kv_client_options wanted;
     enum net_transport transport;
     struct kv_endpoint_texts texts;
+    struct service_card card;
     struct client_settings settings = {.endpoint_count = 0};
     *ret = NULL;
     if (endpoints == NULL || !kv_read_options(options, &wanted) ||
+        !kv_read_card(&endpoints, &wanted, &card) ||
         !net_transport_named(wanted.transport, &transport) ||
         !kv_read_endpoints(endpoints, &texts, &settings)) {
         return KV_INVALID;
@@ -164,6 +185,7 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
         settings.seed = kv_now_us() ^ (uint64_t)getpid() << 32;
     }
     settings.outstanding_max = wanted.outstanding_max;
+    settings.greets_all = endpoints == card.endpoints;
     settings.policy = kv_policy_of(wanted.policy);
     settings.cluster_name = kv_slice_of_text(wanted.cluster_name);
 
@@ -173,8 +195,10 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     }
     client->transport = transport;
     if (!kv_try(client, kv_open_work, &settings) || client->core == NULL ||
-        !kv_keys_open(client, &wanted, texts.texts[0])) {
+        !kv_keys_open(client, &wanted, texts.texts[0]) ||
+        (card.sealed && !kv_try(client, kv_sealed_open, &card))) {
         const kv_status status = client->spent ? KV_CLOSED : KV_NETWORK;
+        kv_sealed_close(&client->sealed);
         kv_keys_close(&client->keys);
         client_destroy(&client->core);
         net_client_close(&client->net);
@@ -221,6 +245,10 @@ static void kv_finish_frame(kv_client *client, uint32_t slot)
 
 void kv_send(kv_client *client, uint32_t slot, const struct wire_message *message)
 {
+    if (client->sealed != NULL) {
+        kv_sealed_send(client, message);
+        return;
+    }
     if (!client->dirty[slot]) {
         kv_begin_frame(client, slot);
         client->dirty[slot] = true;
@@ -238,6 +266,9 @@ void kv_send(kv_client *client, uint32_t slot, const struct wire_message *messag
 
 static void kv_flush(kv_client *client)
 {
+    if (client->sealed != NULL) {
+        kv_sealed_flush(client);
+    }
     for (uint32_t i = 0; i < client->dirty_count && !client->spent; i++) {
         client->dirty[client->dirty_slots[i]] = false;
         kv_finish_frame(client, client->dirty_slots[i]);
@@ -281,6 +312,10 @@ void kv_carry_out(kv_client *client)
     for (uint32_t i = 0; i < client->effects.count && !client->spent; i++) {
         const struct client_effect effect =
             client->effects.effects[i]; /* the array may move meanwhile */
+        if (client->sealed != NULL &&
+            (effect.kind == CLIENT_EFFECT_CONNECT || effect.kind == CLIENT_EFFECT_DISCONNECT)) {
+            continue; /* its links are not the core's */
+        }
         switch (effect.kind) {
         case CLIENT_EFFECT_CONNECT:
             kv_connect(client, effect.slot, effect.as.endpoint);
@@ -361,6 +396,10 @@ static void kv_on_message(kv_client *client, uint32_t slot)
 
 static void kv_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
 {
+    if (client->sealed != NULL) {
+        kv_sealed_on_frame(client, slot, frame);
+        return;
+    }
     struct wire_frame_reader *reader = &client->reader;
     enum status status = wire_frame_open(reader, frame);
     if (status == STATUS_OK) {
@@ -499,6 +538,7 @@ static void kv_free_client(kv_client *client)
         kv_free(call);
     }
     kv_locks_close(client);
+    kv_sealed_close(&client->sealed);
     wire_frame_reader_close(&client->reader);
     client_effects_close(&client->effects);
     kv_keys_close(&client->keys);

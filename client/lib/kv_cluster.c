@@ -45,6 +45,11 @@ struct kv_cluster_status {
 bool kv_find_cluster(kv_client *client, uint64_t until_us)
 {
     client->refused = false;
+    if (client->sealed != NULL) {
+        kv_set_error(client, KV_SEALED_UNSUPPORTED "; 'kvctl service status' tells how it is");
+        client->refused = true;
+        return false;
+    }
     kv_turn(client);
     while (client_partitions(client->core) == 0 && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);

@@ -9,6 +9,7 @@
 #include "client/core/client.h"
 #include "client/lib/kv.h"
 #include "client/lib/kv_keys.h"
+#include "client/lib/kv_sealed.h"
 #include "multicast/base/assert.h"
 #include "multicast/net/net.h"
 #include "multicast/wire/codec.h"
@@ -74,8 +75,9 @@ struct kv_client {
     enum net_transport transport;
     struct net_client *net;
     struct kv_keys keys;
-    bool refused;  /* during this call: waiting is of no use, and `error` says why */
-    bool prepared; /* the next submission is `command` as it is */
+    struct kv_sealed *sealed; /* NULL: its nodes do not lie */
+    bool refused;             /* during this call: waiting is of no use, and `error` says why */
+    bool prepared;            /* the next submission is `command` as it is */
     struct client_effects effects;
     struct wire_frame_writer *writers[CLIENT_SLOTS_MAX]; /* NULL: never sent to */
     bool dirty[CLIENT_SLOTS_MAX];                        /* a frame is being written */

@@ -214,7 +214,9 @@ void kv_keys_turn(kv_client *client, kv_instant now)
         read_path(client, NULL);
     }
     if (keys->loaded != NULL) {
-        tell_distrust(client);
+        if (client->sealed == NULL) { /* there one member refuses nothing */
+            tell_distrust(client);
+        }
     } else if (client->dirty_count > 0 || client_outstanding(client->core) > 0) {
         on_refusal(client, CLIENT_ENDPOINTS_MAX /* as by a node */, WIRE_REFUSAL_USER,
                    keys->error.text);

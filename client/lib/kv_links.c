@@ -12,7 +12,9 @@ static uint32_t slot_of(kv_node_id node)
 
 bool kv_is_slow(kv_client *client, kv_node_id node)
 {
-    const struct net_flow flow = net_client_flow(client->net, slot_of(node));
+    const struct net_flow flow = net_client_flow(
+        client->net,
+        client->sealed != NULL && node.value == 1 ? kv_sealed_slot(client) : slot_of(node));
     return flow.behind || flow.arriving;
 }
 
@@ -29,7 +31,7 @@ void kv_explain_silence(kv_client *client)
             continue;
         }
         const char *endpoint = net_client_endpoint(client->net, slot);
-        const unsigned node = kv_node_of_slot(slot).value;
+        const unsigned node = client->sealed != NULL ? 0 : kv_node_of_slot(slot).value;
         const size_t at = strlen(client->error);
         const size_t room = sizeof client->error - at;
         const int size = node == 0 ? snprintf(client->error + at, room, "; %s: %s", endpoint, why)

@@ -141,6 +141,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
             kv_explain_silence(client);
         }
+        status = client->sealed != NULL ? kv_sealed_explain(client, status) : status;
     }
     kv_call_back(client, call, status, result);
 }

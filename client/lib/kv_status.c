@@ -30,7 +30,7 @@ const char *kv_status_text(kv_status status)
 
 bool kv_status_in_doubt(kv_status status)
 {
-    return status == KV_IN_DOUBT || status == KV_PROTOCOL;
+    return status == KV_IN_DOUBT || status == KV_PROTOCOL || status == KV_UNVERIFIED;
 }
 
 const char *kv_client_stats_json(kv_client *client)

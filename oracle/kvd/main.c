@@ -25,6 +25,7 @@
 #include "oracle/kvd/salvage.h"
 #include "oracle/monitor/monitor.h"
 #include "oracle/monitor/monitor_log.h"
+#include "oracle/kvd/sealed_store.h"
 
 #define KVD_VERSION "0.1.0"
 
@@ -81,6 +82,7 @@ static const char usage_text[] =
     "usage: kvd --config FILE --node N --dir DIR     run node N of a cluster\n"
     "       kvd --join HOST:PORT --node N --dir DIR  run a node that 'kvctl node add' has named\n"
     "       kvd --dev [--listen HOST:PORT]           run a whole store in one process\n"
+    "       kvd member DIR HOST:PORT SOCKET [KEY]    run a member for 'kvctl service'\n"
     "       kvd check DIR                            verify the files of a stopped node\n"
     "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
     "                                                make the data of a node of a new cluster\n"
@@ -694,6 +696,11 @@ int main(int argc, char **argv)
     struct options options = {0};
     if (argc > 3 && strcmp(argv[1], "salvage") == 0) {
         return salvage_run(argv[2], argv + 3, (uint32_t)argc - 3);
+    }
+    if ((argc == 5 || argc == 6) && strcmp(argv[1], "member") == 0) {
+        arm_failpoints();
+        return exit_status_of(sealed_store_run(&(struct member_settings){
+            argv[2], argv[3], argv[4], argv[5], open_stop_signal(), report}));
     }
     char **words = all_words(argc, argv, &argc);
     read_options(argc, words, &options);

@@ -202,6 +202,11 @@ void state_freeze(struct state *state, kv_slice mark)
     }
 }
 
+void state_extend_mark(struct state *state, kv_slice more)
+{
+    kv_buffer_append(&state->mark, more.data, more.size);
+}
+
 static bool is_blob(struct store_lmdb_view *view, const char *name, const struct kv_buffer *bytes,
                     struct kv_buffer *scratch)
 {

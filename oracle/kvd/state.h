@@ -49,4 +49,7 @@ enum status state_dump(struct state *state, const char *path, uint64_t *ret_byte
 enum status state_prepare(struct state *state, const struct state_image_source *source);
 enum status state_adopt(struct state *state, struct kv_buffer *ret_mark);
 
+/* Append to the mark of the frozen state, before it is written. */
+void state_extend_mark(struct state *state, kv_slice more);
+
 #endif

@@ -87,9 +87,22 @@ static void store_hide(struct store *store, const struct kv_map_row *row)
     store->below.digest -= row->hash;
 }
 
+void store_observe(struct store *store, store_observer *see, void *context)
+{
+    store->see = see;
+    store->see_context = context;
+}
+
 void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version)
 {
     struct kv_map_row row;
+    if (store->see != NULL) {
+        if (store_get(store, key, &row)) {
+            store->see(store->see_context, &row, /* comes */ false);
+        }
+        row = (struct kv_map_row){.key = key, .value = value, .version = version};
+        store->see(store->see_context, &row, /* comes */ true);
+    }
     if (store_has_below(store) && !kv_map_get(store->live, key, &row) &&
         store_below(store, key, &row)) {
         store_hide(store, &row);
@@ -100,6 +113,9 @@ void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp v
 bool store_remove(struct store *store, kv_slice key)
 {
     struct kv_map_row row;
+    if (store->see != NULL && store_get(store, key, &row)) {
+        store->see(store->see_context, &row, /* comes */ false);
+    }
     if (!store_has_below(store)) {
         return kv_map_remove(store->live, key);
     }

@@ -84,6 +84,10 @@ void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp v
 /* Remove a key; false: it was absent. */
 bool store_remove(struct store *store, kv_slice key);
 
+/* Show each row that put and remove make or end to `see`, which does not use the store: for a digest that holds against liars. */
+typedef void store_observer(void *context, const struct kv_map_row *row, bool comes);
+void store_observe(struct store *store, store_observer *see, void *context);
+
 uint64_t store_count(const struct store *store);
 uint64_t store_digest(const struct store *store);
 

@@ -12,6 +12,8 @@ struct store {
     struct store_sum below;      /* rows of lower layers that the live one does not hide */
     struct store_sum frozen_sum; /* of the content at the freeze */
     enum status damage;
+    store_observer *see; /* NULL: nobody looks */
+    void *see_context;
 };
 
 static inline bool store_has_below(const struct store *store)

@@ -123,6 +123,7 @@ static unsigned code_of(kv_status status)
     case KV_CLOSED:
     case KV_NETWORK:
     case KV_PROTOCOL:
+    case KV_UNVERIFIED:
     case KV_NO_SPACE:
         break;
     }

@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_sealed: see the header. A packet goes to one member, at best the leader; behind a timeout it goes to all [rule 7]. */
+#include <stdio.h>
+#include <time.h>
+
+#include "client/lib/kv_internal.h"
+#include "multicast/counter/counter_sodium.h"
+#include "multicast/sealed/sealed_packet.h"
+
+/* Those of the card, and as many that lists have named; the oldest of these makes room. */
+#define SLOTS_MAX (2 * SERVICE_ADDRESSES_MAX)
+#define NO_SLOT   SLOTS_MAX
+
+/* How long a member that left a packet unanswered is passed by: a liar costs one timeout in so long. */
+#define SHUN_US 3000000
+
+/* A packet is closed behind so many bytes, and so has room for the largest command. */
+#define PACKET_BYTES_WANTED (64 * 1024)
+
+#define THE_NODE            ((kv_node_id){1})
+
+struct kv_sealed {
+    struct sealed_belief belief;
+    seal_secret secret;
+    const char *unfit; /* what is wrong with the file of the secret */
+    struct sealed_packet packet;
+    seal_digest self;
+    bool greets;  /* the core waits for a WELCOME */
+    bool refuses; /* it is being told of an operation that is not served */
+    uint32_t call_count;
+    struct kv_buffer calls, bytes, frame;
+    uint32_t next_slot, target;
+    uint64_t timeouts; /* of the core, at the last packet */
+    uint64_t shunned_until_us[SLOTS_MAX];
+    const char *doubt; /* since the last answer that was believed */
+    uint32_t doubted;
+    struct wire_answer answer;
+};
+
+/* Connects, if it is new. */
+static uint32_t slot_of(kv_client *client, const char *address, size_t size)
+{
+    char endpoint[NAMES_ENDPOINT_BYTES];
+    snprintf(endpoint, sizeof endpoint, "tcp://%.*s", (int)size, address);
+    for (uint32_t slot = 0; slot < SLOTS_MAX; slot++) {
+        const char *known = net_client_endpoint(client->net, slot);
+        if (known != NULL && strcmp(known, endpoint) == 0) {
+            return slot;
+        }
+    }
+    const uint32_t slot = client->sealed->next_slot;
+    client->sealed->next_slot = slot + 1 < SLOTS_MAX ? slot + 1 : SERVICE_ADDRESSES_MAX;
+    return net_client_connect(client->net, slot, endpoint) == STATUS_OK ? slot : NO_SLOT;
+}
+
+void kv_sealed_open(kv_client *client, void *card)
+{
+    const struct service_card *given = card;
+    struct kv_sealed *sealed = client->sealed = kv_alloc_zero(1, sizeof *sealed);
+    const seal_secret random = seal_secret_new();
+    sealed->belief.trust = (struct sealed_trust){seal_sodium(), given->key};
+    sealed->unfit = service_client_secret(&sealed->secret);
+    sealed->packet.key = sealed->secret.key;
+    memcpy(&sealed->packet.instance, random.seed, sizeof random.seed);
+    sealed->self = sealed_packet_client(&sealed->belief.trust, &sealed->packet);
+    sealed->target = NO_SLOT;
+    for (const char *at = given->endpoints; *at != '\0'; at += *at == ',') {
+        const size_t size = strcspn(at, ",");
+        (void)slot_of(client, at, size);
+        at += size;
+    }
+}
+
+void kv_sealed_close(struct kv_sealed **sealed)
+{
+    if (*sealed != NULL) {
+        kv_buffer_close(&(*sealed)->calls);
+        kv_buffer_close(&(*sealed)->bytes);
+        kv_buffer_close(&(*sealed)->frame);
+        explicit_bzero(&(*sealed)->secret, sizeof(seal_secret));
+        kv_free(*sealed);
+        *sealed = NULL;
+    }
+}
+
+uint32_t kv_sealed_slot(const kv_client *client)
+{
+    return client->sealed->target;
+}
+
+static bool is_reached(const kv_client *client, uint32_t slot)
+{
+    return net_client_endpoint(client->net, slot) != NULL &&
+           net_client_why(client->net, slot)[0] == '\0';
+}
+
+static void send_packet(kv_client *client)
+{
+    struct kv_sealed *sealed = client->sealed;
+    const uint64_t timeouts = client_counters(client->core).timeouts;
+    if (sealed->target != NO_SLOT &&
+        (timeouts != sealed->timeouts || !is_reached(client, sealed->target))) {
+        sealed->shunned_until_us[sealed->target] = kv_now_us() + SHUN_US;
+        sealed->target = NO_SLOT;
+    }
+    const bool to_all = sealed->target == NO_SLOT;
+    sealed->timeouts = timeouts;
+    sealed->packet.calls = kv_buffer_slice(&sealed->calls);
+    sealed->packet.signature = sealed->belief.trust.crypto->sign(
+        &sealed->secret, sealed_packet_digest(&sealed->belief.trust, &sealed->packet));
+    kv_buffer_clear(&sealed->bytes);
+    kv_buffer_clear(&sealed->frame);
+    sealed_code_packet(CODER_TO(&sealed->bytes), &sealed->packet);
+    sealed_encode(&(struct sealed_message){.kind = SEALED_REQUEST,
+                                           .request = {.to_all = to_all,
+                                                       .packet = kv_buffer_slice(&sealed->bytes)}},
+                  &sealed->frame);
+    kv_buffer_clear(&sealed->calls);
+    sealed->call_count = 0;
+    client->frames_finished++;
+    client->active = true;
+    for (uint32_t slot = 0; slot < SLOTS_MAX && kv_keys_may_send(client); slot++) {
+        if (to_all ? is_reached(client, slot) : slot == sealed->target) {
+            client->frames_out +=
+                net_client_send(client->net, slot, kv_buffer_slice(&sealed->frame)) == STATUS_OK;
+        }
+    }
+}
+
+void kv_sealed_send(kv_client *client, const struct wire_message *message)
+{
+    struct kv_sealed *sealed = client->sealed;
+    const struct wire_request *request = &message->as.request;
+    client->active = true;
+    if (message->kind != WIRE_MESSAGE_REQUEST) {
+        sealed->greets = true;
+        return;
+    }
+    sealed_code_call(CODER_TO(&sealed->calls),
+                     &(struct sealed_call){request->id, request->floor,
+                                           request->mode != WIRE_REQUEST_ORDERED, request->body});
+    if (++sealed->call_count == SEALED_CALLS_MAX || sealed->calls.size >= PACKET_BYTES_WANTED) {
+        send_packet(client);
+    }
+}
+
+static void tell_core(kv_client *client, const struct wire_message *message)
+{
+    kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_MESSAGE,
+                                           .now = kv_now(),
+                                           .slot = CLIENT_ENDPOINTS_MAX,
+                                           .message = message});
+}
+
+static void welcome(kv_client *client)
+{
+    const struct wire_node node = {THE_NODE, kv_slice_of_text("service")};
+    const struct wire_config config = {1, {{THE_NODE, true}}};
+    const struct wire_group groups[] = {{KV_GROUP_ORACLE, config, THE_NODE},
+                                        {{1}, config, THE_NODE}};
+    char why[WIRE_REFUSAL_TEXT_BYTES_MAX];
+    if (client->sealed->unfit != NULL) {
+        snprintf(why, sizeof why, "the file of KV_CLIENT_KEY: %s", client->sealed->unfit);
+        tell_core(client, &(struct wire_message){.kind = WIRE_MESSAGE_REFUSAL,
+                                                 .as.refusal = {.reason = WIRE_REFUSAL_USER,
+                                                                .text = kv_slice_of_text(why)}});
+        return;
+    }
+    tell_core(client, &(struct wire_message){
+                          .kind = WIRE_MESSAGE_WELCOME,
+                          .from = THE_NODE,
+                          .as.welcome = {.version = WIRE_LEVEL_ENDS,
+                                         .cluster_name = client_cluster_name(client->core),
+                                         .map_version = 1,
+                                         .partitions = 1,
+                                         .node_count = 1,
+                                         .nodes = &node,
+                                         .group_count = 2,
+                                         .groups = groups,
+                                         .key_bytes_max = KV_KEY_BYTES_MAX,
+                                         .value_bytes_max = KV_VALUE_BYTES_MAX,
+                                         .command_keys_max = KV_COMMAND_KEYS_MAX,
+                                         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX}});
+}
+
+void kv_sealed_flush(kv_client *client)
+{
+    if (client->sealed->greets && !client->in_callback && kv_keys_may_send(client)) {
+        client->sealed->greets = false;
+        welcome(client);
+    }
+    if (client->sealed->call_count > 0 && !client->spent) {
+        send_packet(client);
+    }
+}
+
+/* A liar can have a packet executed twice, and show only the second answer, or show one answer twice. So "not executed this time" must
+ * not clear the booking of a write: NO_ROOM is silence to it, and SESSION_UNKNOWN comes as from a node that was never asked. */
+static void on_answer(kv_client *client, const struct sealed_answer *answer, uint64_t index)
+{
+    struct kv_sealed *sealed = client->sealed;
+    struct wire_message message = {
+        .kind = WIRE_MESSAGE_REPLY,
+        .group = {1},
+        .from = THE_NODE,
+        .as.reply = {
+            answer->id, WIRE_OUTCOME_ANSWERED, THE_NODE, answer->timestamp, {index}, answer->body}};
+    switch ((enum sealed_outcome)answer->outcome) {
+    case SEALED_ANSWERED:
+        if (wire_answer_decode(answer->body, &sealed->answer) == STATUS_OK &&
+            sealed->answer.verdict == WIRE_VERDICT_SESSION_UNKNOWN) {
+            message.from.value++;
+        }
+        break;
+    case SEALED_NO_ROOM:
+        if (!kv_session_is_none(answer->id.session)) {
+            return;
+        }
+        message.as.reply.outcome = WIRE_OUTCOME_BUSY;
+        break;
+    case SEALED_UNSUPPORTED:
+        wire_answer_begin(&sealed->answer, WIRE_VERDICT_UNSUPPORTED);
+        kv_buffer_clear(&sealed->bytes);
+        wire_answer_encode(&sealed->answer, &sealed->bytes);
+        message.as.reply.body = kv_buffer_slice(&sealed->bytes);
+        break;
+    }
+    sealed->refuses = answer->outcome == SEALED_UNSUPPORTED;
+    tell_core(client, &message);
+    sealed->refuses = false;
+}
+
+static uint32_t slot_of_member(kv_client *client, const struct sealed_list *list, uint32_t i)
+{
+    return slot_of(client, list->members[i].address, strlen(list->members[i].address));
+}
+
+static void meet_members(kv_client *client, const struct sealed_list *list)
+{
+    for (uint32_t i = 0; i < list->count; i++) {
+        (void)slot_of_member(client, list, i);
+    }
+}
+
+static const char *on_reply(kv_client *client, uint32_t slot, const struct sealed_reply *reply)
+{
+    struct kv_sealed *sealed = client->sealed;
+    const struct sealed_list *list = &sealed->belief.list;
+    const uint32_t era = list->era;
+    /* Ids are never used for two requests, so answers to this client are answers to these very requests. */
+    const char *doubt = SEAL_SAME(reply->client, sealed->self)
+                            ? sealed_doubt(&sealed->belief, reply, (uint64_t)time(NULL))
+                            : "it is the answer to another client";
+    if (doubt != NULL) {
+        return doubt;
+    }
+    if (list->era != era) {
+        meet_members(client, list);
+    }
+    const uint32_t leader = slot_of_member(client, list, reply->leader % list->count);
+    const uint64_t now_us = kv_now_us();
+    if (sealed->target == NO_SLOT || sealed->target == slot) {
+        sealed->target = is_reached(client, leader) && sealed->shunned_until_us[leader] < now_us
+                             ? leader
+                         : sealed->shunned_until_us[slot] < now_us ? slot
+                                                                   : NO_SLOT;
+    }
+    sealed->doubt = NULL;
+    for (struct coder coder = {.rest = reply->answers}; coder_has_more(&coder) && !client->spent;) {
+        struct sealed_answer answer;
+        sealed_code_answer(&coder, &answer);
+        on_answer(client, &answer, reply->seals.seals[0].mark.index);
+    }
+    return NULL;
+}
+
+/* Of a member that has not taken a packet. */
+static const char *on_report(kv_client *client, uint32_t slot, const struct sealed_list *list)
+{
+    struct kv_sealed *sealed = client->sealed;
+    sealed->target = sealed->target == slot ? NO_SLOT : sealed->target;
+    if (!sealed_list_is_signed(&sealed->belief.trust, list)) {
+        return "it is of a service with another key; get the .kvs file anew from its operator";
+    }
+    if (list->era < sealed->belief.list.era) {
+        return NULL;
+    }
+    meet_members(client, list);
+    return sealed_list_admits(&sealed->belief.trust, list, &sealed->secret.key)
+               ? NULL
+               : "it serves only the keys under 'clients:'; name the file of one in KV_CLIENT_KEY";
+}
+
+void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
+{
+    struct sealed_message message;
+    const bool read = sealed_decode(frame, &message);
+    const char *doubt =
+        read && message.kind == SEALED_REPLY    ? on_reply(client, slot, &message.reply)
+        : read && message.kind == SEALED_REPORT ? on_report(client, slot, &message.report.list)
+                                                : "it does not speak like a member of a service";
+    client->frames_in++;
+    if (doubt != NULL) {
+        client->frames_dropped++;
+        client->sealed->doubt = doubt;
+        client->sealed->doubted = slot;
+    }
+}
+
+kv_status kv_sealed_explain(kv_client *client, kv_status status)
+{
+    const struct kv_sealed *sealed = client->sealed;
+    const char *endpoint = net_client_endpoint(client->net, sealed->doubted);
+    if (sealed->refuses) {
+        kv_set_error(client, KV_SEALED_UNSUPPORTED);
+    }
+    if (sealed->doubt == NULL || endpoint == NULL ||
+        (status != KV_UNAVAILABLE && status != KV_IN_DOUBT)) {
+        return status;
+    }
+    kv_set_error(client, "%s has answered, but %s", endpoint, sealed->doubt);
+    return KV_UNVERIFIED;
+}

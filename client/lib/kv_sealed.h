@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_sealed: stands between the client core and a service whose members may lie [C1, C3 of docs/protocol/sealed.md].
+ *
+ * The core sees one honest node with one partition. What it sends in a turn is signed as one packet, and only answers that f+1 members
+ * have sealed come back to it. So nothing that one member says settles anything.
+ * All but kv_sealed_close run under kv_try, in the client's thread. */
+#ifndef KV_LIB_KV_SEALED_H
+#define KV_LIB_KV_SEALED_H
+
+#include "client/lib/kv.h"
+#include "client/lib/service_card.h"
+#include "multicast/wire/message.h"
+
+#define KV_SEALED_UNSUPPORTED                                                                      \
+    "a service whose members may lie reads and writes keys, and has no locks, ttl, sessions of "   \
+    "keys, watches, moves, users, backups or procedures"
+
+struct kv_sealed;
+
+/* Sets client->sealed; `card` is a struct service_card, borrowed. */
+void kv_sealed_open(kv_client *client, void *card);
+void kv_sealed_close(struct kv_sealed **sealed);
+
+/* Take a HELLO or REQUEST of the core; send what was taken. */
+void kv_sealed_send(kv_client *client, const struct wire_message *message);
+void kv_sealed_flush(kv_client *client);
+
+void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame);
+
+/* The slot that requests go to. */
+uint32_t kv_sealed_slot(const kv_client *client);
+
+/* The status of an operation that got no answer: KV_UNVERIFIED, with its reason as the error, if something came that was not believed. */
+kv_status kv_sealed_explain(kv_client *client, kv_status status);
+
+#endif

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_card: see the header. */
+#include "client/lib/service_card.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "multicast/counter/counter_sodium.h"
+#include "multicast/net/keys.h"
+
+/* Twice the longest card. */
+#define TEXT_BYTES_MAX 8192
+
+/* All that counts is ASCII without spaces. Leaving out the rest also reads UTF-16, byte order marks and any line end. */
+static const char *read_text(const char *path, char ret[TEXT_BYTES_MAX])
+{
+    FILE *file = fopen(path, "re");
+    size_t size = 0, seen = 0;
+    ret[0] = '\0';
+    if (file == NULL) {
+        return strerror(errno);
+    }
+    for (int byte;
+         seen < 2 * TEXT_BYTES_MAX && size + 1 < TEXT_BYTES_MAX && (byte = getc(file)) != EOF;
+         seen++) {
+        if (byte == '\n' || byte == '\r' || (byte > ' ' && byte <= '~')) {
+            ret[size++] = (char)byte;
+        }
+    }
+    const char *why = ferror(file) ? strerror(errno) : feof(file) ? NULL : "it is too long";
+    ret[size] = '\0';
+    fclose(file);
+    return why;
+}
+
+/* "" if there is no such line. */
+static kv_slice value_of(const char *text, const char *word)
+{
+    while (*text != '\0' && strncmp(text, word, strlen(word)) != 0) {
+        text += strcspn(text, "\r\n");
+        text += strspn(text, "\r\n");
+    }
+    text += *text != '\0' ? strlen(word) : 0;
+    return kv_slice_of(text, strcspn(text, "#\r\n"));
+}
+
+static bool says(const char *text, const char *word, const char *value)
+{
+    return kv_slice_equal(value_of(text, word), kv_slice_of_text(value));
+}
+
+static bool copy(kv_slice value, char *ret, size_t size)
+{
+    return value.size > 0 &&
+           (size_t)snprintf(ret, size, "%.*s", (int)value.size, (const char *)value.data) < size;
+}
+
+const char *service_card_read(const char *path, struct service_card *ret)
+{
+    char text[TEXT_BYTES_MAX];
+    const char *why = read_text(path, text);
+    /* A line that is lost must never make a client believe more. */
+    *ret = (struct service_card){.sealed = !says(text, "kind:", "crash")};
+    if (why != NULL) {
+        return why;
+    }
+    if (!copy(value_of(text, "service:"), ret->name, sizeof ret->name) ||
+        !copy(value_of(text, "endpoints:"), ret->endpoints, sizeof ret->endpoints)) {
+        return "it lacks 'service:' or 'endpoints:'; take the file that 'kvctl service deploy' has "
+               "written";
+    }
+    if (!says(text, "security:", "none")) {
+        snprintf(ret->identity, sizeof ret->identity, "%.*s%s.service/" KEYS_ADMIN_FILE,
+                 (int)(basename(path) - path), path, ret->name);
+    }
+    return !ret->sealed || seal_key_parse(value_of(text, "key:"), &ret->key)
+               ? NULL
+               : "its 'key:' is not 64 hex digits";
+}
+
+const char *service_secret_read(const char *path, seal_secret *ret)
+{
+    char text[TEXT_BYTES_MAX];
+    struct stat about;
+    const char *why = read_text(path, text);
+    if (why == NULL && stat(path, &about) == 0 && (about.st_mode & S_IRWXO) != 0) {
+        why = "others may read it; chmod 600";
+    }
+    if (why == NULL && !seal_secret_parse(value_of(text, "secret:"), ret)) {
+        why = "it has no 'secret:' of 64 hex digits";
+    }
+    explicit_bzero(text, sizeof text);
+    return why;
+}
+
+const char *service_client_secret(seal_secret *ret)
+{
+    const char *path = secure_getenv("KV_CLIENT_KEY");
+    *ret = seal_secret_new();
+    return path != NULL && path[0] != '\0' ? service_secret_read(path, ret) : NULL;
+}
+
+const char *service_card_identity(const struct service_card *card, const char *named)
+{
+    named = named != NULL ? named : secure_getenv("KV_IDENTITY");
+    return card->identity[0] == '\0'           ? NULL
+           : named != NULL && named[0] != '\0' ? named
+                                               : card->identity;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_card: NAME.kvs, all that a client knows of a service (docs/services.md): lines of "word: value".
+ *
+ * Values; for any thread. It allocates nothing, since it runs in other people's programs. */
+#ifndef KV_LIB_SERVICE_CARD_H
+#define KV_LIB_SERVICE_CARD_H
+
+#include <limits.h>
+
+#include "multicast/sealed/sealed_list.h"
+
+/* Two for each place. */
+#define SERVICE_ADDRESSES_MAX 32
+
+struct service_card {
+    char name[SEALED_NAME_BYTES];
+    bool sealed; /* it has a key; else it is a cluster like any other */
+    seal_key key;
+    char identity
+        [PATH_MAX]; /* with `security: keys`, the key file to take unless one is named; else "" */
+    char endpoints[SERVICE_ADDRESSES_MAX * SEALED_ADDRESS_BYTES]; /* HOST:PORT,... */
+};
+
+/* Whether a text that stands for endpoints names such a file. */
+static inline bool service_is_card(const char *text)
+{
+    const char *ending = strrchr(text, '.');
+    return ending != NULL && strcmp(ending, ".kvs") == 0;
+}
+
+/* Read one, or a file with a secret key. NULL, or a fixed text that says what is wrong with it. */
+const char *service_card_read(const char *path, struct service_card *ret);
+const char *service_secret_read(const char *path, seal_secret *ret);
+
+/* The key with which this program signs: that in the file $KV_CLIENT_KEY, else a new one. As above. */
+const char *service_client_secret(seal_secret *ret);
+
+/* The key file for links: `named`, $KV_IDENTITY, or the card's. NULL: links are plain. */
+const char *service_card_identity(const struct service_card *card, const char *named);
+
+#endif

@@ -1,0 +1,2 @@
+kv_library(kv_member member.c member_answers.c member_disk.c member_image.c member_links.c member_requests.c
+  LIBS kv_sealed kv_counter_process kv_log kv_net kv_node_workers)

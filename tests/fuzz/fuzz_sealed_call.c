@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Whatever command a client signs, a sealed store answers it at once and leaves nothing waiting [rule 1]. */
+#include "multicast/base/assert.h"
+#include "oracle/kvd/sealed_store_internal.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    /* In a session: twice, as a later attempt, at the end of all sequences, below the floor; as a read. */
+    static const struct sealed_call calls[] = {{.id.sequence = 1},
+                                               {.id.sequence = 1},
+                                               {.id = {.sequence = 1, .attempt = KV_ATTEMPT_LAST}},
+                                               {.id.sequence = UINT64_MAX, .floor = UINT64_MAX - 1},
+                                               {.id.sequence = 2},
+                                               {.reads = true}};
+    const struct member_application application = sealed_store_new();
+    struct sealed_store *store = application.state;
+    struct sealed_answer opened, answer;
+    struct kv_buffer body = {0};
+    sealed_store_begin(store, 1, 1, 1);
+    wire_command_begin(&store->command, WIRE_OP_SESSION_OPEN);
+    wire_command_encode(&store->command, &body);
+    (void)sealed_store_execute(store, (seal_digest){{0}},
+                               &(struct sealed_call){.body = kv_buffer_slice(&body)}, &opened);
+    for (size_t i = 0; i < sizeof calls / sizeof *calls; i++) {
+        struct sealed_call call = calls[i];
+        call.id.session.registered = opened.timestamp;
+        call.body = kv_slice_of(data, size);
+        const enum status status = sealed_store_execute(store, (seal_digest){{0}}, &call, &answer);
+        KV_ASSERT(status == STATUS_OK && engine_runs(store->engine) == 0);
+    }
+    kv_buffer_clear(&body);
+    engine_save(store->engine, &body);
+    const enum status loaded = engine_load(store->engine, kv_buffer_slice(&body));
+    KV_ASSERT(loaded == STATUS_OK); /* or no member could start from its checkpoint */
+    kv_buffer_close(&body);
+    sealed_store_destroy(application);
+    return 0;
+}

@@ -1,0 +1,106 @@
+#!/usr/bin/env bash
+# What clients and operators of a service of kind process may get wrong; its members are processes of this machine.
+source "$(dirname "$0")/lib.sh"
+cat >vault.yaml <<END
+service: vault
+kind: process
+faults: 1
+places:
+  - {name: a, address: "127.0.0.1:7400", dir: $work/at}
+  - {name: b, address: "127.0.0.1:7402", dir: $work/at}
+  - {name: c, address: "127.0.0.1:7404", dir: $work/at}
+END
+
+say "a file that is wrong is refused with its line"
+while IFS='|' read -r change said; do
+    sed "$change" vault.yaml >wrong.yaml
+    expect 2 kvctl service deploy wrong.yaml
+    has "$change" "$said" "$err"
+done <<'END'
+s/faults: 1/faults: 2/|wrong.yaml:3: 3 places cannot survive 2 lying programs: 5 are needed
+s/process$/machine/|4 are needed
+s/process$/machine/; s/faults: 1/faults: 2/|survives 1 lying machine, not 2
+s/faults/fault/|'fault' is not known
+/kind/d|'kind' is missing
+s/:7402/:7401/|a and b both need 127.0.0.1:7401
+s/127.0.0.1:7402/10.0.0.256/|b: '10.0.0.256' is no address
+s/127.0.0.1:7402/10.0.0.2/|b: a loopback address
+s/name: b/name: a/|two places called a
+s/name: b/name: "b;c"/|'b;c' is no name
+1i partitions: 2|kind process has no 'partitions'
+d|is empty
+END
+sed 's/$/\r/' vault.yaml | iconv -t UTF-16 >windows.yaml
+same "the plan from Windows" "$(service plan)" "$(kvctl service plan windows.yaml)"
+expect 4 service deploy
+has "the zone" "the loss of one zone (this machine)" "$err"
+deploy --anyway
+
+say "commands on keys work; others are refused"
+expect 0 ask mput a 1 b 2
+expect 0 ask cas a 1 5
+expect 0 ask incr a
+expect 0 ask create c 3
+expect 0 ask delete b
+expect 0 ask scan
+same "the rows" "a 6 c 3" "$(echo $out)"
+for refused in "put t 1 --ttl 1s" "lock a -- true" "watch" "status" "backup file"; do
+    ask $refused 2>err && complain "$refused is served"
+    has "$refused" "a service whose members may lie" "$(cat err)"
+done
+sed 's/$/\r/' vault.kvs | iconv -t UTF-16 >windows.kvs
+expect 0 ask --endpoints windows.kvs get a
+
+say "with another key no answer counts"
+sed "s/^key: .*/key: $(kvctl service keygen other.key)/" vault.kvs >other.kvs
+await 60 exits 6 kvctl --cluster other.kvs --timeout 300ms put a 0
+await 60 sh -c 'kvctl --cluster other.kvs --timeout 300ms get a 2>&1 | grep "a service with another key"'
+ask get --receipt a >receipt
+
+say "an operator who has lost his directory, and copies it back, destroys nothing"
+mv vault.service kept
+expect 5 service deploy --anyway
+has "the reason" "with another key" "$err"
+cp -a kept/. vault.service
+expect 5 service deploy --anyway
+has "the reason" "founded already" "$err"
+rm vault.service/founding
+
+say "only named clients are served"
+echo "clients: [$(kvctl service keygen shop.key)]" >>vault.yaml
+deploy
+await 60 sh -c 'kvctl --timeout 300ms put a 0 2>&1 | grep "only the keys under"'
+export KV_CLIENT_KEY=shop.key
+expect 0 ask get a
+same "the value" 6 "$out"
+
+say "a counter whose file is older, damaged or missing never signs again; its member is renewed"
+state="$(home_of c)/counter/state"
+cp "$state" older
+has_moved() { ask incr n; ! cmp "$state" before; }
+for i in 1 2 3; do cp "$state" before; await 60 has_moved; done
+halt c kvd
+halt c kvcounter
+cp older "$state"
+expect 5 service deploy
+has "older" "an older copy" "$err"
+halt c kvcounter
+head -c 1024 /dev/zero >"$state"
+expect 65 kvcounter run "$state" socket
+has "damaged" "is damaged" "$err"
+rm "$state"
+expect 5 service deploy
+has "missing" "c: kvcounter has ended: kvcounter: the counter's file counter/state is missing" "$err"
+expect 0 service renew c
+await 60 serves_at "a b c"
+
+say "a receipt holds without the service, under its key only, and not for another value"
+expect 0 service stop
+expect 0 kvctl service verify receipt -o json
+same "what it proves" "a 6" "$(jq -r '.key + " " + .value' <<<"$out")"
+expect 4 kvctl --cluster other.kvs service verify receipt
+for change in 's/\xc4\x016/\xc4\x017/' '1s/a/c/'; do
+    echo "kv-receipt-1:$(cut -d: -f2 receipt | base64 -d | LC_ALL=C sed "$change" | base64 -w0)" >forged
+    expect 4 kvctl service verify forged
+done
+done_

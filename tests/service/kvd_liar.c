@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kvd-liar: `kvd member` as an attacker would change it, for tests only. It is honest until a file in its working directory says:
+ *
+ *   lie-answers   reads find nothing, and its counter seals that      lie-logs     each other member gets other entries
+ *   lie-replies   answers are changed behind their seals              lie-silence  nothing leaves
+ *   lie-state     writes are stored with another value                lie-images   its first image is given under each new certificate */
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "multicast/net/link.h"
+#include "oracle/kvd/sealed_store_internal.h"
+
+bool __real_link_send(struct link *link, enum net_lane lane, kv_slice frame);
+bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame);
+kv_slice __real_engine_read(struct engine *engine, kv_slice bytes);
+kv_slice __wrap_engine_read(struct engine *engine, kv_slice bytes);
+void __real_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
+void __wrap_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
+
+static bool lies(const char *how)
+{
+    return access(how, F_OK) == 0;
+}
+
+kv_slice __wrap_engine_read(struct engine *engine, kv_slice bytes)
+{
+    static struct wire_answer nothing = {.verdict = WIRE_VERDICT_NOT_FOUND};
+    static struct kv_buffer encoded;
+    kv_buffer_clear(&encoded);
+    wire_answer_encode(&nothing, &encoded);
+    return lies("lie-answers") ? kv_buffer_slice(&encoded) : __real_engine_read(engine, bytes);
+}
+
+void __wrap_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version)
+{
+    __real_store_put(store, key, lies("lie-state") ? kv_slice_of_text("666") : value, version);
+}
+
+/* The last digit of the bytes becomes another one: a value, where there is one. */
+static void change(kv_slice *bytes, uint32_t by, struct kv_buffer *copy)
+{
+    size_t at = bytes->size;
+    kv_buffer_append(copy, bytes->data, bytes->size);
+    while (at > 1 && (copy->data[at - 1] < '0' || copy->data[at - 1] > '9')) {
+        at--;
+    }
+    if (at > 0) {
+        copy->data[at - 1] ^= (uint8_t)by;
+    }
+    *bytes = kv_buffer_slice(copy);
+}
+
+bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
+{
+    static struct kv_buffer first_image;
+    struct kv_buffer copy = {0}, forged = {0};
+    struct sealed_message message;
+    uint32_t slot = 0;
+    (void)link_is_made(link, &slot);
+    if (lies("lie-silence") || !sealed_decode(frame, &message) ||
+        (message.kind == SEALED_GIVE && lies("lie-logs"))) {
+        return true;
+    }
+    if (message.kind == SEALED_REPLY && lies("lie-replies")) {
+        change(&message.reply.answers, 1, &copy);
+    } else if (message.kind == SEALED_ENTRIES && lies("lie-logs")) {
+        change(&message.entries.blocks.at[0].body, slot % 2, &copy);
+    } else if (message.kind == SEALED_PIECE && lies("lie-images")) {
+        kv_buffer_append(&first_image, message.piece.bytes.data,
+                         first_image.size == 0 ? message.piece.bytes.size : 0);
+        message.piece.bytes = kv_buffer_slice(&first_image);
+        message.piece.total = first_image.size;
+    }
+    sealed_encode(&message, &forged);
+    const bool sent = __real_link_send(link, lane, kv_buffer_slice(&forged));
+    kv_buffer_close(&copy);
+    kv_buffer_close(&forged);
+    return sent;
+}
+
+static void report(const char *line, void *unused)
+{
+    (void)unused;
+    fprintf(stderr, "%s\n", line);
+}
+
+int main(int argc, char **argv)
+{
+    signal(SIGPIPE, SIG_IGN);
+    return argc >= 5 && sealed_store_run(&(struct member_settings){
+                            argv[2], argv[3], argv[4], argv[5], -1, report}) != STATUS_OK;
+}

@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# With one kvd that lies, in a service of the kind ${1:-process}, clients see only right answers, and tend replaces it.
+source "$(dirname "$0")/lib.sh"
+kind=${1:-process} count=3 spare=d rest="b c"
+[ "$kind" = machine ] && count=4 spare=e rest="b c d"
+describe "$kind" $((count + 1)) "security: none"
+deploy --kvd "$KV_BIN/kvd-liar"
+watch_history
+liar=$(home_of a) # it leads the first term
+
+for lie in replies logs silence; do
+    say "a lies: $lie"
+    touch "$liar/lie-$lie"
+    history_grows
+    rm "$liar/lie-$lie"
+done
+await 60 serves_at "a $rest"
+
+say "a state that has gone wrong is noticed at the next checkpoint, and made anew"
+touch "$liar/lie-state"
+until grep -q "ALARM: the member at a" "$(home_of b)/kvd.log" || ! history_grows; do :; done
+rm "$liar/lie-state"
+head -c 1000000 /dev/zero >large
+fill() { ask mput 1 @large 2 @large 3 @large; grep -q "not the certified one" "$liar/kvd.log"; }
+await 120 fill
+await 60 service_is '.members[0] | .lag < 100 and .state == "lies"'
+
+say "a seals wrong answers: it is found out, and replaced, also by a tend that dies"
+touch "$liar/lie-answers"
+history_grows
+expect 9 service status
+tend
+await 60 test -d "at/vault/$spare/member-2"
+end_tend
+tend
+await 120 serves_at "$rest $spare"
+await 60 test ! -d "$liar"
+end_tend
+has "what tend says" "a has signed what is not true: replacing it" "$(cat tend.log)"
+expect 4 service replace b
+has "the spare" "a has lied" "$err"
+check_history
+done_

@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# A service of the kind $1 keeps its data and fails no command while it is deployed, renewed, loses a machine, and is stopped.
+source "$(dirname "$0")/lib.sh"
+kind=$1 count=3 spare=d rest="b c"
+[ "$kind" = machine ] && count=4 spare=e rest="b c d"
+describe "$kind" $((count + 1))
+
+say "a place that cannot be reached, and a wrong address, are named; the next deploy finishes"
+touch down-b
+expect 5 service deploy
+has "the place" "b: connection refused; nothing was changed there" "$err"
+expect 1 test -e at
+rm down-b
+sed -i 's/10.0.0.3/10.0.0.33/' vault.yaml
+expect 5 service deploy
+has "the place" "c: kvd has ended" "$err"
+has "the address" "10.0.0.33" "$err"
+expect 1 test -e vault.kvs
+describe "$kind" $((count + 1))
+deploy
+expect 0 ask put kept "for ever"
+
+say "links are closed to a client without a certificate"
+mkdir stranger && cp vault.kvs stranger/
+expect 7 ask --cluster stranger/vault.kvs get kept
+
+say "all members are renewed under load; the old ones end, and lose their keys"
+watch_history
+expect 0 service renew
+await 60 service_is '[.members[] | .state == "serves" and (.address | endswith(":7401"))] | all'
+deploy
+same "members" "$count" "$(ls -d at/vault/*/member-* | wc -l)"
+same "keys of old members" "" "$(find at/vault/*/old-* -name key.pem -o -name counter)"
+
+say "nobody is renewed while a machine is lost; that one moves to the spare"
+touch down-a
+halt a kvd
+history_grows
+await 60 serves_at "$rest"
+expect 9 service status
+expect 4 service renew b
+has "the reason" "a does not serve: b is not changed" "$err"
+expect 0 service replace a
+await 60 serves_at "$rest $spare"
+check_history
+
+say "stopped and started, it serves a client with the first file; the place that is back is tidied"
+rm down-a
+expect 0 service stop
+for place in "${places[@]}"; do await 60 sh -c "! ip netns pids $place | grep ."; done
+deploy
+expect 0 ask --cluster stranger/vault.kvs --identity vault.service/keys/user-admin.pem get kept
+same "the value" "for ever" "$out"
+same "members" "$count" "$(ls -d at/vault/*/member-* | wc -l)"
+expect 1 grep -r --include='*.log' ALARM at
+
+say "another promise is refused; destroy leaves nothing"
+describe "$kind" $((count + 1)) "security: none"
+expect 4 service deploy
+has "the reason" "another promise is another service" "$err"
+expect 2 service destroy
+expect 0 service destroy --yes
+same "what is left" "vault.yaml" "$(ls at; ls -d vault.*)"
+done_

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a liar can put into the log or into an image does no harm to a sealed store [rules 1, 12]. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "multicast/counter/counter_sodium.h"
+#include "multicast/member/member_internal.h"
+#include "oracle/kvd/sealed_store_internal.h"
+
+static const seal_digest ann = {{1}}, bob = {{2}};
+static struct wire_command command;
+static struct wire_answer answer;
+
+static void encode(enum wire_op op, struct kv_buffer *ret)
+{
+    wire_command_begin(&command, op);
+    command.keys[0] = kv_slice_of_text("key");
+    command.key_count = op != WIRE_OP_SESSION_OPEN;
+    command.number = op == WIRE_OP_INCR;
+    wire_command_encode(&command, ret);
+}
+
+/* Its verdict is in `answer`. */
+static kv_timestamp call(struct member_application store, seal_digest client, enum wire_op op,
+                         kv_timestamp session, uint64_t sequence)
+{
+    struct kv_buffer body = {0};
+    struct sealed_answer said = {0};
+    encode(op, &body);
+    assert_int_equal(store.ops->execute(store.state, client,
+                                        &(struct sealed_call){.id = {{session}, sequence, 0},
+                                                              .body = kv_buffer_slice(&body)},
+                                        &said),
+                     STATUS_OK);
+    assert_int_equal(wire_answer_decode(said.body, &answer), STATUS_OK);
+    kv_buffer_close(&body);
+    return said.timestamp;
+}
+
+static void a_session_is_its_owners_and_runs_each_command_once(void **unused)
+{
+    const struct member_application store = sealed_store_new();
+    (void)unused;
+    store.ops->begin(store.state, 1, UINT64_MAX, 1);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    assert_in_range(session.clock.value, 1, 1000100); /* whatever the leader's clock claims */
+    assert_int_equal(call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7).clock.value,
+                     session.clock.value);
+    assert_int_not_equal(call(store, bob, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7).clock.value,
+                         session.clock.value);
+    call(store, bob, WIRE_OP_DELETE, session, 1);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_SESSION_UNKNOWN);
+    for (uint64_t index = 2; index < 4; index++) {
+        store.ops->begin(store.state, index, 0, 1);
+        call(store, ann, WIRE_OP_INCR, session, 1);
+        assert_int_equal(answer.number, 1);
+    }
+    sealed_store_destroy(store);
+}
+
+/* Whether a registration that names one key and is signed with another one has an effect, when a leader has ordered it. */
+static bool registers(const seal_secret *admitted, const seal_secret *named,
+                      const seal_secret *signer)
+{
+    static struct member member;
+    struct kv_buffer body = {0}, calls = {0}, bytes = {0}, entry = {0};
+    member = (struct member){
+        .application = sealed_store_new(),
+        .trust.crypto = seal_sodium(),
+        .executed_list = {.era = 1, .count = 3, .client_count = 1, .clients = {admitted->key}}};
+    member.core = sealed_new(&(struct sealed_settings){member.trust, 1, 1}, &member.executed_list,
+                             &(struct counter_view){0}, NULL, member.now);
+    encode(WIRE_OP_SESSION_OPEN, &body);
+    sealed_code_call(CODER_TO(&calls), &(struct sealed_call){.body = kv_buffer_slice(&body)});
+    struct sealed_packet packet = {.key = named->key, .calls = kv_buffer_slice(&calls)};
+    packet.signature = seal_sodium()->sign(signer, sealed_packet_digest(&member.trust, &packet));
+    sealed_code_packet(CODER_TO(&bytes), &packet);
+    kv_buffer_append(&entry, (uint8_t[1 + sizeof(uint64_t)]){SEALED_ENTRY_PACKETS},
+                     1 + sizeof(uint64_t));
+    coder_slice(CODER_TO(&entry), &(kv_slice){bytes.data, bytes.size}, UINT32_MAX);
+    for (size_t size = 0; size <= entry.size; size++) { /* also cut off anywhere */
+        member_execute(&member, &(struct sealed_entry){.block.body = {entry.data, size}});
+    }
+    const bool registered = ((struct sealed_store *)member.application.state)->owners.size > 0;
+    sealed_store_destroy(member.application);
+    sealed_destroy(&member.core);
+    kv_buffer_close(&body);
+    kv_buffer_close(&calls);
+    kv_buffer_close(&bytes);
+    kv_buffer_close(&entry);
+    return registered;
+}
+
+static void only_what_an_admitted_client_has_signed_has_an_effect(void **unused)
+{
+    const seal_secret client = seal_secret_new(), liar = seal_secret_new();
+    (void)unused;
+    assert_true(registers(&client, &client, &client));
+    assert_false(registers(&client, &client, &liar));
+    assert_false(registers(&client, &liar, &liar));
+}
+
+static enum status offer(struct member_application giver, struct member_application taker,
+                         const struct sealed_state *wanted, struct sealed_state *ret)
+{
+    const kv_slice certificate = kv_slice_of_text("certificate");
+    uint64_t bytes;
+    *ret = giver.ops->freeze(giver.state);
+    assert_int_equal(giver.ops->write(giver.state, certificate), STATUS_OK);
+    assert_int_equal(giver.ops->thaw(giver.state, true), STATUS_OK);
+    giver.ops->sweep(giver.state);
+    assert_int_equal(giver.ops->dump(giver.state, "image", &bytes), STATUS_OK);
+    assert_true(bytes <= ret->bytes);
+    assert_int_equal(
+        taker.ops->prepare(taker.state, "image", kv_slice_of_text("another one"), *wanted),
+        STATUS_CORRUPT);
+    return taker.ops->prepare(taker.state, "image", certificate, *wanted);
+}
+
+static void an_image_counts_only_with_the_certified_rows(void **unused)
+{
+    char directory[] = "/tmp/kv-sealed-XXXXXX";
+    const struct member_application giver = sealed_store_new(), taker = sealed_store_new();
+    struct store *rows = ((struct sealed_store *)giver.state)->tables[0].rows;
+    struct sealed_state first = {0}, second = {0};
+    (void)unused;
+    assert_true(mkdtemp(directory) != NULL && chdir(directory) == 0);
+    assert_int_equal(giver.ops->open(giver.state, "giver", NULL), STATUS_OK);
+    assert_int_equal(taker.ops->open(taker.state, "taker", NULL), STATUS_OK);
+    const kv_timestamp session = call(giver, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    for (uint64_t i = 1; i <= 4; i++) {
+        call(giver, ann, i == 2 ? WIRE_OP_DELETE : WIRE_OP_INCR, session, i);
+    }
+    assert_int_equal(offer(giver, taker, &first, &first), STATUS_OK);
+    assert_int_equal(taker.ops->adopt(taker.state), STATUS_OK);
+    call(taker, ann, WIRE_OP_INCR, session, 5);
+    assert_int_equal(answer.number, 3);
+
+    call(giver, ann, WIRE_OP_INCR, session, 5);
+    assert_int_equal(offer(giver, taker, &first, &second), STATUS_CORRUPT);
+
+    /* A row that only the sum can tell from the right one, as if its 64-bit hash were the same. */
+    store_observe(rows, NULL, NULL);
+    store_put(rows, command.keys[0], kv_slice_of_text("9"), session);
+    assert_int_equal(offer(giver, taker, &second, &second), STATUS_CORRUPT);
+    sealed_store_destroy(giver);
+    sealed_store_destroy(taker);
+    file_remove_tree(directory);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_session_is_its_owners_and_runs_each_command_once),
+        cmocka_unit_test(only_what_an_admitted_client_has_signed_has_an_effect),
+        cmocka_unit_test(an_image_counts_only_with_the_certified_rows)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

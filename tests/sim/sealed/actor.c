@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* actor: the driver of a simulated member, as sealed.h describes it. Liars run it too, between their lies. */
+#include "tests/sim/sealed/world.h"
+
+void actor_crash(struct world *world, struct actor *actor)
+{
+    sealed_destroy(&actor->core);
+    actor->records.size = actor->synced = chance(world, 300) ? actor->records.size : actor->synced;
+}
+
+static void load(struct actor *actor)
+{
+    actor->executed = actor->saved.at.index;
+    actor->state = actor->saved.state;
+    actor->frozen = 0;
+}
+
+void actor_start(struct world *world, struct actor *actor)
+{
+    kv_slice records = kv_buffer_slice(&actor->records);
+    struct sealed_item item;
+    actor->core = sealed_new(&world->settings, &actor->first, &actor->counter.view,
+                             actor->saved.at.index > 0 ? &actor->saved : NULL, world->now);
+    load(actor);
+    while (sealed_next_item(&records, &item)) {
+        require(world,
+                sealed_replay(actor->core, item.bytes, &item.tag) == STATUS_OK || actor->lies,
+                "a member refuses its own disk");
+    }
+}
+
+static bool dies(struct world *world, struct actor *actor)
+{
+    if (chance(world, world->crashes)) {
+        actor_crash(world, actor);
+    }
+    return actor->core == NULL;
+}
+
+static struct counter_request step(struct world *world, struct actor *actor,
+                                   struct sealed_event event, const struct actor *sender)
+{
+    event.now = world->now;
+    const struct sealed_effects *effects = sealed_step(actor->core, &event);
+    kv_slice sends = kv_buffer_slice(&effects->sends);
+    struct sealed_item item;
+    kv_buffer_append(&actor->records, effects->records.data, effects->records.size);
+    while (sealed_next_item(&sends, &item)) {
+        const struct sealed_list *list = sealed_status(actor->core).list;
+        if (item.tag == SEALED_TO_SENDER) {
+            world_post(world, actor, sender, item.bytes);
+        }
+        for (uint32_t i = 0; i < list->count + (list->era > 1); i++) {
+            if (item.tag == i || (item.tag == SEALED_TO_ALL && i < list->count)) {
+                world_post(world, actor, actor_of(world, list, i), item.bytes);
+            }
+        }
+    }
+    return effects->request;
+}
+
+/* True: something was signed, and the member lives. */
+static bool step_and_sign(struct world *world, struct actor *actor, struct sealed_event event)
+{
+    const struct counter_request request = step(world, actor, event, NULL);
+    struct seal seal;
+    if (request.kind == SEAL_NONE || dies(world, actor)) {
+        return false;
+    }
+    actor->synced = actor->records.size;
+    if (!counter_sign(&actor->counter, world->settings.trust.crypto, &request, &seal)) {
+        require(world, actor->lies, "a counter refuses an honest member");
+        actor_crash(world, actor);
+        return false;
+    }
+    world_note(world, actor, &seal);
+    if (dies(world, actor)) {
+        return false;
+    }
+    (void)step(world, actor, (struct sealed_event){.kind = SEALED_EVENT_SIGNED, .seal = &seal},
+               NULL);
+    return true;
+}
+
+/* The checkpoint is on the disk; then as many records go as sealed.h allows. */
+static void save(struct world *world, struct actor *actor,
+                 const struct sealed_certificate *certificate)
+{
+    const size_t before = actor->records.size;
+    struct sealed_item item;
+    size_t gone = 0;
+    actor->saved = *certificate;
+    actor->frozen = 0;
+    require(world, actor->lies || SEAL_SAME(certificate->state.digest, certificate->at.head),
+            "a false state is taken over");
+    if (dies(world, actor)) {
+        return;
+    }
+    (void)step(world, actor,
+               (struct sealed_event){.kind = SEALED_EVENT_SAVED, .certificate = &actor->saved},
+               NULL);
+    for (kv_slice rest = {actor->records.data, before};
+         sealed_next_item(&rest, &item) && item.tag <= actor->saved.at.index;) {
+        gone = before - rest.size;
+    }
+    actor->synced = actor->records.size -= gone;
+    memmove(actor->records.data, actor->records.data + gone, actor->records.size);
+}
+
+void actor_offer(struct world *world, struct actor *actor, const struct sealed_certificate *image)
+{
+    if (actor->core != NULL && sealed_may_adopt(actor->core, image)) {
+        save(world, actor, image);
+        load(actor);
+    }
+}
+
+static void execute(struct world *world, struct actor *actor)
+{
+    while (actor->core != NULL) {
+        const struct sealed_certificate *certificate =
+            actor->frozen > 0 ? sealed_certificate_at(actor->core, actor->frozen) : NULL;
+        if (certificate != NULL) {
+            save(world, actor, certificate);
+            continue;
+        }
+        const struct sealed_entry *entry = sealed_entry_at(actor->core, actor->executed + 1);
+        if (entry == NULL) {
+            return;
+        }
+        const size_t made =
+            world_find(world, (struct seal_mark){0, ++actor->executed, entry->head});
+        require(world, actor->lies || (made > 0 && world_extends(world, world->chosen, made)),
+                "an entry is committed that no quorum has sealed");
+        actor->state.digest = entry->head;
+        if (entry->block.body.data[0] == SEALED_ENTRY_PACKETS) {
+            actor->state.bytes |= UINT64_C(1) << entry->block.body.data[1];
+        }
+        if (entry->cut == SEALED_CUT_NEEDED ||
+            (entry->cut == SEALED_CUT_WANTED && !chance(world, 100))) {
+            actor->frozen = actor->executed;
+            (void)step(world, actor,
+                       (struct sealed_event){.kind = SEALED_EVENT_STATE,
+                                             .index = actor->executed,
+                                             .state = actor->state},
+                       NULL);
+        }
+    }
+}
+
+static bool maybe_propose(struct world *world, struct actor *actor)
+{
+    const struct sealed_status status = sealed_status(actor->core);
+    const bool changes = world->config.size > 0 && status.list->era == world->era;
+    if ((actor->waiting == 0 && !changes) || (status.ahead > 0 && !chance(world, 100)) ||
+        !sealed_may_propose(actor->core)) {
+        return false;
+    }
+    const uint8_t request[] = {SEALED_ENTRY_PACKETS,
+                               (uint8_t)(63 - __builtin_clzll(actor->waiting | 1)),
+                               (uint8_t)draw(world, 256)};
+    const kv_slice body = changes ? kv_buffer_slice(&world->config) : SEAL_BYTES(request);
+    (void)world_make(world, actor->counter.view.last.mark, body);
+    return step_and_sign(world, actor,
+                         (struct sealed_event){.kind = SEALED_EVENT_PROPOSE, .body = body});
+}
+
+void actor_turn(struct world *world, struct actor *actor)
+{
+    for (bool more = true; more && world->failure == NULL;) {
+        execute(world, actor);
+        if (actor->core == NULL) {
+            return;
+        }
+        const struct sealed_status status = sealed_status(actor->core);
+        for (uint32_t left = status.accused; left != 0; left &= left - 1) {
+            require(world, actor_of(world, status.list, (uint32_t)__builtin_ctz(left))->lies,
+                    "an honest member is accused");
+        }
+        actor->waiting &= ~actor->state.bytes;
+        actor->waiting_since = actor->waiting == 0
+                                   ? KV_INSTANT_NEVER
+                                   : kv_instant_min(actor->waiting_since, world->now);
+        more = step_and_sign(world, actor,
+                             (struct sealed_event){.kind = SEALED_EVENT_FLUSH,
+                                                   .waiting_since = actor->waiting_since}) ||
+               (actor->core != NULL && maybe_propose(world, actor));
+    }
+}
+
+void actor_hear(struct world *world, struct actor *actor, const struct letter *letter)
+{
+    struct sealed_message message;
+    if (sealed_decode(kv_slice_of(world->bytes.data + letter->at, letter->size), &message)) {
+        (void)step(world, actor,
+                   (struct sealed_event){.kind = SEALED_EVENT_MESSAGE, .message = &message},
+                   &world->actors[letter->from]);
+    }
+    if (!chance(world, 100)) {
+        actor_turn(world, actor);
+    }
+}

@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* world: the run of one seed: network, time, operator, and the judge who sees every seal. */
+#include "tests/sim/sealed/world.h"
+
+#include <stdio.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+/* Rounds of the time of faults; and of healing, enough for every member to lead twice with the longest patience. */
+#define ROUNDS         36
+#define HEALING_ROUNDS 800
+#define ROUND_US       400000
+
+/* Deliveries of a round: more are a storm. */
+#define ROUND_LETTERS_MAX 20000
+
+/* ---- Stand-ins: whoever knows a key can sign, but liars use only their own ---- */
+
+static seal_digest hash(enum seal_purpose purpose, kv_slice a, kv_slice b)
+{
+    const uint64_t sum = XXH64(b.data, b.size, XXH64(a.data, a.size, purpose));
+    seal_digest digest = {{0}};
+    memcpy(digest.bytes, &sum, sizeof sum);
+    return digest;
+}
+
+static seal_signature sign(const seal_secret *secret, seal_digest digest)
+{
+    seal_signature signature;
+    memcpy(signature.bytes, &secret->key, sizeof secret->key);
+    memcpy(signature.bytes + sizeof secret->key, &digest, sizeof digest);
+    return signature;
+}
+
+static bool verify(const seal_key *key, seal_digest digest, const seal_signature *signature)
+{
+    const seal_signature right = sign(&(seal_secret){.key = *key}, digest);
+    return SEAL_SAME(right, *signature);
+}
+
+static const struct seal_crypto crypto = {hash, sign, verify};
+
+/* ---- The judge ---- */
+
+size_t world_find(const struct world *world, struct seal_mark mark)
+{
+    size_t i = COUNT(struct made, world->made) - 1;
+    mark.term = 0;
+    while (i > 0 && !SEAL_SAME(AT(struct made, world->made, i).mark, mark)) {
+        i--;
+    }
+    return i;
+}
+
+size_t world_make(struct world *world, struct seal_mark parent, kv_slice body)
+{
+    struct made made = {
+        {0, parent.index + 1,
+         seal_next_head(&crypto, parent.head, hash(SEAL_OF_ENTRY, (kv_slice){0}, body))},
+        world_find(world, parent),
+        world->bytes.size,
+        body.size,
+        0};
+    if (world_find(world, made.mark) == 0) {
+        made.ends_era = kv_slice_equal(body, kv_buffer_slice(&world->config)) &&
+                                seal_era(parent.term) == world->era
+                            ? world->era
+                            : 0;
+        kv_buffer_append(&world->bytes, body.data, body.size);
+        kv_buffer_append(&world->made, &made, sizeof made);
+    }
+    return world_find(world, made.mark);
+}
+
+bool world_extends(const struct world *world, size_t upper, size_t lower)
+{
+    while (upper > lower) {
+        upper = AT(struct made, world->made, upper).parent;
+    }
+    return upper == lower;
+}
+
+static bool is_vote(const struct seal *seal)
+{
+    return seal->kind != SEAL_PROMISE && !seal_is_note(seal->kind);
+}
+
+/* Whether a proof can be made, whoever knows of it. */
+static bool is_provable(struct world *world, struct seal_mark mark)
+{
+    const struct sealed_list *list = &world->lists[seal_era(mark.term)];
+    uint32_t voters = 0;
+    for (uint32_t i = 0; world->machine && i < list->count; i++) {
+        voters |= (uint32_t)actor_of(world, list, i)->lies << i;
+    }
+    for (size_t i = 0; i < COUNT(struct seal, world->seals); i++) {
+        const struct seal *seal = &AT(struct seal, world->seals, i);
+        voters |= is_vote(seal) && SEAL_SAME(seal->mark, mark) ? 1U << seal->member : 0;
+    }
+    return (uint32_t)__builtin_popcount(voters) >= list->count - list->faults;
+}
+
+void world_note(struct world *world, const struct actor *actor, struct seal *seal)
+{
+    const uint32_t era = seal_era(seal->kind == SEAL_PROMISE ? seal->promised : seal->mark.term);
+    seal->member = sealed_list_find(&world->lists[era], &actor->counter.view.key);
+    if (world->trace) {
+        printf(
+            "%lu ms: actor %td%s seals kind %u, promised %lx: term %lx, index %lu, head %02x%02x\n",
+            world->now.us / 1000, actor - world->actors, actor->lies ? " (lies)" : "", seal->kind,
+            seal->promised, seal->mark.term, seal->mark.index, seal->mark.head.bytes[0],
+            seal->mark.head.bytes[1]);
+    }
+    require(world, seal->member != SEALED_NOBODY,
+            "a list that the operator has not made is in force");
+    if (world->failure != NULL) {
+        return;
+    }
+    kv_buffer_append(&world->seals, seal, sizeof *seal);
+    if (!is_vote(seal) || era < world->era || !is_provable(world, seal->mark)) {
+        return;
+    }
+    const size_t made = world_find(world, seal->mark);
+    world->chosen = world_extends(world, made, world->chosen) ? made : world->chosen;
+    require(world, world_extends(world, world->chosen, made), "quorums have sealed two logs");
+    for (size_t i = made; i > 0; i = AT(struct made, world->made, i).parent) {
+        require(world, i == made || AT(struct made, world->made, i).ends_era != era,
+                "an era goes on behind its CONFIG");
+    }
+}
+
+/* ---- The network ---- */
+
+void world_post(struct world *world, const struct actor *from, const struct actor *to,
+                kv_slice frame)
+{
+    const struct letter letter = {(uint32_t)(from - world->actors), (uint32_t)(to - world->actors),
+                                  world->bytes.size, frame.size};
+    if (from != to) {
+        kv_buffer_append(&world->bytes, frame.data, frame.size);
+        kv_buffer_append(&world->letters, &letter, sizeof letter);
+    }
+}
+
+static void deliver(struct world *world)
+{
+    struct letter *next = &AT(struct letter, world->letters, world->delivered);
+    struct letter *taken =
+        next + (chance(world, 200)
+                    ? draw(world, COUNT(struct letter, world->letters) - world->delivered)
+                    : 0);
+    const struct letter letter = *taken;
+    struct actor *actor = &world->actors[letter.to];
+    *taken = *next;
+    *next = letter;
+    world->delivered += !chance(world, 20);
+    if (actor->core != NULL && (actor->deaf >> letter.from & 1) == 0 &&
+        !chance(world, world->loss)) {
+        actor_hear(world, actor, &letter);
+    }
+}
+
+/* ---- The operator [rules 17, 21] ---- */
+
+static seal_key new_actor(struct world *world)
+{
+    struct actor *actor = &world->actors[world->actor_count++];
+    const seal_key key = {{(uint8_t)world->actor_count}};
+    actor->counter = (struct counter){{.key = key}, {.service = world->secret.key, .key = key}};
+    actor->first = world->lists[world->era];
+    return key;
+}
+
+static void begin_change(struct world *world)
+{
+    struct sealed_list *next = &world->lists[world->era + 1];
+    *next = world->lists[world->era];
+    struct sealed_member *member = &next->members[draw(world, next->count)];
+    next->ends_s = ++next->era; /* the clients' clock is world.era */
+    next->members[next->count] = *member;
+    member->key = new_actor(world);
+    sealed_list_sign(&crypto, &world->secret, next);
+    kv_buffer_append(&world->config, &(uint8_t){SEALED_ENTRY_CONFIG}, 1);
+    sealed_code_list(CODER_TO(&world->config), next);
+}
+
+static void maybe_end_change(struct world *world)
+{
+    const struct sealed_list *next = &world->lists[world->era + 1];
+    struct actor *old = actor_of(world, next, next->count);
+    uint32_t behind = 0;
+    for (uint32_t i = 0; i < next->count; i++) {
+        const struct actor *actor = actor_of(world, next, i);
+        behind += !actor->lies && seal_era(actor->counter.view.promised) < next->era;
+    }
+    if (behind > 0) {
+        return;
+    }
+    actor_crash(world, old);
+    old->retired = true;
+    world->era++;
+    kv_buffer_clear(&world->config);
+    if (old->lies && !world->healed) {
+        actor_of(world, next, draw(world, next->count))->lies = true;
+    }
+}
+
+/* ---- Time ---- */
+
+static void disturb(struct world *world)
+{
+    struct actor *actor = &world->actors[draw(world, world->actor_count)];
+    if (actor->lies && (!actor->retired || world->machine) && chance(world, world->lies)) {
+        liar_act(world, actor);
+    }
+    if (chance(world, world->pace)) {
+        actor->deaf = chance(world, 600)   ? 0
+                      : chance(world, 500) ? UINT32_MAX
+                                           : draw(world, 1U << WORLD_ACTORS_MAX);
+    }
+}
+
+static void wake(struct world *world, struct actor *actor, uint64_t request)
+{
+    if (actor->retired || (actor->lies && world->healed) ||
+        (actor->core == NULL && chance(world, 400))) {
+        return;
+    }
+    if (actor->core == NULL) {
+        actor_start(world, actor);
+    }
+    const struct sealed_status status = sealed_status(actor->core);
+    const struct actor *giver =
+        actor_of(world, status.list, draw(world, status.list->count + (status.list->era > 1)));
+    if (status.wants_image && giver->core != NULL && actor->deaf == 0) {
+        actor_offer(world, actor, &giver->saved);
+    }
+    actor->waiting |= request;
+    actor_turn(world, actor);
+}
+
+static void run_round(struct world *world)
+{
+    const uint64_t request = world->healed        ? UINT64_C(1) << (WORLD_REQUESTS - 1)
+                             : chance(world, 700) ? UINT64_C(1) << world->requests++
+                                                  : 0;
+    uint32_t letters = 0;
+    world->now.us += chance(world, 300) ? 8 * ROUND_US : ROUND_US;
+    if (world->config.size > 0) {
+        maybe_end_change(world);
+    } else if (world->era <= WORLD_CHANGES_MAX && chance(world, 60)) {
+        begin_change(world);
+    }
+    for (uint32_t i = 0; i < world->actor_count; i++) {
+        disturb(world);
+        wake(world, &world->actors[i], request);
+    }
+    while (world->delivered < COUNT(struct letter, world->letters) && world->failure == NULL &&
+           !chance(world, 10)) {
+        deliver(world);
+        disturb(world);
+        require(world, ++letters < ROUND_LETTERS_MAX, "messages cause each other without end");
+    }
+}
+
+static bool is_served(struct world *world)
+{
+    bool served = world->config.size == 0;
+    for (uint32_t i = 0; i < world->actor_count; i++) {
+        const struct actor *actor = &world->actors[i];
+        served = served &&
+                 (actor->lies || actor->retired || actor->state.bytes >> (WORLD_REQUESTS - 1) != 0);
+    }
+    return served;
+}
+
+static void heal(struct world *world)
+{
+    for (uint32_t i = 0; i < world->actor_count; i++) {
+        world->actors[i].deaf = 0;
+        if (world->actors[i].lies || chance(world, 300)) {
+            actor_crash(world, &world->actors[i]);
+        }
+    }
+    world->healed = true;
+    for (uint32_t i = 0; i < HEALING_ROUNDS && world->failure == NULL && !is_served(world); i++) {
+        run_round(world);
+    }
+    require(world, is_served(world), "stuck: a request does not get everywhere");
+}
+
+static void found(struct world *world)
+{
+    static const uint32_t faults_of[] = {1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 3};
+    const uint32_t faults =
+        world->machine ? 1 : faults_of[draw(world, sizeof faults_of / sizeof *faults_of)];
+    struct sealed_list *list = &world->lists[1];
+    world->settings = (struct sealed_settings){.trust = {&crypto, world->secret.key},
+                                               .window = 1 + draw(world, 6)};
+    world->settings.cut_entries = 2 + draw(world, 12);
+    world->loss = 100 * draw(world, 4);
+    world->crashes = 15 * draw(world, 3);
+    world->lies = 40U << draw(world, 4);
+    world->pace = 5U << draw(world, 4);
+    *list = (struct sealed_list){
+        .era = 1, .ends_s = 1, .faults = faults, .count = 2 * faults + 1 + world->machine};
+    for (uint32_t i = 0; i < list->count; i++) {
+        list->members[i].key = new_actor(world);
+    }
+    sealed_list_sign(&crypto, &world->secret, list);
+    for (uint32_t i = 0; i < list->count; i++) {
+        world->actors[i].first = *list;
+    }
+    for (uint32_t i = 0; i < faults; i++) {
+        world->actors[draw(world, list->count)].lies = true;
+    }
+    kv_buffer_append(&world->made, &(struct made){0}, sizeof(struct made));
+    if (world->trace) {
+        printf(
+            "%u members, window %u, cut %u; per thousand: loss %u, crashes %u, lies %u, cuts %u\n",
+            list->count, world->settings.window, world->settings.cut_entries, world->loss,
+            world->crashes, world->lies, world->pace);
+    }
+}
+
+const char *world_run(uint64_t seed, bool machine, bool trace, struct world_totals *totals)
+{
+    struct world world = {
+        .trace = trace, .machine = machine, .era = 1, .secret.key = {{UINT8_MAX}}};
+    kv_prng_init(&world.prng, seed);
+    found(&world);
+    for (uint32_t i = draw(&world, ROUNDS / 2); i < ROUNDS && world.failure == NULL; i++) {
+        run_round(&world);
+    }
+    heal(&world);
+    totals->entries += AT(struct made, world.made, world.chosen).mark.index;
+    totals->eras += world.era;
+    for (size_t i = 0; i < COUNT(struct seal, world.seals); i++) {
+        totals->terms += AT(struct seal, world.seals, i).kind == SEAL_LEAD;
+    }
+    for (uint32_t i = 0; i < world.actor_count; i++) {
+        sealed_destroy(&world.actors[i].core);
+        kv_buffer_close(&world.actors[i].records);
+    }
+    kv_buffer_close(&world.config);
+    kv_buffer_close(&world.bytes);
+    kv_buffer_close(&world.letters);
+    kv_buffer_close(&world.made);
+    kv_buffer_close(&world.seals);
+    return world.failure;
+}

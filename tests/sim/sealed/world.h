@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* world: members of a sealed log, some of which lie, their counters and disks, an operator and a network; all from one seed.
+ *
+ * We check: all that a quorum has sealed is on one chain, and honest members commit nothing else; nothing stands behind a CONFIG in its
+ *   era; no false state is taken over, no false answer believed, no honest member accused; and when the network is whole and the liars
+ *   fall silent, one more request gets to every honest member.
+ * We break: messages are lost, doubled, reordered, damaged and replayed; links are cut one way; members die between any two writes;
+ *   liars know everything and sign what their counters allow, or anything where a machine lies; the attacker moves on with the eras. */
+#ifndef KV_SEALED_WORLD_H
+#define KV_SEALED_WORLD_H
+
+#include "multicast/base/prng.h"
+#include "multicast/sealed/sealed.h"
+#include "multicast/sealed/sealed_packet.h"
+
+#define WORLD_CHANGES_MAX 3
+#define WORLD_ACTORS_MAX  (SEALED_MEMBERS_MAX + WORLD_CHANGES_MAX)
+
+/* Requests are bits of a word; the last one is that of the healed world. */
+#define WORLD_REQUESTS 64
+
+/* The elements of a buffer. */
+#define COUNT(type, buffer) ((buffer).size / sizeof(type))
+#define AT(type, buffer, i) (((type *)(void *)(buffer).data)[i])
+
+struct actor {
+    struct sealed *core; /* NULL: down */
+    bool lies, retired;
+    uint32_t deaf; /* to these actors */
+    struct counter counter;
+    /* Its disk. */
+    struct sealed_list first;
+    struct kv_buffer records;
+    size_t synced;
+    struct sealed_certificate saved;
+    /* Its application. The state is the head, and in `bytes` the requests that were executed. */
+    uint64_t executed, frozen;
+    struct sealed_state state;
+    uint64_t waiting;
+    kv_instant waiting_since;
+};
+
+/* An entry that somebody has made; the first one stands for the empty log. */
+struct made {
+    struct seal_mark mark;
+    size_t parent, at, size;
+    uint32_t ends_era;
+};
+
+/* Its bytes are in world.bytes. */
+struct letter {
+    uint32_t from, to;
+    size_t at, size;
+};
+
+struct world {
+    struct kv_prng prng;
+    bool trace, healed, machine;
+    uint32_t loss, crashes, lies, pace; /* per thousand */
+    const char *failure;
+    kv_instant now;
+    struct sealed_settings settings;
+    seal_secret secret;
+    struct sealed_list lists[WORLD_CHANGES_MAX + 2]; /* by era */
+    uint32_t era;                                    /* to which the operator has seen all come */
+    struct kv_buffer config;                         /* that he wants to have ordered */
+    uint32_t actor_count, requests;
+    struct actor actors[WORLD_ACTORS_MAX];
+    struct kv_buffer bytes, letters, made, seals; /* all that there ever were */
+    size_t delivered;                             /* of the letters */
+    size_t chosen; /* the highest of `made` that a quorum has sealed */
+};
+
+static inline uint32_t draw(struct world *world, size_t bound)
+{
+    return (uint32_t)kv_prng_below(&world->prng, bound);
+}
+static inline bool chance(struct world *world, uint32_t permille)
+{
+    return !world->healed && draw(world, 1000) < permille;
+}
+static inline void require(struct world *world, bool good, const char *otherwise)
+{
+    world->failure = good || world->failure != NULL ? world->failure : otherwise;
+}
+
+/* The first byte of a key is the number of its actor, from 1. */
+static inline struct actor *actor_of(struct world *world, const struct sealed_list *list,
+                                     uint32_t member)
+{
+    return &world->actors[list->members[member].key.bytes[0] - 1];
+}
+
+struct world_totals {
+    uint64_t entries, eras, terms;
+};
+
+/* world.c. A run returns what went wrong, or NULL. */
+const char *world_run(uint64_t seed, bool machine, bool trace, struct world_totals *totals);
+void world_post(struct world *world, const struct actor *from, const struct actor *to,
+                kv_slice frame);
+size_t world_find(const struct world *world, struct seal_mark mark); /* 0: none */
+size_t world_make(struct world *world, struct seal_mark parent, kv_slice body);
+bool world_extends(const struct world *world, size_t upper, size_t lower);
+void world_note(struct world *world, const struct actor *actor, struct seal *seal);
+
+/* actor.c */
+void actor_start(struct world *world, struct actor *actor);
+void actor_crash(struct world *world, struct actor *actor);
+void actor_hear(struct world *world, struct actor *actor, const struct letter *letter);
+void actor_turn(struct world *world, struct actor *actor);
+void actor_offer(struct world *world, struct actor *actor, const struct sealed_certificate *image);
+
+/* liar.c */
+void liar_act(struct world *world, struct actor *actor);
+
+#endif
