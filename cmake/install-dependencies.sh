@@ -10,7 +10,7 @@ tests="libcmocka-dev jq libnghttp2-dev
 libhiredis-dev redis-server redis-tools python3-redis python3-zmq curl openssl"
 checks="clang clang-format clang-tidy valgrind strace iproute2 openssl"
 packages="debhelper"
-operating="prometheus chromium"
+operating="prometheus chromium adduser"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;

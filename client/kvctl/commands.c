@@ -57,7 +57,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl put -- -key -value                   both begin with '-'\n"
      "  kvctl put --encoding hex 00ff 0a           key and value in hex\n"
      "  kvctl put code:7 3141 --ttl 5m             gone in five minutes\n"
-     "  kvctl put node:7 here --session $KV_SESSION    gone with its session\n"},
+     "  kvctl put node:7 here --session $KV_SESSION    gone with its lease\n"},
     {"put-if-absent", "KEY VALUE", 2, 2, WRITE, KV_OP_PUT_IF_ABSENT, kvctl_run_data,
      "set a key that does not exist",
      "Exit code 4 if the key exists; the present value is told if it is small.\n"
@@ -237,8 +237,8 @@ static const struct kvctl_command commands[] = {
      "From then on no node can go back to its old kvd. Exit code 4 unless all run the new one.\n\n"
      "  kvctl upgrade --dry-run\n"},
     {"ttl", "KEY", 1, 1, CLIENT | KVCTL_BIT(ENCODING), KV_OP_TTL, kvctl_run_ttl,
-     "print how long a key still lives",
-     "In the form that --ttl takes; 'none' if it has no ttl, 'session' if it lasts as long as one. "
+     "print the time until a key expires",
+     "In the form that --ttl takes; 'none' if it has no ttl, 'session' if it is under a lease. "
      "Exit code 3 if there is no such key.\n"
      "\n"
      "  kvctl ttl code:7\n"},
@@ -282,34 +282,34 @@ static const struct kvctl_command commands[] = {
      "  kvctl unlock 1732700000000.1\n"},
     {"locks", "", 0, 0, CLIENT | KVCTL_BIT(ENCODING) | KVCTL_BIT(LIMIT), KV_OP_LOCKS,
      kvctl_run_locks, "print who holds keys, and who waits for them",
-     "A line for each key of each lock: held or waits, for read or write, token, session, age, and "
+     "A line for each key of each lock: held or waits, for read or write, token, client, age, and "
      "the time that is left of the lease. A lock that waits may hold some of its keys already. "
      "Times are those of the oracle, which counts while there are locks, ten times a second.\n"
      "\n"
      "  kvctl locks\n"
      "  kvctl locks -o json\n"},
     {"session open", "[-- COMMAND...]", 0, MANY, CLIENT | KVCTL_BIT(TTL), 0, kvctl_run_session_open,
-     "hold a session while a command runs",
+     "hold a lease while a command runs",
      "Keys that are put with --session last until it ends: when COMMAND has ended, or, if kvctl "
      "dies, "
-     "by --ttl. $KV_SESSION is the session. Signals and exit codes are as with 'kvctl lock'. "
+     "by --ttl. $KV_SESSION is the lease. Signals and exit codes are as with 'kvctl lock'. "
      "Without "
-     "COMMAND the session is printed, and ends by --ttl unless 'kvctl session end' comes first.\n"
+     "COMMAND the lease is printed, and ends by --ttl unless 'kvctl session end' comes first.\n"
      "\n"
      "  kvctl session open --ttl 5s -- sh -c 'kvctl put node:7 up --session $KV_SESSION; "
      "./serve'\n"},
     {"session list", "", 0, 0, CLIENT | KVCTL_BIT(LIMIT), KV_OP_SESSIONS, kvctl_run_session_list,
-     "print the sessions, and the clients",
-     "A line for each: first the sessions, with who opened it, its age, and the time that is left; "
+     "print the leases, and the client registrations",
+     "A line for each: first the leases, with who opened it, its age, and the time that is left; "
      "then the clients that are registered, each of which has its commands executed once. A client "
      "that was killed stays in the list until 65536 others have come.\n"
      "\n"
      "  kvctl session list\n"
      "  kvctl session list -o json\n"},
     {"session end", "ID", 1, 1, CLIENT, 0, kvctl_run_session_end,
-     "end a session, or shut a client out",
-     "The keys of a session go at once. Of a client no command is executed any more that comes "
-     "behind, at any partition. Exit code 4 if there is no such session or client.\n"
+     "end a lease, or shut a client out",
+     "The keys of a lease go at once. Of a client no command is executed any more that comes "
+     "behind, at any partition. Exit code 4 if there is no such lease or client.\n"
      "\n"
      "  kvctl session end 1732700000000.0\n"},
     {"partition list", "", 0, 0, CLIENT, KV_OP_PARTITIONS, kvctl_run_partition_list,
@@ -392,7 +392,7 @@ static const struct kvctl_command commands[] = {
      "  kvctl checkpoint\n"
      "  kvctl checkpoint 2\n"},
     {"workers", "[N|auto [NODE]]", 0, 2, CLIENT, 0, kvctl_run_workers,
-     "show or set the threads that compute for commands",
+     "show or set the size of the thread pool",
      "Of all nodes, or of one. With auto a node has as many as it finds useful, from 0 to the "
      "number "
      "of its cores. "

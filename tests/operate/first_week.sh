@@ -72,7 +72,7 @@ for deb in "$debs"/*; do
     dpkg-deb -Znone -b unpacked newer >/dev/null
     rm -r unpacked
 done
-until [ -e upgraded ]; do kvctl incr counted --timeout 60s || echo failed; done >counts &
+until [ -e upgraded ]; do kvctl incr counted --timeout 60s || echo failed; sleep 0.05; done >counts &
 counter=$!
 debs="$work/newer" manual upgrade
 manual upgrade-finish
@@ -97,6 +97,7 @@ ssh db3 systemctl stop kvd
 await 60 holds 'ALERTS{alertname="KvNodeDown",instance="db3:7480"}'
 hosts=db4 manual install
 manual add-node
+await 60 status_is '.nodes[3].reachable' # systemd would have waited
 manual remove-node
 await 60 status_is '.healthy and (.degraded | not) and [.nodes[].node] == [1, 2, 4]'
 done_

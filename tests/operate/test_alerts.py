@@ -40,7 +40,7 @@ class Alerts(Case):
         restart(node, f"--monitor {self.targets[node - 1]} {options}", **environment)
 
     def test_each_alert_fires_for_its_cause(self):
-        write = lambda: kvctl("put", "k", "v", code=None, timeout="2s")
+        write = lambda size=1: kvctl("put", "k", "-", input="v" * size, code=None, timeout="2s")
         lead = lambda *to: kvctl("leader", "transfer", 1, *to, code=None, timeout="5s")
         run("promtool", "check", "config", EXAMPLES / "prometheus.yml")
         kvctl("put", "k", "v")
@@ -67,6 +67,6 @@ class Alerts(Case):
         self.restart(2)
         self.restart(3)
         self.fires("KvDataDamaged")
-        self.restart(1, "--reserve-mib 1048576")
-        self.fires("KvDiskLow", "KvRequestsRejected", by=lambda: (lead("--to", 1), write()))
+        self.restart(1, "--reserve-mib 1048576 --log-mib-max 1")  # the second for a disk with more than a TiB free
+        self.fires("KvDiskLow", "KvRequestsRejected", by=lambda: (lead("--to", 1), write(1000000)))
         self.assertEqual(self.untried, set())

@@ -54,9 +54,9 @@ class Monitor(Case):
         kvctl("put", "held", 1, "--token", token)  # behind it the partition has the lock, too
         writer = self.spawn("kvctl", "pipe", "--timeout", "60s")
         waiting = lambda: sum(group["waiting"] for group in ask("top", "--interval", "1ms")["tables"]["groups"][1:])
-        before = waiting()
+        until(lambda: waiting() == 0)
         print('{"op":"incr","key":"held"}', file=writer.stdin, flush=True)
-        until(lambda: waiting() > before)
+        until(lambda: waiting() > 0)
         kvctl("unlock", token)  # takes a sync at least
         writer.communicate()
         incr, = [row for row in ask("slow") if row["command"] == "incr"]
