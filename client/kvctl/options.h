@@ -48,9 +48,9 @@
     X(LEAST_LOADED, "least-loaded", 0, NULL, "create where the fewest placed keys live")           \
     X(TO, "to", 0, "PARTITION|NODE", "the partition to move to; the node that shall lead")         \
     X(TTL, "ttl", 0, "TIME",                                                                       \
-      "how long it lasts: a key (default: for ever), or a lock or lease whose holder has died "  \
+      "how long it lasts: a key (default: for ever), or a lock or lease whose holder has died "    \
       "(default: 10s); as in 500ms, 10s, 5m, 12h or 7d")                                           \
-    X(SESSION, "session", 0, "TOKEN", "the key lasts as long as this lease, not longer")         \
+    X(SESSION, "session", 0, "TOKEN", "the key lasts as long as this lease, not longer")           \
     X(SHARED, "shared", 0, NULL, "for reading: others may share the keys")                         \
     X(NO_WAIT, "no-wait", 0, NULL, "end with exit code 4 instead of waiting for a lock")           \
     X(TOKEN, "token", 0, "TOKEN",                                                                  \
