@@ -19,6 +19,17 @@
 
 #define THE_NODE            ((kv_node_id){1})
 
+/* Each copy of a request is ordered, so copies make a busy service busier. None is sent before three times what answers have taken
+ * lately: but no later than this while only one member has it, who may be slow on purpose; and than this when all have. */
+#define ALONE_US_MAX  1000000
+#define SPREAD_US_MAX 4000000
+
+/* A request in flight. One that has lost its place to another is only sent more often. */
+struct flight {
+    kv_message_id id;
+    uint64_t first_us, last_us;
+};
+
 struct kv_sealed {
     struct sealed_belief belief;
     seal_secret secret;
@@ -32,7 +43,9 @@ struct kv_sealed {
     uint32_t next_slot, target;
     uint64_t timeouts; /* of the core, at the last packet */
     uint64_t shunned_until_us[SLOTS_MAX];
-    const char *doubt; /* since the last answer that was believed */
+    struct flight flights[2][CLIENT_OUTSTANDING_MAX];
+    uint64_t answer_us; /* rises at once, and falls slowly */
+    const char *doubt;  /* since the last answer that was believed */
     uint32_t doubted;
     struct wire_answer answer;
 };
@@ -99,7 +112,7 @@ static void send_packet(kv_client *client)
     struct kv_sealed *sealed = client->sealed;
     const uint64_t timeouts = client_counters(client->core).timeouts;
     if (sealed->target != NO_SLOT &&
-        (timeouts != sealed->timeouts || !is_reached(client, sealed->target))) {
+        (timeouts > sealed->timeouts || !is_reached(client, sealed->target))) {
         sealed->shunned_until_us[sealed->target] = kv_now_us() + SHUN_US;
         sealed->target = NO_SLOT;
     }
@@ -127,6 +140,41 @@ static void send_packet(kv_client *client)
     }
 }
 
+static struct flight *flight_of(struct kv_sealed *sealed, kv_message_id id)
+{
+    return &sealed->flights[kv_session_is_none(id.session)][id.sequence % CLIENT_OUTSTANDING_MAX];
+}
+
+/* False: it is too early for another copy. */
+static bool take_off(kv_client *client, kv_message_id id)
+{
+    struct kv_sealed *sealed = client->sealed;
+    struct flight *flight = flight_of(sealed, id);
+    const uint64_t now_us = kv_now_us(), waited_us = now_us - flight->last_us;
+    const bool alone = flight->first_us == flight->last_us;
+    if (flight->first_us == 0 || !kv_message_id_equal(flight->id, id)) {
+        *flight = (struct flight){id, now_us, now_us};
+    } else if (waited_us < 3 * sealed->answer_us &&
+               waited_us < (alone ? ALONE_US_MAX : SPREAD_US_MAX) &&
+               (sealed->target == NO_SLOT || is_reached(client, sealed->target))) {
+        sealed->timeouts++; /* it is nobody's fault */
+        return false;
+    }
+    flight->last_us = now_us;
+    return true;
+}
+
+static void land(struct kv_sealed *sealed, kv_message_id id)
+{
+    struct flight *flight = flight_of(sealed, id);
+    if (flight->first_us != 0 && kv_message_id_equal(flight->id, id)) {
+        const uint64_t took_us = kv_now_us() - flight->first_us;
+        sealed->answer_us =
+            took_us > sealed->answer_us ? took_us : (7 * sealed->answer_us + took_us) / 8;
+        flight->first_us = 0;
+    }
+}
+
 void kv_sealed_send(kv_client *client, const struct wire_message *message)
 {
     struct kv_sealed *sealed = client->sealed;
@@ -134,6 +182,9 @@ void kv_sealed_send(kv_client *client, const struct wire_message *message)
     client->active = true;
     if (message->kind != WIRE_MESSAGE_REQUEST) {
         sealed->greets = true;
+        return;
+    }
+    if (!take_off(client, request->id)) {
         return;
     }
     sealed_code_call(CODER_TO(&sealed->calls),
@@ -269,6 +320,7 @@ static const char *on_reply(kv_client *client, uint32_t slot, const struct seale
     for (struct coder coder = {.rest = reply->answers}; coder_has_more(&coder) && !client->spent;) {
         struct sealed_answer answer;
         sealed_code_answer(&coder, &answer);
+        land(sealed, answer.id);
         on_answer(client, &answer, reply->seals.seals[0].mark.index);
     }
     return NULL;

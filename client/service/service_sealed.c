@@ -300,7 +300,10 @@ static bool keep(struct service *service)
     }
     const bool good = order(service, &probe, other_clients ? &list : &service->list);
     service_probe_close(&probe);
-    return good && look(service);
+    if (good) {
+        (void)look(service); /* so that the new list is remembered */
+    }
+    return good;
 }
 
 const struct service_way service_sealed_way = {found, look, change, keep};

@@ -10,8 +10,8 @@
 #include "multicast/counter/counter_sodium.h"
 #include "multicast/member/member_internal.h"
 
-/* Member and counter are started together: the counter has 5 s to listen. */
-#define COUNTER_TRIES_MAX 500
+/* Member and counter are started together: the counter has a minute to sync and listen. */
+#define COUNTER_TRIES_MAX 6000
 #define COUNTER_PAUSE_MS  10
 
 /* Between two looks at the other thread, and at requests that wait. */
@@ -138,7 +138,10 @@ static enum status meet_counter(struct member *member, struct counter_view *ret)
 {
     struct seal none;
     for (uint32_t tries = 0; tries < COUNTER_TRIES_MAX && member->counter < 0; tries++) {
-        (void)poll(NULL, 0, tries == 0 ? 0 : COUNTER_PAUSE_MS);
+        struct pollfd stop = {.fd = member->settings->stop_fd, .events = POLLIN};
+        if (tries > 0 && poll(&stop, 1, COUNTER_PAUSE_MS) > 0) {
+            break;
+        }
         member->counter = counter_socket_open(member->settings->counter, /* listens */ false);
     }
     if (member->counter < 0 ||
@@ -184,8 +187,8 @@ enum status member_run(const struct member_settings *settings,
     member->now = now();
     member->writer = node_workers_new(1);
     TAILQ_INIT(&member->requests);
-    if (member_check(member, member_listen(member)) &&
-        member_check(member, meet_counter(member, &counter)) &&
+    if (member_check(member, meet_counter(member, &counter)) &&
+        member_check(member, member_listen(member)) &&
         member_check(member, member_recover(member, &counter))) {
         serve(member);
     }

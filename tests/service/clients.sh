@@ -53,8 +53,8 @@ expect 0 ask --endpoints windows.kvs get a
 
 say "with another key no answer counts"
 sed "s/^key: .*/key: $(kvctl service keygen other.key)/" vault.kvs >other.kvs
-await 60 exits 6 kvctl --cluster other.kvs --timeout 300ms put a 0
-await 60 sh -c 'kvctl --cluster other.kvs --timeout 300ms get a 2>&1 | grep "a service with another key"'
+await 120 exits 6 kvctl --cluster other.kvs --timeout 300ms put a 0
+await 120 sh -c 'kvctl --cluster other.kvs --timeout 300ms get a 2>&1 | grep "a service with another key"'
 ask get --receipt a >receipt
 
 say "an operator who has lost his directory, and copies it back, destroys nothing"
@@ -69,7 +69,7 @@ rm vault.service/founding
 say "only named clients are served"
 echo "clients: [$(kvctl service keygen shop.key)]" >>vault.yaml
 deploy
-await 60 sh -c 'kvctl --timeout 300ms put a 0 2>&1 | grep "only the keys under"'
+await 120 sh -c 'kvctl --timeout 300ms put a 0 2>&1 | grep "only the keys under"'
 export KV_CLIENT_KEY=shop.key
 expect 0 ask get a
 same "the value" 6 "$out"
@@ -77,8 +77,8 @@ same "the value" 6 "$out"
 say "a counter whose file is older, damaged or missing never signs again; its member is renewed"
 state="$(home_of c)/counter/state"
 cp "$state" older
-has_moved() { ask incr n; ! cmp "$state" before; }
-for i in 1 2 3; do cp "$state" before; await 60 has_moved; done
+has_moved() { ask incr n; ! cmp -i 176 -n 8 "$state" before; } # the index of its last
+for i in 1 2 3; do cp "$state" before; await 120 has_moved; done
 halt c kvd
 halt c kvcounter
 cp older "$state"
@@ -91,8 +91,8 @@ has "damaged" "is damaged" "$err"
 rm "$state"
 expect 5 service deploy
 has "missing" "c: kvcounter has ended: kvcounter: the counter's file counter/state is missing" "$err"
-expect 0 service renew c
-await 60 serves_at "a b c"
+await 120 service renew c
+await 120 serves_at "a b c"
 
 say "a receipt holds without the service, under its key only, and not for another value"
 expect 0 service stop

@@ -82,6 +82,9 @@ bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
 static void report(const char *line, void *unused)
 {
     (void)unused;
+    if (strstr(line, "made anew") != NULL) {
+        (void)unlink("lie-state"); /* it stands for a fault that passes */
+    }
     fprintf(stderr, "%s\n", line);
 }
 

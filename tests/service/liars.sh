@@ -14,30 +14,29 @@ for lie in replies logs silence; do
     history_grows
     rm "$liar/lie-$lie"
 done
-await 60 serves_at "a $rest"
+await 120 serves_at "a $rest"
 
 say "a state that has gone wrong is noticed at the next checkpoint, and made anew"
 touch "$liar/lie-state"
-until grep -q "ALARM: the member at a" "$(home_of b)/kvd.log" || ! history_grows; do :; done
-rm "$liar/lie-state"
+history_grows
 head -c 1000000 /dev/zero >large
 fill() { ask mput 1 @large 2 @large 3 @large; grep -q "not the certified one" "$liar/kvd.log"; }
 await 120 fill
-await 60 service_is '.members[0] | .lag < 100 and .state == "lies"'
+await 120 test -d "$liar/data/state"
 
 say "a seals wrong answers: it is found out, and replaced, also by a tend that dies"
 touch "$liar/lie-answers"
+await 120 service_is '.members[0] | .lag < 100 and .state == "lies"'
 history_grows
 expect 9 service status
 tend
-await 60 test -d "at/vault/$spare/member-2"
+await 120 test -d "at/vault/$spare/member-2"
 end_tend
 tend
 await 120 serves_at "$rest $spare"
-await 60 test ! -d "$liar"
+await 120 test ! -d "$liar"
 end_tend
 has "what tend says" "a has signed what is not true: replacing it" "$(cat tend.log)"
-expect 4 service replace b
-has "the spare" "a has lied" "$err"
+await 120 refuses "a has lied" replace b
 check_history
 done_

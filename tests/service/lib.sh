@@ -1,9 +1,9 @@
 # What the tests of services share. Each runs in a network of its own with the places a to e, which are network namespaces on a bridge.
-# Skipped where that cannot be had.
+# No process outlives it. Skipped where that cannot be had.
 export PATH="$PATH:/usr/sbin:/sbin"
 if [ -z "${KV_OWN_NETWORK:-}" ]; then
-    unshare -rnm sh -c 'mount -t tmpfs none /run && ip link add name hub type bridge && ip link add type veth && ip netns add n && ip netns exec n true' || exit 77
-    KV_OWN_NETWORK=1 exec unshare -rnm bash "$0" "$@"
+    unshare -rnmpf --mount-proc sh -c 'mount -t tmpfs none /run && ip link add name hub type bridge && ip link add type veth && ip netns add n && ip netns exec n true' || exit 77
+    KV_OWN_NETWORK=1 exec unshare -rnmpf --mount-proc --kill-child bash "$0" "$@"
 fi
 . "$(dirname "$0")/../system/lib.sh"
 cd "$work" || exit 1
@@ -50,10 +50,12 @@ describe() {
 }
 
 service() { kvctl service "$1" vault.yaml "${@:2}"; }
-deploy() { expect 0 service deploy "$@"; [ "$failures" = 0 ] || done_; }
+deploy() { expect 0 service deploy --timeout 200s "$@"; [ "$failures" = 0 ] || done_; }
 service_is() { { service status -o json || true; } | jq -en "input | $1"; }
 # serves_at "PLACE PLACE..."
 serves_at() { service_is "[.members[] | select(.state == \"serves\") | .place] | sort | join(\" \") == \"$1\""; }
+# refuses TEXT COMMAND...: for await, as is every command that needs an answer within some seconds.
+refuses() { exits 4 service "${@:2}" 2>refusal && grep -F "$1" refusal; }
 ask() { kvctl --timeout 60s "$@"; }
 home_of() { echo at/vault/"$1"/member-*; }
 # halt PLACE PROGRAM

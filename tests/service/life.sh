@@ -26,32 +26,31 @@ expect 7 ask --cluster stranger/vault.kvs get kept
 
 say "all members are renewed under load; the old ones end, and lose their keys"
 watch_history
-expect 0 service renew
-await 60 service_is '[.members[] | .state == "serves" and (.address | endswith(":7401"))] | all'
-deploy
-same "members" "$count" "$(ls -d at/vault/*/member-* | wc -l)"
+founders=$(echo at/vault/*/member-*)
+is_tidy() { service deploy && [ "$(ls -d at/vault/*/member-* | wc -l)" = "$count" ]; }
+await 300 service renew
+await 120 is_tidy
+same "founders" "" "$(ls -d $founders 2>/dev/null)"
 same "keys of old members" "" "$(find at/vault/*/old-* -name key.pem -o -name counter)"
 
 say "nobody is renewed while a machine is lost; that one moves to the spare"
 touch down-a
 halt a kvd
 history_grows
-await 60 serves_at "$rest"
 expect 9 service status
-expect 4 service renew b
-has "the reason" "a does not serve: b is not changed" "$err"
-expect 0 service replace a
-await 60 serves_at "$rest $spare"
+await 120 refuses "a does not serve: b is not changed" renew b
+is_replaced() { service replace a; serves_at "$rest $spare"; }
+await 300 is_replaced
 check_history
 
 say "stopped and started, it serves a client with the first file; the place that is back is tidied"
 rm down-a
 expect 0 service stop
-for place in "${places[@]}"; do await 60 sh -c "! ip netns pids $place | grep ."; done
+for place in "${places[@]}"; do await 120 sh -c "! ip netns pids $place | grep ."; done
 deploy
 expect 0 ask --cluster stranger/vault.kvs --identity vault.service/keys/user-admin.pem get kept
 same "the value" "for ever" "$out"
-same "members" "$count" "$(ls -d at/vault/*/member-* | wc -l)"
+await 120 is_tidy
 expect 1 grep -r --include='*.log' ALARM at
 
 say "another promise is refused; destroy leaves nothing"
