@@ -24,7 +24,7 @@ root="$base/$service/$place"
     fail "$root belongs to a service of this name with another key; bring its $service.service back, or take another name"
 
 reach() {
-    for tool in base64 flock setsid; do command -v $tool >/dev/null || fail "$tool is missing; install coreutils and util-linux"; done
+    for tool in base64 flock setsid sha256sum; do command -v $tool >/dev/null || fail "$tool is missing; install coreutils and util-linux"; done
     [ -f "$root/key" ] || [ -z "$(ls -A "$root" 2>/dev/null | grep -v '^key.new$')" ] || fail "$root has other files; give another 'dir'"
     [ -z "$units" ] || case "$root" in *[!A-Za-z0-9/._-]*) fail "a unit cannot name $root; give a plainer 'dir', or 'units: none'" ;; esac
 }
@@ -48,21 +48,23 @@ may_found() {
     [ ! -f "$root/founded" ] || fail "$service is founded already, so $service.service/founding must be removed"
 }
 
-claim() {
+# programs DIGEST: goes to their directory.
+programs() {
     reach
     open_directory "$root"
     [ -f "$root/key" ] || echo "$key" | base64 | put "$root/key"
     enter
-    rm -rf bin/new
-    open_directory bin/new/procedures
+    open_directory "bin/$1/procedures"
+    cd "bin/$1"
+    touch .
 }
 
-# install_as DIGEST: what was put into bin/new.
-install_as() {
-    chmod -R a+rx bin/new
-    said=$(bin/new/kvd --version 2>&1) || fail "kvd does not run there: $said; it needs the system and the libraries that it has here"
-    open_directory "bin/$1/procedures"
-    (cd bin/new && find . -type f -exec mv {} "../$1/{}" \;)
+# has FILE SHA256
+has() { [ "$(sha256sum <"$1")" = "$2  -" ] || fail "$1 was damaged on its way"; }
+
+try_programs() {
+    chmod -R a+rx .
+    said=$(./kvd --version 2>&1) || fail "kvd does not run there: $said; it needs the system and the libraries that it has here"
 }
 
 # The following work in the directory of a member; PROGRAM is kvd or kvcounter.

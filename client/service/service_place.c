@@ -2,6 +2,7 @@
 /* service_place: all that connects us to a place is its `run`: a prefix to `sh -s`, which gets a script on stdin [D1]. */
 #include <dirent.h>
 #include <signal.h>
+#include <sodium.h>
 #include <spawn.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -175,12 +176,34 @@ bool service_do(struct service *service, const struct service_place *place, cons
     return service_run(service, place, &script, NULL);
 }
 
+typedef bool file_act(struct service *service, struct kv_buffer *script, const char *path,
+                      const char *from);
+
+static struct seal_text sum_of(const struct kv_buffer *bytes)
+{
+    uint8_t sum[crypto_hash_sha256_BYTES];
+    crypto_hash_sha256(sum, bytes->data, bytes->size);
+    return seal_text_of(sum);
+}
+
+static bool compare_file(struct service *service, struct kv_buffer *script, const char *path,
+                         const char *from)
+{
+    struct kv_buffer bytes = {0};
+    struct file_error error;
+    const enum status status = file_load(NULL, from, PROGRAM_BYTES_MAX, &bytes, &error);
+    quote(script, "has ", path);
+    service_say(script, " %s", sum_of(&bytes).text);
+    kv_buffer_close(&bytes);
+    return status == STATUS_OK || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+}
+
 static int is_module(const struct dirent *entry)
 {
     return entry->d_name[0] != '.' && entry->d_type != DT_DIR;
 }
 
-static bool put_procedures(struct service *service, struct kv_buffer *script)
+static bool for_procedures(struct service *service, struct kv_buffer *script, file_act *act)
 {
     struct dirent **entries = NULL;
     const int count = service->procedures.text[0] == '\0'
@@ -191,15 +214,15 @@ static bool put_procedures(struct service *service, struct kv_buffer *script)
     for (int i = 0; i < count; i++) {
         struct file_path from = {""}, to = {""};
         (void)file_path_join(&from, service->procedures.text, entries[i]->d_name, NULL);
-        (void)file_path_join(&to, "bin/new/procedures", entries[i]->d_name, NULL);
-        good = good && service_put_file(service, script, to.text, from.text);
+        (void)file_path_join(&to, "procedures", entries[i]->d_name, NULL);
+        good = good && act(service, script, to.text, from.text);
         free(entries[i]);
     }
     free(entries);
     return good;
 }
 
-static bool put_programs(struct service *service, struct kv_buffer *script)
+static bool for_programs(struct service *service, struct kv_buffer *script, file_act *act)
 {
     struct kvctl_local local;
     char counter[sizeof local.kvd + sizeof "kvcounter"], error[SERVICE_TEXT_BYTES];
@@ -208,25 +231,35 @@ static bool put_programs(struct service *service, struct kv_buffer *script)
     }
     snprintf(counter, sizeof counter, "%.*skvcounter", (int)(basename(local.kvd) - local.kvd),
              local.kvd);
-    return service_put_file(service, script, "bin/new/kvd", local.kvd) &&
-           (service->kind == SERVICE_CRASH
-                ? put_procedures(service, script)
-                : service_put_file(service, script, "bin/new/kvcounter", counter));
+    return act(service, script, "kvd", local.kvd) &&
+           (service->kind == SERVICE_CRASH ? for_procedures(service, script, act)
+                                           : act(service, script, "kvcounter", counter));
 }
 
-/* [D4] They are sent even where they seem to be: a member that was taken over may have changed them. */
-bool service_install(struct service *service, const struct service_place *place)
+static bool install(struct service *service, const struct service_place *place,
+                    kv_slice comparisons, bool sends)
 {
     struct kv_buffer script = {0};
-    service_say(&script, "claim");
-    if (!put_programs(service, &script)) {
+    service_say(&script, "programs %s", service->programs.text);
+    if (sends && !for_programs(service, &script, service_put_file)) {
         kv_buffer_close(&script);
         return false;
     }
-    service->programs = seal_text_of(
-        seal_sodium()->hash(SEAL_OF_FILE, (kv_slice){0}, kv_buffer_slice(&script)).bytes);
-    service_say(&script, "install_as %s", service->programs.text);
+    kv_buffer_append(&script, comparisons.data, comparisons.size);
+    service_say(&script, "try_programs");
     return service_run(service, place, &script, NULL);
+}
+
+/* [D4] Those that are there are compared each time: a member that was taken over may have changed them. */
+bool service_install(struct service *service, const struct service_place *place)
+{
+    struct kv_buffer comparisons = {0};
+    bool good = for_programs(service, &comparisons, compare_file);
+    service->programs = sum_of(&comparisons);
+    good = good && (install(service, place, kv_buffer_slice(&comparisons), /* sends */ false) ||
+                    install(service, place, kv_buffer_slice(&comparisons), /* sends */ true));
+    kv_buffer_close(&comparisons);
+    return good;
 }
 
 bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node)

@@ -11,7 +11,7 @@
 /* Places are tidied so often even if nothing has changed: one may have come back, and old directories end. */
 #define TIDY_US UINT64_C(3600000000)
 
-/* Rounds without a change behind one that failed: each try sends the programs. */
+/* Rounds without a change behind one that failed: each try visits all places. */
 #define REST_ROUNDS 12
 
 struct memory {

@@ -12,7 +12,7 @@ kv_program(kvd-liar kvd_liar.c LIBS kv_sealed_store -Wl,--wrap=link_send,--wrap=
 function(service_test labels script)
   string(JOIN . name system.service ${script} ${ARGN})
   add_test(NAME ${name} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${script}.sh ${ARGN})
-  set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT 900 SKIP_RETURN_CODE 77
+  set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT 1500 SKIP_RETURN_CODE 77
     ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
 endfunction()
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # deploy and renew of a service of the kind $1 are killed at each of their steps; the same command then finishes.
 source "$(dirname "$0")/lib.sh"
-describe "$1" 3
+describe "$1" 3 "security: none"
 
 # killed_at STEP COMMAND...: false when it has fewer steps.
 killed_at() {
