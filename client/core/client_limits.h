@@ -49,6 +49,11 @@
 #define CLIENT_BUSY_US     (5 * 1000)
 #define CLIENT_BUSY_US_MAX (500 * 1000)
 
+/* What has only been refused is not sent again in the last part of its time, of so long at most: the next refusal might come behind the
+ * deadline, and a sure "not executed" would become a doubt. */
+#define CLIENT_QUIET_PARTS  5
+#define CLIENT_QUIET_US_MAX CLIENT_TIMEOUT_US
+
 /* How long a node that does not answer is skipped: two of the longest reconnection pauses of net. */
 #define CLIENT_SILENT_US (1000 * 1000)
 

@@ -228,12 +228,24 @@ void client_send(struct client *client, struct client_operation *operation, stru
 
 /* ---- Again ---- */
 
+static bool client_is_too_late(const struct client_operation *operation,
+                               const struct client_leg *leg)
+{
+    const uint64_t part_us = (operation->deadline.us - operation->began.us) / CLIENT_QUIET_PARTS;
+    const uint64_t quiet_us = part_us < CLIENT_QUIET_US_MAX ? part_us : CLIENT_QUIET_US_MAX;
+    return operation->role == CLIENT_ROLE_USER && !operation->read_only && !operation->doubt &&
+           !client_is_unresolved(leg) && leg->wake.us + quiet_us > operation->deadline.us;
+}
+
 void client_pause_for(struct client *client, struct client_operation *operation,
                       struct client_leg *leg, uint64_t pause_us)
 {
     leg->state = CLIENT_LEG_PAUSED;
     leg->wake =
         kv_instant_add(client->now, pause_us / 2 + kv_prng_below(&client->prng, pause_us / 2 + 1));
+    if (client_is_too_late(operation, leg)) {
+        leg->wake = KV_INSTANT_NEVER;
+    }
     client_wake_at(client, kv_instant_min(leg->wake, operation->deadline));
 }
 

@@ -634,6 +634,26 @@ static void a_cluster_that_knows_no_session_is_not_asked_without_pause(void **st
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
 
+/* Wherever the deadline falls between the pauses, no sending is under way then. */
+static void a_write_that_is_always_refused_is_not_in_doubt(void **state)
+{
+    static const enum wire_outcome outcomes[] = {WIRE_OUTCOME_NO_SPACE, WIRE_OUTCOME_BUSY,
+                                                 WIRE_OUTCOME_NOT_LEADER};
+    (void)state;
+    for (uint64_t seed = 0; seed < 150; seed++) {
+        struct bench *bench = bench_new(seed, 4);
+        (void)begin(bench);
+        const uint64_t slow_from_us = bench->now.us + SECOND - SECOND / 20;
+        assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, "k", SECOND), STATUS_OK);
+        while (bench->now.us < slow_from_us) {
+            let_pass_with(bench, 1000, outcomes[seed % 3]);
+        }
+        let_pass_with(bench, SECOND, 0);
+        bench_assert_completed(bench, 1, seed % 3 == 0 ? CLIENT_NO_SPACE : CLIENT_UNAVAILABLE);
+        bench_destroy(&bench);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -666,6 +686,7 @@ int main(void)
         TEST(it_starts_again_when_all_other_sendings_were_refused),
         TEST(a_resend_that_meets_an_ended_session_is_in_doubt),
         TEST(a_cluster_that_knows_no_session_is_not_asked_without_pause),
+        TEST(a_write_that_is_always_refused_is_not_in_doubt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
