@@ -6,7 +6,7 @@ SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
-.PHONY: deb first-week
+.PHONY: deb first-week calls
 .PHONY: elastic redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
 
 all: deps ## build everything into build/bin
@@ -60,11 +60,15 @@ format: ## format all code in place
 bank: all ## BANK_SECONDS=600 of transfers while keys move and nodes die; then while nodes and partitions change
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=$(BANK_SECONDS) bash tests/system/bank.sh
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=30 bash tests/system/elastic_bank.sh
+	@for bank in procedure service; do KV_BIN=$(abspath $(BUILD))/bin KV_BANK_SECONDS=120 bash tests/system/$${bank}_bank.sh || exit 1; done
 
 bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with the released version and a bare program
 	@bash tests/compat/build_released.sh $(BUILD)/released
 	@bench/run.sh $(BUILD)/bin
 	@bench/cross.sh $(BUILD)/bin
+
+calls: all ## procedures in each mode: batches alone, and on 3 nodes
+	@bench/calls.sh $(BUILD)/bin
 
 elastic: all ## throughput while partitions come and go, a node is replaced and the planner works
 	@bench/elastic.sh $(BUILD)/bin

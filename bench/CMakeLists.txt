@@ -96,3 +96,6 @@ if(KV_TESTS AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL
   add_test(NAME system.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/budget_calls.sh ${PROJECT_BINARY_DIR}/bin --check)
   set_tests_properties(system.budget PROPERTIES LABELS system TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()
+
+kv_program(kvcalls calls.c calls_store.c calls_work.c LIBS kv_calls_host kv_client)
+kv_procedures(work calls_work.c)

@@ -134,6 +134,43 @@ multicast_status multicast_server_run(multicast_server *server, char *error);
 
 void multicast_server_close(multicast_server *server);
 
+/* ---- Services on threads (docs/procedures.md; example: docs/examples/bank.c) ----
+ *
+ * Messages run side by side, and use what they share under these mutexes and no others. Every replica of a group grants them in the same
+ * order, which need not be that of the timestamps; a race makes replicas differ. Reads run while no message does. */
+
+typedef struct multicast_call multicast_call;
+/* Zero-initialise them, and leave them where they are while they are held or waited for. */
+typedef struct {
+    void *inside;
+} multicast_mutex;
+typedef struct {
+    void *inside;
+} multicast_condition;
+
+/* Execute a message. What it still holds when it returns is unlocked. */
+typedef void (*multicast_run)(void *state, multicast_call *call, const multicast_message *message);
+
+/* As multicast_server_open, with `run` in the place of the services' `deliver`: on all nodes, for the life of their logs. */
+multicast_status multicast_server_open_threaded(const multicast_server_settings *settings,
+                                                multicast_run run, multicast_server **ret,
+                                                char *error);
+
+/* Take a mutex, also once more; or share it with other readers. False, without it: the call would wait in a circle, or for itself as a
+ * reader, or 256 calls wait already, or the server is closed. */
+bool multicast_lock(multicast_call *call, multicast_mutex *mutex);
+bool multicast_share(multicast_call *call, multicast_mutex *mutex);
+void multicast_unlock(multicast_call *call, multicast_mutex *mutex);
+/* Let go of the mutex until the condition is signalled. False, without the mutex: as above. */
+bool multicast_await(multicast_call *call, multicast_condition *condition, multicast_mutex *mutex);
+/* Wake the call that has waited longest; or all. */
+void multicast_signal(multicast_call *call, multicast_condition *condition);
+void multicast_broadcast(multicast_call *call, multicast_condition *condition);
+/* The answer, which is copied; without one it is empty. */
+void multicast_call_answer(multicast_call *call, multicast_bytes answer);
+/* Seeded by the message's timestamp; not for secrets. */
+uint64_t multicast_random(multicast_call *call);
+
 /* ---- Client ---- */
 
 typedef struct multicast_client multicast_client;

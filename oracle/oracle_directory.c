@@ -33,9 +33,13 @@ enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret)
     const struct wire_directory *directory = &machine->directory;
     const struct wire_passage passage = wire_command_passage(&machine->command);
     (void)ret;
+    if (machine->command.op == WIRE_OP_TAGS) {
+        return WIRE_VERDICT_OK; /* its vote says the rest */
+    }
     for (const struct oracle_pinned *pinned = machine->pins.by_key; pinned != NULL;
          pinned = pinned->hh.next) {
-        if (wire_bucket_of(kv_slice_of(pinned->key, pinned->size)) == passage.bucket) {
+        if (wire_bucket_in(&directory->homes, kv_slice_of(pinned->key, pinned->size)) ==
+            passage.bucket) {
             return WIRE_VERDICT_PINNED;
         }
     }
@@ -56,6 +60,9 @@ enum wire_verdict oracle_passage_vote(const struct oracle_machine *machine)
 
 void oracle_birth_payload(const struct oracle_machine *machine, struct kv_buffer *ret)
 {
+    if (machine->directory.homes.tags) {
+        wire_pack_nil(ret);
+    }
     for (const struct oracle_lease *lease = machine->leases.by_token; lease != NULL;
          lease = lease->hh.next) {
         if (lease->held && !lease->locks) {
@@ -95,6 +102,6 @@ uint64_t oracle_directory_digest(const struct oracle_machine *machine)
         return 0;
     }
     const uint64_t parts[] = {directory->wanted.version, directory->moves, directory->partitions,
-                              oracle_hash(&directory->homes, sizeof directory->homes)};
+                              oracle_hash(directory->homes.of, sizeof directory->homes.of)};
     return oracle_hash(parts, sizeof parts);
 }

@@ -134,7 +134,8 @@ static void look_up(const struct oracle_machine *machine, struct oracle_planned 
     const bool placed = store_get(machine->places.placed, key, &row);
     planned->owner = (uint8_t)(placed ? oracle_owner_in(&row) : oracle_home_of(machine, key)).value;
     planned->fixed = placed ? (row.value.data[0] & ORACLE_PLACED_OWN) == 0
-                            : store_count(machine->places.placed) >= PLACED_MAX;
+                            : store_count(machine->places.placed) >= PLACED_MAX ||
+                                  (machine->directory.homes.tags && wire_has_tag(key));
 }
 
 void oracle_drive_hear(void *state, kv_slice hint)

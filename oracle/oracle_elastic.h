@@ -44,4 +44,13 @@ void oracle_drive_clear(struct oracle_drive *drive);
 /* The MOVE that is open is the oracle's own, and has this answer. */
 void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer *answer);
 
+/* oracle_tags.c: the vote on TAGS; and tags count from now on. */
+enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine);
+void oracle_tags_begin(struct oracle_machine *machine);
+/* Whether the command would part key i from its tag. */
+bool oracle_tags_forbid(const struct oracle_machine *machine, const struct wire_command *command,
+                        uint32_t i);
+/* Of an EXEC, whose client may know nothing of tags: a policy gives way, and a key is created at its true home. */
+void oracle_tags_amend(const struct oracle_machine *machine, struct wire_command *command);
+
 #endif

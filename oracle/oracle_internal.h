@@ -156,7 +156,8 @@ static inline bool oracle_is_elastic(const struct oracle_machine *machine)
 
 static inline kv_group_id oracle_home_of(const struct oracle_machine *machine, kv_slice key)
 {
-    return (kv_group_id){machine->directory.homes.of[wire_bucket_of(key)]};
+    return (kv_group_id){
+        machine->directory.homes.of[wire_bucket_in(&machine->directory.homes, key)]};
 }
 
 /* The partition in the entry of a placed key. */

@@ -91,6 +91,10 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     if (registers != kv_session_is_none(context->id.session)) {
         return false; /* only a registration comes without a session */
     }
+    if (command->op == WIRE_OP_TAGS) {
+        placement_tags(context, ret);
+        return true;
+    }
     if (wire_op_is_passage(command->op)) {
         placement_passage(command, context, machine->bucket_variable, ret);
     } else if (command->op == WIRE_OP_DIRECTORY) {
@@ -141,6 +145,13 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
     struct oracle_machine *machine = state;
     if (machine->command.op == WIRE_OP_MARK) {
         ret->verdict = count > 0 ? votes[0].verdict : WIRE_VERDICT_OK; /* a NO is its own */
+        return MACHINE_DONE;
+    }
+    if (machine->command.op == WIRE_OP_TAGS) {
+        ret->verdict = placement_tags_verdict(votes, count);
+        if (ret->verdict == WIRE_VERDICT_OK) {
+            oracle_tags_begin(machine);
+        }
         return MACHINE_DONE;
     }
     if (wire_op_is_passage(machine->command.op)) {

@@ -118,6 +118,7 @@ static void exec_address(struct oracle_machine *machine, struct oracle_exec *exe
     const enum status status = wire_command_decode(kv_buffer_slice(&exec->asked), command);
     KV_ASSERT(status == STATUS_OK); /* it was opened before */
     command->exec = false;
+    oracle_tags_amend(machine, command);
     const bool addressed = command->owner_count > 0; /* under a token: its owners stay */
     command->owner_count = command->key_count;
     for (uint32_t i = 0; i < command->key_count && !addressed; i++) {

@@ -35,12 +35,19 @@ enum wire_verdict oracle_vote(struct oracle_machine *machine)
             kv_group_set_up_to(machine->directory.partitions).bits) {
         return WIRE_VERDICT_STALE; /* B9 */
     }
+    if (command->op == WIRE_OP_TAGS) {
+        return oracle_tags_vote(machine);
+    }
     if (has_lease(command->op)) {
         return oracle_lease_vote(machine);
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
         if (!concerns(machine, i)) {
             continue;
+        }
+        if (oracle_tags_forbid(machine, command, i)) {
+            return per_key ? WIRE_VERDICT_UNSUPPORTED
+                           : WIRE_VERDICT_PINNED; /* until it comes as an EXEC */
         }
         if (command->op == WIRE_OP_CREATE && oracle_is_placed(machine, command->keys[i])) {
             placement_vote_item(&machine->own, i, WIRE_VERDICT_EXISTS); /* home says the same */

@@ -379,7 +379,7 @@ void client_ask_map(struct client *client, uint64_t age_us)
 
 kv_group_id client_home_of(const struct client *client, kv_slice key)
 {
-    return (kv_group_id){client->homes.of[wire_bucket_of(key)]};
+    return (kv_group_id){client->homes.of[wire_bucket_in(&client->homes, key)]};
 }
 
 kv_group_id client_partition_of(const struct client *client, kv_slice key)

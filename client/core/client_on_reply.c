@@ -202,6 +202,7 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
         return answer->row_count == 0 &&
                answer->place_count == client_decode(client, client_body_of(operation))->key_count;
     case WIRE_OP_USERS:
+    case WIRE_OP_CALL:
         return answer->row_count == 1;
     case WIRE_OP_HISTORY:
         return answer->place_count == answer->row_count;
@@ -222,6 +223,8 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     case WIRE_OP_USER:
     case WIRE_OP_MARK:
     case WIRE_OP_DIRECTORY:
+    case WIRE_OP_TAGS:
+    case WIRE_OP_SETTLE:
     case WIRE_OP_UNLOCK:
     case WIRE_OP_KEEPALIVE:
     case WIRE_OP_SESSION_BEGIN:
@@ -235,6 +238,7 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     case WIRE_OP_HANDOVER:
     case WIRE_OP_COPY:
     case WIRE_OP_BIRTH:
+    case WIRE_OP_CLOSE:
     case WIRE_OP_SESSION_END:
         break;
     }
@@ -302,6 +306,13 @@ static void client_on_verdict(struct client *client, struct client_operation *op
     client_release(client, operation);
 }
 
+static const char *client_why_unsupported(enum wire_op op)
+{
+    return op == WIRE_OP_MOVE || op == WIRE_OP_CREATE
+               ? "a key with a tag stays at the home of its tag"
+               : "the cluster does not know the operation";
+}
+
 static void client_on_answered(struct client *client, struct client_operation *operation,
                                struct client_leg *leg, const struct client_response *response)
 {
@@ -329,6 +340,9 @@ static void client_on_answered(struct client *client, struct client_operation *o
     case WIRE_VERDICT_TOO_LARGE:
     case WIRE_VERDICT_LOCKED:
     case WIRE_VERDICT_SESSION_ENDED:
+    case WIRE_VERDICT_DECLINED:
+    case WIRE_VERDICT_TIMED_OUT:
+    case WIRE_VERDICT_FAILED:
         client_on_verdict(client, operation, response->reply);
         return;
     case WIRE_VERDICT_LOCK_LOST:
@@ -351,8 +365,12 @@ static void client_on_answered(struct client *client, struct client_operation *o
         client_on_session_unknown(client, operation, leg, response);
         return;
     case WIRE_VERDICT_UNSUPPORTED:
+        if (operation->op == WIRE_OP_CALL) {
+            client_on_verdict(client, operation, response->reply); /* no such procedure */
+            return;
+        }
         client_resolve_all(operation);
-        client_fail(client, operation, CLIENT_REFUSED, "the cluster does not know the operation");
+        client_fail(client, operation, CLIENT_REFUSED, client_why_unsupported(operation->op));
         return;
     }
 }

@@ -98,6 +98,10 @@ static void client_apply_policy(const struct client *client,
         client_is_one_owner(client, command->key_count)) {
         return;
     }
+    if (operation->policy == WIRE_POLICY_MOVE && client->homes.tags &&
+        wire_command_has_tags(command)) {
+        return; /* they stay with their tag */
+    }
     command->policy = operation->policy;
     command->target = operation->target.value != 0 ? operation->target
                                                    : client_majority(client, command->key_count);
@@ -216,6 +220,8 @@ void client_route(struct client *client, struct client_operation *operation,
                 return;
             }
         }
+    } else if (wire_op_is_of_calls(operation->op)) {
+        client_route_alone(operation, client_home_of(client, command->keys[0]));
     } else {
         client_route_alone(operation, KV_GROUP_ORACLE); /* it asks what only the oracle knows */
     }

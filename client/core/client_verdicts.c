@@ -23,6 +23,9 @@ bool client_verdict_is_final(enum wire_verdict verdict)
     case WIRE_VERDICT_LOCKED:
     case WIRE_VERDICT_LOCK_LOST:
     case WIRE_VERDICT_SESSION_ENDED:
+    case WIRE_VERDICT_DECLINED:
+    case WIRE_VERDICT_TIMED_OUT:
+    case WIRE_VERDICT_FAILED:
         return true;
     case WIRE_VERDICT_STALE:
     case WIRE_VERDICT_PINNED:

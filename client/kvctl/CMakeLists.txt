@@ -12,6 +12,16 @@ kv_library(kvctl_commands
 target_link_libraries(kvctl_commands PUBLIC kv_survey)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
+# `kvctl procedures new` writes this header.
+set(procedure_header ${PROJECT_SOURCE_DIR}/partition/calls/kv_procedure.h)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${procedure_header})
+file(READ ${procedure_header} header_bytes HEX)
+string(REGEX REPLACE ".." "0x\\0," header_bytes "${header_bytes}")
+file(GENERATE OUTPUT kv_procedure.inc CONTENT "${header_bytes}\n")
+target_sources(kvctl_commands PRIVATE health_calls.c procedures.c procedures_new.c procedures_tags.c)
+set_source_files_properties(procedures_new.c PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR})
+target_link_libraries(kvctl_commands PUBLIC kv_turns PkgConfig::XXHASH)
+
 kv_program(kvctl main.c LIBS kvctl_commands kv_survey kv_client)
 install(TARGETS kvctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 

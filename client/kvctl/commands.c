@@ -377,6 +377,49 @@ static const struct kvctl_command commands[] = {
      "print what it has moved, and how many commands cross",
      "\n"
      "  kvctl rebalance status\n"},
+    {"call", "TAG PROCEDURE [ARGUMENT]", 2, 3,
+     CLIENT | KVCTL_BIT(ENCODING) | KVCTL_BIT(LITERAL) | KVCTL_BIT(RAW) | KVCTL_BIT(KEYS) |
+         KVCTL_BIT(LOOKS) | KVCTL_BIT(WAIT),
+     KV_OP_CALL, kvctl_run_data, "run a procedure on the keys of a tag",
+     "Prints its answer. Exit code 4: it has refused, or has waited in vain.\n"
+     "\n"
+     "  kvctl call '{bank}' transfer 'ann bob 5'\n"
+     "  kvctl call '{jobs}' take --wait 30s\n"},
+    {"procedures new", "NAME", 1, 1, 0, 0, kvctl_run_procedures_new,
+     "write NAME.c with a first procedure",
+     "Prints the commands that build and try it.\n"
+     "\n"
+     "  kvctl procedures new bank\n"},
+    {"procedures use", "NAME", 1, 1, CLIENT | KVCTL_BIT(YES), KVCTL_ELASTIC_PROCEDURES_USE,
+     kvctl_run_elastic, "run the procedures of NAME.so from now on",
+     "Every node has the file in its --procedures. The first use lets tags count.\n"
+     "\n"
+     "  kvctl procedures use bank\n"},
+    {"procedures drop", "NAME", 1, 1, CLIENT, KVCTL_ELASTIC_PROCEDURES_DROP, kvctl_run_elastic,
+     "run them no more",
+     "Calls that wait for one of them end when they are woken.\n"
+     "\n"
+     "  kvctl procedures drop bank\n"},
+    {"procedures list", "", 0, 0, CLIENT, KVCTL_ELASTIC_PROCEDURES_LIST, kvctl_run_elastic,
+     "print files in use, and modes of tags",
+     "With the hash of each file, and its procedures.\n"
+     "\n"
+     "  kvctl procedures list\n"},
+    {"procedures tags", "", 0, 0, CLIENT | KVCTL_BIT(YES), KVCTL_ELASTIC_PROCEDURES_TAGS,
+     kvctl_run_elastic, "keep keys with the same {tag} together",
+     "For good. Names the keys that have to move first; --yes moves them.\n"
+     "\n"
+     "  kvctl procedures tags --yes\n"},
+    {"procedures mode", "TAG MODE", 2, 2, CLIENT, KVCTL_ELASTIC_PROCEDURES_MODE, kvctl_run_elastic,
+     "choose how the calls of a tag run",
+     "MODE: auto, order, declared, turns, or verify: a majority computes alike.\n"
+     "\n"
+     "  kvctl procedures mode '{bank}' verify\n"},
+    {"procedures skip", "TAG", 1, 1, CLIENT, KVCTL_ELASTIC_PROCEDURES_SKIP, kvctl_run_elastic,
+     "fail a batch that has crashed every member",
+     "Drop or replace its file first.\n"
+     "\n"
+     "  kvctl procedures skip '{bank}'\n"},
     {"leader transfer", "GROUP", 1, 1, CLIENT | KVCTL_BIT(TO), 0, kvctl_run_leader_transfer,
      "hand the lead of a group to another node",
      "GROUP is the number of a partition, or 0 or oracle. Waits until another node leads.\n"

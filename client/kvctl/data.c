@@ -43,6 +43,9 @@ static void print_text(const struct kvctl_request *request, kv_status status,
     const kv_op_code code = request->op.code;
     if (code == KV_OP_INCR) {
         printf("%lld\n", (long long)kv_result_number(result));
+    } else if (code == KV_OP_CALL) {
+        kvctl_print_bytes(request->options, kv_result_value(result, 0));
+        fputs(kvctl_given(request->options, KVCTL_BIT(RAW)) ? "" : "\n", stdout);
     } else if (kvctl_is_write(code)) {
         if (status == KV_OK && !kvctl_given(request->options, KVCTL_BIT(QUIET))) {
             printf("OK\n");

@@ -19,7 +19,15 @@
     X(NODE_LIST, node_list)                                                                        \
     X(ADD_NODE, cluster_add_node)                                                                  \
     X(EXPORT, cluster_export)                                                                      \
-    X(PARTITION_ADD, partition_add) X(PARTITION_RETIRE, partition_retire) X(REBALANCE, rebalance)
+    X(PARTITION_ADD, partition_add)                                                                \
+    X(PARTITION_RETIRE, partition_retire)                                                          \
+    X(PROCEDURES_TAGS, procedures_tags)                                                            \
+    X(PROCEDURES_USE, procedures_use)                                                              \
+    X(PROCEDURES_DROP, procedures_drop)                                                            \
+    X(PROCEDURES_LIST, procedures_list)                                                            \
+    X(PROCEDURES_MODE, procedures_mode)                                                            \
+    X(PROCEDURES_SKIP, procedures_skip)                                                            \
+    X(REBALANCE, rebalance)
 
 /* The `detail` of a command. */
 enum kvctl_elastic_act {
@@ -82,5 +90,13 @@ enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,
 
 /* "serving", "draining" or "resting". */
 const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group);
+
+/* procedures.c: the name of a file in use that a node, which has answered, does not have. NULL: none. */
+const char *kvctl_procedures_lacked(const struct kvctl_elastic *elastic, kv_node_id node);
+/* procedures_tags.c: have tags count, unless they do. */
+enum kvctl_exit kvctl_tags_ensure(struct kvctl_elastic *elastic);
+/* procedures_new.c */
+enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
+                                         const struct kvctl_options *options);
 
 #endif

@@ -131,15 +131,16 @@ static enum kvctl_exit watch_members(struct kvctl_elastic *elastic, kv_node_id l
     enum kvctl_exit code = KVCTL_EXIT_OK;
     while (code == KVCTL_EXIT_OK) {
         kv_node_id awaited;
-        char why[64] = "";
+        char why[96] = "";
         const uint32_t done = groups_done(&elastic->directory, &awaited);
         if (leaving.value == 0 ? done == wanted->group_count
                                : wanted->nodes[leaving.value].state == WIRE_NODE_OUT) {
             break;
         }
         if (awaited.value != 0) {
-            (void)snprintf(why, sizeof why, "; node %u learns, or is not started",
-                           (unsigned)awaited.value);
+            (void)snprintf(why, sizeof why, "; node %u learns, or is not started%s",
+                           (unsigned)awaited.value,
+                           wanted->procedures.module_count > 0 ? ", or lacks procedures" : "");
         }
         code = kvctl_elastic_wait(elastic, "%u of %u groups have their members%s", done,
                                   wanted->group_count, why);
@@ -377,13 +378,16 @@ static void list_node(const struct kvctl_elastic *elastic, kv_node_id node,
     }
     kvctl_table_add(table, "%u", (unsigned)node.value);
     kvctl_table_add(table, "%s", entry->endpoint);
-    kvctl_table_add(table, "%s%s", states[entry->state],
-                    up || entry->state == WIRE_NODE_OUT ? "" : ",silent");
+    const char *lacked = kvctl_procedures_lacked(elastic, node);
+    kvctl_table_add(table, "%s%s%s%s", states[entry->state],
+                    up || entry->state == WIRE_NODE_OUT ? "" : ",silent",
+                    lacked == NULL ? "" : ",lacks-procedures:", lacked == NULL ? "" : lacked);
     kvctl_table_add(table, "%d", members);
     kvctl_table_add(table, "%d", leads);
-    json_array_append_new(list, json_pack("{si ss ss sb si si}", "node", node.value, "endpoint",
+    json_array_append_new(list, json_pack("{si ss ss sb si si ss*}", "node", node.value, "endpoint",
                                           entry->endpoint, "state", states[entry->state],
-                                          "reachable", up, "members", members, "leads", leads));
+                                          "reachable", up, "members", members, "leads", leads,
+                                          "lacks_procedures", lacked));
 }
 
 enum kvctl_exit kvctl_node_list(struct kvctl_elastic *elastic)

@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/elastic.h"
-#include "partition/command/command.h"
+#include "partition/command/call.h"
 
 /* When nothing has moved for so long, locks are looked for: longer than a round of a leader over the buckets that stay. */
 #define STILL_US 2000000
@@ -64,7 +64,7 @@ static uint64_t held_by_locks(struct kvctl_elastic *elastic)
     uint64_t held = 0;
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         const kv_bytes key = kv_result_key(result, i);
-        const uint32_t b = wire_bucket_of(kv_slice_of(key.data, key.size));
+        const uint32_t b = wire_bucket_in(&directory->homes, kv_slice_of(key.data, key.size));
         kv_result *where = ask(elastic, &(kv_op){.code = KV_OP_WHERE, .key = key});
         const uint32_t owner = kv_result_place(where, 0).partition;
         kv_result_free(where);

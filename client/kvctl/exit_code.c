@@ -20,6 +20,7 @@ enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write)
     case KV_OK:
         return KVCTL_EXIT_OK;
     case KV_NOT_FOUND:
+    case KV_UNSUPPORTED:
         return KVCTL_EXIT_NOT_FOUND;
     case KV_EXISTS:
     case KV_MISMATCH:
@@ -27,6 +28,8 @@ enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write)
     case KV_LOCKED:
     case KV_LOCK_LOST:
     case KV_SESSION_ENDED:
+    case KV_DECLINED:
+    case KV_TIMED_OUT:
         return KVCTL_EXIT_CONDITION;
     case KV_OVERFLOW:
     case KV_TOO_LARGE:
@@ -45,6 +48,7 @@ enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write)
     case KV_REFUSED:
         return KVCTL_EXIT_AUTH;
     case KV_CROSS_PARTITION:
+    case KV_FAILED:
     case KV_CLOSED:
         return KVCTL_EXIT_FAILURE;
     }
@@ -68,6 +72,7 @@ bool kvctl_is_write(kv_op_code code)
     case KV_OP_KEEPALIVE:
         return false;
     case KV_OP_TXN:
+    case KV_OP_CALL:
     case KV_OP_CREATE:
     case KV_OP_MOVE:
     case KV_OP_PUT:
@@ -110,6 +115,13 @@ const char *kvctl_hint(kv_status status)
         return "another client may hold the key by now: take the lock again";
     case KV_SESSION_ENDED:
         return "'kvctl session list' says which there are";
+    case KV_UNSUPPORTED:
+        return "'kvctl procedures list' says which there are";
+    case KV_TIMED_OUT:
+        return "--wait says for how long";
+    case KV_FAILED:
+        return "see the logs of the nodes";
+    case KV_DECLINED:
     case KV_OK:
     case KV_NOT_FOUND:
     case KV_EXISTS:

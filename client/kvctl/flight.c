@@ -80,7 +80,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
             return;
         }
     }
-    if (status == KV_TOO_LARGE || status == KV_REFUSED) {
+    if (status == KV_TOO_LARGE || status == KV_REFUSED ||
+        (status == KV_INVALID && flight->code == KV_OP_CALL)) {
         json_object_set_new(
             json, "text",
             kvctl_text_json("%s: %s", kv_status_text(status), kv_client_error(flight->client)));

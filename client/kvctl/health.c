@@ -230,6 +230,7 @@ void kvctl_health_of(const kv_cluster_status *status, const struct node_config *
     judge_nodes(status, health);
     judge_disks(status, health);
     kvctl_health_judge_keys(status, health);
+    kvctl_health_judge_calls(status, health);
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         judge_links_to(status, i, health);
     }
@@ -360,6 +361,7 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct kvctl_he
         if (monitor[0] != '\0') {
             json_object_set_new(node, "monitor", json_string(monitor));
         }
+        kvctl_health_calls_json(status, i, node);
         json_array_append_new(nodes, node);
     }
     for (uint32_t group = 0; group < health->group_count; group++) {

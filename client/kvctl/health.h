@@ -52,4 +52,8 @@ void kvctl_health_print(const kv_cluster_status *status, const struct kvctl_heal
 /* Voters of a group in a cluster that has changed, as the node with the newest directory says; 0: the cluster file still tells. */
 uint32_t kvctl_health_voters(const kv_cluster_status *status, uint32_t group);
 
+/* health_calls.c */
+void kvctl_health_judge_calls(const kv_cluster_status *status, struct kvctl_health *health);
+void kvctl_health_calls_json(const kv_cluster_status *status, uint32_t i, json_t *node);
+
 #endif

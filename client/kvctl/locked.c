@@ -72,6 +72,7 @@ static bool is_write_on_keys(const kv_op *op)
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
+    case KV_OP_CALL:
     case KV_OP_CLIENT_END:
         return false;
     }

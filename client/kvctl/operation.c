@@ -6,6 +6,8 @@
 
 #include "multicast/base/limits.h"
 
+#include "partition/command/call.h"
+
 /* Fields that any request may have. */
 #define COMMON_FIELDS "id op stale timeout_ms ttl_ms session"
 
@@ -26,6 +28,7 @@
     X(MOVE, "move", "key keys to")                                                                 \
     X(WHERE, "where", "key keys")                                                                  \
     X(PARTITIONS, "partitions", "")                                                                \
+    X(CALL, "call", "tag procedure argument keys wait_ms")                                         \
     X(HISTORY, "history", "limit")
 
 const char *kvctl_op_name(kv_op_code code)
@@ -281,6 +284,17 @@ static bool policy_parse(struct kvctl_operation *operation)
     return partition_parse(operation, "on");
 }
 
+static bool call_parse(struct kvctl_operation *operation)
+{
+    kv_op *op = &operation->op;
+    return field_parse(operation, "tag", &op->key) &&
+           field_parse(operation, "procedure", &op->expect) &&
+           (json_object_get(operation->request, "argument") == NULL ||
+            field_parse(operation, "argument", &op->value)) &&
+           (json_object_get(operation->request, "keys") == NULL || keys_parse(operation)) &&
+           integer_parse(operation, "wait_ms", 0, WIRE_CALL_WAIT_MS_MAX, &op->number);
+}
+
 static bool fields_parse(struct kvctl_operation *operation)
 {
     kv_op *op = &operation->op;
@@ -310,6 +324,8 @@ static bool fields_parse(struct kvctl_operation *operation)
         return pairs_parse(operation) && policy_parse(operation);
     case KV_OP_SCAN:
         return scan_parse(operation);
+    case KV_OP_CALL:
+        return call_parse(operation);
     case KV_OP_TXN:
         return operation_txn(operation) && policy_parse(operation);
     case KV_OP_CREATE:

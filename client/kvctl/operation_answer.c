@@ -134,6 +134,7 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
     switch (code) {
     case KV_OP_GET:
     case KV_OP_TTL:
+    case KV_OP_CALL:
         return kv_result_count(result) > 0 && kv_result_present(result, 0)
                    ? kvctl_bytes_json(encoding, kv_result_value(result, 0))
                    : json_null();
@@ -182,6 +183,9 @@ static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_r
     }
     if ((code == KV_OP_SCAN || code == KV_OP_HISTORY) && status == KV_OK) {
         json_object_set_new(json, "more", json_boolean(kv_result_more(result)));
+    }
+    if (status == KV_DECLINED) {
+        json_object_set_new(json, "why", kvctl_bytes_json(encoding, kv_result_value(result, 0)));
     }
     if (code == KV_OP_TXN && status == KV_OK) {
         json_object_set_new(json, "guards_held", json_boolean(kv_result_number(result) != 0));

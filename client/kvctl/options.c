@@ -173,6 +173,8 @@ static const char **text_of(struct kvctl_options *options, enum kvctl_option opt
            : option == KVCTL_OPTION_ROLE     ? &options->role
            : option == KVCTL_OPTION_CLUSTER  ? &options->cluster
            : option == KVCTL_OPTION_PREFIX   ? &options->prefix
+           : option == KVCTL_OPTION_KEYS     ? &options->keys
+           : option == KVCTL_OPTION_LOOKS    ? &options->looks
            : option == KVCTL_OPTION_AFTER    ? &options->after
            : option == KVCTL_OPTION_SINCE    ? &options->since
            : option == KVCTL_OPTION_FROM     ? &options->from
@@ -233,6 +235,7 @@ static bool set_option(struct kvctl_options *options, enum kvctl_option option, 
            : option == KVCTL_OPTION_TIMEOUT  ? kvctl_time_parse(value, &options->timeout_ms)
            : option == KVCTL_OPTION_SLOW     ? kvctl_time_parse(value, &options->slow_ms)
            : option == KVCTL_OPTION_EVERY    ? kvctl_time_parse(value, &options->every_ms)
+           : option == KVCTL_OPTION_WAIT     ? kvctl_time_parse(value, &options->wait_ms)
            : option == KVCTL_OPTION_INTERVAL ? kvctl_time_parse(value, &options->interval_ms)
                                              : true; /* a switch: its bit says all */
 }
@@ -245,6 +248,8 @@ static bool is_negative_number(const char *text)
 
 /* Scripts may have these from before there were other options that begin so. */
 static const struct option abbreviations[] = {
+    {"w", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_WATCH},
+    {"wa", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_WATCH},
     {"st", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_STALE},
     {"se", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_SESSION},
     {"k", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_KVD},

@@ -55,6 +55,9 @@
     X(NO_WAIT, "no-wait", 0, NULL, "end with exit code 4 instead of waiting for a lock")           \
     X(TOKEN, "token", 0, "TOKEN",                                                                  \
       "run under this lock; default: $KV_LOCK_TOKEN, as 'kvctl lock' sets it")                     \
+    X(KEYS, "keys", 0, "NAME,...", "the rows that a call may change")                              \
+    X(LOOKS, "looks", 0, "NAME,...", "the rows that it only looks at")                             \
+    X(WAIT, "wait", 0, "TIME", "how long a call may wait for a signal; default: not at all")       \
     X(ROLE, "role", 0, "ROLE", "reader, writer or admin")                                          \
     X(PASSWORD, "password", 0, NULL,                                                               \
       "give the user a password; it is read from the terminal or stdin")                           \
@@ -120,6 +123,8 @@ struct kvctl_options {
     const char *endpoints, *cluster, *prefix, *from, *directory, *name, *kvd; /* NULL: not given */
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
     const char *after;                                                        /* NULL: not given */
+    const char *keys, *looks;
+    uint64_t wait_ms;
     const char *identity, *role;
     const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */
     uint32_t prefix_count, days;

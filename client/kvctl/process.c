@@ -251,6 +251,9 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
     snprintf(config, sizeof(config), "%s/" KVCTL_FILE_NAME, local->directory);
     snprintf(data, sizeof(data), "%s", kvctl_node_path(local, node, "data"));
     snprintf(number, sizeof(number), "%u", node);
+    char procedures[PATH_MAX];
+    snprintf(procedures, sizeof(procedures), "%s/procedures", local->directory);
+    (void)setenv("KVD_PROCEDURES", procedures, 0); /* no option: an older kvd would refuse it */
     char *words[] = {kvd, "--config", config, "--node", number, "--dir", data, NULL};
     return kvctl_process_start_with(local, node, words, ret_log, error, error_size);
 }

@@ -219,6 +219,38 @@ static enum kvctl_exit build_one(struct kvctl_request *request, struct kvctl_arg
     return code;
 }
 
+/* "ann,bob", as it is. */
+static bool add_names(struct kvctl_request *request, const char *names)
+{
+    for (; names != NULL && *names != '\0'; names += *names == ',') {
+        const size_t size = strcspn(names, ",");
+        if (request->op.count == KV_COMMAND_KEYS_MAX) {
+            return false;
+        }
+        request->keys[request->op.count++] = kv_bytes_of(names, size);
+        names += size;
+    }
+    return true;
+}
+
+static enum kvctl_exit build_call(struct kvctl_request *request, struct kvctl_arguments arguments)
+{
+    const struct kvctl_options *options = request->options;
+    kv_op *op = &request->op;
+    op->key = kv_bytes_of(arguments.words[0], strlen(arguments.words[0]));
+    op->expect = kv_bytes_of(arguments.words[1], strlen(arguments.words[1]));
+    op->number = (int64_t)options->wait_ms;
+    op->keys = request->keys;
+    const bool fit = add_names(request, options->keys);
+    const uint32_t changed = op->count;
+    if (!fit || !add_names(request, options->looks)) {
+        return kvctl_fail(options, KVCTL_EXIT_LIMIT, "call: at most %d rows can be named",
+                          KV_COMMAND_KEYS_MAX);
+    }
+    op->limit = op->count - changed;
+    return arguments.count > 2 ? value_of(request, arguments.words[2], &op->value) : KVCTL_EXIT_OK;
+}
+
 /* --policy, --on, --least-loaded and --to. */
 static enum kvctl_exit build_place(struct kvctl_request *request)
 {
@@ -280,6 +312,8 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
         return arguments.count > 1 ? build_many(request, arguments) : build_one(request, arguments);
     case KV_OP_SCAN:
         return build_scan(request, arguments);
+    case KV_OP_CALL:
+        return build_call(request, arguments);
     case KV_OP_TXN:
         return build_txn(request, arguments);
     case KV_OP_MARK:

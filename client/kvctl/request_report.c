@@ -72,8 +72,8 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
                            : client == NULL  ? ""
                                              : kv_client_error(client);
     const char *hint = kvctl_hint(status);
-    const bool definitive =
-        status > 0 && status != KV_TOO_LARGE; /* of which the client has the numbers */
+    const bool definitive = status > 0 && status != KV_DECLINED &&
+                            status != KV_TOO_LARGE; /* of which the client has the numbers */
     struct kv_buffer present = {0};
     if (definitive && result != NULL && kv_result_count(result) > 0 &&
         kv_result_present(result, 0)) {

@@ -50,6 +50,10 @@ extern "C" {
     X(LOCKED, 7, "a key is locked, and the command would not wait; not executed")                  \
     X(LOCK_LOST, 8, "the lock has ended, or does not hold the key; not executed")                  \
     X(SESSION_ENDED, 9, "there is no such session, or it has ended; not executed")                 \
+    X(DECLINED, 10, "the procedure has refused; nothing was changed")                              \
+    X(TIMED_OUT, 11, "the call has waited for as long as it might; nothing was changed")           \
+    X(FAILED, 12, "the batch of the call has no result; nothing was changed")                      \
+    X(UNSUPPORTED, 13, "there is no such procedure")                                               \
     X(INVALID, -1, "an argument is not valid")                                                     \
     X(UNAVAILABLE, -2, "no answer before the deadline; not executed")                              \
     X(IN_DOUBT, -3, "no answer before the deadline; may have been executed, or may yet be")        \
@@ -167,7 +171,10 @@ typedef enum kv_op_code {
     /* As GET, without token and no_wait. The result number is how many ms the key still lives; -1: it has no ttl; -2: as long as a session. */
     KV_OP_TTL,
     /* As SCAN, without values. The result number counts the keys of the whole store, and may include some that have just ended. */
-    KV_OP_KEYS
+    KV_OP_KEYS,
+    /* Run the procedure `expect` on the tag `key`, with the argument `value` (docs/procedures.md). It may wait for `number` ms, which are added
+ * to the client's timeout. `keys` may name its rows; the last `limit` of them it only looks at. Row 0: its answer, or why it is DECLINED. */
+    KV_OP_CALL
 } kv_op_code;
 
 /* What a transaction asks of a key first. Values are compared as unsigned bytes. An absent key holds only ABSENT and NE, but counts as 0
@@ -288,6 +295,8 @@ kv_status kv_delete(kv_client *client, kv_bytes key);
 kv_status kv_cas(kv_client *client, kv_bytes key, kv_bytes expect, kv_bytes value, kv_result **ret);
 kv_status kv_incr(kv_client *client, kv_bytes key, int64_t by, int64_t *ret_sum);
 kv_status kv_append(kv_client *client, kv_bytes key, kv_bytes value);
+kv_status kv_call(kv_client *client, const char *tag, const char *procedure, kv_bytes argument,
+                  kv_result **ret);
 kv_status kv_mget(kv_client *client, const kv_bytes *keys, uint32_t count, kv_result **ret);
 kv_status kv_mput(kv_client *client, const kv_bytes *keys, const kv_bytes *values, uint32_t count);
 kv_status kv_scan(kv_client *client, kv_bytes from, kv_bytes to, uint32_t limit, kv_result **ret);

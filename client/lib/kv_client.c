@@ -544,6 +544,7 @@ static void kv_free_client(kv_client *client)
     kv_keys_close(&client->keys);
     client_destroy(&client->core);
     kv_buffer_close(&client->piece);
+    kv_buffer_close(&client->names);
     kv_free(client);
 }
 

@@ -334,6 +334,37 @@ static kv_status kv_add_place(kv_client *client, const kv_op *op)
     return kv_add_each(client, op, op->code == KV_OP_CREATE);
 }
 
+static kv_status kv_add_call(kv_client *client, const kv_op *op)
+{
+    if (op->key.data == NULL || !wire_is_tag(kv_slice_of_bytes(op->key))) {
+        kv_set_error(client, "a tag is a word in braces, as in {bank}, of at most %d bytes",
+                     WIRE_TAG_BYTES_MAX);
+        return KV_INVALID;
+    }
+    if (op->number < 0 || op->number > WIRE_CALL_WAIT_MS_MAX) {
+        kv_set_error(client, "a call waits for at most %d ms", WIRE_CALL_WAIT_MS_MAX);
+        return KV_INVALID;
+    }
+    kv_status status =
+        kv_check_bytes(client, op->expect, "procedure's name", 1, WIRE_NAME_BYTES_MAX);
+    status = status == KV_OK ? kv_check_value(client, op->value) : status;
+    status = status == KV_OK ? kv_check_count(client, op->count) : status;
+    kv_buffer_clear(&client->names);
+    for (uint32_t i = 0; i < op->count && op->keys != NULL && status == KV_OK; i++) {
+        status =
+            kv_check_bytes(client, op->keys[i], "row's name", 0, KV_KEY_BYTES_MAX - op->key.size);
+        if (status == KV_OK) {
+            wire_call_add_name(&client->names, kv_slice_of_bytes(op->keys[i]),
+                               op->count - i <= op->limit);
+        }
+    }
+    const struct wire_call call = {kv_slice_of_bytes(op->expect), kv_slice_of_bytes(op->value),
+                                   kv_buffer_slice(&client->names)};
+    wire_command_begin_call(&client->command, kv_slice_of_bytes(op->key), call,
+                            (uint32_t)op->number);
+    return status;
+}
+
 static kv_status kv_read_fields(kv_client *client, const kv_op *op)
 {
     switch (op->code) {
@@ -355,6 +386,8 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
         client->command.number = op->code == KV_OP_KEYS ? WIRE_SCAN_KEYS : 0;
         client->command.limit = kv_limit_of(op);
         return kv_add_scan(client, op);
+    case KV_OP_CALL:
+        return kv_add_call(client, op);
     case KV_OP_TXN:
         return kv_add_txn(client, op);
     case KV_OP_CREATE:
@@ -482,6 +515,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
         [KV_OP_MPUT] = WIRE_OP_MPUT,
         [KV_OP_SCAN] = WIRE_OP_SCAN,
         [KV_OP_KEYS] = WIRE_OP_SCAN,
+        [KV_OP_CALL] = WIRE_OP_CALL,
         [KV_OP_TXN] = WIRE_OP_TXN,
         [KV_OP_CREATE] = WIRE_OP_CREATE,
         [KV_OP_MOVE] = WIRE_OP_MOVE,
@@ -497,7 +531,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
         [KV_OP_SESSIONS] = WIRE_OP_SESSIONS,
         [KV_OP_CLIENT_END] = WIRE_OP_SESSION_CLOSE,
     };
-    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code > KV_OP_KEYS) {
+    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code > KV_OP_CALL) {
         kv_set_error(client, "there is no operation %d", (int)op->code);
         return KV_INVALID;
     }

@@ -47,3 +47,26 @@ uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
 {
     return partitions - client_founded(client->core);
 }
+
+static kv_status execute_command(kv_client *client)
+{
+    client->prepared = true;
+    client->reordered = false;
+    return kv_execute(client, &(kv_op){0}, NULL);
+}
+
+kv_status kv_directory_tags(kv_client *client)
+{
+    wire_command_begin(&client->command, WIRE_OP_TAGS);
+    return execute_command(client);
+}
+
+kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
+{
+    struct wire_command *command = &client->command;
+    wire_command_begin(command, WIRE_OP_SETTLE);
+    command->keys[command->key_count++] = tag;
+    command->values[command->value_count++] = (kv_slice){0};
+    command->token = batch;
+    return execute_command(client);
+}

@@ -16,4 +16,9 @@ kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
 /* Partitions that have been added since the store began, of so many. */
 uint32_t kv_directory_added(const kv_client *client, uint32_t partitions);
 
+/* Have tags count. KV_EXISTS: a key is not at the home of its tag. KV_LOCKED: one is locked, or was in use. */
+kv_status kv_directory_tags(kv_client *client);
+/* Have the calls of a batch fail. Members may differ afterwards, unless all of them have set it aside. */
+kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch);
+
 #endif

@@ -39,7 +39,7 @@ struct kv_call {
     uint32_t *place_of;    /* where the caller's key i stands in the command; NULL: there, too */
     struct kv_call *next;  /* free list */
     struct kv_call *older; /* list of all, free or not */
-    bool flying, writes;
+    bool flying, writes, of_procedure;
     uint64_t frames_before; /* frames_finished when it was submitted */
 };
 
@@ -88,6 +88,8 @@ struct kv_client {
     struct wire_message message_in;
     struct wire_message message_out;
     struct wire_command command;
+    struct kv_buffer names; /* of that, if it is a CALL */
+
     bool reordered; /* the keys of `command` are not in the caller's order */
     uint32_t place_of[KV_COMMAND_KEYS_MAX];    /* then, where the caller's key i is */
     kv_place places[KV_COMMAND_KEYS_MAX];      /* of `result` */

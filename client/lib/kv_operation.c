@@ -35,6 +35,7 @@ void kv_call_free(kv_client *client, struct kv_call *call)
 /* What the answer is to be told by. */
 static void kv_call_remember(kv_client *client, struct kv_call *call, const kv_op *op)
 {
+    call->of_procedure = op->code == KV_OP_CALL;
     call->each = op->code == KV_OP_CREATE || op->code == KV_OP_DELETE || op->code == KV_OP_MOVE;
     if (client->reordered) {
         call->key_count = op->count; /* a single key is in order */
@@ -93,6 +94,7 @@ static void kv_submit_work(kv_client *client, void *context)
         return;
     }
     const kv_instant now = kv_now();
+    const uint64_t wait_ms = op->code == KV_OP_CALL ? (uint64_t)op->number : 0;
     struct kv_call *call = kv_call_new(client, submission->done, submission->context);
     kv_call_remember(client, call, op);
     const struct client_event event = {
@@ -101,7 +103,7 @@ static void kv_submit_work(kv_client *client, void *context)
         .submit = {.command = &client->command,
                    .deadline = op->deadline_us != 0
                                    ? (kv_instant){op->deadline_us}
-                                   : kv_instant_add(now, client->timeout_ms * 1000),
+                                   : kv_instant_add(now, (client->timeout_ms + wait_ms) * 1000),
                    .stale_ok = op->stale_ok,
                    .policy = (enum client_policy)op->policy,
                    .target = {kv_is_placement(op->code) ? (uint16_t)0 : (uint16_t)op->partition},
@@ -273,4 +275,14 @@ kv_status kv_where(kv_client *client, kv_bytes key, uint32_t *ret_partition)
     *ret_partition = kv_result_place(result, 0).partition;
     kv_result_free(result);
     return status;
+}
+
+kv_status kv_call(kv_client *client, const char *tag, const char *procedure, kv_bytes argument,
+                  kv_result **ret)
+{
+    const kv_op op = {.code = KV_OP_CALL,
+                      .key = {tag, tag == NULL ? 0 : strlen(tag)},
+                      .expect = {procedure, procedure == NULL ? 0 : strlen(procedure)},
+                      .value = argument};
+    return kv_execute(client, &op, ret);
 }

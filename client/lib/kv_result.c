@@ -33,6 +33,12 @@ static kv_status kv_status_of_verdict(enum wire_verdict verdict)
         return KV_LOCK_LOST;
     case WIRE_VERDICT_SESSION_ENDED:
         return KV_SESSION_ENDED;
+    case WIRE_VERDICT_DECLINED:
+        return KV_DECLINED;
+    case WIRE_VERDICT_TIMED_OUT:
+        return KV_TIMED_OUT;
+    case WIRE_VERDICT_FAILED:
+        return KV_FAILED;
     case WIRE_VERDICT_STALE:
     case WIRE_VERDICT_PINNED:
     case WIRE_VERDICT_DEFERRED:
@@ -48,7 +54,9 @@ static kv_status kv_status_of(const struct client_completion *completion)
 {
     switch (completion->result) {
     case CLIENT_ANSWERED:
-        return kv_status_of_verdict(completion->answer->verdict);
+        return completion->answer->verdict == WIRE_VERDICT_UNSUPPORTED
+                   ? KV_UNSUPPORTED
+                   : kv_status_of_verdict(completion->answer->verdict);
     case CLIENT_UNAVAILABLE:
         return KV_UNAVAILABLE;
     case CLIENT_NO_SPACE:
@@ -130,7 +138,11 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         kv_make_places(client, call, answer);
         kv_make_rows(client, call, answer);
         status = call->each ? kv_status_of_each(client, status) : status;
-        if (status == KV_TOO_LARGE) {
+        if (call->of_procedure && status != KV_OK) {
+            const kv_slice why = answer->row_count > 0 ? answer->rows[0].value
+                                                       : kv_slice_of_text(kv_status_text(status));
+            kv_set_error(client, "%.*s", (int)why.size, why.size > 0 ? (const char *)why.data : "");
+        } else if (status == KV_TOO_LARGE) {
             kv_set_error(client,
                          "a value has at most %d bytes, an answer %d, and what passes between "
                          "partitions for one command %d",

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "multicast/api/api_answers.h"
+#include "multicast/api/api_calls.h"
 #include "multicast/base/assert.h"
 #include "multicast/multicast.h"
 #include "multicast/node/node.h"
@@ -19,11 +20,13 @@ struct multicast_server {
     struct node_config config;
     struct node *node;
     multicast_server_settings settings;
+    multicast_run run; /* NULL: services have no threads */
 };
 
 struct member {
     multicast_service service;
     struct api_answers answers;
+    struct api_calls *calls; /* NULL: it has no threads */
     uint64_t delivered;
     kv_timestamp cursor; /* of the last of them */
 };
@@ -39,7 +42,7 @@ static enum node_admission admit(void *state, const struct wire_request *request
     }
     switch (api_answers_find(&member->answers, request->id, &answer)) {
     case API_ANSWER_NONE:
-        return NODE_ADMIT;
+        return member->calls == NULL ? NODE_ADMIT : api_calls_admit(member->calls, request->id);
     case API_ANSWER_DROPPED:
         return NODE_REFUSED;
     case API_ANSWER_KNOWN:
@@ -52,11 +55,25 @@ static enum node_admission admit(void *state, const struct wire_request *request
     KV_UNREACHABLE();
 }
 
+static void give_answer(void *state, const struct node_port *port, const struct wire_entry *entry,
+                        kv_timestamp timestamp, kv_slice body)
+{
+    struct member *member = state;
+    api_answers_add(&member->answers, entry->id, entry->floor, timestamp, entry->index, body);
+    node_port_answer(
+        port, &(struct node_answer){
+                  .id = entry->id, .timestamp = timestamp, .index = entry->index, .body = body});
+}
+
 static void deliver(void *state, const struct node_port *port, struct wire_entry *entry,
                     kv_timestamp timestamp, uint64_t position)
 {
     struct member *member = state;
     (void)position; /* counted from the start of this process, as the API says */
+    if (member->calls != NULL && kv_message_id_is_own(entry->id)) {
+        api_calls_close(member->calls, port, wire_entry_body(entry));
+        return;
+    }
     multicast_bytes answer = {NULL, 0};
     multicast_message message = {.clock = timestamp.clock.value,
                                  .clock_group = timestamp.group.value,
@@ -64,13 +81,13 @@ static void deliver(void *state, const struct node_port *port, struct wire_entry
                                  .destinations = entry->destinations.bits,
                                  .body = {entry->body, entry->body_size}};
     member->cursor = timestamp;
+    if (member->calls != NULL) {
+        api_calls_open(member->calls, entry, &message);
+        return;
+    }
     member->service.ops->deliver(member->service.state, &message, &answer);
     KV_ASSERT(answer.size <= MULTICAST_BODY_BYTES_MAX);
-    kv_slice body = kv_slice_of(answer.data, answer.size);
-    api_answers_add(&member->answers, entry->id, entry->floor, timestamp, entry->index, body);
-    node_port_answer(
-        port, &(struct node_answer){
-                  .id = entry->id, .timestamp = timestamp, .index = entry->index, .body = body});
+    give_answer(member, port, entry, timestamp, kv_slice_of(answer.data, answer.size));
 }
 
 static bool read_state(void *state, kv_slice body, struct node_read_answer *ret)
@@ -98,19 +115,56 @@ static void read_confirmed(void *state, const struct node_port *port, uint64_t t
     }
 }
 
+/* ---- With threads ---- */
+
+static uint32_t unfinished(const struct member *member)
+{
+    return member->calls == NULL ? 0 : api_calls_unfinished(member->calls);
+}
+
+static void threaded_read(void *state, const struct node_port *port, uint64_t token, kv_slice body)
+{
+    api_calls_read(((struct member *)state)->calls, port, token, body);
+}
+
+static void threaded_drop_read(void *state, uint64_t token)
+{
+    api_calls_drop_read(((struct member *)state)->calls, token);
+}
+
+static bool threaded_stale_read(void *state, kv_slice body, struct node_read_answer *ret)
+{
+    return unfinished(state) == 0 && read_state(state, body, ret);
+}
+
+static void threaded_tick(void *state, const struct node_port *port)
+{
+    api_calls_tick(((struct member *)state)->calls, port);
+}
+
+static kv_instant threaded_deadline(const void *state)
+{
+    return api_calls_deadline(((const struct member *)state)->calls);
+}
+
+/* ---- With or without ---- */
+
 static struct node_application_status status_of(const void *state)
 {
     const struct member *member = state;
     const multicast_service_ops *ops = member->service.ops;
-    return (struct node_application_status){
-        .digest = ops->digest == NULL ? 0 : ops->digest(member->service.state),
-        .keys = member->delivered,
-        .sessions = api_answers_sessions(&member->answers)};
+    return (struct node_application_status){.waiting = unfinished(member),
+                                            .digest = ops->digest == NULL || unfinished(member) > 0
+                                                          ? 0
+                                                          : ops->digest(member->service.state),
+                                            .keys = member->delivered,
+                                            .sessions = api_answers_sessions(&member->answers)};
 }
 
 static void destroy(void *state)
 {
     struct member *member = state;
+    api_calls_destroy(&member->calls);
     if (member->service.ops->close != NULL) {
         member->service.ops->close(member->service.state);
     }
@@ -128,10 +182,27 @@ static struct node_application make_application(kv_group_id group, void *context
         .status = status_of,
         .destroy = destroy,
     };
+    static const struct node_application_ops threaded_ops = {
+        .admit = admit,
+        .deliver = deliver,
+        .read = threaded_read,
+        .drop_read = threaded_drop_read,
+        .stale_read = threaded_stale_read,
+        .tick = threaded_tick,
+        .deadline = threaded_deadline,
+        .status = status_of,
+        .destroy = destroy,
+    };
     const multicast_server *server = context;
     struct member *member = kv_alloc_zero(1, sizeof *member);
     member->service = server->settings.service(group.value, server->settings.context);
-    return (struct node_application){.ops = &ops, .state = member};
+    if (server->run != NULL) {
+        member->calls =
+            api_calls_new(group, member->service, server->run,
+                          (struct api_calls_owner){member, give_answer, read_confirmed});
+    }
+    return (struct node_application){.ops = server->run == NULL ? &ops : &threaded_ops,
+                                     .state = member};
 }
 
 static void report(const char *line, void *context)
@@ -208,6 +279,13 @@ static multicast_status status_of_node(enum status status)
 multicast_status multicast_server_open(const multicast_server_settings *settings,
                                        multicast_server **ret, char *error)
 {
+    return multicast_server_open_threaded(settings, NULL, ret, error);
+}
+
+multicast_status multicast_server_open_threaded(const multicast_server_settings *settings,
+                                                multicast_run run, multicast_server **ret,
+                                                char *error)
+{
     *ret = NULL;
     if (settings->service == NULL || settings->directory == NULL || settings->node > KV_NODES_MAX ||
         (settings->cluster_file == NULL && settings->cluster == NULL)) {
@@ -216,6 +294,7 @@ multicast_status multicast_server_open(const multicast_server_settings *settings
     multicast_server *server = kv_alloc_zero(1, sizeof *server);
     struct node_config_error config_error = {{0}};
     server->settings = *settings;
+    server->run = run;
     multicast_status status = MULTICAST_OK;
     if (settings->cluster_file == NULL) {
         status = make_config(settings->cluster, &server->config, error);

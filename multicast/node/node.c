@@ -11,6 +11,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 #include <time.h>
 
 #include "multicast/node/node_identity.h"
@@ -271,9 +272,13 @@ void node_close(struct node **node)
     }
     node_writer_close(closed);
     node_peers_close(closed);
+    const bool has_bell = closed->crew.workers != NULL;
     node_crew_close(closed);
     for (uint32_t i = 0; i < closed->member_count; i++) {
         node_member_close(&closed->members[i]);
+    }
+    if (has_bell) {
+        close(closed->crew.bell_fd); /* threads of members ring it */
     }
     node_directory_close(&closed->directory);
     node_outbox_close(&closed->outbox);

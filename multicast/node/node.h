@@ -106,6 +106,7 @@ struct node_port {
     kv_instant now;
     bool leads;
     const struct wire_directory *directory; /* the node's copy */
+    const struct wire_config *members;      /* of its group */
 };
 
 /* What an application says through its port; inputs are borrowed until the call returns. */
@@ -129,6 +130,8 @@ void node_port_submit(const struct node_port *port, const struct order_submit *s
  * the node ends; `owner` is filled in. */
 void node_port_work(const struct node_port *port, const struct node_work *work);
 
+/* An eventfd for the application's own threads: a write to it ends the node's sleep. */
+int node_port_bell(const struct node_port *port);
 /* One more line of a status, if there is room. */
 void node_note(struct kv_buffer *notes, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
@@ -257,6 +260,8 @@ struct node_settings {
     struct node_application (*application)(kv_group_id group,
                                            void *context); /* makes one per hosted group */
     void *application_context;
+    const struct node_host *host; /* node_host.h; may be NULL */
+
     void (*report)(const char *line, void *context); /* one line for the operator's log; required */
     void *report_context;
     struct node_observer *observer; /* node_observer.h; must outlive the node; may be NULL */

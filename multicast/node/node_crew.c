@@ -3,6 +3,7 @@
 #include "multicast/node/node_crew.h"
 
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "multicast/node/node_internal.h"
@@ -46,6 +47,9 @@ void node_crew_open(struct node *node)
     KV_ASSERT(crew->wake_fd >= 0);
     watch(crew, node_workers_fd(crew->workers));
     watch(crew, node->settings.stop_fd);
+    crew->bell_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    KV_ASSERT(crew->bell_fd >= 0);
+    watch(crew, crew->bell_fd);
     if (!node->settings.workers_fixed) {
         begin_automatic(node);
     }
@@ -66,6 +70,11 @@ void node_port_work(const struct node_port *port, const struct node_work *work)
     KV_ASSERT(port->member->application.ops->worked != NULL);
     owned.owner = port->member;
     node_workers_add(port->node->crew.workers, &owned);
+}
+
+int node_port_bell(const struct node_port *port)
+{
+    return port->node->crew.bell_fd;
 }
 
 void node_crew_flush(struct node *node)
@@ -132,6 +141,9 @@ bool node_crew_sleep(struct node *node, bool stopping, uint64_t time_us)
         net_server_watch(node->net, wake_fd);
         woken = net_server_wait(node->net, time_us);
         node_workers_rise(crew->workers);
+    }
+    if (woken) {
+        (void)eventfd_read(crew->bell_fd, &(eventfd_t){0});
     }
     return woken;
 }

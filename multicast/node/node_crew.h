@@ -21,6 +21,7 @@ struct node_crew {
     struct node_tuner tuner; /* automatic */
     kv_instant sampled_at;
     struct node_workers_measure sampled;
+    int bell_fd; /* node_port_bell */
     int wake_fd; /* readable when a result has come, or the node is told to stop */
 };
 

@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/file/file_stamp.h"
+#include "multicast/node/node_host.h"
 #include "multicast/node/node_internal.h"
 #include "multicast/wire/codec_internal.h"
 
@@ -389,6 +390,9 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
 {
     const struct wire_directory *copy = &node->directory.copy;
     char sizes[KV_GROUPS_MAX + 1] = "";
+    if (node->settings.host != NULL) {
+        node->settings.host->notes(node->settings.host->context, ret);
+    }
     if (copy->wanted.version == 0) {
         return;
     }

@@ -5,6 +5,7 @@
  * and again before one comes, so a kill in between leaves nothing that could be believed. */
 #include <stdio.h>
 
+#include "multicast/node/node_host.h"
 #include "multicast/node/node_internal.h"
 
 static void remove_state(const struct node *node, kv_group_id group)
@@ -74,6 +75,7 @@ static void maybe_close_member(struct node *node, struct node_member *member)
 void node_members_follow(struct node *node)
 {
     const struct wire_directory *copy = &node->directory.copy;
+    const struct node_host *host = node->settings.host;
     const uint64_t version = copy->wanted.version + copy->partitions;
     for (uint16_t g = 0; g < copy->wanted.group_count && node->failure == STATUS_OK; g++) {
         const kv_group_id group = {g};
@@ -82,7 +84,8 @@ void node_members_follow(struct node *node)
             g > copy->partitions && wire_config_find(&copy->wanted.founders[g], node->self) != NULL;
         const bool wanted = founds || wire_config_find(voters, node->self) != NULL;
         struct node_member *member = node_member_of(node, group);
-        if (member == NULL && wanted && !node->space.is_low) {
+        if (member == NULL && wanted && !node->space.is_low &&
+            (host == NULL || host->is_equipped(host->context, &copy->wanted))) {
             open_member(node, group);
         } else if (member != NULL && member->directed != version) {
             member->directed = version;

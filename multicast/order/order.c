@@ -102,7 +102,7 @@ static bool keeps_promise(const struct order *order, const struct wire_entry *en
         return (entry->kind == WIRE_ENTRY_REMOTE || reaches) &&
                entry->source.value < order->settings.group_count &&
                (!kv_group_equal(entry->source, order->group) ||
-                (entry->kind == WIRE_ENTRY_REMOTE && kv_message_id_is_own(entry->id)));
+                entry->kind == WIRE_ENTRY_REMOTE); /* a decision */
     }
     return false;
 }
@@ -170,7 +170,10 @@ void order_doubt_leaders(struct order *order, const struct order_message *messag
 
 bool order_hear(struct order *order, const struct wire_message *message)
 {
-    return hear_speaker(order, message, false);
+    const bool token =
+        message->kind == WIRE_MESSAGE_SIGNAL &&
+        kv_group_equal(message->as.signal.speaker.group, order->group); /* calls.md, J2 */
+    return hear_speaker(order, message, token);
 }
 
 /* order's own messages; false: it is one of raft's. */

@@ -69,9 +69,11 @@ static const struct wire_config *members_of(const struct order *order, kv_group_
 uint32_t order_receivers(const struct order *order, kv_group_id group, bool everyone,
                          kv_node_id ret[KV_MEMBERS_MAX])
 {
-    const struct order_peer_group *peer = &order->peers[group.value];
-    if (!everyone && peer->leader.value != 0) {
-        ret[0] = peer->leader;
+    const kv_node_id leader = kv_group_equal(group, order->group)
+                                  ? raft_leader(order->raft)
+                                  : order->peers[group.value].leader;
+    if (!everyone && leader.value != 0) {
+        ret[0] = leader;
         return 1;
     }
     const struct wire_config *members = members_of(order, group);

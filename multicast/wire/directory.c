@@ -3,6 +3,7 @@
  *
  *   moves  founded  partitions  homes  version  name  retired  rebalance  wanted homes
  *   [[id, state, endpoint] ...]  [[founders, voters, members, index] ...]
+ *     tags  [name, hash ...]  [tag, mode ...]        unless all of that is zero
  *
  * Homes are a byte for each bucket; none if they are those of the founding. A configuration is nil where it is not known. */
 #include "multicast/wire/directory.h"
@@ -15,6 +16,7 @@ enum { NODE_FIELDS = 3, GROUP_FIELDS = 4 };
 
 void wire_homes_found(struct wire_homes *homes, uint32_t founded)
 {
+    homes->tags = false;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         homes->of[bucket] = bucket < founded ? (uint8_t)(1 + bucket) : homes->of[bucket - founded];
     }
@@ -52,7 +54,9 @@ void wire_directory_found(struct wire_directory *directory, uint32_t founded)
 
 void wire_directory_renew(struct wire_directory *directory)
 {
+    const struct wire_procedures procedures = directory->wanted.procedures;
     memset(&directory->wanted, 0, sizeof directory->wanted);
+    directory->wanted.procedures = procedures;
     want_what_is(directory);
 }
 
@@ -71,6 +75,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
     }
     if (directory->wanted.version == 0) {
         want_what_is(directory);
+        directory->wanted.procedures = other->wanted.procedures; /* of a backup */
     }
     return true;
 }
@@ -148,7 +153,7 @@ void wire_wanted_even(struct wire_wanted *wanted)
 static void pack_homes(struct kv_buffer *ret, const struct wire_homes *homes,
                        const struct wire_homes *first)
 {
-    const bool same = memcmp(homes, first, sizeof *homes) == 0;
+    const bool same = memcmp(homes->of, first->of, sizeof homes->of) == 0;
     wire_pack_bytes(ret, kv_slice_of(homes->of, same ? 0 : KV_BUCKETS));
 }
 
@@ -158,6 +163,25 @@ static void pack_members(struct kv_buffer *ret, const struct wire_config *config
         wire_pack_nil(ret);
     } else {
         wire_pack_config(ret, config);
+    }
+}
+
+static void pack_procedures(struct kv_buffer *ret, bool tags,
+                            const struct wire_procedures *procedures)
+{
+    if (!tags && procedures->module_count + procedures->mode_count == 0) {
+        return;
+    }
+    wire_pack_bool(ret, tags);
+    wire_pack_array(ret, 2 * procedures->module_count);
+    for (uint32_t i = 0; i < procedures->module_count; i++) {
+        wire_pack_text(ret, kv_slice_of_text(procedures->modules[i].name));
+        wire_pack_uint(ret, procedures->modules[i].hash);
+    }
+    wire_pack_array(ret, 2 * procedures->mode_count);
+    for (uint32_t i = 0; i < procedures->mode_count; i++) {
+        wire_pack_text(ret, kv_slice_of_text(procedures->modes[i].tag));
+        wire_pack_uint(ret, procedures->modes[i].mode);
     }
 }
 
@@ -196,6 +220,7 @@ void wire_directory_encode(const struct wire_directory *directory, struct kv_buf
         pack_members(ret, &directory->members[g].config);
         wire_pack_uint(ret, directory->members[g].index.value);
     }
+    pack_procedures(ret, directory->homes.tags, &wanted->procedures);
 }
 
 static void read_homes(struct wire_reader *reader, struct wire_homes *ret)
@@ -222,6 +247,20 @@ static void read_members(struct wire_reader *reader, struct wire_config *ret)
 {
     if (!wire_read_nil(reader)) {
         wire_read_config(reader, ret);
+    }
+}
+
+static void read_procedures(struct wire_reader *reader, struct wire_procedures *ret)
+{
+    ret->module_count = wire_read_array(reader, 2 * WIRE_MODULES_MAX) / 2;
+    for (uint32_t i = 0; i < ret->module_count; i++) {
+        read_name(reader, ret->modules[i].name, sizeof ret->modules[i].name);
+        ret->modules[i].hash = wire_read_u64(reader);
+    }
+    ret->mode_count = wire_read_array(reader, 2 * WIRE_MODES_MAX) / 2;
+    for (uint32_t i = 0; i < ret->mode_count; i++) {
+        read_name(reader, ret->modes[i].tag, sizeof ret->modes[i].tag);
+        ret->modes[i].mode = wire_read_choice(reader, TURNS_ORDER, TURNS_VERIFY);
     }
 }
 
@@ -265,6 +304,10 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
         read_members(&reader, &wanted->voters[g]);
         read_members(&reader, &ret->members[g].config);
         ret->members[g].index.value = wire_read_u64(&reader);
+    }
+    if (wire_reader_rest(&reader) > 0) {
+        ret->homes.tags = wire_read_bool(&reader);
+        read_procedures(&reader, &wanted->procedures);
     }
     const bool sound = wire_reader_finish(&reader) == STATUS_OK &&
                        ret->partitions < wanted->group_count &&

@@ -11,6 +11,7 @@
 #define MULTICAST_WIRE_DIRECTORY_H
 
 #include "multicast/base/status.h"
+#include "multicast/turns/turns.h"
 #include "multicast/wire/message.h"
 
 enum wire_node_state {
@@ -25,6 +26,28 @@ enum wire_rebalance { WIRE_REBALANCE_OFF, WIRE_REBALANCE_DRY, WIRE_REBALANCE_ON 
 /* A partition for each bucket. */
 struct wire_homes {
     uint8_t of[KV_BUCKETS];
+    bool
+        tags; /* a key with a tag is in the bucket of its tag [calls.md, Q1]; of what is so, never wanted */
+};
+
+/* Files of procedures, whose hashes stand in each CLOSE; and tags that have a mode of their own, which go to every client. */
+#define WIRE_MODULES_MAX 16
+#define WIRE_MODES_MAX   32
+/* Of the name of a file, a procedure or a signal; of a tag, with its braces. */
+#define WIRE_NAME_BYTES_MAX 64
+#define WIRE_TAG_BYTES_MAX  128
+
+/* What leaders put into their CLOSEs [calls.md, Q7, A3]. */
+struct wire_procedures {
+    uint32_t module_count, mode_count;
+    struct wire_module {
+        char name[WIRE_NAME_BYTES_MAX + 1];
+        uint64_t hash; /* XXH3-64 of the file */
+    } modules[WIRE_MODULES_MAX];
+    struct wire_mode {
+        char tag[WIRE_TAG_BYTES_MAX + 1];
+        enum turns_mode mode;
+    } modes[WIRE_MODES_MAX];
 };
 
 struct wire_wanted {
@@ -40,6 +63,7 @@ struct wire_wanted {
     kv_group_set retired;
     struct wire_homes homes;
     enum wire_rebalance rebalance;
+    struct wire_procedures procedures;
 };
 
 struct wire_directory {

@@ -24,11 +24,13 @@ enum {
     WIRE_LEVEL_USERS = 6,
     /* The directory and NEWS, homes in commands, hand-over of buckets, birth of partitions. */
     WIRE_LEVEL_ELASTIC = 7,
+    /* Tags, calls and their batches; procedures in the directory. */
+    WIRE_LEVEL_CALLS = 8,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_ELASTIC
+#define WIRE_VERSION     WIRE_LEVEL_CALLS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

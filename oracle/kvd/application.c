@@ -24,6 +24,7 @@ struct application {
     struct machine oracle;     /* the engine's machine, if it is that; else zero */
     struct kv_buffer narrowed; /* scratch for permit_judge */
     struct engine_effects effects;
+    struct calls_seat seat;
     struct state *checkpoints;
     enum status health;          /* OK, or the damage on disk that was met */
     struct kv_buffer remote;     /* scratch for the body of a REMOTE entry */
@@ -53,10 +54,20 @@ static bool is_well_formed(struct application *application, const struct wire_re
            engine_fits(application->engine, request->body, request->id, request->destinations);
 }
 
+static bool is_about_calls(struct application *application, const struct wire_request *request)
+{
+    const struct wire_command *command = &application->command;
+    return wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           (wire_op_is_of_calls(command->op) || command->op == WIRE_OP_TAGS);
+}
+
 static bool is_above_level(struct application *application, const struct wire_request *request)
 {
     const uint16_t level = engine_level(application->engine).number;
     const struct wire_command *command = &application->command;
+    if (level < WIRE_LEVEL_CALLS && is_about_calls(application, request)) {
+        return true;
+    }
     return level < WIRE_LEVEL_ELASTIC &&
            wire_command_decode(request->body, &application->command) == STATUS_OK &&
            (command->op == WIRE_OP_DIRECTORY || command->home_count > 0 ||
@@ -68,7 +79,8 @@ static enum node_admission application_admit(void *state, const struct wire_requ
 {
     struct application *application = state;
     struct engine_reply reply;
-    if (!is_well_formed(application, request)) {
+    if (!is_well_formed(application, request) ||
+        (application->seat.host == NULL && is_about_calls(application, request))) {
         return NODE_MALFORMED;
     }
     if (is_above_level(application, request)) {
@@ -76,6 +88,7 @@ static enum node_admission application_admit(void *state, const struct wire_requ
     }
     switch (engine_admit(application->engine, request->id, request->floor, &reply)) {
     case ENGINE_ADMIT:
+        engine_expect(application->engine);
         return NODE_ADMIT;
     case ENGINE_RECORDED:
         *ret = answer_of(&reply);
@@ -203,8 +216,16 @@ static void step(struct application *application, const struct node_port *port,
     event.leads = port->leads;
     event.directory = port->directory;
     event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
+    event.members = port->members;
+    calls_seat_enter(&application->seat);
     engine_step(application->engine, &event, &application->effects);
-    if (is_sound(application)) {
+    const bool sound = is_sound(application);
+    calls_seat_leave(&application->seat);
+    for (uint32_t i = 0; i < application->effects.batch_count;
+         i++) { /* sound or not: the engine knows of them */
+        calls_seat_add(&application->seat, application->effects.batches[i], node_port_bell(port));
+    }
+    if (sound) {
         carry_out(application, port);
     } else {
         drop_jobs(&application->effects);
@@ -283,7 +304,9 @@ static bool application_stale_read(void *state, kv_slice body, struct node_read_
         return false;
     }
     ret->timestamp = engine_cursor(application->engine);
+    calls_seat_enter(&application->seat);
     ret->body = engine_read(application->engine, body);
+    calls_seat_leave(&application->seat);
     return is_sound(application);
 }
 
@@ -306,13 +329,20 @@ static bool application_changes(const void *state, uint64_t position,
 
 static void application_tick(void *state, const struct node_port *port)
 {
+    struct application *application = state;
+    for (uint32_t left = application->seat.done; left > 0;
+         left--) { /* not those that follow from them */
+        step(state, port,
+             (struct engine_event){.kind = ENGINE_EVENT_BATCH,
+                                   .job = calls_seat_take(&application->seat)});
+    }
     step(state, port, (struct engine_event){.kind = ENGINE_EVENT_TICK});
 }
 
 static kv_instant application_deadline(const void *state)
 {
     const struct application *application = state;
-    return engine_deadline(application->engine);
+    return application->seat.done > 0 ? (kv_instant){0} : engine_deadline(application->engine);
 }
 
 static struct node_application_status application_status(const void *state)
@@ -355,6 +385,10 @@ static void application_notes(const void *state, struct kv_buffer *ret)
     const struct application *application = state;
     if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
         const struct engine_pauses pauses = engine_pauses(application->engine);
+        if (engine_outvoted(application->engine) > 0) {
+            node_note(ret, "outvoted.%u=%" PRIu64, (unsigned)application->group.value,
+                      engine_outvoted(application->engine));
+        }
         if (pauses.count > 0) {
             node_note(ret, "pause.%u=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
                       pauses.median_us, pauses.longest_us);
@@ -379,7 +413,10 @@ static enum status application_open(void *state, const char *directory, struct k
 
 static void application_freeze(void *state, kv_slice mark)
 {
-    state_freeze(((struct application *)state)->checkpoints, mark);
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    state_freeze(application->checkpoints, mark);
+    calls_seat_leave(&application->seat);
 }
 
 static enum status application_write(void *state)
@@ -389,7 +426,11 @@ static enum status application_write(void *state)
 
 static enum status application_thaw(void *state, bool written)
 {
-    return state_thaw(((struct application *)state)->checkpoints, written);
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    const enum status status = state_thaw(application->checkpoints, written);
+    calls_seat_leave(&application->seat);
+    return status;
 }
 
 static enum status application_scrub(void *state)
@@ -424,7 +465,11 @@ static enum status application_prepare(void *state, const char *path, uint64_t o
 
 static enum status application_adopt(void *state, struct kv_buffer *ret_mark)
 {
-    return state_adopt(((struct application *)state)->checkpoints, ret_mark);
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    const enum status status = state_adopt(application->checkpoints, ret_mark);
+    calls_seat_leave(&application->seat);
+    return status;
 }
 
 static struct node_order_mark application_marked(const void *state)
@@ -463,7 +508,10 @@ static enum status application_health(const void *state)
 static void application_destroy(void *state)
 {
     struct application *application = state;
+    calls_seat_enter(&application->seat);
     engine_destroy(&application->engine); /* its stores stand on what is closed next */
+    calls_seat_leave(&application->seat);
+    calls_seat_close(&application->seat);
     state_close(&application->checkpoints);
     engine_effects_close(&application->effects);
     kv_buffer_close(&application->remote);
@@ -518,6 +566,7 @@ struct node_application application_new(kv_group_id group, void *context)
                              : given->machine != NULL ? given->machine(group, founded)
                                                       : kv_machine_new(group, founded);
     application->group = group;
+    calls_seat_open(&application->seat, given->calls);
     application->oracle = is_oracle ? machine : (struct machine){0};
     application->engine = engine_new(group, machine, 0);
     application->checkpoints = state_new(
@@ -527,4 +576,19 @@ struct node_application application_new(kv_group_id group, void *context)
                                  .map_bytes = given->state_bytes},
         application->engine, machine);
     return (struct node_application){.ops = &application_ops, .state = application};
+}
+
+static bool host_is_equipped(void *context, const struct wire_wanted *wanted)
+{
+    return calls_host_has(context, &wanted->procedures);
+}
+
+static void host_notes(void *context, struct kv_buffer *ret)
+{
+    calls_host_notes(context, node_note, ret);
+}
+
+struct node_host application_host(struct calls_host *calls)
+{
+    return (struct node_host){host_is_equipped, host_notes, calls};
 }

@@ -4,6 +4,8 @@
 #define KV_KVD_APPLICATION_H
 
 #include "multicast/node/node.h"
+#include "multicast/node/node_host.h"
+#include "partition/calls/calls_host.h"
 #include "partition/engine/machine.h"
 
 /* What a member's checkpoints may take on disk, unless it is said otherwise: address space, of which a process has enough for
@@ -15,12 +17,16 @@ struct application_context {
     kv_node_id self;
     uint32_t founded; /* partitions that the store began with; 0: those of the configuration */
 
-    uint64_t state_bytes; /* a multiple of 4096 */
+    struct calls_host *calls; /* NULL: calls are refused */
+    uint64_t state_bytes;     /* a multiple of 4096 */
     struct machine (*machine)(kv_group_id group,
                               uint32_t partitions); /* of a partition; NULL: the KV machine */
 };
 
 /* The application of a group: the oracle machine for group 0, else a KV machine, or what the context makes; context is a struct application_context. */
 struct node_application application_new(kv_group_id group, void *context);
+
+/* What a node asks of the host of its calls. */
+struct node_host application_host(struct calls_host *calls);
 
 #endif

@@ -65,6 +65,7 @@ struct options {
     enum node_security security;
     const char *identity;
     struct monitor_settings monitor;
+    struct calls_host_settings calls;
     bool dev;
     bool unsafe_no_sync;
     bool workers_fixed;
@@ -118,6 +119,10 @@ static const char usage_text[] =
     "  --log-format WORD    text (default), logfmt or json\n"
     "  --log-level WORD     error, warn, info (default) or debug; kvctl log changes it\n"
     "  --slow-ms N          commands that take so long go into the slow log (100)\n"
+    "  --procedures DIR     where files of procedures are; also $KVD_PROCEDURES "
+    "(docs/procedures.md)\n"
+    "  --procedures-seconds N  end with status 70 when a batch of calls runs for so long (60)\n"
+    "  --procedures-check   with --dev: run each batch twice, and fail it if results differ\n"
     "  --trace              print the decisions of the protocol cores\n"
     "  --unsafe-no-sync     answer before data is durable; for measurements only\n"
     "  --failpoints         list the points at which KV_FAILPOINTS can end or fail this program\n"
@@ -129,8 +134,8 @@ static const char usage_text[] =
     "\n"
     "exit status: 0 told to stop; 1 failed; 2 usage; 65 files corrupt, foreign or of another "
     "version;\n"
-    "             69 directory or port in use; 74 the disk failed; 78 cluster file or keys are "
-    "wrong\n";
+    "             69 directory or port in use; 70 a procedure did not end; 74 the disk failed;\n"
+    "             78 cluster file or keys are wrong\n";
 
 /* What does not come through the monitor: troubles of links, and a cluster file that differs. */
 static void report(const char *line, void *context)
@@ -208,6 +213,9 @@ static void read_options(int argc, char **argv, struct options *ret)
         LOG_FORMAT,
         LOG_LEVEL,
         SLOW_MS,
+        PROCEDURES,
+        PROCEDURES_SECONDS,
+        PROCEDURES_CHECK,
         TRACE,
         NO_SYNC,
         POINTS,
@@ -242,6 +250,10 @@ static void read_options(int argc, char **argv, struct options *ret)
         {"lo", required_argument, NULL, LOG_MIB},
         {"log", required_argument, NULL, LOG_MIB},
         {"log-", required_argument, NULL, LOG_MIB},
+        {"procedures", required_argument, NULL, PROCEDURES},
+        {"procedures-seconds", required_argument, NULL, PROCEDURES_SECONDS},
+        {"procedures-check", no_argument, NULL, PROCEDURES_CHECK},
+        {"p", required_argument, NULL, PARTITIONS}, /* scripts may have it */
         {"trace", no_argument, NULL, TRACE},
         {"unsafe-no-sync", no_argument, NULL, NO_SYNC},
         {"failpoints", no_argument, NULL, POINTS},
@@ -333,6 +345,15 @@ static void read_options(int argc, char **argv, struct options *ret)
         case SLOW_MS:
             ret->monitor.slow_ms = number_option(optarg, "--slow-ms", MONITOR_SLOW_MS_MAX);
             break;
+        case PROCEDURES:
+            ret->calls.directory = optarg;
+            break;
+        case PROCEDURES_SECONDS:
+            ret->calls.seconds = (uint32_t)number_option(optarg, "--procedures-seconds", 3600);
+            break;
+        case PROCEDURES_CHECK:
+            ret->calls.checks = true;
+            break;
         case TRACE:
             (void)monitor_log_set_level("debug");
             break;
@@ -392,6 +413,9 @@ static uint16_t level_max(void)
 
 static void check_options(const struct options *options)
 {
+    if (options->calls.checks && !options->dev) {
+        usage_error("%s", "--procedures-check goes with --dev");
+    }
     if (options->restore_file == NULL && options->restore_clock != 0) {
         usage_error("%s", "--clock goes with restore");
     }
@@ -548,6 +572,15 @@ static int run_lives(const struct options *options, struct node_settings *settin
     return exit_status_of(status);
 }
 
+static struct calls_host *host_calls(const struct options *options, const char *directory)
+{
+    struct calls_host_settings settings = options->calls;
+    settings.directory = settings.directory != NULL ? settings.directory : getenv("KVD_PROCEDURES");
+    settings.data_directory = directory;
+    settings.report = report;
+    return calls_host_new(&settings);
+}
+
 static int run_node(const struct options *options, struct node_config *config,
                     const char *directory)
 {
@@ -556,9 +589,11 @@ static int run_node(const struct options *options, struct node_config *config,
         return exit_status_of(settled);
     }
     struct application_context context = {
+        .calls = host_calls(options, directory),
         .config = config,
         .self = {(uint16_t)options->node},
         .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes};
+    const struct node_host host = application_host(context.calls);
     struct node_settings settings = {
         .config = config,
         .self = {(uint16_t)options->node},
@@ -581,6 +616,7 @@ static int run_node(const struct options *options, struct node_config *config,
         .company_us = ORDER_COMPANY_US,
         .application = application_new,
         .application_context = &context,
+        .host = &host,
         .checkpoint_bytes = options->checkpoint_bytes,
         .checkpoint_us = options->checkpoint_us,
         .scrub_us = options->scrub_us,
@@ -589,6 +625,7 @@ static int run_node(const struct options *options, struct node_config *config,
         .workers = options->workers,
     };
     const int result = run_lives(options, &settings, &context);
+    calls_host_destroy(&context.calls);
     close(settings.stop_fd);
     return result;
 }

@@ -211,6 +211,8 @@ int salvage_run(const char *file, char *const *directories, uint32_t count)
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
         salvage->alone[g] = (struct wire_config){1, {{SALVAGE_NODE, true}}};
     }
+    salvage->directories = directories;
+    salvage->directory_count = count;
     for (uint32_t i = 0; i < count && status == STATUS_OK; i++) {
         status = salvage_gather(salvage, directories[i]);
     }

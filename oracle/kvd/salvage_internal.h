@@ -28,6 +28,8 @@ struct salvage_member {
 
 struct salvage {
     struct node_identity identity; /* of the first directory */
+    char *const *directories;
+    uint32_t directory_count;
     uint32_t founded, partitions;
     uint32_t group_count; /* those that may not be born, too */
     bool given[KV_NODES_MAX + 1];

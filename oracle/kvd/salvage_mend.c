@@ -33,6 +33,13 @@ static void mend_homes(struct salvage *salvage, struct oracle_machine *oracle)
         }
     }
     bool changed = directory->partitions != salvage->partitions;
+    for (uint32_t g = 1; g <= salvage->partitions; g++) { /* tags count if anybody knows that */
+        changed = changed || (partition(salvage, g)->homes.tags && !directory->homes.tags);
+        directory->homes.tags = directory->homes.tags || partition(salvage, g)->homes.tags;
+    }
+    for (uint32_t g = 1; g <= salvage->partitions && directory->homes.tags; g++) {
+        kv_tags_begin(partition(salvage, g));
+    }
     directory->partitions = salvage->partitions;
     for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         const kv_group_id home = choose_home(
@@ -78,6 +85,20 @@ static uint8_t choose_owner(const struct salvage *salvage, kv_slice key, kv_grou
     return owner;
 }
 
+static void bring_home(struct kv_machine *from, struct kv_machine *home, kv_slice key)
+{
+    const struct kv_bond bond = kv_bond_of(&from->bonds, key);
+    const struct placement_bond sent = kv_bond_sent(from, &bond);
+    const struct kv_bond received = kv_bond_received(home, &sent);
+    struct kv_map_row row;
+    if (store_get(from->rows, key, &row)) {
+        store_put(home->rows, key, row.value, row.version);
+        kv_bind(home, key, row.version, &received);
+        (void)store_remove(from->rows, key);
+        kv_bind(from, key, row.version, &KV_BOND_NONE);
+    }
+}
+
 static void mend_key(struct salvage *salvage, struct oracle_machine *oracle, kv_slice key)
 {
     const kv_group_id home = oracle_home_of(oracle, key);
@@ -93,6 +114,11 @@ static void mend_key(struct salvage *salvage, struct oracle_machine *oracle, kv_
     }
     salvage->vanished += owner == 0;
     if (owner == 0 || owner == home.value) {
+        (void)store_remove(oracle->places.placed, key);
+        return;
+    }
+    if (oracle->directory.homes.tags && wire_has_tag(key)) { /* calls look for it nowhere else */
+        bring_home(partition(salvage, owner), partition(salvage, home.value), key);
         (void)store_remove(oracle->places.placed, key);
         return;
     }

@@ -5,6 +5,8 @@
 #include "multicast/wire/codec.h"
 #include "multicast/wire/codec_internal.h"
 #include "oracle/kvd/salvage_internal.h"
+#include "partition/calls/calls_modules.h"
+#include "partition/calls/calls_run.h"
 
 /* It ends when nothing has moved for longer than any retry waits, and any mark holds commands back. */
 #define QUIET_US (UINT64_C(30) * 1000 * 1000)
@@ -17,6 +19,9 @@ struct settling {
     struct engine_effects done;
     struct kv_buffer post; /* messages for the next round */
     struct kv_buffer body;
+    struct kv_buffer batches;      /* addresses of those that are out */
+    struct calls_modules *modules; /* of each directory */
+
     struct wire_frame_writer writer;
     struct wire_frame_reader reader;
 };
@@ -53,6 +58,8 @@ static void step_engine(struct settling *settling, uint32_t g, struct engine_eve
     event.now = settling->now;
     event.leads = raft_can_serve(order_raft(member->order));
     engine_step(member->engine, &event, &settling->done);
+    kv_buffer_append(&settling->batches, settling->done.batches,
+                     settling->done.batch_count * sizeof(void *));
     if (event.kind == ENGINE_EVENT_DELIVER || engine_unfinished(member->engine) != unfinished) {
         settling->moved_at = settling->now;
     }
@@ -98,6 +105,40 @@ static void hand_out(struct settling *settling)
         }
     }
     kv_buffer_close(&sent);
+}
+
+/* False: no directory has one of its files. */
+static bool run_batch(const struct settling *settling, struct calls_batch *batch)
+{
+    static pthread_mutex_t latch = PTHREAD_MUTEX_INITIALIZER;
+    struct calls_setting setting = {.latch = &latch};
+    for (uint32_t m = 0; m < batch->plan.module_count; m++) {
+        for (uint32_t i = 0; i < settling->salvage->directory_count && setting.modules[m] == NULL;
+             i++) {
+            setting.modules[m] = calls_modules_find(&settling->modules[i], batch->plan.modules[m]);
+        }
+        if (setting.modules[m] == NULL) {
+            return false;
+        }
+    }
+    calls_run(batch, &setting);
+    return true;
+}
+
+/* Behind the deliveries of a round, so that one that was skipped is not run. */
+static void run_batches(struct settling *settling)
+{
+    while (settling->batches.size > 0) {
+        struct calls_batch *batch;
+        settling->batches.size -= sizeof(void *);
+        memcpy(&batch, settling->batches.data + settling->batches.size, sizeof(void *));
+        if (!batch->cancelled && !run_batch(settling, batch)) {
+            printf("lost: %u calls in group %u, whose file of procedures no directory has\n",
+                   batch->plan.count, (unsigned)batch->group.value);
+        }
+        step_engine(settling, batch->group.value,
+                    (struct engine_event){.kind = ENGINE_EVENT_BATCH, .job = batch});
+    }
 }
 
 static void turn(struct settling *settling, uint32_t g)
@@ -163,6 +204,10 @@ enum status salvage_settle(struct salvage *salvage)
     struct settling *settling = kv_alloc_zero(1, sizeof *settling);
     enum status status = STATUS_OK;
     settling->salvage = salvage;
+    settling->modules = kv_alloc(salvage->directory_count * sizeof *settling->modules);
+    for (uint32_t i = 0; i < salvage->directory_count; i++) {
+        calls_modules_open(&settling->modules[i], salvage->directories[i]);
+    }
     move_cut(salvage);
     for (uint32_t g = 0; g < salvage->group_count && status == STATUS_OK; g++) {
         status = leave_alone(settling, g);
@@ -173,6 +218,7 @@ enum status salvage_settle(struct salvage *salvage)
         for (uint32_t g = 0; g < salvage->group_count; g++) {
             turn(settling, g);
         }
+        run_batches(settling);
     }
     move_cut(salvage);
     for (uint32_t g = 0; g < salvage->group_count; g++) {
@@ -180,6 +226,11 @@ enum status salvage_settle(struct salvage *salvage)
         order_effects_close(&settling->effects[g]);
     }
     engine_effects_close(&settling->done);
+    for (uint32_t i = 0; i < salvage->directory_count; i++) {
+        calls_modules_close(&settling->modules[i]);
+    }
+    kv_free(settling->modules);
+    kv_buffer_close(&settling->batches);
     kv_buffer_close(&settling->post);
     kv_buffer_close(&settling->body);
     wire_frame_writer_close(&settling->writer);

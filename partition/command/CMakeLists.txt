@@ -1,4 +1,4 @@
-kv_core(kv_command command.c command_codec.c footprint.c rights.c LIBS kv_wire)
+kv_core(kv_command call.c command.c command_codec.c footprint.c rights.c LIBS kv_wire)
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit)
 set(random ${tests}/command/command_random.c ${tests}/command/command_equal.c

@@ -77,6 +77,12 @@
     X(HANDOVER, handover, 41, 0, 0, 0, false, "by a partition alone: a bucket gets another home")  \
     X(COPY, copy, 42, 0, WIRE_COPY_ROWS_MAX, 2, false,                                             \
       "by a partition alone: rows ahead of their bucket; values: value, version; none: drop them") \
+    X(CALL, call, 60, 1, 1, 3, false, "run a procedure on the keys of a tag (call.h)")             \
+    X(CLOSE, close, 61, 1, KV_COMMAND_KEYS_MAX, 0, false,                                          \
+      "by a partition to itself: open calls of a tag are a batch")                                 \
+    X(SETTLE, settle, 62, 1, 1, 1, false, "what has come of the batch of `token`")                 \
+    X(TAGS, tags, 63, 0, 0, 0, false,                                                              \
+      "to all groups: keys with a tag have the home of their tag from now on")                     \
     X(BIRTH, birth, 43, 0, 0, 0, false, "by a new group alone: it is a partition from now on")
 
 #define WIRE_COPY_ROWS_MAX (KV_COMMAND_KEYS_MAX / 2)
@@ -167,7 +173,10 @@ struct wire_command {
     X(DEFERRED, 13, "the message had no room for this key: it needs another one")                  \
     X(LOCKED, 14, "a key is locked, and the command would not wait")                               \
     X(LOCK_LOST, 15, "the lock has ended, or does not hold the key")                               \
-    X(SESSION_ENDED, 16, "the session that keys were to be bound to has ended")
+    X(SESSION_ENDED, 16, "the session that keys were to be bound to has ended")                    \
+    X(DECLINED, 17, "the procedure has refused; its row says why")                                 \
+    X(TIMED_OUT, 18, "the call has waited for as long as it might")                                \
+    X(FAILED, 19, "the batch of the call has no result")
 
 enum wire_verdict {
 #define X(NAME, number, text) WIRE_VERDICT_##NAME = number,

@@ -83,6 +83,9 @@ static bool keys_differ(const struct wire_command *command)
 
 static bool values_fit(const struct wire_command *command, const struct wire_op_shape *shape)
 {
+    if (command->op == WIRE_OP_CLOSE) {
+        return command->value_count == 1;
+    }
     return command->value_count == command->key_count * shape->values_per_key ||
            (wire_op_lists_keys(command->op) && command->value_count <= WIRE_USER_PREFIXES_MAX);
 }
@@ -94,7 +97,7 @@ static bool numbers_fit(const struct wire_command *command)
                          command->op == WIRE_OP_LOCKS || command->op == WIRE_OP_SESSIONS;
     const bool counts = command->op == WIRE_OP_TICK || command->op == WIRE_OP_REVOKE ||
                         command->op == WIRE_OP_SESSION_END || command->op == WIRE_OP_UNLOCK ||
-                        wire_op_is_passage(command->op);
+                        wire_op_is_passage(command->op) || wire_op_is_of_calls(command->op);
     return (command->number == 0 || command->op == WIRE_OP_INCR ||
             (counts && command->number > 0) ||
             (command->op == WIRE_OP_SCAN && command->number == WIRE_SCAN_KEYS) ||
@@ -133,9 +136,9 @@ static bool lock_fits(const struct wire_command *command)
 {
     const enum wire_op op = command->op;
     const bool on_keys = wire_op_is_access(op) || wire_op_is_per_key(op);
-    const bool about =
-        wire_op_is_in(op, WIRE_OP_BIT(UNLOCK) | WIRE_OP_BIT(KEEPALIVE) | WIRE_OP_BIT(REVOKE) |
-                              WIRE_OP_BIT(TICK) | WIRE_OP_BIT(EXPIRE) | WIRE_OP_BIT(SESSION_END));
+    const bool about = wire_op_is_in(
+        op, WIRE_OP_BIT(UNLOCK) | WIRE_OP_BIT(KEEPALIVE) | WIRE_OP_BIT(REVOKE) | WIRE_OP_BIT(TICK) |
+                WIRE_OP_BIT(EXPIRE) | WIRE_OP_BIT(SESSION_END) | WIRE_OP_BIT(SETTLE));
     const bool under =
         (wire_op_is_access(op) || op == WIRE_OP_DELETE) && command->policy == WIRE_POLICY_EXCHANGE;
     const bool may_have = about || under || op == WIRE_OP_SESSION_CLOSE;

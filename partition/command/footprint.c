@@ -71,6 +71,10 @@ unsigned wire_command_use(const struct wire_command *command, uint32_t i)
     case WIRE_OP_HANDOVER:
     case WIRE_OP_COPY:
     case WIRE_OP_BIRTH:
+    case WIRE_OP_CALL:
+    case WIRE_OP_CLOSE:
+    case WIRE_OP_SETTLE:
+    case WIRE_OP_TAGS:
         break;
     }
     KV_UNREACHABLE(); /* has no keys */
@@ -131,6 +135,10 @@ static enum wire_step_kind step_of(enum wire_op op)
     case WIRE_OP_HANDOVER:
     case WIRE_OP_COPY:
     case WIRE_OP_BIRTH:
+    case WIRE_OP_CALL:
+    case WIRE_OP_CLOSE:
+    case WIRE_OP_SETTLE:
+    case WIRE_OP_TAGS:
         break;
     }
     KV_UNREACHABLE();
@@ -246,7 +254,8 @@ void wire_command_name_homes(struct wire_command *command, const struct wire_hom
     bool named = command->target.value > partitions;
     for (uint32_t i = 0; i < command->key_count; i++) {
         const uint32_t bucket = wire_bucket_of(command->keys[i]);
-        command->homes[i] = homes->of[bucket];
+        command->homes[i] =
+            homes->of[homes->tags ? wire_bucket_in(homes, command->keys[i]) : bucket];
         named = named || command->homes[i] != 1 + bucket % partitions ||
                 (i < command->owner_count && command->owners[i] > partitions);
     }
@@ -289,7 +298,8 @@ static bool fits_passage(const struct wire_command *command, kv_group_set destin
 
 bool wire_command_goes_to_all(const struct wire_command *command)
 {
-    return command->op == WIRE_OP_MARK || wire_op_is_session(command->op) ||
+    return command->op == WIRE_OP_MARK || command->op == WIRE_OP_TAGS ||
+           wire_op_is_session(command->op) ||
            (command->op == WIRE_OP_SESSION_CLOSE && wire_command_has_token(command));
 }
 
@@ -362,6 +372,9 @@ static bool fits_oracle(const struct wire_command *command, bool on_keys, kv_gro
     }
     if (wire_op_is_passage(command->op)) {
         return execution && fits_passage(command, destinations);
+    }
+    if (wire_op_is_of_calls(command->op)) {
+        return wire_call_fits(command, destinations, execution);
     }
     const bool only_read = wire_op_reads_everything(command->op) || command->op == WIRE_OP_LOCKS ||
                            command->op == WIRE_OP_SESSIONS || command->op == WIRE_OP_USERS;

@@ -9,6 +9,7 @@
 #define KV_COMMAND_FOOTPRINT_H
 
 #include "multicast/wire/directory.h"
+#include "partition/command/call.h"
 #include "partition/command/command.h"
 
 /* What a group is to a key of a command: bits. */

@@ -37,6 +37,7 @@ enum wire_user_role wire_command_needs(const struct wire_command *command)
     case WIRE_OP_MPUT:
     case WIRE_OP_CREATE:
     case WIRE_OP_MOVE:
+    case WIRE_OP_CALL: /* its key is the tag: who reaches that reaches all that it can touch */
     case WIRE_OP_LOCK:
     case WIRE_OP_UNLOCK:
     case WIRE_OP_KEEPALIVE:
@@ -46,12 +47,15 @@ enum wire_user_role wire_command_needs(const struct wire_command *command)
     case WIRE_OP_USERS:
     case WIRE_OP_MARK:
     case WIRE_OP_DIRECTORY:
+    case WIRE_OP_TAGS:
+    case WIRE_OP_SETTLE:
         return WIRE_USER_ADMIN;
     case WIRE_OP_REVOKE:
     case WIRE_OP_TICK:
     case WIRE_OP_HANDOVER:
     case WIRE_OP_COPY:
     case WIRE_OP_BIRTH:
+    case WIRE_OP_CLOSE:
     case WIRE_OP_EXPIRE:
     case WIRE_OP_SESSION_END:
         break;

@@ -31,6 +31,8 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     TAILQ_INIT(&engine->gated);
     engine->gate.at = engine->fences.at = engine->errands.at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->ready);
+    TAILQ_INIT(&engine->batches.active);
+    engine->batches.at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->jobs.wanting);
     engine_sessions_init(&engine->sessions, sessions_max == 0 ? KV_SESSIONS_MAX : sessions_max);
     return engine;
@@ -53,6 +55,7 @@ void engine_destroy(struct engine **engine)
     kv_buffer_close(&(*engine)->answer_bytes);
     kv_buffer_close(&(*engine)->scratch);
     engine_forecasts_close(&(*engine)->forecasts);
+    engine_batches_close(&(*engine)->batches);
     kv_free((*engine)->jobs.slots);
     kv_free(*engine);
     *engine = NULL;
@@ -95,11 +98,17 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     case ENGINE_EVENT_WORKED:
         engine_on_worked(engine, event->token, event->job);
         break;
+    case ENGINE_EVENT_BATCH:
+        engine_on_batch(engine, event->job);
+        break;
     case ENGINE_EVENT_TICK:
         engine_on_tick(engine);
         break;
     }
     engine_run_ready(engine);
+    if (kv_instant_reached(engine->batches.at, engine->now)) {
+        engine_batches_go_on(engine, event);
+    }
     engine_maybe_dispatch(engine);
     engine_maybe_time(engine);
     engine_fences_decide(engine);
@@ -113,7 +122,7 @@ kv_instant engine_deadline(const struct engine *engine)
     const kv_instant elastic = kv_instant_min(engine->fences.at, engine->errands.at);
     return kv_instant_min(
         kv_instant_min(kv_instant_min(engine->wake, engine->dispatch_at), elastic),
-        kv_instant_min(engine->gate.at, engine->time_at));
+        kv_instant_min(kv_instant_min(engine->gate.at, engine->time_at), engine->batches.at));
 }
 
 uint64_t engine_digest(const struct engine *engine)

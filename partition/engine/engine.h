@@ -72,6 +72,7 @@ enum engine_event_kind {
     ENGINE_EVENT_FORECAST, /* `entry`, `timestamp`: the next delivery, if that is its final timestamp */
     ENGINE_EVENT_READ, /* `token`, `body`: a linearizable read; all that it must see is delivered */
     ENGINE_EVENT_WORKED, /* `token`, `job`: its work has been done; results come in any order */
+    ENGINE_EVENT_BATCH,  /* `job`: a batch has come back */
     ENGINE_EVENT_TICK    /* time has passed, or the member's role may have changed */
 };
 
@@ -82,6 +83,7 @@ struct engine_event {
     uint32_t
         jobs_max; /* computations that may be out, for every kind; 0: they are done inside of the step. May change at any time */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
+    const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
     struct wire_entry *entry;
     kv_timestamp timestamp; /* DELIVER: final */
     uint64_t position;      /* DELIVER: in the group's delivered sequence; 0: nobody will watch */
@@ -144,6 +146,9 @@ struct engine_effects {
     uint32_t submit_count, submit_capacity;
     struct engine_job *jobs;
     uint32_t job_count, job_capacity;
+    struct calls_batch *
+        *batches; /* to be run; each comes back once, or is freed behind the engine */
+    uint32_t batch_count, batch_capacity;
     struct kv_buffer bytes; /* of answers */
 };
 
@@ -184,6 +189,9 @@ enum engine_admission {
 enum engine_admission engine_admit(const struct engine *engine, kv_message_id id, uint64_t floor,
                                    struct engine_reply *ret);
 
+/* That command is about to be ordered: a TICK may be due now, so that a CLOSE goes with it. */
+void engine_expect(struct engine *engine);
+
 /* Whether a command may be sent to these destinations at all. */
 bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_group_set destinations);
 
@@ -221,6 +229,9 @@ struct engine_pauses {
     uint64_t count, median_us, longest_us;
 };
 struct engine_pauses engine_pauses(const struct engine *engine);
+
+/* Batches of the mode `verify` that were settled otherwise than this member had computed. */
+uint64_t engine_outvoted(const struct engine *engine);
 
 uint64_t engine_keys(const struct engine *engine);
 uint64_t engine_sessions(const struct engine *engine);

@@ -67,7 +67,7 @@ static void engine_check_waiting(const struct engine *engine, const struct engin
     for (uint32_t i = 0; i < run->place_count; i++) {
         blocked += run->places[i].queue != NULL && !run->places[i].granted ? 1 : 0;
     }
-    blocked += engine_fence_blocks(run);
+    blocked += engine_fence_blocks(run) + (run->batch != NULL && run->batch->behind);
     blocked += (run->gated ? 1u : 0u) + (run->inside_waits ? 1u : 0u);
     KV_ASSERT(run->state != ENGINE_RUN_WORKING || blocked == 0); /* E9 */
     KV_ASSERT(blocked == run->blocked && (!run->gated || engine->gate.closed));
@@ -81,7 +81,7 @@ static void engine_check_waiting(const struct engine *engine, const struct engin
     }
     KV_ASSERT((run->state == ENGINE_RUN_QUEUED) == (blocked > 0));
     KV_ASSERT(run->state == ENGINE_RUN_QUEUED || run->state == ENGINE_RUN_WORKING ||
-              run->wants_job || !complete);
+              run->wants_job || !complete || (run->batch != NULL && run->batch->active));
     KV_ASSERT(run->state != ENGINE_RUN_WORKING || (complete && !engine_run_lets_go(run)));
 }
 

@@ -113,9 +113,15 @@ static void engine_deliver_opened(struct engine *engine, struct wire_entry *entr
                                   enum wire_verdict refusal, bool known)
 {
     const bool alone = kv_group_set_count(entry->destinations) <= 1;
+    const struct machine_calls *calls = engine->footprint.calls;
     if (alone && refusal != WIRE_VERDICT_OK) {
         engine_refuse(engine, refusal, reply);
+    } else if (calls != NULL && calls->kind >= MACHINE_CALLS_SETTLE) {
+        engine_deliver_now(engine, session,
+                           reply); /* also behind a gate, which may wait for its batch */
+        engine_on_settle(engine, *calls);
     } else if (alone && engine->footprint.token.clock.value == 0 && !engine->gate.closed &&
+               (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) &&
                !engine_job_may_go_out(engine) && engine_queue_is_free(engine)) {
         engine_deliver_now(engine, session, reply);
     } else {

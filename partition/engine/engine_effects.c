@@ -28,6 +28,7 @@ void engine_effects_clear(struct engine_effects *effects)
     effects->append_count = 0;
     effects->submit_count = 0;
     effects->job_count = 0;
+    effects->batch_count = 0;
     kv_buffer_clear(&effects->bytes);
 }
 
@@ -39,6 +40,7 @@ void engine_effects_close(struct engine_effects *effects)
     kv_free(effects->appends);
     kv_free(effects->submits);
     kv_free(effects->jobs);
+    kv_free(effects->batches);
     kv_buffer_close(&effects->bytes);
     *effects = (struct engine_effects){0};
 }
@@ -110,4 +112,11 @@ struct engine_job *engine_emit_job(struct engine *engine)
     struct engine_effects *effects = engine->effects;
     ENGINE_GROW(effects->jobs, effects->job_count, effects->job_capacity);
     return &effects->jobs[effects->job_count++];
+}
+
+void engine_emit_batch(struct engine *engine, struct calls_batch *batch)
+{
+    struct engine_effects *effects = engine->effects;
+    ENGINE_GROW(effects->batches, effects->batch_count, effects->batch_capacity);
+    effects->batches[effects->batch_count++] = batch;
 }

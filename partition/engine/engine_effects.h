@@ -13,6 +13,7 @@ void engine_emit_read(struct engine *engine, uint64_t token, kv_timestamp timest
 struct engine_append *engine_emit_append(struct engine *engine);
 struct machine_dispatch *engine_emit_submit(struct engine *engine);
 struct engine_job *engine_emit_job(struct engine *engine);
+void engine_emit_batch(struct engine *engine, struct calls_batch *batch);
 
 /* Answers that are in effects->bytes get their addresses. */
 void engine_effects_settle(struct engine_effects *effects);

@@ -47,6 +47,7 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
     told.level = engine->level.number;
     told.arrived = engine->cursor;
     engine->footprint.elastic = (struct machine_elastic){0};
+    engine->footprint.calls = NULL;
     const bool opened =
         engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);
     if (engine->bringing_count == 0 || !opened || !context->read || !engine->footprint.everything) {
@@ -60,6 +61,9 @@ enum machine_outcome engine_execute(struct engine *engine, const struct machine_
                                     uint32_t count)
 {
     wire_answer_begin(&engine->answer, WIRE_VERDICT_OK);
+    if (engine->footprint.calls != NULL) {
+        engine->batches.at.us = 0;
+    }
     void *job = engine_job_is_possible(engine) ? engine_job_take(engine, votes, count) : NULL;
     if (job != NULL) {
         engine->machine.ops->work(job);

@@ -28,7 +28,11 @@ struct engine_fence {
 
 static bool covers(const struct engine_fence *fence, kv_slice key)
 {
-    return key.size <= KV_KEY_BYTES_MAX && wire_bucket_of(key) == fence->bucket;
+    const bool has_bucket = key.size <= KV_KEY_BYTES_MAX || key.size == MACHINE_TAG_VARIABLE_BYTES;
+    if (fence->bucket == KV_BUCKETS) {
+        return has_bucket ? wire_has_tag(key) : key.size == MACHINE_ELASTIC_VARIABLE_BYTES;
+    }
+    return has_bucket && wire_may_be_in(fence->bucket, key);
 }
 
 static bool touches(const struct engine_fence *fence, const struct engine_run *run)
@@ -56,7 +60,7 @@ bool engine_fence_is_free(const struct engine *engine)
     return true;
 }
 
-static void wait_for(struct engine_run *waits, struct engine_run *front)
+void engine_wait_for(struct engine_run *waits, struct engine_run *front)
 {
     struct engine_edge *edge = kv_alloc(sizeof *edge);
     edge->waits = waits;
@@ -72,13 +76,23 @@ static void drop_edge(struct engine_edge *edge)
     kv_free(edge);
 }
 
+void engine_wait_for_none(struct engine *engine, struct engine_run *run)
+{
+    for (struct engine_edge *edge = LIST_FIRST(&run->fenced.front), *next; edge != NULL;
+         edge = next) {
+        next = LIST_NEXT(edge, in_front);
+        drop_edge(edge);
+        engine_queue_unblock(engine, run);
+    }
+}
+
 static void wait_for_all(struct engine_fence *fence, const struct engine_run_list *list)
 {
     struct engine_run *front;
     TAILQ_FOREACH(front, list, link)
     {
-        if (touches(fence, front)) {
-            wait_for(fence->run, front);
+        if (front != fence->run && touches(fence, front)) {
+            engine_wait_for(fence->run, front);
             fence->met_lock = fence->met_lock || front->lock != NULL;
         }
     }
@@ -90,7 +104,7 @@ void engine_fence_enter(struct engine *engine, struct engine_run *run)
     LIST_FOREACH(fence, &engine->fences.all, link)
     {
         if (touches(fence, run)) {
-            wait_for(run, fence->run);
+            engine_wait_for(run, fence->run);
         }
     }
     if (!engine->footprint.elastic.fences) {

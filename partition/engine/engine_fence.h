@@ -46,4 +46,8 @@ void engine_fences_decide(struct engine *engine);
 /* How much of run->blocked is for all that. */
 uint32_t engine_fence_blocks(const struct engine_run *run);
 
+/* A run has no turn until another one has left its places; and it waits for none in that way any more. */
+void engine_wait_for(struct engine_run *waits, struct engine_run *front);
+void engine_wait_for_none(struct engine *engine, struct engine_run *run);
+
 #endif

@@ -12,6 +12,7 @@
 
 #include "partition/engine/engine_effects.h"
 #include "multicast/base/round_trip.h"
+#include "partition/engine/engine_batch.h"
 #include "partition/engine/engine_errand.h"
 #include "partition/engine/engine_fence.h"
 #include "partition/engine/engine_forecast.h"
@@ -106,6 +107,9 @@ struct engine_run {
     bool inside_waits; /* it has a token, and not its turn inside */
     bool releases, mere, brings;
     struct engine_fenced fenced;
+    struct engine_tagged *tagged; /* its places in the lines of tags */
+    struct engine_batch *batch;   /* NULL: it is none */
+
     enum engine_open open; /* as what it is counted (engine_gate.h) */
     uint64_t job;          /* WORKING: its number */
     uint64_t time_us;      /* at its delivery */
@@ -149,6 +153,7 @@ struct engine {
     struct engine_jobs jobs;
     struct engine_fences fences;
     struct engine_errands errands;
+    struct engine_batches batches;
     struct engine_forecasts forecasts;
     struct kv_round_trip round_trip; /* from a vote to its acknowledgement */
     uint32_t run_count, bringing_count, waiting_count, expected_count, gated_count;
@@ -172,7 +177,7 @@ struct engine {
     struct machine_footprint
         footprint; /* scratch: tens of KB, so neither on the stack nor ever cleared */
     struct wire_answer answer;
-    struct machine_vote votes[KV_GROUPS_MAX];
+    struct machine_vote votes[KV_GROUPS_MAX + 1]; /* a fence has its decision, and its vote */
 };
 
 /* Whether the opened command may compute; whether it is to be a run for that, since its computation may go out. */

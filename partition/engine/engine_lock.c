@@ -142,6 +142,21 @@ static void engine_barriers_enter(struct engine *engine, struct engine_run *run)
     }
 }
 
+/* [calls.md, Q2] Nor does a batch: its leader had not seen that lock, and closes another one. */
+static void engine_batch_barriers_enter(struct engine *engine, struct engine_run *run)
+{
+    const uint32_t count = engine_tag_locks(run->batch, NULL);
+    if (count == 0) {
+        return;
+    }
+    run->insides = kv_alloc_zero(count, sizeof(*run->insides));
+    (void)engine_tag_locks(run->batch, run->insides);
+    for (uint32_t i = 0; i < count; i++) {
+        engine_inside_add(run, run->insides[i].lock, true);
+    }
+    engine_lock_on_gate(engine, run);
+}
+
 void engine_places_enter(struct engine *engine, struct engine_run *run)
 {
     const struct machine_footprint *footprint = &engine->footprint;
@@ -157,6 +172,8 @@ void engine_places_enter(struct engine *engine, struct engine_run *run)
     engine_queue_enter(engine, run);
     if (no_wait && run->blocked > 0) {
         engine_barriers_enter(engine, run);
+    } else if (run->batch != NULL && run->refusal == WIRE_VERDICT_OK) {
+        engine_batch_barriers_enter(engine, run);
     }
 }
 
@@ -219,6 +236,11 @@ static void engine_lock_refuse(struct engine *engine, struct engine_run *run)
 {
     KV_ASSERT(run->state == ENGINE_RUN_QUEUED && run->refusal == WIRE_VERDICT_OK);
     run->refusal = WIRE_VERDICT_LOCKED;
+    if (run->batch != NULL) { /* it keeps its place among those of its tag */
+        engine_insides_leave(engine, run);
+        engine_wait_for_none(engine, run);
+        return;
+    }
     engine_queue_leave(engine, run);
     engine_queue_ready(engine, run);
 }

@@ -31,6 +31,9 @@ bool engine_queue_is_free(const struct engine *engine)
             return false;
         }
     }
+    if (engine->batches.tags != NULL && !engine_tag_is_free(engine)) {
+        return false;
+    }
     return LIST_EMPTY(&engine->fences.all) || engine_fence_is_free(engine);
 }
 
@@ -131,6 +134,7 @@ void engine_queue_enter(struct engine *engine, struct engine_run *run)
     }
     run->brings = footprint->elastic.brings;
     engine->bringing_count += run->brings;
+    engine_tag_enter(engine, run);
     engine_fence_enter(engine, run);
     engine_queue_unblock(engine, run);
     engine_fence_advance(engine, run);
@@ -154,6 +158,9 @@ void engine_queue_leave(struct engine *engine, struct engine_run *run)
     }
     engine->bringing_count -= run->brings;
     run->brings = false;
+    if (run->tagged != NULL) {
+        engine_tag_leave(engine, run);
+    }
     engine_fence_leave(engine, run);
     engine_lock_leave(engine, run);
     for (uint32_t i = 0; i < run->place_count; i++) {

@@ -197,6 +197,10 @@ uint32_t engine_run_votes(struct engine *engine, const struct engine_run *run)
 
 static enum machine_outcome engine_run_execute(struct engine *engine, const struct engine_run *run)
 {
+    if (run->batch != NULL) {
+        engine->votes[0] = engine_batch_vote(engine, run->batch);
+        return engine_execute(engine, engine->votes, 1);
+    }
     if (run->refusal != WIRE_VERDICT_OK && kv_group_set_count(run->destinations) <= 1 &&
         !kv_message_id_is_own(run->id)) {            /* whose machine wants to hear of it */
         engine_answer_verdict(engine, run->refusal); /* of a lock: nobody else has a say */
@@ -268,7 +272,8 @@ void engine_run_maybe_finish(struct engine *engine, struct engine_run *run)
     if (run->state != ENGINE_RUN_GRANTED || run->wants_job || !engine_run_has_votes(run)) {
         return; /* E7 */
     }
-    if (engine_job_begin(engine, run)) {
+    if (run->batch != NULL ? !engine_batch_is_over(engine, run->batch)
+                           : engine_job_begin(engine, run)) {
         return;
     }
     engine_run_finish(engine, run, /* job */ NULL);

@@ -290,7 +290,10 @@ static void engine_on_forward(struct engine *engine, const struct wire_message *
 
 void engine_on_message(struct engine *engine, const struct wire_message *message)
 {
-    if (message->kind == WIRE_MESSAGE_SIGNAL) {
+    if (message->kind == WIRE_MESSAGE_SIGNAL &&
+        kv_group_equal(message->as.signal.speaker.group, engine->group)) {
+        engine_on_token(engine, message);
+    } else if (message->kind == WIRE_MESSAGE_SIGNAL) {
         engine_on_signal(engine, message);
     } else if (message->kind == WIRE_MESSAGE_SIGNAL_REQUEST) {
         engine_on_signal_request(engine, message);

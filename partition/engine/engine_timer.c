@@ -131,6 +131,7 @@ static void engine_rouse(struct engine *engine, struct engine_run_list *list)
 void engine_on_role(struct engine *engine, bool leads)
 {
     engine->leads = leads;
+    engine->batches.at.us = 0;
     engine->wake = KV_INSTANT_NEVER;
     engine_rouse(engine, &engine->waiting);
     engine_rouse(engine, &engine->held);

@@ -17,6 +17,7 @@
 
 #include "multicast/wire/directory.h"
 #include "partition/command/command.h"
+#include "partition/engine/machine_calls.h"
 #include "partition/store/store.h"
 
 /* So much of a TICK counts as ordered time at most: what can be told of time from before a command is small (K4), and a leader that was
@@ -49,9 +50,10 @@ struct machine_variable {
 struct machine_elastic {
     bool
         fences; /* it takes all keys of `bucket`, and its vote is what `decide` gives at a leader, through the log [B3, B4] */
-    bool brings; /* rows may come here by it [B10] */
-    bool bears;  /* it is this group's birth: clients of before are unknown here [B8] */
-    uint16_t bucket;
+    bool brings;     /* rows may come here by it [B10] */
+    bool bears;      /* it is this group's birth: clients of before are unknown here [B8] */
+    uint16_t bucket; /* KV_BUCKETS: all that has a tag, and all buckets that change their homes */
+
     kv_group_id receipt; /* is told of its delivery [F2]; 0: nobody */
 };
 
@@ -80,6 +82,8 @@ struct machine_footprint {
     uint64_t passes_us; /* so much time has passed at this group, since `since` was delivered */
     kv_timestamp since;
     struct machine_elastic elastic;
+    const struct machine_calls *calls; /* NULL, unless `open` sets it */
+
     bool computes; /* `take` is to be asked; set by every open of a machine that has that slot */
     kv_group_set awaits;  /* groups whose votes are needed to execute */
     kv_group_set tells;   /* groups that get this group's vote at its turn */
@@ -223,6 +227,7 @@ struct machine_ops {
     /* Forget whatever belongs to clients: sessions, and commands that are run for them. Keys and places stay. */
     void (*renew)(void *state);
     void (*destroy)(void *state);
+    const struct machine_calls_ops *calls; /* NULL: it runs none */
 };
 
 struct machine {

@@ -125,6 +125,7 @@ static void begin_round(struct kv_machine *machine, const struct wire_directory 
     }
     if (lacks) {
         drive->lists = kv_alloc_zero(1, sizeof *drive->lists);
+        drive->lists->homes = &machine->homes;
         for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
             drive->lists->of[bucket].kept = is_to_leave(machine, directory, bucket);
         }

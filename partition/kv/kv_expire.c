@@ -144,7 +144,8 @@ static void add(struct kv_machine *machine, const struct kv_due *due, uint64_t h
     }
     /* A partition hears of a hand-over between two others by the directory alone. */
     const bool told = away && machine->drive.moves > 0 &&
-                      machine->drive.homes.of[wire_bucket_of(due->key)] != machine->group.value;
+                      machine->drive.homes.of[wire_bucket_in(&machine->drive.homes, due->key)] !=
+                          machine->group.value;
     wire_command_name_homes(command, told ? &machine->drive.homes : &machine->homes,
                             machine->partitions);
     expire->number = ++expires->numbered;

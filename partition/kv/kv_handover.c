@@ -3,7 +3,7 @@
  *
  *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond, value or nil
  *   Q's report       to the oracle: the keys that were away from home at Q
- *   oracle's vote    on a BIRTH: the sessions that are alive
+ *   oracle's vote    on a BIRTH: nil, if tags count; the sessions that are alive
  *
  * all as msgpack, one behind the other. Copies are rows of the store `ends`: 'C', bucket, XXH3-128 of the key -> value. */
 #include <string.h>
@@ -151,7 +151,7 @@ static bool read_item(struct wire_reader *reader, struct wire_passage passage, s
     *ret = (struct item){.key = wire_read_bytes(reader, KV_KEY_BYTES_MAX)};
     ret->owner = wire_read_group(reader);
     wire_reader_require(reader, ret->key.size > 0 && ret->owner.value != 0 &&
-                                    wire_bucket_of(ret->key) == passage.bucket);
+                                    wire_may_be_in(passage.bucket, ret->key));
     if (kv_group_equal(ret->owner, passage.from)) {
         ret->version = wire_read_timestamp(reader);
         placement_read_bond(reader, &ret->bond);
@@ -168,7 +168,7 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
     const struct wire_passage passage = wire_command_passage(&machine->command);
     const struct kv_lists *lists = machine->drive.lists;
     size_t values = 0;
-    if (kv_group_equal(passage.to, machine->group)) {
+    if (machine->command.op == WIRE_OP_TAGS || kv_group_equal(passage.to, machine->group)) {
         return WIRE_VERDICT_OK;
     }
     if (lists == NULL || lists->stage != KV_LISTS_WHOLE || !lists->of[passage.bucket].kept) {
@@ -228,6 +228,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
         }
     }
     kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);
+    calls_table_drop_bucket(&machine->calls.table, passage.bucket);
     kv_moved_clear(&machine->moved); /* it would hide the new home */
 }
 
@@ -266,7 +267,11 @@ static enum wire_verdict be_born(struct kv_machine *machine, const struct machin
     if (!placement_all_agree(votes, count, KV_GROUP_ORACLE, &sessions)) {
         return WIRE_VERDICT_STALE;
     }
-    for (struct wire_reader reader = wire_reader_of(sessions); wire_reader_rest(&reader) > 0;) {
+    struct wire_reader reader = wire_reader_of(sessions);
+    if (sessions.size > 0 && wire_read_nil(&reader)) {
+        kv_tags_begin(machine);
+    }
+    while (wire_reader_rest(&reader) > 0) {
         kv_session_begin(&machine->bonds, wire_read_timestamp(&reader));
     }
     return WIRE_VERDICT_OK;

@@ -12,6 +12,7 @@
 #include "multicast/base/assert.h"
 #include "partition/kv/kv_arena.h"
 #include "partition/kv/kv_bonds.h"
+#include "partition/kv/kv_calls.h"
 #include "partition/kv/kv_changes.h"
 #include "partition/kv/kv_elastic.h"
 #include "partition/kv/kv_expire.h"
@@ -69,6 +70,7 @@ struct kv_machine {
     uint64_t homes_digest; /* 0: those of the founding */
     struct kv_left left;
     struct kv_drive drive;
+    struct kv_calls calls;
     uint32_t copy_rows; /* that make a COPY full */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct kv_buffer report; /* of the HANDOVER that is open, for the oracle */

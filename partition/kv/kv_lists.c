@@ -6,6 +6,8 @@
 
 #include "partition/command/command.h"
 
+#include "partition/command/footprint.h"
+
 #define WALK_ROWS_MAX 256
 
 void kv_lists_drop(struct kv_lists *lists, uint32_t bucket)
@@ -23,7 +25,7 @@ void kv_lists_drop(struct kv_lists *lists, uint32_t bucket)
 
 void kv_lists_add(struct kv_lists *lists, kv_slice key)
 {
-    struct kv_list *list = &lists->of[wire_bucket_of(key)];
+    struct kv_list *list = &lists->of[wire_bucket_in(lists->homes, key)];
     struct kv_listed *listed = NULL;
     HASH_FIND(hh, list->keys, key.data, key.size, listed);
     if (!list->kept || listed != NULL) {

@@ -26,6 +26,8 @@ struct kv_list {
 };
 
 struct kv_lists {
+    const struct wire_homes *homes; /* the machine's */
+
     struct kv_list of[KV_BUCKETS];
     size_t bytes;
     enum { KV_LISTS_ROWS, KV_LISTS_STUBS, KV_LISTS_WHOLE } stage;

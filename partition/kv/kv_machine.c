@@ -40,6 +40,9 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         machine->keeps = true;
         return opens_read(machine, ret);
     }
+    if (wire_op_is_of_calls(command->op)) {
+        return kv_calls_open(machine, ret);
+    }
     const bool ticks = command->op == WIRE_OP_TICK;
     const bool own = wire_command_is_own(command);
     if (kv_session_is_none(context->id.session) != ticks ||
@@ -55,6 +58,15 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         machine->keeps = true;
         kv_buffer_clear(&machine->report);
         placement_passage(command, context, machine->bucket_variable, ret);
+        if (command->op == WIRE_OP_HANDOVER) {
+            static const struct machine_calls answers_some = {.kind = MACHINE_CALLS_OTHER};
+            ret->calls = &answers_some;
+            placement_take_births(false, ret); /* which tells whether tags count */
+        }
+        return true;
+    }
+    if (command->op == WIRE_OP_TAGS) {
+        placement_tags(context, ret);
         return true;
     }
     placement_footprint(command, context, machine->partitions, ret);
@@ -66,6 +78,9 @@ static enum wire_verdict kv_machine_vote(void *state)
 {
     struct kv_machine *machine = state;
     const enum wire_op op = machine->command.op;
+    if (op == WIRE_OP_TAGS) {
+        return kv_tags_vote(machine);
+    }
     return op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE || wire_op_is_passage(op)
                ? WIRE_VERDICT_OK
                : kv_vote(machine);
@@ -82,7 +97,7 @@ static void kv_machine_payload(void *state, kv_group_id to, struct kv_buffer *re
                          kv_group_equal(to, KV_GROUP_ORACLE) ? machine->report.size : 0);
     } else if (executes) {
         kv_execute_report(machine, to, ret);
-    } else {
+    } else if (machine->command.op != WIRE_OP_TAGS) {
         kv_vote_payload(machine, to, ret);
     }
 }
@@ -101,7 +116,15 @@ static enum machine_outcome kv_machine_execute(void *state, const struct machine
     struct kv_machine *machine = state;
     const enum wire_op op = machine->command.op;
     note_use(machine);
-    if (wire_op_is_passage(op)) {
+    if (wire_op_is_of_calls(op)) {
+        return kv_calls_execute(machine, votes, count, ret);
+    }
+    if (op == WIRE_OP_TAGS) {
+        ret->verdict = placement_tags_verdict(votes, count);
+        if (ret->verdict == WIRE_VERDICT_OK) {
+            kv_tags_begin(machine);
+        }
+    } else if (wire_op_is_passage(op)) {
         ret->verdict = kv_handover_execute(machine, votes, count);
     } else if (op == WIRE_OP_MARK || op == WIRE_OP_SESSION_CLOSE) {
         ret->verdict = count > 0 ? votes[0].verdict : WIRE_VERDICT_OK; /* a NO is its own */
@@ -130,7 +153,7 @@ static uint64_t kv_machine_digest(const void *state)
 {
     const struct kv_machine *machine = state;
     /* An odd factor: a stub and a row with the same hash must not look alike. */
-    return machine->homes_digest + store_digest(machine->rows) +
+    return machine->homes_digest + machine->calls.table.digest + store_digest(machine->rows) +
            store_digest(machine->stubs) * UINT64_C(0x9e3779b97f4a7c15) +
            store_digest(machine->bonds.of_keys) * UINT64_C(0xd6e8feb86659fd93) +
            store_digest(machine->bonds.ends) * UINT64_C(0xa0761d6478bd642f);
@@ -173,6 +196,7 @@ static void kv_machine_clear(struct kv_machine *machine)
     kv_expires_clear(&machine->expires);
     kv_moved_clear(&machine->moved);
     kv_left_clear(&machine->left);
+    calls_table_clear(&machine->calls.table);
     kv_drive_clear(&machine->drive);
     wire_homes_found(&machine->homes, machine->partitions);
     machine->homes_digest = 0;
@@ -201,6 +225,7 @@ static void kv_machine_renew(void *state)
 {
     struct kv_machine *machine = state;
     kv_sessions_end_all(&machine->bonds);
+    calls_table_clear(&machine->calls.table);
     kv_expires_clear(&machine->expires);
 }
 
@@ -214,8 +239,9 @@ static bool kv_machine_tick(void *state, uint64_t us, kv_timestamp since,
                             struct machine_dispatch *ret)
 {
     struct kv_machine *machine = state;
-    if (us == 0 || !kv_expires_wait(&machine->expires)) {
-        return us == 0 && kv_expires_wait(&machine->expires);
+    const bool wanted = kv_expires_wait(&machine->expires) || machine->calls.table.parked > 0;
+    if (us == 0 || !wanted) {
+        return wanted;
     }
     struct wire_command *tick = &machine->dispatch;
     wire_command_begin(tick, WIRE_OP_TICK);
@@ -245,6 +271,7 @@ static void kv_machine_destroy(void *state)
 
 static const struct machine_ops kv_machine_ops = {
     .open = kv_machine_open,
+    .full = kv_calls_full,
     .vote = kv_machine_vote,
     .payload = kv_machine_payload,
     .execute = kv_machine_execute,
@@ -262,6 +289,7 @@ static const struct machine_ops kv_machine_ops = {
     .changes = kv_machine_changes,
     .renew = kv_machine_renew,
     .destroy = kv_machine_destroy,
+    .calls = &kv_calls_ops,
 };
 
 struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
@@ -273,6 +301,7 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
     machine->stubs = store_new();
     machine->bonds = (struct kv_bonds){.of_keys = store_new(), .ends = store_new()};
     kv_expires_clear(&machine->expires);
+    calls_table_init(&machine->calls.table);
     machine->group = group;
     machine->partitions = partitions;
     machine->copy_rows = WIRE_COPY_ROWS_MAX;

@@ -6,7 +6,7 @@
 
 kv_group_id kv_home_of(const struct kv_machine *machine, kv_slice key)
 {
-    return (kv_group_id){machine->homes.of[wire_bucket_of(key)]};
+    return (kv_group_id){machine->homes.of[wire_bucket_in(&machine->homes, key)]};
 }
 
 bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_place *ret)

@@ -15,6 +15,8 @@
  *
  *   u32 buckets whose home has changed, each: u16 bucket  u8 home;  for each group: u64+u16 when a row left for it last
  *
+ * Once tags count they are 8 and 9, and behind that stand the calls (calls_table.c).
+ *
  * The engine wraps it in a checksum; the checks here hold against bytes that were made to harm. */
 #include "partition/engine/state_bytes.h"
 #include "partition/kv/kv_internal.h"
@@ -22,6 +24,7 @@
 #define KV_SAVE_FORM         4
 #define KV_SAVE_FORM_HEAD    5
 #define KV_SAVE_FORM_ELASTIC 2 /* more */
+#define KV_SAVE_FORM_TAGS    4
 
 static void kv_save_store(struct store *store, struct kv_buffer *ret)
 {
@@ -90,11 +93,16 @@ void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
     const bool elastic = kv_left_last(&machine->left, (kv_slice){0}, (kv_slice){0}, left) ||
                          machine->homes_digest != 0;
     state_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) +
-                                  (elastic ? KV_SAVE_FORM_ELASTIC : 0)));
+                                  (machine->homes.tags ? KV_SAVE_FORM_TAGS
+                                   : elastic           ? KV_SAVE_FORM_ELASTIC
+                                                       : 0)));
     state_write_u16(ret, machine->group.value);
     state_write_u32(ret, machine->partitions);
     if (elastic) {
         kv_save_elastic(machine, left, ret);
+    }
+    if (machine->homes.tags) {
+        calls_table_save(&machine->calls.table, ret);
     }
     if (rows) {
         kv_save_store(machine->rows, ret);
@@ -167,10 +175,15 @@ bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base
     struct state_reader reader = {bytes, false};
     const uint8_t form = bases == NULL ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD;
     const uint8_t found = state_read_u8(&reader);
-    const bool elastic = found == form + KV_SAVE_FORM_ELASTIC;
+    const bool tags = found == form + KV_SAVE_FORM_TAGS;
+    if (tags) {
+        kv_tags_begin(machine);
+    }
+    const bool elastic = tags || found == form + KV_SAVE_FORM_ELASTIC;
     if ((found != form && !elastic) || state_read_u16(&reader) != machine->group.value ||
         state_read_u32(&reader) != machine->partitions ||
-        (elastic && !kv_load_elastic(machine, &reader))) {
+        (elastic && !kv_load_elastic(machine, &reader)) ||
+        (tags && !calls_table_load(&machine->calls.table, &reader))) {
         return false;
     }
     const bool loaded = bases == NULL

@@ -153,4 +153,14 @@ bool placement_all_agree(const struct machine_vote *votes, uint32_t count, kv_gr
 /* A hint [W1] is one array of keys behind the other, each of a command that used 2 to so many together. */
 #define PLACEMENT_HINT_KEYS_MAX 16
 
+/* ---- Tags [calls.md, Q1] ---- */
+
+/* The footprint of TAGS, and its verdict: the first NO. */
+void placement_tags(const struct machine_context *context, struct machine_footprint *ret);
+enum wire_verdict placement_tags_verdict(const struct machine_vote *votes, uint32_t count);
+/* The next row that has a tag, of a cursor that is not in front of "{". */
+bool placement_next_tagged(struct store_cursor *cursor, struct kv_map_row *ret);
+/* The same for who removes each one: `key`, empty at first, becomes its key, and is closed when there is none. */
+bool placement_tagged_behind(struct store *store, struct kv_buffer *key, struct kv_map_row *ret);
+
 #endif

@@ -39,8 +39,14 @@ static unsigned rank_of(enum wire_verdict verdict)
         return 13;
     case WIRE_VERDICT_SESSION_ENDED:
         return 14;
-    case WIRE_VERDICT_OK:
+    case WIRE_VERDICT_DECLINED: /* these three are of calls, on which nobody votes */
         return 15;
+    case WIRE_VERDICT_TIMED_OUT:
+        return 16;
+    case WIRE_VERDICT_FAILED:
+        return 17;
+    case WIRE_VERDICT_OK:
+        return 18;
     }
     KV_UNREACHABLE(); /* what came from others has been checked */
 }

@@ -1,6 +1,6 @@
 set(sim_sources sim_report.c sim_queue.c sim_packet.c sim_net.c sim_disk.c sim_parameters.c history.c model.c
   check_raft.c check_order.c check_digest.c check_wgl.c check_linear.c check_once.c check_replay.c check_cut.c check_locks.c check_leases.c check_lives.c
-  sim_node.c sim_member.c sim_snapshot.c sim_serve.c sim_elastic.c sim_execute.c sim_jobs.c sim_layers.c sim_slow.c sim_client.c sim_life.c sim_lock.c sim_workload.c sim_faults.c
+  sim_node.c sim_member.c sim_snapshot.c sim_serve.c sim_calls.c sim_elastic.c sim_execute.c sim_jobs.c sim_layers.c sim_slow.c sim_client.c sim_life.c sim_lock.c sim_workload.c sim_faults.c
   sim_run.c ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_checkpoint.c)
 
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
@@ -10,14 +10,14 @@ if(sim_no_commit)
 endif()
 set_source_files_properties(kvsim_main.c PROPERTIES COMPILE_DEFINITIONS "KVSIM_COMMIT=\"${sim_commit}\"")
 
-kv_library(kv_sim ${sim_sources} LIBS kv_order kv_engine kv_machine kv_oracle kv_client_core kv_reference kv_strict_order kv_wire)
+kv_library(kv_sim ${sim_sources} LIBS kv_calls_host kv_order kv_engine kv_machine kv_oracle kv_client_core kv_reference kv_strict_order kv_wire)
 kv_program(kvsim kvsim_main.c LIBS kv_sim)
 
 # kvsim-mutants: the simulator on the cores' own sources, except for copies of those in which a bug is planted.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS mutants/mutants.cmake)
 file(STRINGS mutants/mutants.cmake planted_lines REGEX "^mutate\\(")
 set(mutated_sources)
-foreach(core kv_wire kv_command kv_raft kv_order kv_engine kv_placement kv_machine kv_oracle kv_client_core)
+foreach(core kv_wire kv_command kv_raft kv_order kv_engine kv_placement kv_calls kv_machine kv_oracle kv_client_core)
   get_target_property(core_sources ${core} SOURCES)
   get_target_property(core_directory ${core} SOURCE_DIR)
   file(RELATIVE_PATH core_path ${PROJECT_SOURCE_DIR} ${core_directory})
@@ -35,7 +35,7 @@ foreach(core kv_wire kv_command kv_raft kv_order kv_engine kv_placement kv_machi
   endforeach()
 endforeach()
 kv_program(kvsim-mutants kvsim_main.c ${sim_sources} ${mutated_sources}
-  LIBS kv_store kv_reference kv_strict_order kv_client_core kv_oracle kv_machine kv_wire)
+  LIBS kv_calls_host kv_store kv_reference kv_strict_order kv_client_core kv_oracle kv_machine kv_wire)
 target_compile_definitions(kvsim-mutants PRIVATE KVSIM_CORE_MUTANTS)
 
 if(KV_TESTS)
@@ -51,13 +51,14 @@ if(KV_TESTS)
   add_test(NAME sim.locks COMMAND kvsim --seeds 150 --profile locks --jobs 2)
   add_test(NAME sim.cross COMMAND kvsim --seeds 150 --profile cross --jobs 2)
   add_test(NAME sim.elastic COMMAND kvsim --seeds 150 --profile elastic --jobs 2)
+  add_test(NAME sim.calls COMMAND kvsim --seeds 150 --profile calls --jobs 2)
   add_test(NAME sim.lives COMMAND kvsim --seeds 150 --profile lives --jobs 2)
   add_test(NAME sim.driver_mutants_are_found COMMAND kvsim --mutants --once --seeds 40 --first 1 --jobs 2)
   add_test(NAME sim.core_mutants_are_found COMMAND kvsim-mutants --mutants --once --seeds 40 --first 1 --jobs 2)
   add_test(NAME sim.same_seed_same_trace COMMAND ${CMAKE_COMMAND} -DKVSIM=$<TARGET_FILE:kvsim>
     -P ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.cmake)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.
-  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.elastic sim.driver_mutants_are_found
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.calls sim.elastic sim.driver_mutants_are_found
     sim.parked_read_across_image sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
 endif()
 

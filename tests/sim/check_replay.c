@@ -188,6 +188,9 @@ static bool observes(enum wire_verdict verdict)
     case WIRE_VERDICT_LOCKED:
     case WIRE_VERDICT_LOCK_LOST:
     case WIRE_VERDICT_SESSION_ENDED:
+    case WIRE_VERDICT_DECLINED:
+    case WIRE_VERDICT_TIMED_OUT:
+    case WIRE_VERDICT_FAILED:
         return false;
     }
     KV_UNREACHABLE();

@@ -21,6 +21,7 @@ struct history_operation {
     uint32_t client;
     bool read;  /* it was not ordered */
     bool stale; /* and may have seen any state */
+    bool call;  /* a procedure did it, at some time behind its timestamp */
     bool scan;  /* a read of one partition's keys in a range */
     enum history_state state;
     uint64_t asked;                 /* moment */

@@ -55,6 +55,9 @@
     X(transfers)                                                                                   \
     X(changes)                                                                                     \
     X(handovers)                                                                                   \
+    X(calls)                                                                                       \
+    X(batches)                                                                                     \
+    X(batches_wrong)                                                                               \
     X(snapshots)                                                                                   \
     X(installs)                                                                                    \
     X(packets)                                                                                     \
@@ -132,8 +135,12 @@ struct sim {
     struct wire_config
         addressees[SIM_GROUPS_MAX]; /* whom other groups talk to: all nodes if members change */
     uint64_t change_at;             /* of the directory */
-    struct kv_buffer directory;     /* scratch */
-    bool healed;                    /* the liveness phase has begun */
+    struct {
+        bool tags; /* they count */
+        struct kv_buffer names, flipped;
+    } calls;
+    struct kv_buffer directory; /* scratch */
+    bool healed;                /* the liveness phase has begun */
     bool finished;
     uint64_t healed_at;
     kv_node_id emptied;                  /* whose disk was emptied last; none: nobody's */
@@ -177,5 +184,21 @@ void sim_elastic_welcome(struct sim *sim, const struct sim_node *node,
 /* That of the oracle's leader, or NULL; whether all that it wants has come true. */
 const struct wire_directory *sim_elastic_directory(const struct sim *sim);
 bool sim_elastic_is_settled(const struct sim *sim);
+
+/* ---- sim_calls.c ---- */
+
+/* What the name of a key begins with; what the operator wants. */
+const char *sim_calls_tag(const struct sim *sim, uint32_t key);
+void sim_calls_want(struct sim *sim, struct wire_procedures *procedures);
+/* At a member: run a batch; a body is about to be ordered; behind each step. */
+void sim_calls_run(struct sim *sim, const struct sim_node *node, struct calls_batch *batch);
+void sim_calls_on_submit(struct sim *sim, const struct sim_node *node, kv_slice *body);
+void sim_calls_check(struct sim *sim, const struct sim_member *member);
+/* Put something into the workload's command that the history does not get, or do not. */
+bool sim_calls_draw(struct sim *sim);
+/* Perhaps make a call of the workload's command; and of its completion that of the command. */
+void sim_calls_disguise(struct sim *sim, struct history_operation *operation);
+void sim_calls_unmask(struct sim *sim, const struct history_operation *operation,
+                      struct client_completion *completion);
 
 #endif

@@ -110,11 +110,17 @@ static const char *result_text(enum client_result result)
 }
 
 static void on_complete(struct sim *sim, struct sim_client *client,
-                        const struct client_completion *completion)
+                        const struct client_completion *given)
 {
-    const uint32_t number = (uint32_t)((uintptr_t)completion->context - 1);
-    const bool answered = completion->result == CLIENT_ANSWERED;
+    const uint32_t number = (uint32_t)((uintptr_t)given->context - 1);
+    struct client_completion unmasked = *given, *completion = &unmasked;
     client->outstanding--;
+    if (given->context == NULL) { /* the history does not have it */
+        client->next_at = sim->healed ? sim->now : client->next_at;
+        return;
+    }
+    sim_calls_unmask(sim, &sim->history.operations[number], completion);
+    const bool answered = completion->result == CLIENT_ANSWERED;
     SIM_TRACE(sim,
               "client %u: operation %u, session %" PRIu64 " sequence %" PRIu64
               " attempt %u, is %s: %s %s, timestamp %" PRIu64,
@@ -242,6 +248,7 @@ static void submit(struct sim *sim, struct sim_client *client, struct client_sub
     (void)history_ask(&sim->history, client->number, submit.stale_ok, kv_buffer_slice(&body));
     sim->history.operations[number].asked_us = sim->now;
     kv_buffer_close(&body);
+    sim_calls_disguise(sim, &sim->history.operations[number]);
     sim->counters.operations++;
     client->outstanding++;
     SIM_TRACE(sim,
@@ -264,6 +271,17 @@ static void ask_next(struct sim *sim, struct sim_client *client)
     draw_next(sim, client);
     if (client->outstanding >= sim->parameters.outstanding ||
         sim->work.asked >= sim->parameters.operations) {
+        return;
+    }
+    if (sim->calls.tags && kv_prng_chance(&sim->workload, 1, 2)) {
+        client->next_at = sim->now; /* so that batches have several calls */
+    }
+    if (sim_calls_draw(sim)) {
+        drawn = (struct client_submit){.command = &sim->work.command,
+                                       .deadline = kv_instant_add(now_of(sim), draw_patience(sim))};
+        client->outstanding +=
+            step(sim, client,
+                 (struct client_event){.kind = CLIENT_EVENT_SUBMIT, .submit = drawn}) == STATUS_OK;
         return;
     }
     sim->work.asked++;

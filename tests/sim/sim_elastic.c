@@ -68,13 +68,14 @@ static void change(struct sim *sim, struct sim_node *node, struct sim_member *or
             &sim->history.operations[below(sim, sim->history.count)];
         if (wire_command_decode(kv_buffer_slice(&asked->body), command) == STATUS_OK &&
             command->key_count > 0) {
-            wanted->homes.of[wire_bucket_of(command->keys[0])] =
+            wanted->homes.of[wire_bucket_in(&next.homes, command->keys[0])] =
                 (uint8_t)(1 + below(sim, wanted->group_count - 1));
         }
     }
     wanted->retired =
         kv_group_set_without(kv_group_set_of((kv_group_id){(uint16_t)(1 + below(sim, 8))}),
                              (kv_group_id){wanted->homes.of[0]});
+    sim_calls_want(sim, &wanted->procedures);
     wanted->rebalance = WIRE_REBALANCE_ON;
     wire_command_begin_directory(command, &next, &sim->directory);
     wire_command_encode(command, &body);
@@ -150,7 +151,7 @@ bool sim_elastic_is_settled(const struct sim *sim)
     }
     const struct wire_wanted *wanted = &directory->wanted;
     bool settled = directory->partitions + 1 == wanted->group_count &&
-                   memcmp(&directory->homes, &wanted->homes, sizeof wanted->homes) == 0;
+                   memcmp(directory->homes.of, wanted->homes.of, sizeof wanted->homes.of) == 0;
     for (uint32_t g = 0; g < wanted->group_count; g++) {
         const struct sim_member *leader = leader_of(sim, g);
         settled = settled && leader != NULL &&

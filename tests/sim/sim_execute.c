@@ -101,7 +101,8 @@ static void carry_proposals(struct sim *sim, struct sim_node *node, struct sim_m
                                             kv_buffer_slice(&member->remote)}});
     }
     for (uint32_t i = 0; i < effects->submit_count; i++) {
-        const struct machine_dispatch *submit = &effects->submits[i];
+        struct machine_dispatch *submit = &effects->submits[i];
+        sim_calls_on_submit(sim, node, &submit->body);
         if (is_coming(member, submit->id)) {
             continue;
         }
@@ -134,9 +135,11 @@ void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *memb
     event.now = sim_node_now(sim, node);
     event.leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
     event.directory = &node->directory;
+    event.members = raft_config(order_raft(member->order));
     event.jobs_max = sim_jobs_max(sim);
     engine_step(member->engine, &event, &member->executions);
     sim_jobs_begin(sim, node, member);
+    sim_calls_check(sim, member);
     take_cut(sim, member);
     member->carrying =
         true; /* proposals step the order, but nothing comes back before this is done */

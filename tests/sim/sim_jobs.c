@@ -3,6 +3,7 @@
  *
  * It draws from a generator of its own. When everything is healed they are quick. A node that is stopped has its results when it goes on; one that crashes never has them. */
 #include "multicast/base/assert.h"
+#include "partition/calls/calls_batch.h"
 #include "tests/sim/sim.h"
 
 /* In a healed cluster: one command after the other on one variable must come to an end within the bound of the liveness phase. */
@@ -25,15 +26,29 @@ uint32_t sim_jobs_max(struct sim *sim)
                : (uint32_t)sim->parameters.jobs_max;
 }
 
+static void drop_batch(void *batch)
+{
+    calls_batch_free(batch);
+}
+
+/* Behind the jobs come the batches, which have no `work`. */
+static struct engine_job job_at(const struct engine_effects *effects, uint32_t i)
+{
+    return i < effects->job_count
+               ? effects->jobs[i]
+               : (struct engine_job){.job = effects->batches[i - effects->job_count],
+                                     .drop = drop_batch};
+}
+
 void sim_jobs_begin(struct sim *sim, const struct sim_node *node, const struct sim_member *member)
 {
     const struct engine_effects *effects = &member->executions;
     const uint64_t longest = sim->healed && sim->parameters.job_us_max > HEALED_US_MAX
                                  ? HEALED_US_MAX
                                  : sim->parameters.job_us_max;
-    for (uint32_t i = 0; i < effects->job_count; i++) {
+    for (uint32_t i = 0; i < effects->job_count + effects->batch_count; i++) {
         struct sim_job *begun = kv_alloc(sizeof(*begun));
-        *begun = (struct sim_job){effects->jobs[i], member->group};
+        *begun = (struct sim_job){job_at(effects, i), member->group};
         sim->counters.jobs++;
         sim_queue_push(&sim->queue,
                        (struct sim_event){.at = sim->now + kv_prng_between(&sim->jobs, 0, longest),
@@ -67,9 +82,15 @@ void sim_jobs_on_worked(struct sim *sim, struct sim_node *node, const struct sim
     const struct engine_job job = done->job;
     kv_free(done);
     KV_ASSERT(member->engine != NULL);
-    job.work(job.job);
+    if (job.work == NULL) {
+        sim_calls_run(sim, node, job.job);
+    } else {
+        job.work(job.job);
+    }
     sim_execute(
         sim, node, member,
-        (struct engine_event){.kind = ENGINE_EVENT_WORKED, .token = job.number, .job = job.job});
+        (struct engine_event){.kind = job.work == NULL ? ENGINE_EVENT_BATCH : ENGINE_EVENT_WORKED,
+                              .token = job.number,
+                              .job = job.job});
     sim_node_wake(sim, node, sim->now);
 }

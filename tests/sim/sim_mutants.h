@@ -146,6 +146,22 @@
     X(ELASTIC_COPY_UNORDERED, elastic_copy_unordered, CORE, "COPY does not take the bucket")       \
     X(ELASTIC_ENTRY_STAYS, elastic_entry_stays, CORE,                                              \
       "the oracle keeps the entry of a key whose home has come to it")                             \
+    X(CALLS_OWN_IS_ENOUGH, calls_own_is_enough, CORE, "J3: a leader's own outcome is enough")      \
+    X(CALLS_TOKEN_TWICE, calls_token_twice, CORE, "J3: a token that comes twice counts twice")     \
+    X(CALLS_NO_REDO, calls_no_redo, CORE, "J3: there is no REDO")                                  \
+    X(CALLS_KEEPS_OWN, calls_keeps_own, CORE, "J4: who differs keeps its own outcome")             \
+    X(CALLS_COMPUTES_AGAIN, calls_computes_again, CORE, "J4: who differs computes again")          \
+    X(CALLS_SEAL_UNCHECKED, calls_seal_unchecked, CORE,                                            \
+      "J4: an outcome is not compared with its checksum")                                          \
+    X(CALLS_SECOND_VERDICT, calls_second_verdict, CORE, "J5: a second verdict counts, too")        \
+    X(CALLS_ANSWER_EARLY, calls_answer_early, CORE,                                                \
+      "J6: a leader answers when one other member agrees")                                         \
+    X(CALLS_WAKES_NOBODY, calls_wakes_nobody, CORE, "Q5: signals wake nobody")                     \
+    X(CALLS_OVERTAKEN, calls_overtaken, CORE, "Q2: a command does not wait for a batch")           \
+    X(CALLS_OVERTAKES, calls_overtakes, CORE, "Q2: a batch does not wait for a command")           \
+    X(CALLS_STAY_BEHIND, calls_stay_behind, CORE, "Q1: calls stay when their bucket goes")         \
+    X(CALLS_TAGS_UNASKED, calls_tags_unasked, CORE, "Q1: tags count though a key is elsewhere")    \
+    X(CALLS_KEY_LEAVES, calls_key_leaves, CORE, "Q1: a key may leave its tag")                     \
     X(LOCK_TOKEN_UNCHECKED, lock_token_unchecked, CORE, "owners do not look at tokens")            \
     X(LOCK_RENEWAL_IGNORED, lock_renewal_ignored, CORE,                                            \
       "a lock ends whether it has been renewed or not")                                            \

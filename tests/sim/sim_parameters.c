@@ -137,11 +137,22 @@ static void draw_elastic(struct kv_prng *prng, struct sim_parameters *p)
     }
 }
 
+static void draw_calls(struct kv_prng *prng, struct sim_parameters *p)
+{
+    draw_elastic(prng, p);
+    p->calls_percent = kv_prng_between(prng, 30, 90);
+    p->tags_us = sometimes(prng, 0, p->safety_us / 3);
+    p->clients = p->clients < 3 ? 3 : p->clients;
+    p->jobs_max = 0;
+    p->job_us_max = kv_prng_between(prng, 0, 60) * MILLISECOND;
+}
+
 static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
 {
     switch (profile) {
     case SIM_PROFILE_ALL:
     case SIM_PROFILE_ELASTIC:
+    case SIM_PROFILE_CALLS:
         return;
     case SIM_PROFILE_CALM:
         clear_network(p);
@@ -195,6 +206,8 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     apply_profile(profile, ret);
     if (profile == SIM_PROFILE_ELASTIC) {
         draw_elastic(&prng, ret);
+    } else if (profile == SIM_PROFILE_CALLS) {
+        draw_calls(&prng, ret);
     }
     if (profile == SIM_PROFILE_LOCKS && kv_prng_chance(&prng, 1, 3)) {
         draw_healthy(&prng, ret);

@@ -14,6 +14,8 @@
     X(nodes, "nodes of the cluster")                                                               \
     X(partitions, "groups 1..n; each is a partition with a KV machine; group 0 is the oracle")     \
     X(added, "partitions more, which are born during the run")                                     \
+    X(calls_percent, "of the commands that a procedure could do; 0: keys have no tags")            \
+    X(tags_us, "when clients begin to want tags to count")                                         \
     X(elastic_us, "mean time between changes of the directory; 0: it has none")                    \
     X(copy_rows, "rows that make a COPY full")                                                     \
     X(members, "nodes of each group at the start")                                                 \
@@ -102,6 +104,7 @@ struct sim_parameters {
     X(CROSS, cross, "every fault, and mostly commands over partitions, whose votes may go ahead")  \
     X(ELASTIC, elastic,                                                                            \
       "every fault, while members, homes and partitions change by the directory")                  \
+    X(CALLS, calls, "the same, with tags, calls, and a member that computes wrongly")              \
     X(LIVES, lives, "every fault, and keys that do not last")
 
 enum sim_profile {

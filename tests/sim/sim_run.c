@@ -525,6 +525,8 @@ static void tear_down(struct sim *sim)
     }
     history_close(&sim->history);
     kv_buffer_close(&sim->directory);
+    kv_buffer_close(&sim->calls.names);
+    kv_buffer_close(&sim->calls.flipped);
     wire_frame_reader_close(&sim->reader);
 }
 

@@ -174,6 +174,7 @@ static void on_ordered(struct sim *sim, struct sim_node *node, struct sim_member
     }
     switch (admission) {
     case ENGINE_ADMIT:
+        engine_expect(member->engine);
         submit(sim, node, member, client, request);
         return;
     case ENGINE_RECORDED:

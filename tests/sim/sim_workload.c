@@ -20,7 +20,7 @@ void sim_workload_keys(struct sim *sim)
         uint32_t missing = partitions * SIM_KEYS_MAX;
         for (uint32_t n = 0; missing > 0; n++) {
             char name[16];
-            snprintf(name, sizeof(name), "%c%u", family_letter[family], n);
+            snprintf(name, sizeof(name), "%s%c%u", sim_calls_tag(sim, n), family_letter[family], n);
             uint32_t group = wire_home_of(kv_slice_of_text(name), partitions).value;
             const bool crowded =
                 sim->parameters.elastic_us == 0 ||

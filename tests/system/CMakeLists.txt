@@ -57,3 +57,9 @@ foreach(test salvage elastic_planner elastic_nodes elastic_partitions elastic_ba
   set_tests_properties(system.${test} PROPERTIES LABELS system TIMEOUT 900 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
 endforeach()
 set_tests_properties(system.elastic_bank PROPERTIES LABELS "system;long") # make bank
+
+# Code beside the data.
+foreach(test service_bank procedures procedure_faults procedure_bank)
+  add_test(NAME system.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+  set_tests_properties(system.${test} PROPERTIES LABELS system TIMEOUT 900 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+endforeach()

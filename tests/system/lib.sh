@@ -115,3 +115,9 @@ done_() {
     echo "$checks checks passed"
     exit 0
 }
+
+# use_procedures NAME: a file of the build is in use on the local cluster.
+use_procedures() {
+    install -D -t "$KV_CLUSTER/procedures" "$KV_BIN/procedures/$1.so"
+    expect 0 kvctl procedures use "$@"
+}

@@ -116,20 +116,27 @@ struct door_tenant *door_tenant_of(struct door *door, struct gate_account *accou
     return tenant;
 }
 
-void door_tenant_add(struct door_tenant *tenant, struct gate_task *task)
+bool door_tenant_connect(struct door_tenant *tenant, struct gate_task *task)
 {
     if (tenant->queue == NULL) {
         const kv_status status = gate_account_take(tenant->account, &tenant->link.client);
         if (status != KV_OK) {
             gate_reply_failure(&task->instead, status, /* client */ NULL, /* wrote */ false);
             door_session_on_done(task);
-            return;
+            return false;
         }
         tenant->queue = gate_queue_new(tenant->link.client, tenant->door->gate->timeout_ms,
                                        door_session_on_done);
         door_link_start(tenant->door, &tenant->link);
     }
-    gate_queue_add(tenant->queue, task);
+    return true;
+}
+
+void door_tenant_add(struct door_tenant *tenant, struct gate_task *task)
+{
+    if (door_tenant_connect(tenant, task)) {
+        gate_queue_add(tenant->queue, task);
+    }
 }
 
 static void close_queue(struct door_tenant *tenant)
@@ -251,9 +258,13 @@ static void listener_pause_cb(struct ev_loop *loop, ev_timer *pause, int events)
 
 struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener)
 {
-    static const struct redis_command *const own[] = {door_session_commands, door_greeting_commands,
-                                                      door_server_commands,  door_keyspace_commands,
-                                                      door_channel_commands, NULL};
+    static const struct redis_command *const own[] = {door_session_commands,
+                                                      door_greeting_commands,
+                                                      door_server_commands,
+                                                      door_keyspace_commands,
+                                                      door_procedure_commands,
+                                                      door_channel_commands,
+                                                      NULL};
     const long descriptors = sysconf(_SC_OPEN_MAX) / 4 * 3;
     struct door *door = kv_alloc(sizeof *door);
     *door = (struct door){.gate = gate,

@@ -37,6 +37,8 @@ struct door_tenant {
     struct gate_account *account; /* NULL: of those who have yet to log in */
     struct door_link link;
     struct gate_queue *queue;
+    uint32_t waiting_calls; /* procedures.c */
+
     LIST_HEAD(, door_connection) subscribers;
     struct door_feed {
         struct door_link link;
@@ -120,7 +122,8 @@ struct door {
 };
 
 extern const struct redis_command door_session_commands[], door_greeting_commands[],
-    door_server_commands[], door_keyspace_commands[], door_channel_commands[];
+    door_server_commands[], door_keyspace_commands[], door_channel_commands[],
+    door_procedure_commands[];
 
 /* ---- door.c ---- */
 
@@ -131,6 +134,8 @@ const struct redis_command *door_command_find(const struct door *door, kv_slice 
 
 struct door_tenant *door_tenant_of(struct door *door, struct gate_account *account);
 
+/* See that it has a client. False: the task is done, with its error. */
+bool door_tenant_connect(struct door_tenant *tenant, struct gate_task *task);
 /* Give a task with keys to the tenant's queue. */
 void door_tenant_add(struct door_tenant *tenant, struct gate_task *task);
 

@@ -318,7 +318,10 @@ static void maybe_begin(struct door_connection *connection)
     connection->unordered_count += task->unordered;
     connection->reading_count += is_reading(task);
     STAILQ_INSERT_TAIL(&connection->tasks, task, in_owner);
-    if (errand) {
+    if (errand && task->calls->command == door_procedure_commands) {
+        task->calls->context = task;
+        task->calls->command->run(task->calls);
+    } else if (errand) {
         door_errands_add(connection->door->errands, task);
     } else if (task->key_count > 0) {
         door_tenant_add(connection->tenant, task);

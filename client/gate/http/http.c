@@ -57,6 +57,7 @@ static const struct http_route routes[] = {
     {"PUT", "/v1/keys/{key}", http_on_put, KV_VALUE_BYTES_MAX, {"ttl"}},
     {"DELETE", "/v1/keys/{key}", http_on_delete, 0, {NULL}},
     {"POST", "/v1/txn", http_on_txn, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"POST", "/v1/call", http_on_call, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"POST", "/v1/pipe", http_on_pipe, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"GET", "/v1/watch", http_on_watch, 0, {"prefix", "from"}},
     {0},

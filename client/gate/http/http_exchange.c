@@ -98,9 +98,13 @@ bool http_send_bad(struct http_request *request, const char *text)
 static unsigned code_of(kv_status status)
 {
     switch (status) {
+    case KV_FAILED:
+        return MHD_HTTP_INTERNAL_SERVER_ERROR;
     case KV_OK:
         return MHD_HTTP_OK;
     case KV_NOT_FOUND:
+    case KV_UNSUPPORTED:
+
         return MHD_HTTP_NOT_FOUND;
     case KV_EXISTS:
     case KV_MISMATCH:
@@ -109,6 +113,8 @@ static unsigned code_of(kv_status status)
     case KV_LOCKED:
     case KV_LOCK_LOST:
     case KV_SESSION_ENDED:
+    case KV_DECLINED:
+    case KV_TIMED_OUT:
         return MHD_HTTP_CONFLICT;
     case KV_TOO_LARGE:
         return MHD_HTTP_CONTENT_TOO_LARGE;

@@ -66,6 +66,7 @@ void http_on_put(struct http_request *request);
 void http_on_delete(struct http_request *request);
 void http_on_list(struct http_request *request);
 void http_on_txn(struct http_request *request);
+void http_on_call(struct http_request *request);
 void http_on_pipe(struct http_request *request);
 void http_on_watch(struct http_request *request);
 

@@ -87,23 +87,38 @@ static bool decode_body(struct http_request *request)
            http_send_bad(request, "the body is not in the encoding in which it begins");
 }
 
-void http_on_txn(struct http_request *request)
+/* `fields`: what to say of one that has others. */
+static void on_operation(struct http_request *request, kv_op_code code, const char *fields)
 {
     struct kvctl_operation operation = {0};
     if (!decode_body(request)) {
         return;
     }
     const kv_slice text = kvctl_line_trim(kv_buffer_slice(&request->body));
-    if (!kvctl_operation_parse_as(&operation, "txn", (const char *)text.data, text.size)) {
+    if (!kvctl_operation_parse_as(&operation, kvctl_op_name(code), (const char *)text.data,
+                                  text.size)) {
         http_send(request, MHD_HTTP_BAD_REQUEST, http_json(kvctl_flight_refusal(&operation)));
-    } else if (operation.op.code != KV_OP_TXN ||
+    } else if (operation.op.code != code ||
                operation.ignored != NULL) { /* with "gaurds" it would run unguarded */
-        http_send_bad(request, "a transaction has \"guards\", \"ops\" and \"else\", and this one "
-                               "has an unknown field or another \"op\"");
+        http_send_bad(request, fields);
     } else {
         execute(request, &operation, http_send_answer);
     }
     kvctl_operation_close(&operation);
+}
+
+void http_on_txn(struct http_request *request)
+{
+    on_operation(request, KV_OP_TXN,
+                 "a transaction has \"guards\", \"ops\" and \"else\", and this one has an unknown "
+                 "field or another \"op\"");
+}
+
+void http_on_call(struct http_request *request)
+{
+    on_operation(request, KV_OP_CALL,
+                 "a call has \"tag\", \"procedure\", \"argument\", \"keys\" and \"wait_ms\", and "
+                 "this one has an unknown field or another \"op\"");
 }
 
 static void on_line_landed(void *request, kv_status status, bool in_doubt, json_t *answer)

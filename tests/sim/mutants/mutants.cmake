@@ -13,7 +13,7 @@ endfunction()
 
 file(READ ${ROOT}/${FILE} text)
 unwrap("${text}" text)
-string(PREPEND text "#include \"tests/sim/mutants/planted.h\"\n")
+
 
 function(mutate file old new)
   if(NOT file STREQUAL FILE)
@@ -29,6 +29,14 @@ function(mutate file old new)
   string(REPLACE "${old}" "${new}" changed "${text}")
   set(text "${changed}" PARENT_SCOPE)
 endfunction()
+
+# -DPLANTS=PATH: the bugs of PATH.cmake, which PATH.h wakes, in place of those below.
+if(PLANTS)
+  include(${ROOT}/${PLANTS}.cmake)
+  file(WRITE ${OUT} "#include \"${PLANTS}.h\"\n${text}")
+  return()
+endif()
+string(PREPEND text "#include \"tests/sim/mutants/planted.h\"\n")
 
 # blank_votes, blank_acknowledges [decision 0009]
 mutate(multicast/raft/raft.c
@@ -536,8 +544,8 @@ mutate(partition/engine/engine_fence.c
 
 # elastic_fence_overtakes
 mutate(partition/engine/engine_fence.c
-  "if (touches(fence, front)"
-  "if (!PLANTED(ELASTIC_FENCE_OVERTAKES) && touches(fence, front)")
+  "touches(fence, front)"
+  "!PLANTED(ELASTIC_FENCE_OVERTAKES) && touches(fence, front)")
 
 # elastic_locks_ignored
 mutate(partition/engine/engine_fence.c
@@ -587,5 +595,85 @@ mutate(partition/placement/placement_footprint.c
 mutate(oracle/oracle_directory.c
   "if (key.size > 0"
   "if (!PLANTED(ELASTIC_ENTRY_STAYS) && key.size > 0")
+
+# calls_own_is_enough
+mutate(partition/engine/engine_verify.c
+  "if (2 * alike > tally->voters) {"
+  "if (2 * alike > tally->voters || PLANTED(CALLS_OWN_IS_ENOUGH)) {")
+
+# calls_token_twice
+mutate(partition/engine/engine_verify.c
+  "!kv_node_equal(token->node, message->from)"
+  "(!kv_node_equal(token->node, message->from) || PLANTED(CALLS_TOKEN_TWICE))")
+
+# calls_no_redo
+mutate(partition/engine/engine_verify.c
+  "if (2 * tally.count <= tally.voters) {"
+  "if (2 * tally.count <= tally.voters || PLANTED(CALLS_NO_REDO)) {")
+
+# calls_keeps_own
+mutate(partition/engine/engine_batch.c
+  "const bool settled = engine_batch_round(batch) == ENGINE_ROUND_SETTLED"
+  "const bool settled = !(PLANTED(CALLS_KEEPS_OWN) && batch->own.round != 0) && engine_batch_round(batch) == ENGINE_ROUND_SETTLED")
+
+# calls_computes_again
+mutate(partition/engine/engine_batch.c
+  "kv_buffer_append(&batch->run->no, settle.outcome.data, settle.outcome.size);"
+  "kv_buffer_append(&batch->run->no, settle.outcome.data, settle.outcome.size);
+   if (PLANTED(CALLS_COMPUTES_AGAIN) && settle.outcome.size > 0 && !kv_slice_equal(settle.outcome, kv_buffer_slice(&batch->own.outcome))) {
+     kv_buffer_clear(&batch->run->no); batch->verifies = false; }")
+
+# calls_seal_unchecked
+mutate(partition/calls/calls_batch.c
+  "state_read_u64(&seal) =="
+  "PLANTED(CALLS_SEAL_UNCHECKED) || state_read_u64(&seal) ==")
+
+# calls_second_verdict
+mutate(partition/engine/engine_batch.c
+  "round <= engine_batch_round(batch)"
+  "(round <= engine_batch_round(batch) && !PLANTED(CALLS_SECOND_VERDICT))")
+
+# calls_answer_early
+mutate(partition/engine/engine_verify.c
+  "engine->batches.at.us = 0;"
+  "engine->batches.at.us = 0;
+   if (PLANTED(CALLS_ANSWER_EARLY) && engine->leads && batch->own.round != 0 && kv_slice_equal(heard->payload, kv_buffer_slice(&batch->own.outcome))) {
+     const struct machine_calls early = {MACHINE_CALLS_SETTLE, engine_tag_name(batch->tag), .batch = run->timestamp, .outcome = heard->payload};
+     struct kv_buffer *body = &engine->batches.orders[ENGINE_BATCH_ORDERS_MAX - 1];
+     kv_buffer_clear(body);
+     engine->machine.ops->calls->settle(engine->machine.state, &early, body);
+     *engine_emit_submit(engine) = (struct machine_dispatch){.id = {.sequence = engine->now.us, .attempt = KV_ATTEMPT_OWN},
+       .destinations = run->destinations, .body = kv_buffer_slice(body)};
+     engine_on_settle(engine, early); }")
+
+# calls_wakes_nobody
+mutate(partition/calls/calls_table.c
+  "if (entry->parked && kv_slice_equal("
+  "if (!PLANTED(CALLS_WAKES_NOBODY) && entry->parked && kv_slice_equal(")
+
+# calls_overtaken
+mutate(partition/engine/engine_tag.c
+  "if (last != NULL) {"
+  "if (last != NULL && !PLANTED(CALLS_OVERTAKEN)) {")
+
+# calls_overtakes
+mutate(partition/engine/engine_tag.c
+  "if (batch->run->refusal == WIRE_VERDICT_OK &&"
+  "if (!PLANTED(CALLS_OVERTAKES) && batch->run->refusal == WIRE_VERDICT_OK &&")
+
+# calls_stay_behind
+mutate(partition/kv/kv_handover.c
+  "calls_table_drop_bucket(&machine->calls.table, passage.bucket);"
+  "if (!PLANTED(CALLS_STAY_BEHIND)) { calls_table_drop_bucket(&machine->calls.table, passage.bucket); }")
+
+# calls_tags_unasked
+mutate(partition/kv/kv_tags.c
+  "while (!machine->homes.tags &&"
+  "while (!PLANTED(CALLS_TAGS_UNASKED) && !machine->homes.tags &&")
+
+# calls_key_leaves
+mutate(oracle/oracle_tags.c
+  "return wire_has_tag(command->keys[i])"
+  "return !PLANTED(CALLS_KEY_LEAVES) && wire_has_tag(command->keys[i])")
 
 file(WRITE ${OUT} "${text}")

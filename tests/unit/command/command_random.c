@@ -92,7 +92,8 @@ static void random_lock(struct wire_random *random, struct wire_command *command
 {
     const enum wire_op op = command->op;
     const bool about = op == WIRE_OP_UNLOCK || op == WIRE_OP_KEEPALIVE || op == WIRE_OP_REVOKE ||
-                       op == WIRE_OP_TICK || op == WIRE_OP_EXPIRE || op == WIRE_OP_SESSION_END;
+                       op == WIRE_OP_TICK || op == WIRE_OP_EXPIRE || op == WIRE_OP_SESSION_END ||
+                       op == WIRE_OP_SETTLE;
     const bool under =
         (wire_op_is_access(op) || op == WIRE_OP_DELETE) && command->policy == WIRE_POLICY_EXCHANGE;
     if (about || ((under || op == WIRE_OP_SESSION_CLOSE) && kv_prng_chance(&random->prng, 1, 4))) {
@@ -140,6 +141,9 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
         (sorted && ret->op != WIRE_OP_SCAN)) {
         ret->key_count = sort_keys(ret);
         ret->value_count = ret->key_count * rows[row].values;
+    }
+    if (ret->op == WIRE_OP_CLOSE) {
+        ret->value_count = 1;
     }
     size_t value_max = ret->value_count > 2 ? 3000 : KV_VALUE_BYTES_MAX;
     for (uint32_t i = 0; i < ret->value_count; i++) {

@@ -483,6 +483,7 @@ static kv_status execute(const kv_op *op, kv_result *result)
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
+    case KV_OP_CALL:
     case KV_OP_CLIENT_END:
     case KV_OP_TTL:
     case KV_OP_LOCK:

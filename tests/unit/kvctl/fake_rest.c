@@ -252,3 +252,15 @@ int64_t kv_client_key_ends(const kv_client *client)
     (void)client;
     return 0;
 }
+
+kv_status kv_directory_tags(kv_client *client)
+{
+    return kv_directory_set(client, NULL);
+}
+
+kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
+{
+    (void)tag;
+    (void)batch;
+    return kv_directory_set(client, NULL);
+}

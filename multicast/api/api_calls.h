@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* api_calls: the messages of a service that runs on threads. [docs/protocol/calls.md, G1-G3]
+ *
+ * Delivered messages stand open until the leader's CLOSE makes a batch of them. Batches run one after the other, off the node's thread;
+ * between two of them the state rests, and may be read.
+ *
+ * Threads.  The node's. */
+#ifndef MULTICAST_API_API_CALLS_H
+#define MULTICAST_API_API_CALLS_H
+
+#include "multicast/multicast.h"
+#include "multicast/node/node.h"
+
+struct api_calls;
+
+/* How its member hears of things; both are called while the state rests. */
+struct api_calls_owner {
+    void *member;
+    void (*answer)(void *member, const struct node_port *port, const struct wire_entry *entry,
+                   kv_timestamp timestamp, kv_slice body);
+    void (*read)(void *member, const struct node_port *port, uint64_t token, kv_slice body);
+};
+
+struct api_calls *api_calls_new(kv_group_id group, multicast_service service, multicast_run run,
+                                struct api_calls_owner owner);
+/* Waits for the batch that runs, and refuses what calls still wait for. */
+void api_calls_destroy(struct api_calls **calls);
+
+/* Of a message without an answer: ADMIT, and a CLOSE follows it in this turn; RUNNING; BUSY. */
+enum node_admission api_calls_admit(struct api_calls *calls, kv_message_id id);
+/* A client's message is delivered; a CLOSE is. */
+void api_calls_open(struct api_calls *calls, struct wire_entry *entry,
+                    const multicast_message *message);
+void api_calls_close(struct api_calls *calls, const struct node_port *port, kv_slice body);
+
+/* The slots of these names (node.h). A read waits for the batches that are closed. */
+void api_calls_read(struct api_calls *calls, const struct node_port *port, uint64_t token,
+                    kv_slice body);
+void api_calls_drop_read(struct api_calls *calls, uint64_t token);
+void api_calls_tick(struct api_calls *calls, const struct node_port *port);
+kv_instant api_calls_deadline(const struct api_calls *calls);
+
+/* Batches that are closed and not over. 0: the state rests. */
+uint32_t api_calls_unfinished(const struct api_calls *calls);
+
+#endif

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* turns_choice: mode, width and size of the next batch, from what the last ones took. A leader's own; whatever it says is right, only slower or
+ * faster. Pure. [docs/protocol/calls.md, A1-A3] */
+#ifndef MULTICAST_TURNS_TURNS_CHOICE_H
+#define MULTICAST_TURNS_TURNS_CHOICE_H
+
+#include "multicast/turns/turns.h"
+
+/* How long a batch is to take: others wait for it. */
+#define TURNS_BATCH_NS 5000000
+/* `order`, and each other mode at the widths 2, 4 and 8. */
+#define TURNS_SETTINGS  10
+
+#define TURNS_BIT(mode) (1U << (mode))
+
+struct turns_setting {
+    enum turns_mode mode;
+    uint32_t width;
+    uint32_t count; /* of calls, at most */
+};
+
+/* Zero-initialise. */
+struct turns_choice {
+    uint64_t batches; /* that it has learnt from */
+    struct turns_trial {
+        uint64_t call_ns[2]; /* of the last two batches; 0: there was none */
+        uint64_t batch;      /* when it was chosen last */
+    } trials[TURNS_SETTINGS];
+};
+
+/* One of `modes` (bits), for a machine with so many cores. */
+struct turns_setting turns_choose(struct turns_choice *choice, unsigned modes, uint32_t cores);
+/* A mode and a width with their count. */
+struct turns_setting turns_choice_size(const struct turns_choice *choice,
+                                       struct turns_setting setting);
+/* A batch of done.count calls has taken so long. */
+void turns_choice_learn(struct turns_choice *choice, struct turns_setting done, uint64_t ns);
+
+/* "order". */
+const char *turns_mode_name(enum turns_mode mode);
+
+#endif

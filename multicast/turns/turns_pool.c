@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* turns_pool: a stack of idle threads, so that the warmest one is taken and the others can end. */
+#include "multicast/turns/turns_pool.h"
+
+#include <pthread.h>
+#include <sched.h>
+#include <semaphore.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+#include <time.h>
+
+#include "multicast/base/bytes.h"
+
+/* A thread ends when it has been idle for so long: a burst does not keep its stacks. */
+#define IDLE_SECONDS 10
+/* The same on every machine, whatever its limits: what overflows at one member does so at all. */
+#define STACK_BYTES    ((size_t)8 * 1024 * 1024)
+#define EXIT_NO_MEMORY 12
+
+struct thread {
+    void (*work)(void *context); /* NULL: it is idle */
+    void *context;
+    sem_t bell;
+    LIST_ENTRY(thread) link;
+};
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static LIST_HEAD(, thread) idle;
+
+/* False: none has come. */
+static bool wait_for_work(struct thread *thread)
+{
+    bool taken = true;
+    pthread_mutex_lock(&mutex);
+    thread->work = NULL;
+    LIST_INSERT_HEAD(&idle, thread, link);
+    pthread_mutex_unlock(&mutex);
+    while (taken &&
+           sem_timedwait(&thread->bell, &(struct timespec){time(NULL) + IDLE_SECONDS, 0}) != 0) {
+        pthread_mutex_lock(&mutex);
+        taken = thread->work != NULL;
+        if (!taken) {
+            LIST_REMOVE(thread, link);
+        }
+        pthread_mutex_unlock(&mutex);
+    }
+    return taken;
+}
+
+static void *serve(void *context)
+{
+    struct thread *thread = context;
+    do {
+        thread->work(thread->context);
+    } while (wait_for_work(thread));
+    sem_destroy(&thread->bell);
+    kv_free(thread);
+    return NULL;
+}
+
+static void start(void (*work)(void *context), void *context)
+{
+    struct thread *thread = kv_alloc(sizeof *thread);
+    pthread_attr_t attributes;
+    pthread_t id;
+    *thread = (struct thread){.work = work, .context = context};
+    sem_init(&thread->bell, 0, 0);
+    pthread_attr_init(&attributes);
+    pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
+    pthread_attr_setstacksize(&attributes, STACK_BYTES);
+    if (pthread_create(&id, &attributes, serve, thread) != 0) {
+        fputs("the system gives no more threads: raise its limit of tasks or of memory\n", stderr);
+        _Exit(EXIT_NO_MEMORY);
+    }
+    pthread_attr_destroy(&attributes);
+}
+
+void turns_pool_run(void (*work)(void *context), void *context)
+{
+    pthread_mutex_lock(&mutex);
+    struct thread *thread = LIST_FIRST(&idle);
+    if (thread != NULL) {
+        LIST_REMOVE(thread, link);
+        thread->work = work;
+        thread->context = context;
+    }
+    pthread_mutex_unlock(&mutex);
+    if (thread != NULL) {
+        sem_post(&thread->bell);
+    } else {
+        start(work, context);
+    }
+}
+
+uint32_t turns_cores(void)
+{
+    cpu_set_t set;
+    return sched_getaffinity(0, sizeof set, &set) == 0 ? (uint32_t)CPU_COUNT(&set) : CPU_SETSIZE;
+}
+
+uint64_t turns_now_ns(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}

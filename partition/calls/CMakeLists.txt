@@ -1,0 +1,19 @@
+kv_core(kv_calls calls_batch.c calls_closer.c calls_table.c LIBS kv_engine kv_turns PkgConfig::XXHASH)
+kv_library(kv_calls_host calls_host.c calls_inside.c calls_modules.c calls_run.c calls_strikes.c
+  LIBS kv_calls kv_turns_runner kv_file ${CMAKE_DL_LIBS})
+install(FILES kv_procedure.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+
+# kv_procedures(NAME SOURCE): bin/procedures/NAME.so.
+function(kv_procedures name source)
+  add_library(procedures_${name} MODULE ${source})
+  target_link_libraries(procedures_${name} PRIVATE kv_flags)
+  target_include_directories(procedures_${name} PRIVATE ${PROJECT_SOURCE_DIR}/partition/calls)
+  set_target_properties(procedures_${name} PROPERTIES
+    PREFIX "" OUTPUT_NAME ${name} LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin/procedures)
+endfunction()
+
+if(KV_TESTS)
+  kv_procedures(examples ${PROJECT_SOURCE_DIR}/docs/examples/procedures.c)
+  kv_procedures(unruly ${PROJECT_SOURCE_DIR}/tests/system/unruly.c)
+endif()
+kv_test(unit calls_closer ${PROJECT_SOURCE_DIR}/tests/unit/calls/test_closer.c LIBS kv_machine)

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_batch: see the header. */
+#include "partition/calls/calls_batch.h"
+
+#include <xxhash.h>
+
+#include "multicast/wire/packer.h"
+#include "partition/engine/state_bytes.h"
+
+void calls_batch_free(struct calls_batch *batch)
+{
+    kv_free(batch->spared.keys);
+    kv_buffer_close(&batch->bytes);
+    kv_buffer_close(&batch->outcome);
+    kv_free(batch);
+}
+
+void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, uint32_t count)
+{
+    wire_pack_uint(ret, count);
+    for (uint32_t i = 0; i < count; i++) {
+        wire_pack_uint(ret, ends[i].call);
+        wire_pack_uint(ret, ends[i].verdict);
+        wire_pack_bytes(ret, ends[i].text);
+        wire_pack_bytes(ret, ends[i].signals);
+    }
+}
+
+void calls_outcome_add_row(struct kv_buffer *ret, struct wire_row row)
+{
+    wire_pack_bytes(ret, row.key);
+    if (row.present) {
+        wire_pack_bytes(ret, row.value);
+    } else {
+        wire_pack_nil(ret);
+    }
+}
+
+void calls_outcome_seal(struct kv_buffer *ret)
+{
+    state_write_u64(ret, XXH3_64bits(ret->data, ret->size));
+}
+
+bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret)
+{
+    if (wire_reader_rest(rows) == 0) {
+        return false;
+    }
+    ret->key = wire_read_bytes(rows, KV_KEY_BYTES_MAX);
+    ret->present = !wire_read_nil(rows);
+    ret->value = ret->present ? wire_read_bytes(rows, KV_VALUE_BYTES_MAX) : (kv_slice){0};
+    return rows->status == STATUS_OK;
+}
+
+bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct calls_outcome *ret)
+{
+    bool seen[TURNS_CALLS_MAX] = {false};
+    struct wire_row row;
+    if (bytes.size <= sizeof(uint64_t)) {
+        return false;
+    }
+    bytes.size -= sizeof(uint64_t);
+    struct state_reader seal = {{bytes.data + bytes.size, sizeof(uint64_t)}, false};
+    struct wire_reader reader = wire_reader_of(bytes);
+    wire_reader_require(&reader, state_read_u64(&seal) == XXH3_64bits(bytes.data, bytes.size));
+    wire_reader_require(&reader, wire_read_uint(&reader, count) == count);
+    for (struct calls_end *end = ret->ends; end < ret->ends + count; end++) {
+        end->call = (uint32_t)wire_read_uint(&reader, count - 1);
+        end->verdict = (enum wire_verdict)wire_read_uint(&reader, UINT8_MAX);
+        end->text = wire_read_bytes(&reader, KV_VALUE_BYTES_MAX);
+        end->signals = wire_read_bytes(&reader, bytes.size);
+        wire_reader_require(&reader, !seen[end->call] && wire_is_verdict(end->verdict));
+        seen[end->call] = true;
+    }
+    ret->rows = reader;
+    for (uint32_t rows = 0; calls_outcome_next_row(&reader, &row); rows++) {
+        wire_reader_require(&reader, rows < KV_COMMAND_KEYS_MAX &&
+                                         kv_slice_equal(wire_tag_of(row.key), tag));
+    }
+    return reader.status == STATUS_OK;
+}

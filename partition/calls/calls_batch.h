@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_batch: a batch on its way from a machine to whoever runs it, and back; and its outcome as bytes. Pure.
+ *
+ * An outcome is msgpack, with a checksum behind it. Equal results give equal bytes.
+ *
+ *     count, then for each call, in an order in which they could have run one by one:
+ *         its place in the batch, verdict, text, signals as bytes: name, how many ...
+ *     for each changed row, ascending: key, value or nil */
+#ifndef PARTITION_CALLS_CALLS_BATCH_H
+#define PARTITION_CALLS_CALLS_BATCH_H
+
+#include "multicast/wire/reader.h"
+#include "partition/command/call.h"
+
+/* Verdicts that no client hears: the call waits for the signal that its text names; it begins anew in the next batch. */
+#define CALLS_PARKED  WIRE_VERDICT_PINNED
+#define CALLS_PUT_OFF WIRE_VERDICT_DEFERRED
+
+struct calls_batch {
+    kv_group_id group;
+    kv_timestamp timestamp; /* of its CLOSE */
+    kv_slice tag;
+    struct wire_plan plan; /* its count is that of the calls */
+    bool in_order;         /* whatever the plan says */
+    struct wire_spared spared;
+    struct calls_call {
+        kv_timestamp timestamp;
+        struct wire_call asked;
+    } calls[TURNS_CALLS_MAX];
+    struct kv_buffer bytes; /* of tag and calls */
+
+    /* These three only while the machine is not being stepped. The value of a key, valid for as long; false: it has none. */
+    bool (*read)(const struct calls_batch *batch, kv_slice key, kv_slice *ret);
+    void *machine;
+    bool cancelled; /* then nothing is read any more */
+
+    /* What whoever runs it fills in. */
+    struct kv_buffer outcome; /* empty: its calls have FAILED */
+    uint64_t took_ns;
+    uint32_t cores;
+    bool redone;                    /* it was given up, and has run in order */
+    uint8_t steps[WIRE_PLAN_STEPS]; /* that were taken in a row; 0: not seen */
+};
+
+void calls_batch_free(struct calls_batch *batch);
+
+struct calls_end {
+    uint32_t call;
+    enum wire_verdict verdict;
+    kv_slice text, signals;
+};
+
+struct calls_outcome {
+    struct calls_end ends[TURNS_CALLS_MAX];
+    struct wire_reader rows;
+};
+
+/* Append the parts, in this order. */
+void calls_outcome_begin(struct kv_buffer *ret, const struct calls_end *ends, uint32_t count);
+void calls_outcome_add_row(struct kv_buffer *ret, struct wire_row row);
+void calls_outcome_seal(struct kv_buffer *ret);
+
+/* False: it is no outcome of a batch of this tag with so many calls. */
+bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct calls_outcome *ret);
+/* False: there is none left. */
+bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret);
+
+#endif

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_closer: see the header. */
+#include "partition/calls/calls_closer.h"
+
+/* Between two looks at all tags, for CLOSEs that are lost and calls whose time is over: that of a TICK. */
+#define SWEEP_US 100000
+/* One runs, and the next is ready. */
+#define BATCHES_AHEAD 2
+#define STEPS_FIRST   2
+
+static struct turns_choice *choice_of(struct calls_closer *closer, kv_slice tag)
+{
+    return &closer->choices[wire_bucket_of(tag) % CALLS_CHOICES];
+}
+
+static void sweep(struct calls_table *table, const struct machine_lead *lead)
+{
+    for (struct calls_tag *tag = table->tags; tag != NULL; tag = tag->hh.next) {
+        const struct calls_entry *entry;
+        if (kv_instant_reached(kv_instant_add(tag->closing.at, SWEEP_US), lead->now)) {
+            tag->closing.batches = engine_batches_of(lead->engine, calls_tag_name(tag));
+        }
+        TAILQ_FOREACH(entry, &tag->entries, link)
+        {
+            if (entry->parked && entry->until_us <= lead->time_us && tag->closing.expected == 0) {
+                tag->closing.expected = 1;
+            }
+        }
+        calls_table_stir(table, tag, true);
+    }
+}
+
+static bool wants_close(const struct calls_tag *tag)
+{
+    return tag->closing.batches < BATCHES_AHEAD &&
+           (tag->closing.expected > 0 || (tag->open > 0 && tag->closing.batches == 0));
+}
+
+static unsigned modes_of(const struct calls_tag *tag, const struct wire_procedures *procedures)
+{
+    for (uint32_t i = 0; i < procedures->mode_count; i++) {
+        if (kv_slice_equal(kv_slice_of_text(procedures->modes[i].tag), calls_tag_name(tag))) {
+            return TURNS_BIT(procedures->modes[i].mode);
+        }
+    }
+    return TURNS_BIT(TURNS_ORDER) | TURNS_BIT(TURNS_TURNS) |
+           (tag->closing.named ? TURNS_BIT(TURNS_DECLARED) : 0);
+}
+
+static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_tag *tag,
+                                const struct wire_procedures *procedures)
+{
+    const struct turns_setting setting =
+        turns_choose(choice_of(closer, calls_tag_name(tag)), modes_of(tag, procedures),
+                     closer->cores == 0 ? 1 : closer->cores);
+    struct wire_plan plan = {.mode = setting.mode,
+                             .width = setting.width,
+                             .count = setting.count,
+                             .module_count = procedures->module_count};
+    for (uint32_t i = 0; i < WIRE_PLAN_STEPS; i++) {
+        plan.steps[i] = closer->steps[i] == 0 ? STEPS_FIRST : closer->steps[i];
+    }
+    for (uint32_t i = 0; i < plan.module_count; i++) {
+        plan.modules[i] = procedures->modules[i].hash;
+    }
+    return plan;
+}
+
+const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct calls_table *table,
+                                          const struct machine_lead *lead, struct wire_plan *ret)
+{
+    struct calls_tag *tag;
+    if (kv_instant_reached(closer->sweep_at, lead->now)) {
+        closer->sweep_at = kv_instant_add(lead->now, SWEEP_US);
+        sweep(table, lead);
+    }
+    /* A copy of the directory that does not know of tags is too old to name the files. */
+    while ((tag = TAILQ_FIRST(&table->stirred)) != NULL &&
+           !(lead->directory->homes.tags && wants_close(tag))) {
+        calls_table_stir(table, tag, false);
+        calls_table_tidy(table, tag);
+    }
+    if (tag != NULL) {
+        *ret = plan_of(closer, tag, &lead->directory->wanted.procedures);
+        tag->closing.expected -=
+            tag->closing.expected < ret->count ? tag->closing.expected : ret->count;
+        tag->closing.batches++;
+        tag->closing.at = lead->now;
+    }
+    return tag;
+}
+
+void calls_closer_learn(struct calls_closer *closer, const struct calls_batch *batch)
+{
+    const struct wire_plan *plan = &batch->plan;
+    closer->cores = batch->cores;
+    turns_choice_learn(choice_of(closer, batch->tag),
+                       (struct turns_setting){plan->mode, plan->width, plan->count},
+                       batch->took_ns);
+    for (uint32_t i = 0; i < WIRE_PLAN_STEPS; i++) {
+        closer->steps[i] = batch->steps[i] == 0 ? closer->steps[i] : batch->steps[i];
+    }
+}

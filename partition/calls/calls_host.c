@@ -1,0 +1,411 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_host: see the header. One mutex guards all lists; a latch is never taken under it. */
+#include "partition/calls/calls_host.h"
+
+#include <sys/eventfd.h>
+#include <time.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "multicast/turns/turns_pool.h"
+#include "partition/calls/calls_modules.h"
+#include "partition/calls/calls_run.h"
+#include "partition/calls/calls_strikes.h"
+
+/* Batches that run at a time, for each core and at most: a slow one must not hold up all other tags. */
+#define THREADS_PER_CORE 4
+#define THREADS_MAX      64
+/* The keeper looks at files and batches so often. Time is counted in its rounds: a process that was stopped has not run. */
+#define ROUNDS_PER_SECOND 4
+#define LINE_BYTES        1024
+
+struct job {
+    struct calls_batch *batch;
+    struct calls_seat *seat;
+    int bell_fd;
+    uint32_t strikes;
+    uint32_t rounds;       /* that it has run */
+    struct file_error why; /* it is held; "": no reason for an alarm */
+    TAILQ_ENTRY(job) link;
+};
+TAILQ_HEAD(jobs, job);
+
+struct calls_host {
+    struct calls_host_settings settings;
+    uint32_t cores;
+    struct calls_modules modules;
+    pthread_mutex_t mutex;
+    pthread_cond_t
+        changed; /* a thread has left, or a batch is back while a seat closes; or the keeper is to leave */
+    struct calls_strikes strikes;
+    struct jobs queued, running, held, done;
+    uint32_t threads;
+    bool keeps, closing, ending;
+    bool suspect_runs; /* one with a strike: a second end must be known to be its doing */
+    uint64_t calls, redone, batches[TURNS_VERIFY + 1];
+};
+
+static void raise_alarm(const struct calls_host *host, const struct calls_batch *batch,
+                        const char *why)
+{
+    const kv_slice first = batch->calls[0].asked.procedure;
+    char line[LINE_BYTES];
+    snprintf(line, sizeof line, "group %u: ALARM: a batch of %u calls on %.*s, '%.*s' first, %s",
+             (unsigned)batch->group.value, batch->plan.count, (int)batch->tag.size,
+             (const char *)batch->tag.data, (int)first.size, (const char *)first.data, why);
+    host->settings.report(line, NULL);
+}
+
+/* ---- On the threads of batches ---- */
+
+static bool is_cancelled(const struct job *job)
+{
+    pthread_mutex_lock(&job->seat->latch);
+    const bool cancelled = job->batch->cancelled;
+    pthread_mutex_unlock(&job->seat->latch);
+    return cancelled;
+}
+
+static void run_again(const struct calls_host *host, const struct job *job,
+                      struct calls_setting setting)
+{
+    struct calls_batch *batch = job->batch;
+    struct kv_buffer first = batch->outcome;
+    batch->outcome = (struct kv_buffer){0};
+    setting.dawdles = true;
+    calls_run(batch, &setting);
+    if (!kv_slice_equal(kv_buffer_slice(&first), kv_buffer_slice(&batch->outcome)) &&
+        !is_cancelled(job)) {
+        raise_alarm(
+            host, batch,
+            "has another result when it runs again -> FAILED; see what kv_procedure.h forbids");
+        kv_buffer_clear(&batch->outcome);
+    }
+    kv_buffer_close(&first);
+}
+
+static bool find_modules(struct calls_host *host, const struct wire_plan *plan,
+                         struct calls_setting *ret, struct file_error *why)
+{
+    for (uint32_t i = 0; i < plan->module_count; i++) {
+        ret->modules[i] = calls_modules_find(&host->modules, plan->modules[i]);
+        if (ret->modules[i] == NULL) {
+            (void)file_fail(why, STATUS_NOT_FOUND,
+                            "waits for a file of procedures: copy " CALLS_DIRECTORY "/%016" PRIx64
+                            ".so from the data of another node into this one's --procedures",
+                            plan->modules[i]);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool may_run(struct calls_host *host, struct job *job, struct file_error *why)
+{
+    if (calls_strikes_open(&host->strikes, host->modules.own.text, why) != STATUS_OK) {
+        return false;
+    }
+    job->strikes = calls_strikes_of(&host->strikes, job->batch->timestamp);
+    if (job->strikes >= CALLS_STRIKES_MAX) {
+        (void)file_fail(why, STATUS_INVALID,
+                        "has ended this node twice, and is set aside: its tag waits for 'kvctl "
+                        "procedures skip'");
+        return false;
+    }
+    return job->strikes == 0 || !host->suspect_runs;
+}
+
+/* Under the mutex, which it lets go meanwhile. */
+static void run(struct calls_host *host, struct job *job, const struct calls_setting *setting)
+{
+    struct calls_batch *batch = job->batch;
+    const uint32_t slot = calls_strikes_begin(&host->strikes, batch->timestamp);
+    host->suspect_runs = host->suspect_runs || job->strikes > 0;
+    job->why.text[0] = '\0';
+    pthread_mutex_unlock(&host->mutex);
+    batch->cores = host->cores;
+    batch->in_order =
+        batch->in_order || (host->settings.checks && batch->plan.mode == TURNS_VERIFY);
+    calls_run(batch, setting);
+    if (host->settings.checks) {
+        run_again(host, job, *setting);
+    }
+    pthread_mutex_lock(&host->mutex);
+    host->suspect_runs = host->suspect_runs && job->strikes == 0;
+    calls_strikes_end(&host->strikes, slot);
+    host->calls += batch->plan.count;
+    host->redone += batch->redone || batch->in_order;
+    host->batches[batch->plan.count == 1 && batch->plan.mode != TURNS_VERIFY ? TURNS_ORDER
+                                                                             : batch->plan.mode]++;
+}
+
+/* The same. False: it is to be held. */
+static bool serve(struct calls_host *host, struct job *job)
+{
+    struct calls_setting setting = {.latch = &job->seat->latch};
+    struct file_error why = {""};
+    job->rounds = 0;
+    pthread_mutex_unlock(&host->mutex);
+    const bool cancelled = is_cancelled(job);
+    const bool found = !cancelled && find_modules(host, &job->batch->plan, &setting, &why);
+    pthread_mutex_lock(&host->mutex);
+    if (found && may_run(host, job, &why)) {
+        run(host, job, &setting);
+        return true;
+    }
+    if (why.text[0] != '\0' && strcmp(why.text, job->why.text) != 0) {
+        raise_alarm(host, job->batch, why.text);
+    }
+    job->why = why;
+    return cancelled;
+}
+
+static void work(void *context)
+{
+    struct calls_host *host = context;
+    struct job *job;
+    pthread_mutex_lock(&host->mutex);
+    while ((job = TAILQ_FIRST(&host->queued)) != NULL) {
+        TAILQ_REMOVE(&host->queued, job, link);
+        TAILQ_INSERT_TAIL(&host->running, job, link);
+        const bool done = serve(host, job);
+        TAILQ_REMOVE(&host->running, job, link);
+        TAILQ_INSERT_TAIL(done ? &host->done : &host->held, job, link);
+        if (done && atomic_fetch_add(&job->seat->done, 1) == 0) {
+            (void)eventfd_write(job->bell_fd, 1);
+        }
+        if (host->closing) {
+            pthread_cond_broadcast(&host->changed);
+        }
+    }
+    host->threads--;
+    if (host->ending) {
+        pthread_cond_broadcast(&host->changed);
+    }
+    pthread_mutex_unlock(&host->mutex);
+}
+
+/* Under the mutex. True: the caller starts a thread. */
+static bool wants_thread(struct calls_host *host)
+{
+    const bool wants = !TAILQ_EMPTY(&host->queued) &&
+                       host->threads < THREADS_PER_CORE * host->cores &&
+                       host->threads < THREADS_MAX;
+    host->threads += wants;
+    return wants;
+}
+
+/* ---- The keeper ---- */
+
+static void look_at_batches(struct calls_host *host)
+{
+    struct job *job;
+    TAILQ_FOREACH(job, &host->running, link)
+    {
+        if (++job->rounds > ROUNDS_PER_SECOND * host->settings.seconds) {
+            raise_alarm(host, job->batch, "does not end -> the node does");
+            _exit(CALLS_EXIT_ENDLESS);
+        }
+    }
+    TAILQ_CONCAT(&host->queued, &host->held, link);
+    if (wants_thread(host)) {
+        turns_pool_run(work, host);
+    }
+}
+
+static void keep(void *context)
+{
+    struct calls_host *host = context;
+    pthread_mutex_lock(&host->mutex);
+    while (!host->ending) {
+        const uint64_t at_ns = turns_now_ns() + 1000000000 / ROUNDS_PER_SECOND;
+        const struct timespec at = {(time_t)(at_ns / 1000000000), (long)(at_ns % 1000000000)};
+        while (!host->ending && pthread_cond_timedwait(&host->changed, &host->mutex, &at) ==
+                                    0) { /* it was for somebody else */
+        }
+        pthread_mutex_unlock(&host->mutex);
+        if (host->settings.directory != NULL) {
+            calls_modules_scan(&host->modules, host->settings.directory);
+        }
+        pthread_mutex_lock(&host->mutex);
+        look_at_batches(host);
+    }
+    host->keeps = false;
+    pthread_cond_broadcast(&host->changed);
+    pthread_mutex_unlock(&host->mutex);
+}
+
+/* A node without procedures has no keeper. */
+static void begin_keeping(struct calls_host *host, bool has_batch)
+{
+    if (host->keeps || (!has_batch && host->settings.directory == NULL)) {
+        return;
+    }
+    if (host->settings.directory != NULL) {
+        calls_modules_scan(&host->modules, host->settings.directory);
+    }
+    host->keeps = true;
+    turns_pool_run(keep, host);
+}
+
+/* ---- On the node's thread ---- */
+
+struct calls_host *calls_host_new(const struct calls_host_settings *settings)
+{
+    struct calls_host *host = kv_alloc_zero(1, sizeof *host);
+    pthread_condattr_t monotonic;
+    host->settings = *settings;
+    host->settings.seconds = settings->seconds == 0 ? CALLS_SECONDS : settings->seconds;
+    host->cores = turns_cores();
+    calls_modules_open(&host->modules, settings->data_directory);
+    pthread_mutex_init(&host->mutex, NULL);
+    pthread_condattr_init(&monotonic);
+    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    pthread_cond_init(&host->changed, &monotonic);
+    pthread_condattr_destroy(&monotonic);
+    TAILQ_INIT(&host->queued);
+    TAILQ_INIT(&host->running);
+    TAILQ_INIT(&host->held);
+    TAILQ_INIT(&host->done);
+    return host;
+}
+
+void calls_host_destroy(struct calls_host **host)
+{
+    struct calls_host *ending = *host;
+    pthread_mutex_lock(&ending->mutex);
+    ending->ending = true;
+    pthread_cond_broadcast(&ending->changed);
+    while (ending->keeps || ending->threads > 0) {
+        pthread_cond_wait(&ending->changed, &ending->mutex);
+    }
+    pthread_mutex_unlock(&ending->mutex);
+    pthread_cond_destroy(&ending->changed);
+    pthread_mutex_destroy(&ending->mutex);
+    calls_strikes_close(&ending->strikes);
+    calls_modules_close(&ending->modules);
+    kv_free(ending);
+    *host = NULL;
+}
+
+bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures)
+{
+    bool has = true;
+    begin_keeping(host, false);
+    for (uint32_t i = 0; i < procedures->module_count; i++) {
+        has = has && calls_modules_find(&host->modules, procedures->modules[i].hash) != NULL;
+    }
+    return has;
+}
+
+void calls_host_notes(struct calls_host *host,
+                      void (*note)(struct kv_buffer *notes, const char *format, ...),
+                      struct kv_buffer *ret)
+{
+    const struct jobs *const lists[] = {&host->held, &host->queued, &host->running};
+    const char *alarm = "";
+    struct calls_files files;
+    begin_keeping(host, false);
+    pthread_mutex_lock(&host->mutex);
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        const struct job *job;
+        TAILQ_FOREACH(job, lists[i], link)
+        {
+            const struct calls_batch *batch = job->batch;
+            alarm = job->why.text[0] != '\0' ? job->why.text : alarm;
+            if (job->strikes >= CALLS_STRIKES_MAX) {
+                note(ret, "aside.%016" PRIx64 "=%" PRIu64,
+                     (uint64_t)XXH3_64bits(batch->tag.data, batch->tag.size),
+                     batch->timestamp.clock.value);
+            }
+        }
+    }
+    if (alarm[0] != '\0') {
+        note(ret, "calls_alarm=a batch of calls, which its log names, %s", alarm);
+    }
+    if (host->calls > 0) {
+        note(ret, "calls=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
+             host->calls, host->redone, host->batches[TURNS_ORDER], host->batches[TURNS_DECLARED],
+             host->batches[TURNS_TURNS], host->batches[TURNS_VERIFY]);
+    }
+    pthread_mutex_unlock(&host->mutex);
+    calls_modules_files(&host->modules, &files);
+    if (files.looks > 0) {
+        note(ret, "module_looks=%" PRIu64, files.looks);
+    }
+    for (uint32_t i = 0; i < files.count; i++) {
+        note(ret, "module.%s=%" PRIu64 " %s", files.of[i].name, files.of[i].hash,
+             files.of[i].text.text);
+    }
+}
+
+void calls_seat_open(struct calls_seat *seat, struct calls_host *host)
+{
+    *seat = (struct calls_seat){.host = host, .latch = PTHREAD_MUTEX_INITIALIZER};
+}
+
+void calls_seat_add(struct calls_seat *seat, struct calls_batch *batch, int bell_fd)
+{
+    struct calls_host *host = seat->host;
+    struct job *job = kv_alloc(sizeof *job);
+    *job = (struct job){.batch = batch, .seat = seat, .bell_fd = bell_fd};
+    seat->out++;
+    begin_keeping(host, true);
+    pthread_mutex_lock(&host->mutex);
+    TAILQ_INSERT_TAIL(&host->queued, job, link);
+    const bool starts = wants_thread(host);
+    pthread_mutex_unlock(&host->mutex);
+    if (starts) {
+        turns_pool_run(work, host);
+    }
+}
+
+static struct calls_batch *take_from(struct jobs *jobs, struct calls_seat *seat)
+{
+    struct job *job = TAILQ_FIRST(jobs);
+    while (job != NULL && job->seat != seat) {
+        job = TAILQ_NEXT(job, link);
+    }
+    if (job == NULL) {
+        return NULL;
+    }
+    struct calls_batch *batch = job->batch;
+    TAILQ_REMOVE(jobs, job, link);
+    kv_free(job);
+    seat->out--;
+    return batch;
+}
+
+struct calls_batch *calls_seat_take(struct calls_seat *seat)
+{
+    if (atomic_load(&seat->done) == 0) {
+        return NULL;
+    }
+    pthread_mutex_lock(&seat->host->mutex);
+    struct calls_batch *batch = take_from(&seat->host->done, seat);
+    atomic_fetch_sub(&seat->done, 1);
+    pthread_mutex_unlock(&seat->host->mutex);
+    return batch;
+}
+
+void calls_seat_close(struct calls_seat *seat)
+{
+    struct calls_host *host = seat->host;
+    if (seat->out == 0) {
+        return;
+    }
+    pthread_mutex_lock(&host->mutex);
+    host->closing = true;
+    while (seat->out > 0) {
+        struct calls_batch *batch = take_from(&host->done, seat);
+        batch = batch != NULL ? batch : take_from(&host->held, seat);
+        batch = batch != NULL ? batch : take_from(&host->queued, seat);
+        if (batch != NULL) {
+            calls_batch_free(batch);
+            continue;
+        }
+        pthread_cond_wait(&host->changed, &host->mutex);
+    }
+    host->closing = false;
+    pthread_mutex_unlock(&host->mutex);
+}

@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_inside: the functions of kv_procedure.h. What a call changes is its own until it has ended, so it can be left at any point. [Q4] */
+#include <unistd.h>
+
+#include "multicast/turns/turns_pool.h"
+#include "multicast/wire/packer.h"
+#include "partition/calls/calls_internal.h"
+
+/* What counts against a call's memory for each piece, and for each row beside its name. No sizeof: every machine must count alike. */
+#define BLOCK_COST    32
+#define ROW_COST      512
+#define DAWDLE_US_MAX 300
+
+struct calls_block {
+    struct calls_block *next;
+    max_align_t bytes[];
+};
+
+static struct calls_task *task_of(kv_call *call)
+{
+    return (struct calls_task *)(void *)((char *)call - offsetof(struct calls_task, call));
+}
+
+static _Noreturn void leave(struct calls_task *task, enum wire_verdict verdict, kv_text text)
+{
+    task->verdict = verdict;
+    task->answer = text;
+    longjmp(task->out, 1);
+}
+
+static void require(struct calls_task *task, bool fits, const char *limit)
+{
+    if (!fits) {
+        leave(task, WIRE_VERDICT_TOO_LARGE, kv_text_of(limit));
+    }
+}
+
+static void charge(struct calls_task *task, size_t size)
+{
+    require(task, size <= CALLS_MEMORY_BYTES_MAX && task->memory + size <= CALLS_MEMORY_BYTES_MAX,
+            "a call reads and uses at most 32 MiB");
+    task->memory += size + BLOCK_COST;
+}
+
+static void *allocate(struct calls_task *task, size_t size)
+{
+    struct calls_block *block = kv_alloc_zero(1, sizeof *block + size);
+    block->next = task->blocks;
+    task->blocks = block;
+    return block->bytes;
+}
+
+/* With a NUL behind it. It is not charged, so it does not leave. */
+static kv_text copy_of(struct calls_task *task, kv_slice bytes)
+{
+    char *copy = allocate(task, bytes.size + 1);
+    return (kv_text){bytes.size == 0 ? copy : memcpy(copy, bytes.data, bytes.size), bytes.size};
+}
+
+static kv_text keep(struct calls_task *task, kv_text text)
+{
+    require(task, text.size <= KV_VALUE_BYTES_MAX, "a value or an answer has at most 1 MiB");
+    charge(task, text.size);
+    return copy_of(task, kv_slice_of(text.data, text.size));
+}
+
+/* ---- Rows ---- */
+
+static void lock(struct calls_task *task, struct calls_row *row, bool alone)
+{
+    const struct turns_event event = {.kind = TURNS_LOCK, .lock = &row->lock, .shared = !alone};
+    if (task->attempt->setting->dawdles && HASH_COUNT(task->touches) < TURNS_WIDTH_MAX) {
+        usleep((useconds_t)(turns_now_ns() % DAWDLE_US_MAX));
+    }
+    if (task->attempt->mode != TURNS_ORDER && !turns_ask(&task->task, event)) {
+        leave(task, CALLS_PUT_OFF, (kv_text){0});
+    }
+}
+
+static struct calls_touch *touch_of(struct calls_task *task, const char *name, bool alone)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    const size_t size = strlen(name);
+    struct calls_touch *touch = NULL;
+    HASH_FIND(hh, task->touches, name, size, touch);
+    if (touch == NULL) {
+        require(task, batch->tag.size + size <= KV_KEY_BYTES_MAX,
+                "a tag and a name have at most 480 bytes");
+        charge(task, ROW_COST + size);
+        turns_row_before(&task->row);
+        struct calls_row *row = calls_row_of(task->attempt, kv_slice_of(name, size));
+        if (wire_spared_has(&batch->spared, kv_slice_of(row->key, row->hh.keylen))) {
+            leave(task, WIRE_VERDICT_LOCKED, (kv_text){0});
+        }
+        lock(task, row, alone);
+        touch = allocate(task, sizeof *touch);
+        touch->row = row;
+        HASH_ADD_KEYPTR(hh, task->touches, row->key + batch->tag.size, size, touch);
+        turns_row_behind(&task->row);
+    } else if (alone && !touch->alone) {
+        lock(task, touch->row, true);
+    }
+    touch->alone = touch->alone || alone;
+    return touch;
+}
+
+/* [Q3] */
+static kv_text read_stored(struct calls_task *task, const struct calls_row *row)
+{
+    const struct calls_batch *batch = task->attempt->batch;
+    kv_text value = {0};
+    kv_slice stored;
+    pthread_mutex_lock(task->attempt->setting->latch);
+    const bool cancelled = batch->cancelled;
+    if (!cancelled && batch->read(batch, kv_slice_of(row->key, row->hh.keylen), &stored)) {
+        value = copy_of(task, stored);
+    }
+    pthread_mutex_unlock(task->attempt->setting->latch);
+    if (cancelled) {
+        leave(task, CALLS_PUT_OFF, (kv_text){0});
+    }
+    return value;
+}
+
+static kv_text value_of(struct calls_task *task, const char *name, bool alone)
+{
+    struct calls_touch *touch = touch_of(task, name, alone);
+    const struct calls_row *row = touch->row;
+    if (!touch->known) {
+        touch->value = !row->changed  ? read_stored(task, row)
+                       : row->present ? copy_of(task, kv_buffer_slice(&row->value))
+                                      : (kv_text){0};
+        touch->known = true;
+        charge(task, touch->value.size);
+        turns_row_behind(&task->row);
+    }
+    return touch->value;
+}
+
+static kv_text on_get(kv_call *call, const char *name)
+{
+    return value_of(task_of(call), name, true);
+}
+
+static kv_text on_look(kv_call *call, const char *name)
+{
+    return value_of(task_of(call), name, false);
+}
+
+static void on_put(kv_call *call, const char *name, kv_text value)
+{
+    struct calls_touch *touch = touch_of(task_of(call), name, true);
+    touch->value = value.data == NULL ? (kv_text){0} : keep(task_of(call), value);
+    touch->known = touch->changed = true;
+}
+
+/* ---- The rest ---- */
+
+static kv_text on_argument(kv_call *call)
+{
+    return task_of(call)->argument;
+}
+
+static void on_answer(kv_call *call, kv_text answer)
+{
+    task_of(call)->answer = keep(task_of(call), answer);
+}
+
+static void on_refuse(kv_call *call, const char *why)
+{
+    leave(task_of(call), WIRE_VERDICT_DECLINED, keep(task_of(call), kv_text_of(why)));
+}
+
+static kv_text signal_named(struct calls_task *task, const char *signal)
+{
+    require(task, strlen(signal) <= WIRE_NAME_BYTES_MAX,
+            "the name of a signal has at most 64 bytes");
+    charge(task, CALLS_MEMORY_BYTES_MAX / KV_COMMAND_KEYS_MAX /
+                     2); /* each may be compared with all who wait, on the node's thread */
+    return keep(task, kv_text_of(signal));
+}
+
+static void on_again(kv_call *call, const char *signal)
+{
+    leave(task_of(call), CALLS_PARKED, signal_named(task_of(call), signal));
+}
+
+static void on_signal(kv_call *call, const char *signal, uint32_t how_many)
+{
+    struct calls_task *task = task_of(call);
+    wire_pack_bytes(&task->signals, kv_slice_of_text(signal_named(task, signal).data));
+    wire_pack_uint(&task->signals, how_many);
+}
+
+static void run_named(struct calls_task *task, kv_slice name)
+{
+    task->answer = kv_text_of("");
+    for (uint32_t i = 0; i < task->attempt->batch->plan.module_count; i++) {
+        for (const kv_procedure *procedure = task->attempt->setting->modules[i];
+             procedure->name != NULL; procedure++) {
+            if (kv_slice_equal(kv_slice_of_text(procedure->name), name)) {
+                procedure->run(&task->call);
+                return;
+            }
+        }
+    }
+    leave(task, WIRE_VERDICT_UNSUPPORTED, (kv_text){0});
+}
+
+static kv_text on_run(kv_call *call, const char *procedure, kv_text argument)
+{
+    struct calls_task *task = task_of(call);
+    const kv_text outer_argument = task->argument;
+    const kv_text outer_answer = task->answer;
+    require(task, ++task->depth <= CALLS_DEPTH_MAX,
+            "at most 16 procedures run inside of one another");
+    task->argument = keep(task, argument);
+    run_named(task, kv_slice_of_text(procedure));
+    const kv_text answer = task->answer;
+    task->depth--;
+    task->argument = outer_argument;
+    task->answer = outer_answer;
+    return answer;
+}
+
+static void *on_memory(kv_call *call, size_t size)
+{
+    charge(task_of(call), size);
+    return allocate(task_of(call), size);
+}
+
+static uint64_t on_time_us(kv_call *call)
+{
+    return task_of(call)->attempt->batch->timestamp.clock.value;
+}
+
+static uint64_t on_random(kv_call *call)
+{
+    return kv_prng_next(&task_of(call)->prng);
+}
+
+void calls_inside_run(struct calls_task *task)
+{
+    static const struct kv_call_functions functions = {
+        on_argument, on_get,    on_look, on_put,    on_answer,  on_refuse,
+        on_again,    on_signal, on_run,  on_memory, on_time_us, on_random};
+    task->call.does = &functions;
+    task->verdict = WIRE_VERDICT_OK;
+    task->argument = copy_of(task, task->asked->asked.argument);
+    kv_prng_init(&task->prng, task->asked->timestamp.clock.value * KV_GROUPS_MAX +
+                                  task->asked->timestamp.group.value);
+    if (setjmp(task->out) == 0) {
+        run_named(task, task->asked->asked.procedure);
+    }
+}
+
+void calls_inside_forget(struct calls_task *task)
+{
+    HASH_CLEAR(hh, task->touches);
+    while (task->blocks != NULL) {
+        struct calls_block *block = task->blocks;
+        task->blocks = block->next;
+        kv_free(block);
+    }
+}

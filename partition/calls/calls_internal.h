@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome, calls_inside.c what a procedure can do. */
+#ifndef PARTITION_CALLS_CALLS_INTERNAL_H
+#define PARTITION_CALLS_CALLS_INTERNAL_H
+
+#include <setjmp.h>
+#include <stdatomic.h>
+
+#include "multicast/base/hash_table.h"
+#include "multicast/base/prng.h"
+#include "multicast/turns/turns_runner.h"
+#include "partition/calls/calls_run.h"
+
+/* A key that a call of the batch has named or touched. Its lock guards the rest. */
+struct calls_row {
+    struct turns_lock lock;
+    bool changed, present;
+    struct kv_buffer value;
+    const struct calls_task *named_by; /* the last one, before any has begun */
+    UT_hash_handle hh;
+    uint8_t key[];
+};
+
+/* A row as one call sees it. */
+struct calls_touch {
+    struct calls_row *row;
+    bool alone, known, changed;
+    kv_text value;
+    UT_hash_handle hh;
+};
+
+struct calls_task {
+    struct turns_task task; /* first */
+    kv_call call;
+    struct calls_attempt *attempt;
+    const struct calls_call *asked;
+    struct turns_name *names;
+    enum wire_verdict verdict;
+    struct kv_buffer text, signals;
+    struct turns_row row;
+
+    /* While it runs. */
+    jmp_buf out;
+    struct calls_touch *touches; /* uthash, by key */
+    struct calls_block *blocks;
+    size_t memory;
+    kv_text argument, answer;
+    uint32_t depth;
+    struct kv_prng prng;
+};
+
+struct calls_attempt {
+    struct calls_batch *batch;
+    const struct calls_setting *setting;
+    enum turns_mode mode;
+    pthread_mutex_t mutex;     /* of the table */
+    struct calls_row *rows;    /* uthash: the overlay */
+    atomic_size_t keys, bytes; /* of the calls that have ended */
+    struct calls_task tasks[];
+};
+
+/* The row of a name that fits behind the tag. */
+struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name);
+
+/* Run the procedure, up to its verdict and its answer. PUT_OFF: the attempt cannot go on. Then forget what it has touched. */
+void calls_inside_run(struct calls_task *task);
+void calls_inside_forget(struct calls_task *task);
+
+#endif

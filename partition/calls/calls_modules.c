@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_modules: see the header. */
+#include "partition/calls/calls_modules.h"
+
+#include <dlfcn.h>
+#include <link.h>
+#include <xxhash.h>
+
+#include "multicast/file/file_stamp.h"
+
+#define SUFFIX ".so"
+
+struct calls_module {
+    uint64_t hash;
+    const kv_procedure *procedures;
+    struct calls_module *next;
+};
+
+void calls_modules_open(struct calls_modules *modules, const char *data_directory)
+{
+    *modules = (struct calls_modules){.mutex = PTHREAD_MUTEX_INITIALIZER};
+    (void)file_path_join(&modules->own, data_directory, CALLS_DIRECTORY,
+                         NULL); /* the log has longer paths */
+}
+
+void calls_modules_close(struct calls_modules *modules)
+{
+    while (modules->loaded != NULL) {
+        struct calls_module *module = modules->loaded;
+        modules->loaded = module->next;
+        kv_free(module);
+    }
+    pthread_mutex_destroy(&modules->mutex);
+}
+
+static enum status path_of(const struct calls_modules *modules, uint64_t hash,
+                           struct file_path *ret, struct file_error *error)
+{
+    char name[sizeof "0123456789abcdef" SUFFIX];
+    snprintf(name, sizeof name, "%016" PRIx64 SUFFIX, hash);
+    return file_path_join(ret, modules->own.text, name, error);
+}
+
+static bool has_hash(const char *path, uint64_t hash)
+{
+    struct kv_buffer bytes = {0};
+    const bool has = file_load(NULL, path, CALLS_FILE_BYTES_MAX, &bytes, NULL) == STATUS_OK &&
+                     XXH3_64bits(bytes.data, bytes.size) == hash;
+    kv_buffer_close(&bytes);
+    return has;
+}
+
+static const kv_procedure *load(const char *path, struct file_error *error)
+{
+    void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    const kv_procedure *procedures = library == NULL ? NULL : dlsym(library, "kv_procedures_1");
+    if (procedures == NULL) {
+        (void)file_fail(error, STATUS_INVALID, "%s",
+                        library == NULL ? dlerror() : "it has no KV_PROCEDURES");
+    }
+    return procedures;
+}
+
+const kv_procedure *calls_modules_find(struct calls_modules *modules, uint64_t hash)
+{
+    struct file_path path;
+    pthread_mutex_lock(&modules->mutex);
+    struct calls_module *module = modules->loaded;
+    while (module != NULL && module->hash != hash) {
+        module = module->next;
+    }
+    const kv_procedure *procedures =
+        module != NULL ? module->procedures
+        : path_of(modules, hash, &path, NULL) == STATUS_OK && has_hash(path.text, hash)
+            ? load(path.text, NULL)
+            : NULL;
+    if (module == NULL && procedures != NULL) {
+        module = kv_alloc(sizeof *module);
+        *module = (struct calls_module){hash, procedures, modules->loaded};
+        modules->loaded = module;
+    }
+    pthread_mutex_unlock(&modules->mutex);
+    return procedures;
+}
+
+/* The loader would die of a file that is being written, or was cut short. Its table of sections comes last. */
+static bool is_whole(kv_slice bytes)
+{
+    ElfW(Ehdr) head;
+    if (bytes.size < sizeof head) {
+        return false;
+    }
+    memcpy(&head, bytes.data, sizeof head);
+    return memcmp(head.e_ident, ELFMAG, SELFMAG) == 0 && head.e_shnum > 0 &&
+           head.e_shoff <= bytes.size &&
+           (size_t)head.e_shnum * head.e_shentsize <= bytes.size - head.e_shoff;
+}
+
+static enum status keep_copy(const struct calls_modules *modules, kv_slice bytes,
+                             struct calls_file *file)
+{
+    const uint64_t hash = XXH3_64bits(bytes.data, bytes.size);
+    struct file_error *text = &file->text;
+    struct file_path path;
+    enum status status = path_of(modules, hash, &path, text);
+    const bool is_new = status == STATUS_OK && !has_hash(path.text, hash);
+    if (is_new) {
+        status = file_make_directory(NULL, modules->own.text, text);
+        status = status == STATUS_OK ? file_sync_name(NULL, modules->own.text, text) : status;
+        status = status == STATUS_OK ? file_replace(NULL, path.text, bytes, text) : status;
+    }
+    const kv_procedure *procedure = status == STATUS_OK ? load(path.text, text) : NULL;
+    if (procedure == NULL && is_new) {
+        (void)file_unlink(NULL, path.text, NULL);
+    }
+    file->hash = procedure == NULL ? 0 : hash;
+    for (; procedure != NULL && procedure->name != NULL; procedure++) {
+        const size_t used = strlen(text->text);
+        snprintf(text->text + used, sizeof text->text - used, "%s%s", used == 0 ? "" : " ",
+                 procedure->name);
+    }
+    return status;
+}
+
+static void look_at(const struct calls_modules *modules, const char *path, struct calls_file *file)
+{
+    struct kv_buffer bytes = {0};
+    for (uint32_t i = 0; i < modules->files.count; i++) {
+        if (strcmp(modules->files.of[i].name, file->name) == 0) {
+            *file = modules->files.of[i];
+        }
+    }
+    if (!file_has_changed(path, &file->stamp)) {
+        return;
+    }
+    file->hash = 0;
+    file->text.text[0] = '\0';
+    if (file_load(NULL, path, CALLS_FILE_BYTES_MAX, &bytes, &file->text) !=
+        STATUS_OK) { /* the text says it */
+    } else if (file_has_changed(path, &(uint64_t){file->stamp}) ||
+               !is_whole(kv_buffer_slice(&bytes))) {
+        (void)file_fail(&file->text, STATUS_INVALID, "it is no shared object, or not all of one");
+    } else if (keep_copy(modules, kv_buffer_slice(&bytes), file) != STATUS_OK) {
+        file->stamp = 0; /* the disk may have room later */
+    }
+    kv_buffer_close(&bytes);
+}
+
+void calls_modules_scan(struct calls_modules *modules, const char *directory)
+{
+    struct calls_files files = {.looks = modules->files.looks + 1};
+    struct kv_buffer names = {0};
+    struct file_path path;
+    (void)file_io_system()->list(file_io_system(), directory, &names); /* it may be made later */
+    for (size_t at = 0; at < names.size && files.count < CALLS_FILES_MAX;) {
+        const char *name = (const char *)names.data + at;
+        const size_t stem = strcspn(name, ".=");
+        at += strlen(name) + 1;
+        if (stem > 0 && stem <= WIRE_NAME_BYTES_MAX && strcmp(name + stem, SUFFIX) == 0 &&
+            file_path_join(&path, directory, name, NULL) == STATUS_OK) {
+            memcpy(files.of[files.count].name, name, stem);
+            look_at(modules, path.text, &files.of[files.count++]);
+        }
+    }
+    kv_buffer_close(&names);
+    pthread_mutex_lock(&modules->mutex);
+    modules->files = files;
+    pthread_mutex_unlock(&modules->mutex);
+}
+
+void calls_modules_files(struct calls_modules *modules, struct calls_files *ret)
+{
+    pthread_mutex_lock(&modules->mutex);
+    *ret = modules->files;
+    pthread_mutex_unlock(&modules->mutex);
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_modules: the files of procedures that a node has. [docs/protocol/calls.md, Q7]
+ *
+ * Each NAME.so of the operator's directory is copied into the node's own, as HASH.so, and loaded from there. So it may be overwritten at any
+ * time, and a log finds the file that it was written with.
+ *
+ * Threads.  Any; one at a time scans. */
+#ifndef PARTITION_CALLS_CALLS_MODULES_H
+#define PARTITION_CALLS_CALLS_MODULES_H
+
+#include <pthread.h>
+
+#include "multicast/file/file.h"
+#include "multicast/wire/directory.h"
+#include "partition/calls/kv_procedure.h"
+
+/* Files of the operator's directory that are looked at: each is a line of the node's status. And the size of one, which is read whole. */
+#define CALLS_FILES_MAX      32
+#define CALLS_FILE_BYTES_MAX ((size_t)64 * 1024 * 1024)
+/* Below a node's data directory. */
+#define CALLS_DIRECTORY "procedures"
+
+struct calls_files {
+    uint64_t looks; /* scans so far */
+
+    uint32_t count;
+    struct calls_file {
+        char name[WIRE_NAME_BYTES_MAX + 1];
+        uint64_t stamp;
+        uint64_t hash;          /* 0: it cannot be used */
+        struct file_error text; /* why not; else its procedures */
+    } of[CALLS_FILES_MAX];
+};
+
+struct calls_modules {
+    struct file_path own;
+    pthread_mutex_t mutex;
+    struct calls_module *loaded; /* for the life of the process */
+    struct calls_files files;
+};
+
+void calls_modules_open(struct calls_modules *modules, const char *data_directory);
+void calls_modules_close(struct calls_modules *modules);
+
+/* Take what is new in the operator's directory. Blocks. */
+void calls_modules_scan(struct calls_modules *modules, const char *directory);
+void calls_modules_files(struct calls_modules *modules, struct calls_files *ret);
+
+/* The procedures of a file; NULL: the node does not have it. Blocks the first time. */
+const kv_procedure *calls_modules_find(struct calls_modules *modules, uint64_t hash);
+
+#endif

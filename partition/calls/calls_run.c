@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_run: see the header. Whatever keeps threads from ending a batch has one answer: it runs again, in order. So it does not matter which
+ * of several such reasons a member meets first. */
+#include <sys/param.h>
+
+#include "multicast/turns/turns_pool.h"
+#include "partition/calls/calls_internal.h"
+
+struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name)
+{
+    const kv_slice tag = attempt->batch->tag;
+    const size_t size = tag.size + name.size;
+    struct calls_row *made = kv_alloc_zero(1, sizeof *made + size);
+    struct calls_row *found = NULL;
+    memcpy(made->key, tag.data, tag.size);
+    if (name.size > 0) {
+        memcpy(made->key + tag.size, name.data, name.size);
+    }
+    pthread_mutex_lock(&attempt->mutex);
+    HASH_FIND(hh, attempt->rows, made->key, size, found);
+    if (found == NULL) {
+        HASH_ADD_KEYPTR(hh, attempt->rows, made->key, size, made);
+    }
+    pthread_mutex_unlock(&attempt->mutex);
+    if (found == NULL) {
+        return made;
+    }
+    kv_free(made);
+    return found;
+}
+
+/* ---- The end of a call ---- */
+
+/* [Q6] What it has made is too much for any batch, or for this one. */
+static void make_room(struct calls_task *task)
+{
+    struct calls_attempt *attempt = task->attempt;
+    const size_t most = attempt->batch->plan.mode == TURNS_VERIFY ? CALLS_VERIFIED_BYTES_MAX
+                                                                  : CALLS_OUTCOME_BYTES_MAX;
+    const bool ok = task->verdict == WIRE_VERDICT_OK;
+    size_t bytes = task->answer.size + (ok ? task->signals.size : 0);
+    size_t keys = 0;
+    for (const struct calls_touch *touch = task->touches; ok && touch != NULL;
+         touch = touch->hh.next) {
+        keys += touch->changed;
+        bytes += touch->changed
+                     ? touch->row->hh.keylen + touch->value.size + WIRE_BODY_ITEM_BYTES_MAX
+                     : 0;
+    }
+    if (keys > KV_COMMAND_KEYS_MAX || bytes > most) {
+        task->verdict = WIRE_VERDICT_TOO_LARGE;
+        task->answer =
+            kv_text_of("a call changes at most 1024 keys and 4 MiB; in the mode verify 1020 KiB");
+        keys = 0;
+        bytes = task->answer.size;
+    }
+    if (atomic_fetch_add(&attempt->keys, keys) + keys > KV_COMMAND_KEYS_MAX ||
+        atomic_fetch_add(&attempt->bytes, bytes) + bytes > most) {
+        task->verdict = CALLS_PUT_OFF;
+        task->answer = (kv_text){0};
+    }
+}
+
+static void join_overlay(const struct calls_task *task)
+{
+    for (const struct calls_touch *touch = task->touches; touch != NULL; touch = touch->hh.next) {
+        if (touch->changed) {
+            touch->row->changed = true;
+            touch->row->present = touch->value.data != NULL;
+            kv_buffer_clear(&touch->row->value);
+            kv_buffer_append(&touch->row->value, touch->value.data, touch->value.size);
+        }
+    }
+}
+
+static void run_task(struct turns_task *base)
+{
+    struct calls_task *task = (struct calls_task *)base;
+    const enum turns_mode mode = task->attempt->mode;
+    calls_inside_run(task);
+    make_room(task);
+    if (task->verdict == WIRE_VERDICT_OK) {
+        join_overlay(task);
+    } else {
+        kv_buffer_clear(&task->signals);
+    }
+    kv_buffer_append(&task->text, task->answer.data, task->answer.size);
+    calls_inside_forget(task);
+    if (mode != TURNS_ORDER && task->verdict == CALLS_PUT_OFF) {
+        (void)turns_ask(base, (struct turns_event){.kind = TURNS_GIVE_UP});
+    } else if (mode >= TURNS_TURNS && (task->verdict == CALLS_PARKED || task->signals.size > 0)) {
+        /* [Q5] With its locks: who changes what it has seen, and signals, comes behind it. */
+        (void)turns_ask(base, (struct turns_event){.kind = TURNS_STAMP});
+    }
+}
+
+/* ---- An attempt ---- */
+
+/* Names that make no sense are left out: then the call has not named that row. */
+static void read_names(struct calls_task *task)
+{
+    struct wire_reader reader = wire_reader_of(task->asked->asked.names);
+    struct turns_call *call = &task->task.call;
+    const size_t most = wire_reader_rest(&reader) < KV_COMMAND_KEYS_MAX ? wire_reader_rest(&reader)
+                                                                        : KV_COMMAND_KEYS_MAX;
+    call->names = task->names = kv_alloc((most + 1) * sizeof *task->names);
+    while (wire_reader_rest(&reader) > 0 && call->name_count < most) {
+        const bool looks = wire_read_bool(&reader);
+        struct calls_row *row =
+            calls_row_of(task->attempt, wire_read_bytes(&reader, KV_KEY_BYTES_MAX));
+        if (row->named_by != task) {
+            row->named_by = task;
+            task->names[call->name_count++] = (struct turns_name){&row->lock, looks};
+        }
+    }
+}
+
+static bool run_on_threads(struct calls_attempt *attempt)
+{
+    const struct wire_plan *plan = &attempt->batch->plan;
+    struct turns_task *tasks[TURNS_CALLS_MAX];
+    struct turns_runner runner;
+    for (uint32_t i = 0; i < plan->count; i++) {
+        tasks[i] = &attempt->tasks[i].task;
+        tasks[i]->call.steps =
+            plan->steps[wire_plan_slot(attempt->batch->calls[i].asked.procedure)];
+        if (attempt->mode != TURNS_TURNS) {
+            read_names(&attempt->tasks[i]);
+        }
+    }
+    turns_runner_open(&runner, run_task, false);
+    const bool done = turns_runner_run(&runner, attempt->mode, plan->width, tasks, plan->count);
+    turns_runner_close(&runner);
+    return done;
+}
+
+/* Those behind one that is put off are, too. */
+static void run_in_order(struct calls_attempt *attempt)
+{
+    for (uint32_t i = 0; i < attempt->batch->plan.count &&
+                         (i == 0 || attempt->tasks[i - 1].verdict != CALLS_PUT_OFF);
+         i++) {
+        run_task(&attempt->tasks[i].task);
+    }
+}
+
+static int compare_rows(const void *left, const void *right)
+{
+    return kv_slice_compare(((const struct wire_row *)left)->key,
+                            ((const struct wire_row *)right)->key);
+}
+
+static void write_outcome(const struct calls_attempt *attempt)
+{
+    struct calls_batch *batch = attempt->batch;
+    struct calls_end ends[TURNS_CALLS_MAX];
+    struct wire_row rows[KV_COMMAND_KEYS_MAX];
+    size_t changed = 0;
+    for (uint32_t i = 0; i < batch->plan.count; i++) {
+        const struct calls_task *task = &attempt->tasks[i];
+        uint8_t *steps = &batch->steps[wire_plan_slot(task->asked->asked.procedure)];
+        uint32_t at = i;
+        for (; at > 0 && attempt->tasks[ends[at - 1].call].task.call.stamp > task->task.call.stamp;
+             at--) {
+            ends[at] = ends[at - 1];
+        }
+        ends[at] = (struct calls_end){i, task->verdict, kv_buffer_slice(&task->text),
+                                      kv_buffer_slice(&task->signals)};
+        *steps = (uint8_t)MIN(MAX(*steps, task->row.longest), UINT8_MAX);
+    }
+    for (const struct calls_row *row = attempt->rows; row != NULL; row = row->hh.next) {
+        if (row->changed) {
+            rows[changed++] = (struct wire_row){kv_slice_of(row->key, row->hh.keylen),
+                                                kv_buffer_slice(&row->value), row->present};
+        }
+    }
+    qsort(rows, changed, sizeof rows[0], compare_rows);
+    kv_buffer_clear(&batch->outcome);
+    calls_outcome_begin(&batch->outcome, ends, batch->plan.count);
+    for (size_t i = 0; i < changed; i++) {
+        calls_outcome_add_row(&batch->outcome, rows[i]);
+    }
+    calls_outcome_seal(&batch->outcome);
+}
+
+static void free_attempt(struct calls_attempt *attempt)
+{
+    struct calls_row *row = attempt->rows;
+    HASH_CLEAR(hh, attempt->rows);
+    while (row != NULL) {
+        struct calls_row *next = row->hh.next;
+        kv_buffer_close(&row->value);
+        kv_free(row);
+        row = next;
+    }
+    for (uint32_t i = 0; i < attempt->batch->plan.count; i++) {
+        kv_buffer_close(&attempt->tasks[i].text);
+        kv_buffer_close(&attempt->tasks[i].signals);
+        kv_free(attempt->tasks[i].names);
+    }
+    pthread_mutex_destroy(&attempt->mutex);
+    kv_free(attempt);
+}
+
+/* False: it was given up. */
+static bool run_as(enum turns_mode mode, struct calls_batch *batch,
+                   const struct calls_setting *setting)
+{
+    struct calls_attempt *attempt =
+        kv_alloc(sizeof *attempt + batch->plan.count * sizeof attempt->tasks[0]);
+    *attempt = (struct calls_attempt){
+        .batch = batch, .setting = setting, .mode = mode, .mutex = PTHREAD_MUTEX_INITIALIZER};
+    for (uint32_t i = 0; i < batch->plan.count; i++) {
+        attempt->tasks[i] = (struct calls_task){
+            .attempt = attempt, .asked = &batch->calls[i], .verdict = CALLS_PUT_OFF};
+    }
+    if (mode == TURNS_ORDER) {
+        run_in_order(attempt);
+    }
+    const bool done = mode == TURNS_ORDER || run_on_threads(attempt);
+    if (done) {
+        write_outcome(attempt);
+    }
+    free_attempt(attempt);
+    return done;
+}
+
+void calls_run(struct calls_batch *batch, const struct calls_setting *setting)
+{
+    const uint64_t began_ns = turns_now_ns();
+    batch->redone = !run_as(
+        batch->in_order || batch->plan.count == 1 ? TURNS_ORDER : batch->plan.mode, batch, setting);
+    if (batch->redone) {
+        (void)run_as(TURNS_ORDER, batch, setting);
+    }
+    batch->took_ns = turns_now_ns() - began_ns;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_run: runs the procedures of a batch, on the calling thread and on as many others as its plan says. [docs/protocol/calls.md, Q3-Q6] */
+#ifndef PARTITION_CALLS_CALLS_RUN_H
+#define PARTITION_CALLS_CALLS_RUN_H
+
+#include <pthread.h>
+
+#include "partition/calls/calls_batch.h"
+#include "partition/calls/kv_procedure.h"
+
+/* Of what a batch changes, answers and signals: as of any command. In the mode `verify` it has to fit a value of a SETTLE. */
+#define CALLS_OUTCOME_BYTES_MAX  KV_BODY_BYTES_MAX
+#define CALLS_VERIFIED_BYTES_MAX (KV_VALUE_BYTES_MAX - 4096)
+/* Of all that one call reads, writes and asks for; eight may run at a time in each batch. */
+#define CALLS_MEMORY_BYTES_MAX ((size_t)32 * 1024 * 1024)
+/* Procedures inside of one another: a circle of them must not overflow the stack. */
+#define CALLS_DEPTH_MAX 16
+
+struct calls_setting {
+    const kv_procedure *modules[WIRE_MODULES_MAX]; /* those of the plan */
+    pthread_mutex_t *latch;                        /* held by whoever steps the machine */
+    bool dawdles;                                  /* calls are delayed at random */
+};
+
+/* Fills in the outcome, and what was measured. */
+void calls_run(struct calls_batch *batch, const struct calls_setting *setting);
+
+#endif

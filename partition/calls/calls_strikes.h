@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_strikes: how often the process has ended while a batch ran. [docs/protocol/calls.md, Q8]
+ *
+ * A batch is noted in a file before it runs, and struck out behind it. That is not synced: it has to outlive the process, not the power.
+ *
+ * Threads.  One at a time. */
+#ifndef PARTITION_CALLS_CALLS_STRIKES_H
+#define PARTITION_CALLS_CALLS_STRIKES_H
+
+#include "multicast/base/ids.h"
+#include "multicast/file/file.h"
+
+/* More than batches run at a time; the oldest note gives way. */
+#define CALLS_STRIKES_SLOTS 256
+/* From here on a batch is set aside. */
+#define CALLS_STRIKES_MAX 2
+
+struct calls_strike {
+    uint64_t clock; /* of its CLOSE; 0: the slot is free */
+    uint32_t group, count;
+};
+
+/* Zero-initialise. */
+struct calls_strikes {
+    bool open;
+    int handle;
+    struct file_path path;
+    struct calls_strike slots[CALLS_STRIKES_SLOTS];
+    bool running[CALLS_STRIKES_SLOTS];
+};
+
+/* Unless it is open. */
+enum status calls_strikes_open(struct calls_strikes *strikes, const char *directory,
+                               struct file_error *error);
+void calls_strikes_close(struct calls_strikes *strikes);
+
+/* Of a batch that does not run. */
+uint32_t calls_strikes_of(const struct calls_strikes *strikes, kv_timestamp batch);
+/* It is about to run: returns its slot. It has. */
+uint32_t calls_strikes_begin(struct calls_strikes *strikes, kv_timestamp batch);
+void calls_strikes_end(struct calls_strikes *strikes, uint32_t slot);
+
+#endif

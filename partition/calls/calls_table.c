@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_table: see the header. Saved as u32 calls, then for each, by tag and timestamp:
+ *
+ *     u64+u16 session  u64 sequence  u32 attempt  u64+u16 timestamp  u64 until  u8 parked
+ *     tag, procedure, argument, names, signal: each as u32 size and bytes */
+#include "partition/calls/calls_table.h"
+
+#include <stdlib.h>
+
+void calls_table_init(struct calls_table *table)
+{
+    *table = (struct calls_table){0};
+    TAILQ_INIT(&table->ended);
+    TAILQ_INIT(&table->stirred);
+}
+
+void calls_table_stir(struct calls_table *table, struct calls_tag *tag, bool stirred)
+{
+    if (stirred && !tag->closing.stirred) {
+        TAILQ_INSERT_TAIL(&table->stirred, tag, closing.link);
+    } else if (!stirred && tag->closing.stirred) {
+        TAILQ_REMOVE(&table->stirred, tag, closing.link);
+    }
+    tag->closing.stirred = stirred;
+}
+
+struct calls_tag *calls_table_tag(struct calls_table *table, kv_slice name)
+{
+    struct calls_tag *tag = NULL;
+    HASH_FIND(hh, table->tags, name.data, name.size, tag);
+    if (tag == NULL) {
+        tag = kv_alloc_zero(1, sizeof *tag + name.size);
+        TAILQ_INIT(&tag->entries);
+        memcpy(tag->name, name.data, name.size);
+        HASH_ADD_KEYPTR(hh, table->tags, tag->name, name.size, tag);
+    }
+    calls_table_stir(table, tag, true);
+    return tag;
+}
+
+void calls_table_tidy(struct calls_table *table, struct calls_tag *tag)
+{
+    if (TAILQ_EMPTY(&tag->entries) && tag->closing.expected == 0 && tag->closing.batches == 0) {
+        KV_ASSERT(table->tags != NULL);
+        calls_table_stir(table, tag, false);
+        HASH_DEL(table->tags, tag);
+        kv_free(tag);
+    }
+}
+
+/* Into all sums, or out of them. */
+static void count(struct calls_table *table, struct calls_tag *tag, const struct calls_entry *entry,
+                  int sign)
+{
+    const uint64_t parts[] = {entry->call.timestamp.clock.value, entry->until_us, entry->parked,
+                              XXH3_64bits(entry->text.data, entry->text.size)};
+    table->digest += (uint64_t)sign * XXH3_64bits(parts, sizeof parts);
+    table->count += (uint32_t)sign;
+    table->bytes += (size_t)sign * entry->size;
+    *(entry->parked ? &table->parked : &tag->open) += (uint32_t)sign;
+}
+
+static void keep(struct calls_entry *entry, kv_slice *bytes)
+{
+    uint8_t *copy = entry->bytes + entry->size;
+    bytes->data = bytes->size == 0 ? copy : memcpy(copy, bytes->data, bytes->size);
+    entry->size += bytes->size;
+}
+
+struct calls_entry *calls_table_add(struct calls_table *table, struct calls_tag *tag,
+                                    kv_message_id id, struct calls_call call, uint64_t until_us)
+{
+    struct calls_entry *entry = kv_alloc(sizeof *entry + call.asked.procedure.size +
+                                         call.asked.argument.size + call.asked.names.size);
+    *entry = (struct calls_entry){.id = id, .call = call, .until_us = until_us};
+    keep(entry, &entry->call.asked.procedure);
+    keep(entry, &entry->call.asked.argument);
+    keep(entry, &entry->call.asked.names);
+    TAILQ_INSERT_TAIL(&tag->entries, entry, link);
+    count(table, tag, entry, 1);
+    return entry;
+}
+
+uint32_t calls_table_oldest(const struct calls_tag *tag, uint32_t most, struct calls_entry **ret)
+{
+    uint32_t found = 0;
+    for (struct calls_entry *entry = TAILQ_FIRST(&tag->entries); found < most && found < tag->open;
+         entry = TAILQ_NEXT(entry, link)) {
+        if (!entry->parked) {
+            ret[found++] = entry;
+        }
+    }
+    return found;
+}
+
+static void change(struct calls_table *table, struct calls_tag *tag, struct calls_entry *entry,
+                   enum wire_verdict verdict, kv_slice text)
+{
+    count(table, tag, entry, -1);
+    kv_buffer_clear(&entry->text);
+    kv_buffer_append(&entry->text, text.data, text.size);
+    entry->verdict = verdict;
+    entry->parked = verdict == CALLS_PARKED;
+    if (entry->parked || verdict == CALLS_PUT_OFF) {
+        count(table, tag, entry, 1);
+    } else {
+        TAILQ_REMOVE(&tag->entries, entry, link);
+        TAILQ_INSERT_TAIL(&table->ended, entry, link);
+    }
+}
+
+static void wake(struct calls_table *table, struct calls_tag *tag, kv_slice name, uint64_t most)
+{
+    for (struct calls_entry *entry = TAILQ_FIRST(&tag->entries);
+         entry != NULL && most > 0 && table->parked > 0; entry = TAILQ_NEXT(entry, link)) {
+        if (entry->parked && kv_slice_equal(kv_buffer_slice(&entry->text), name)) {
+            change(table, tag, entry, CALLS_PUT_OFF, (kv_slice){0});
+            most--;
+        }
+    }
+}
+
+void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct calls_entry *entry,
+                       const struct calls_end *end)
+{
+    change(table, tag, entry, end->verdict, end->text);
+    for (struct wire_reader signals = wire_reader_of(end->signals);
+         wire_reader_rest(&signals) > 0;) {
+        const kv_slice name = wire_read_bytes(&signals, WIRE_NAME_BYTES_MAX);
+        wake(table, tag, name, wire_read_uint(&signals, UINT32_MAX));
+    }
+}
+
+void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint64_t time_us)
+{
+    for (struct calls_entry *entry = TAILQ_FIRST(&tag->entries), *next;
+         entry != NULL && table->parked > 0; entry = next) {
+        next = TAILQ_NEXT(entry, link);
+        if (entry->parked && entry->until_us <= time_us) {
+            change(table, tag, entry, WIRE_VERDICT_TIMED_OUT, (kv_slice){0});
+        }
+    }
+}
+
+static void drop_tag(struct calls_table *table, struct calls_tag *tag)
+{
+    while (!TAILQ_EMPTY(&tag->entries)) {
+        change(table, tag, TAILQ_FIRST(&tag->entries), WIRE_VERDICT_STALE, (kv_slice){0});
+    }
+    tag->closing.expected = tag->closing.batches = 0;
+    calls_table_tidy(table, tag);
+}
+
+void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket)
+{
+    for (struct calls_tag *tag = table->tags, *next; tag != NULL; tag = next) {
+        next = tag->hh.next;
+        if (wire_bucket_of(calls_tag_name(tag)) == bucket) {
+            drop_tag(table, tag);
+        }
+    }
+}
+
+const struct calls_entry *calls_table_next_ended(struct calls_table *table)
+{
+    if (table->answered != NULL) {
+        kv_buffer_close(&table->answered->text);
+        kv_free(table->answered);
+    }
+    table->answered = TAILQ_FIRST(&table->ended);
+    if (table->answered != NULL) {
+        TAILQ_REMOVE(&table->ended, table->answered, link);
+    }
+    return table->answered;
+}
+
+void calls_table_clear(struct calls_table *table)
+{
+    while (table->tags != NULL) {
+        drop_tag(table, table->tags);
+    }
+    while (calls_table_next_ended(table) != NULL) { /* nobody is told */
+    }
+    KV_ASSERT(table->count == 0 && table->digest == 0);
+}
+
+/* ---- Bytes ---- */
+
+static void save_entry(kv_slice tag, const struct calls_entry *entry, struct kv_buffer *ret)
+{
+    const struct wire_call *asked = &entry->call.asked;
+    const kv_slice texts[] = {tag, asked->procedure, asked->argument, asked->names,
+                              kv_buffer_slice(&entry->text)};
+    state_write_timestamp(ret, entry->id.session.registered);
+    state_write_u64(ret, entry->id.sequence);
+    state_write_u32(ret, entry->id.attempt);
+    state_write_timestamp(ret, entry->call.timestamp);
+    state_write_u64(ret, entry->until_us);
+    state_write_u8(ret, entry->parked);
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        state_write_u32(ret, (uint32_t)texts[i].size);
+        kv_buffer_append(ret, texts[i].data, texts[i].size);
+    }
+}
+
+static int compare_tags(const void *left, const void *right)
+{
+    return kv_slice_compare(calls_tag_name(*(const void *const *)left),
+                            calls_tag_name(*(const void *const *)right));
+}
+
+void calls_table_save(const struct calls_table *table, struct kv_buffer *ret)
+{
+    const void **sorted = kv_alloc((HASH_COUNT(table->tags) + 1) * sizeof *sorted);
+    size_t tags = 0;
+    for (const struct calls_tag *tag = table->tags; tag != NULL; tag = tag->hh.next) {
+        sorted[tags++] = tag;
+    }
+    qsort(sorted, tags, sizeof *sorted, compare_tags);
+    state_write_u32(ret, table->count);
+    for (size_t i = 0; i < tags; i++) {
+        const struct calls_tag *tag = sorted[i];
+        const struct calls_entry *entry;
+        TAILQ_FOREACH(entry, &tag->entries, link)
+        {
+            save_entry(calls_tag_name(tag), entry, ret);
+        }
+    }
+    kv_free(sorted);
+}
+
+static kv_slice load_text(struct state_reader *reader, size_t most)
+{
+    const uint32_t size = state_read_u32(reader);
+    reader->failed = reader->failed || size > most;
+    return kv_slice_of(state_read_bytes(reader, size), size);
+}
+
+bool calls_table_load(struct calls_table *table, struct state_reader *reader)
+{
+    for (uint32_t left = state_read_u32(reader); left > 0; left--) {
+        kv_message_id id = {.session = {state_read_timestamp(reader)}};
+        id.sequence = state_read_u64(reader);
+        id.attempt = state_read_u32(reader);
+        struct calls_call call = {.timestamp = state_read_timestamp(reader)};
+        const uint64_t until_us = state_read_u64(reader);
+        const bool parked = state_read_u8(reader) != 0;
+        const kv_slice name = load_text(reader, WIRE_TAG_BYTES_MAX);
+        call.asked.procedure = load_text(reader, WIRE_NAME_BYTES_MAX);
+        call.asked.argument = load_text(reader, KV_VALUE_BYTES_MAX);
+        call.asked.names = load_text(reader, KV_VALUE_BYTES_MAX);
+        const kv_slice signal = load_text(reader, KV_VALUE_BYTES_MAX);
+        if (reader->failed || !wire_is_tag(name)) {
+            return false;
+        }
+        struct calls_tag *tag = calls_table_tag(table, name);
+        change(table, tag, calls_table_add(table, tag, id, call, until_us),
+               parked ? CALLS_PARKED : CALLS_PUT_OFF, signal);
+    }
+    return !reader->failed;
+}

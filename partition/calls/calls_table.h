@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_table: the calls of a partition that are open or parked, tag by tag. Replicated state, but for what is marked as a leader's. Pure.
+ * [docs/protocol/calls.md, G1, Q5] */
+#ifndef PARTITION_CALLS_CALLS_TABLE_H
+#define PARTITION_CALLS_CALLS_TABLE_H
+
+#include "multicast/base/hash_table.h"
+#include "partition/calls/calls_batch.h"
+#include "partition/engine/state_bytes.h"
+
+/* Beyond these a leader says BUSY: all of it is in memory, and in the head of each checkpoint. */
+#define CALLS_MAX       4096
+#define CALLS_BYTES_MAX ((size_t)64 * 1024 * 1024)
+
+struct calls_entry {
+    kv_message_id id;
+    struct calls_call call;
+    uint64_t until_us; /* ordered time up to which it may stay parked */
+    bool parked;
+    struct kv_buffer text;     /* parked: the name of its signal; ended: its answer */
+    enum wire_verdict verdict; /* ended */
+    TAILQ_ENTRY(calls_entry) link;
+    size_t size;
+    uint8_t bytes[];
+};
+TAILQ_HEAD(calls_entries, calls_entry);
+
+struct calls_tag {
+    struct calls_entries entries; /* by their timestamps */
+    uint32_t open;
+    struct calls_closing { /* a leader's */
+        uint32_t expected; /* calls that no CLOSE was ordered for */
+        uint32_t batches;  /* that it has ordered, and that are not over */
+        kv_instant at;     /* of the last one */
+        bool named;        /* the last call had named its rows */
+        bool stirred;
+        TAILQ_ENTRY(calls_tag) link;
+    } closing;
+    UT_hash_handle hh;
+    uint8_t name[];
+};
+
+struct calls_table {
+    struct calls_tag *tags; /* uthash */
+    uint32_t count, parked;
+    size_t bytes;
+    uint64_t digest;                 /* 0: it is empty */
+    struct calls_entries ended;      /* in this step; not yet answered */
+    struct calls_entry *answered;    /* the last of those */
+    TAILQ_HEAD(, calls_tag) stirred; /* a leader's: tags that may need a CLOSE */
+};
+
+void calls_table_init(struct calls_table *table);
+void calls_table_clear(struct calls_table *table);
+
+/* Made if there is none; and stirred. */
+struct calls_tag *calls_table_tag(struct calls_table *table, kv_slice name);
+static inline kv_slice calls_tag_name(const struct calls_tag *tag)
+{
+    return kv_slice_of(tag->name, tag->hh.keylen);
+}
+void calls_table_stir(struct calls_table *table, struct calls_tag *tag, bool stirred);
+/* Free it, if nothing is known of it. */
+void calls_table_tidy(struct calls_table *table, struct calls_tag *tag);
+
+/* An open call; it is copied. */
+struct calls_entry *calls_table_add(struct calls_table *table, struct calls_tag *tag,
+                                    kv_message_id id, struct calls_call call, uint64_t until_us);
+/* The oldest open ones. Returns how many. */
+uint32_t calls_table_oldest(const struct calls_tag *tag, uint32_t most, struct calls_entry **ret);
+/* What a batch has made of one, with its signals. */
+void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct calls_entry *entry,
+                       const struct calls_end *end);
+/* Who is parked and whose time is over has TIMED_OUT. */
+void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint64_t time_us);
+/* All calls of a bucket are STALE. */
+void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket);
+/* The next one that has ended, valid until the next question; NULL: none. */
+const struct calls_entry *calls_table_next_ended(struct calls_table *table);
+
+/* Equal tables give equal bytes. False: they are none, and the table has a part of them. */
+void calls_table_save(const struct calls_table *table, struct kv_buffer *ret);
+bool calls_table_load(struct calls_table *table, struct state_reader *reader);
+
+#endif

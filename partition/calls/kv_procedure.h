@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_procedure: C functions that run in the store, atomically, on the keys of one tag (docs/procedures.md).
+ *
+ *     static void hello(kv_call *call) { kv_call_answer(call, kv_call_argument(call)); }
+ *     KV_PROCEDURES({"hello", hello});
+ *
+ * Build it with `cc -shared -fPIC`; it needs no library, and does not go together with kv.h.
+ *
+ * Every replica runs every call, perhaps more than once, on any thread. So a procedure MAY NOT
+ *   - keep anything in static or thread-local variables, or in files;
+ *   - ask a clock, the environment, the locale, the network or rand(), or let an address or uninitialised memory decide anything;
+ *   - use malloc, mutexes or threads: each function below may end the call instead of returning;
+ *   - crash or run for ever: it is part of kvd, with all its rights.
+ * `kvd --dev --procedures-check` finds most of that.
+ *
+ * A row has a name: "ann" in a call on {bank} is the key "{bank}ann". It is locked from its first touch to the end of the call. What the
+ * functions return is valid until then; what they are given is copied. */
+#ifndef PARTITION_CALLS_KV_PROCEDURE_H
+#define PARTITION_CALLS_KV_PROCEDURE_H
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Bytes. Those that a call is given have a NUL behind them; data NULL: there is no such row. */
+typedef struct {
+    const char *data;
+    size_t size;
+} kv_text;
+
+typedef struct kv_procedure_call {
+    const struct kv_call_functions *does;
+} kv_call;
+
+typedef struct {
+    const char *name; /* at most 64 bytes */
+    void (*run)(kv_call *call);
+} kv_procedure;
+
+/* Once in each file: its procedures. */
+#define KV_PROCEDURES(...)                                                                         \
+    __attribute__((visibility("default")))                                                         \
+    const kv_procedure kv_procedures_1[] = {__VA_ARGS__, {NULL, NULL}}
+
+/* For the functions below. It only grows. */
+struct kv_call_functions {
+    kv_text (*argument)(kv_call *call);
+    kv_text (*get)(kv_call *call, const char *name);
+    kv_text (*look)(kv_call *call, const char *name);
+    void (*put)(kv_call *call, const char *name, kv_text value);
+    void (*answer)(kv_call *call, kv_text answer);
+    void (*refuse)(kv_call *call, const char *why);
+    void (*again)(kv_call *call, const char *signal);
+    void (*signal)(kv_call *call, const char *signal, uint32_t how_many);
+    kv_text (*run)(kv_call *call, const char *procedure, kv_text argument);
+    void *(*memory)(kv_call *call, size_t size);
+    uint64_t (*time_us)(kv_call *call);
+    uint64_t (*random)(kv_call *call);
+};
+
+static inline kv_text kv_call_argument(kv_call *call)
+{
+    return call->does->argument(call);
+}
+
+/* A row; and one that the call will not change, so that others may look meanwhile. */
+static inline kv_text kv_call_get(kv_call *call, const char *name)
+{
+    return call->does->get(call, name);
+}
+static inline kv_text kv_call_look(kv_call *call, const char *name)
+{
+    return call->does->look(call, name);
+}
+
+/* As a plain put: the key lasts for ever. A value without data removes it. */
+static inline void kv_call_put(kv_call *call, const char *name, kv_text value)
+{
+    call->does->put(call, name, value);
+}
+static inline void kv_call_remove(kv_call *call, const char *name)
+{
+    call->does->put(call, name, (kv_text){NULL, 0});
+}
+
+/* What the client gets; empty without this. */
+static inline void kv_call_answer(kv_call *call, kv_text answer)
+{
+    call->does->answer(call, answer);
+}
+
+/* End the call: nothing has happened, and the client gets KV_DECLINED and the text. */
+__attribute__((noreturn)) static inline void kv_call_refuse(kv_call *call, const char *why)
+{
+    call->does->refuse(call, why);
+    abort();
+}
+
+/* End the call: nothing has happened, and it begins anew when a call of its tag gives this signal. */
+__attribute__((noreturn)) static inline void kv_call_again(kv_call *call, const char *signal)
+{
+    call->does->again(call, signal);
+    abort();
+}
+/* Wake so many of those, oldest first, if this call ends well. */
+static inline void kv_call_signal(kv_call *call, const char *signal, uint32_t how_many)
+{
+    call->does->signal(call, signal, how_many);
+}
+
+/* Another procedure, as a part of this call; returns its answer. */
+static inline kv_text kv_call_run(kv_call *call, const char *procedure, kv_text argument)
+{
+    return call->does->run(call, procedure, argument);
+}
+
+/* Zeros, which are freed with the call. */
+static inline void *kv_call_memory(kv_call *call, size_t size)
+{
+    return call->does->memory(call, size);
+}
+
+/* Microseconds since 1970, never back; and numbers that are not for secrets. The same at every replica. */
+static inline uint64_t kv_call_time_us(kv_call *call)
+{
+    return call->does->time_us(call);
+}
+static inline uint64_t kv_call_random(kv_call *call)
+{
+    return call->does->random(call);
+}
+
+/* ---- Texts ---- */
+
+static inline kv_text kv_text_of(const char *text)
+{
+    return (kv_text){text, strlen(text)};
+}
+
+/* The number that a row or an argument begins with, 0 without one; and a number as `kvctl incr` knows it. */
+static inline int64_t kv_text_number(kv_text text)
+{
+    return text.data == NULL ? 0 : strtoll(text.data, NULL, 10);
+}
+static inline kv_text kv_call_decimal(kv_call *call, int64_t number)
+{
+    const size_t size = sizeof "-9223372036854775808";
+    char *text = kv_call_memory(call, size);
+    return (kv_text){text, (size_t)snprintf(text, size, "%" PRId64, number)};
+}
+
+/* Word i of the argument, from 0; the call is refused if it has none. */
+static inline kv_text kv_call_word(kv_call *call, unsigned i)
+{
+    const char *blanks = " \t\r\n";
+    const char *at = kv_call_argument(call).data;
+    size_t size = 0;
+    do {
+        at += size + strspn(at + size, blanks);
+        size = strcspn(at, blanks);
+    } while (size > 0 && i-- > 0);
+    if (size == 0) {
+        kv_call_refuse(call, "the argument has too few words");
+    }
+    return (kv_text){memcpy(kv_call_memory(call, size + 1), at, size), size};
+}
+
+#endif

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* call: see the header. A plan is msgpack: mode, width, count, steps, spares all, [hash ...]. */
+#include "partition/command/call.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "multicast/wire/codec_internal.h"
+
+kv_slice wire_tag_of(kv_slice key)
+{
+    const uint8_t *end =
+        key.size < sizeof "{}" || key.data[0] != '{'
+            ? NULL
+            : memchr(key.data, '}', key.size < WIRE_TAG_BYTES_MAX ? key.size : WIRE_TAG_BYTES_MAX);
+    return kv_slice_of(key.data,
+                       end == NULL || end == key.data + 1 ? 0 : (size_t)(end - key.data) + 1);
+}
+
+bool wire_command_has_tags(const struct wire_command *command)
+{
+    bool has = false;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        has = has || wire_has_tag(command->keys[i]);
+    }
+    return has;
+}
+
+bool wire_may_be_in(uint32_t bucket, kv_slice key)
+{
+    return wire_bucket_of(key) == bucket ||
+           (wire_has_tag(key) && wire_bucket_of(wire_tag_of(key)) == bucket);
+}
+
+void wire_command_begin_call(struct wire_command *command, kv_slice tag, struct wire_call call,
+                             uint32_t wait_ms)
+{
+    wire_command_begin(command, WIRE_OP_CALL);
+    command->keys[command->key_count++] = tag;
+    command->values[command->value_count++] = call.procedure;
+    command->values[command->value_count++] = call.argument;
+    command->values[command->value_count++] = call.names;
+    command->number = wait_ms;
+}
+
+struct wire_call wire_command_call(const struct wire_command *command)
+{
+    return (struct wire_call){command->values[0], command->values[1], command->values[2]};
+}
+
+void wire_call_add_name(struct kv_buffer *names, kv_slice name, bool looks)
+{
+    wire_pack_bool(names, looks);
+    wire_pack_bytes(names, name);
+}
+
+void wire_plan_encode(const struct wire_plan *plan, struct kv_buffer *ret)
+{
+    wire_pack_uint(ret, plan->mode);
+    wire_pack_uint(ret, plan->width);
+    wire_pack_uint(ret, plan->count);
+    wire_pack_bytes(ret,
+                    kv_slice_of(plan->steps, plan->mode == TURNS_TURNS ? sizeof plan->steps : 0));
+    wire_pack_bool(ret, plan->spares_all);
+    wire_pack_array(ret, plan->module_count);
+    for (uint32_t i = 0; i < plan->module_count; i++) {
+        wire_pack_uint(ret, plan->modules[i]);
+    }
+}
+
+bool wire_plan_decode(kv_slice bytes, struct wire_plan *ret)
+{
+    struct wire_reader reader = wire_reader_of(bytes);
+    *ret = (struct wire_plan){.mode = wire_read_choice(&reader, TURNS_ORDER, TURNS_VERIFY)};
+    ret->width = wire_read_choice(&reader, 1, TURNS_WIDTH_MAX);
+    ret->count = wire_read_choice(&reader, 1, TURNS_CALLS_MAX);
+    const kv_slice steps = wire_read_bytes(&reader, sizeof ret->steps);
+    for (size_t i = 0; i < steps.size; i++) {
+        ret->steps[i] = steps.data[i];
+    }
+    ret->spares_all = wire_read_bool(&reader);
+    ret->module_count = wire_read_array(&reader, WIRE_MODULES_MAX);
+    for (uint32_t i = 0; i < ret->module_count; i++) {
+        ret->modules[i] = wire_read_u64(&reader);
+    }
+    return wire_reader_finish(&reader) == STATUS_OK;
+}
+
+static int compare_keys(const void *left, const void *right)
+{
+    return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
+}
+
+bool wire_spared_has(const struct wire_spared *spared, kv_slice key)
+{
+    return spared->all || (spared->count > 0 && bsearch(&key, spared->keys, spared->count,
+                                                        sizeof key, compare_keys) != NULL);
+}
+
+void wire_spared_sort(struct wire_spared *spared)
+{
+    uint32_t kept = 0;
+    qsort(spared->keys, spared->count, sizeof *spared->keys, compare_keys);
+    for (uint32_t i = 0; i < spared->count; i++) {
+        if (kept == 0 || !kv_slice_equal(spared->keys[kept - 1], spared->keys[i])) {
+            spared->keys[kept++] = spared->keys[i];
+        }
+    }
+    spared->count = kept;
+}
+
+struct wire_spared wire_spared_copy(const struct wire_spared *spared)
+{
+    struct wire_spared copy = {spared->all, spared->count, NULL};
+    size_t size = 1;
+    for (uint32_t i = 0; i < copy.count; i++) {
+        size += sizeof(kv_slice) + spared->keys[i].size;
+    }
+    copy.keys = kv_alloc(size);
+    uint8_t *at = (uint8_t *)(copy.keys + copy.count);
+    for (uint32_t i = 0; i < copy.count; i++) {
+        const kv_slice key = spared->keys[i];
+        copy.keys[i] = kv_slice_of(memcpy(at, key.data, key.size), key.size);
+        at += key.size;
+    }
+    return copy;
+}
+
+bool wire_call_fits(const struct wire_command *command, kv_group_set destinations, bool execution)
+{
+    if (kv_group_set_count(destinations) != 1 || kv_group_set_has(destinations, KV_GROUP_ORACLE) ||
+        !wire_is_tag(command->keys[0])) {
+        return false;
+    }
+    if (command->op == WIRE_OP_CALL) {
+        return !execution && command->number <= WIRE_CALL_WAIT_MS_MAX &&
+               command->values[0].size <= WIRE_NAME_BYTES_MAX;
+    }
+    /* An operator may only skip. */
+    return execution ||
+           (command->op == WIRE_OP_SETTLE && command->number == 0 && command->values[0].size == 0);
+}

@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_batch: from the turn of a batch to the answers of its calls. [Q3, Q6, G3, J4-J6]
+ *
+ * It stays GRANTED while it is out. Nothing of what it computes is saved: one that is loaded runs anew. */
+#include "partition/engine/engine_internal.h"
+
+enum engine_round engine_batch_round(const struct engine_batch *batch)
+{
+    const struct kv_buffer *said = &batch->run->no;
+    return said->size == 0                      ? ENGINE_ROUND_FIRST
+           : said->data[0] == ENGINE_ROUND_REDO ? ENGINE_ROUND_REDO
+                                                : ENGINE_ROUND_SETTLED;
+}
+
+struct machine_vote engine_batch_vote(const struct engine *engine, const struct engine_batch *batch)
+{
+    const struct kv_buffer *said = &batch->run->no;
+    const bool settled = engine_batch_round(batch) == ENGINE_ROUND_SETTLED;
+    return (struct machine_vote){engine->group, batch->run->verdict,
+                                 settled ? kv_slice_of(said->data + 1, said->size - 1)
+                                         : kv_buffer_slice(&batch->own.outcome)};
+}
+
+bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch)
+{
+    const enum engine_round round = engine_batch_round(batch);
+    if (batch->run->verdict != WIRE_VERDICT_OK || round == ENGINE_ROUND_SETTLED) {
+        return true;
+    }
+    if (batch->active) {
+        return batch->job == NULL && !batch->verifies;
+    }
+    engine_run_open(engine, batch->run);
+    batch->job =
+        engine->machine.ops->calls->take(engine->machine.state, round == ENGINE_ROUND_REDO);
+    if (batch->job != NULL) {
+        batch->active = true;
+        TAILQ_INSERT_TAIL(&engine->batches.active, batch, of_active);
+        engine->batches.at.us = 0;
+        engine_emit_batch(engine, batch->job);
+    }
+    return batch->job == NULL;
+}
+
+static void stop(struct engine *engine, struct engine_batch *batch)
+{
+    if (batch->job != NULL) {
+        engine->machine.ops->calls->cancel(batch->job);
+    }
+    if (batch->active) {
+        TAILQ_REMOVE(&engine->batches.active, batch, of_active);
+    }
+    batch->job = NULL;
+    batch->active = false;
+    batch->quiet_until = batch->patient_until = (kv_instant){0};
+}
+
+void engine_batch_free(struct engine *engine, struct engine_batch *batch)
+{
+    stop(engine, batch);
+    for (uint32_t i = 0; batch->others != NULL && i < KV_MEMBERS_MAX; i++) {
+        kv_buffer_close(&batch->others[i].outcome);
+    }
+    kv_buffer_close(&batch->own.outcome);
+    kv_free(batch->others);
+    kv_free(batch->spared.keys);
+    kv_free(batch);
+}
+
+void engine_on_batch(struct engine *engine, struct calls_batch *job)
+{
+    struct engine_batch *batch = TAILQ_FIRST(&engine->batches.active);
+    while (batch != NULL && batch->job != job) {
+        batch = TAILQ_NEXT(batch, of_active);
+    }
+    engine->machine.ops->calls->outcome(engine->machine.state, job,
+                                        batch == NULL ? NULL : &batch->own.outcome);
+    if (batch != NULL) {
+        batch->job = NULL;
+        batch->own.round = engine_batch_round(batch);
+        engine->batches.at.us = 0;
+        engine_run_maybe_finish(engine, batch->run);
+    }
+}
+
+void engine_on_settle(struct engine *engine, struct machine_calls settle)
+{
+    struct engine_batch *batch = engine_tag_batch(engine, settle.tag, settle.batch);
+    const uint8_t round =
+        settle.kind == MACHINE_CALLS_REDO ? ENGINE_ROUND_REDO : ENGINE_ROUND_SETTLED;
+    if (batch == NULL || round <= engine_batch_round(batch)) {
+        return; /* J5 */
+    }
+    engine->batches.outvoted +=
+        batch->own.round != 0 && settle.outcome.size > 0 &&
+        !kv_slice_equal(settle.outcome, kv_buffer_slice(&batch->own.outcome));
+    kv_buffer_clear(&batch->run->no);
+    kv_buffer_append(&batch->run->no, &round, sizeof round);
+    kv_buffer_append(&batch->run->no, settle.outcome.data, settle.outcome.size);
+    stop(engine, batch);
+    engine_run_maybe_finish(engine, batch->run);
+}
+
+static void answer_calls(struct engine *engine)
+{
+    struct engine_reply reply = {.complete = true};
+    while (engine->machine.ops->calls->answered(engine->machine.state, &reply.id, &reply.timestamp,
+                                                &engine->answer)) {
+        struct engine_session *session = engine_session_find(&engine->sessions, reply.id.session);
+        const struct engine_record *record =
+            session == NULL ? NULL : engine_record_find(session, reply.id.sequence);
+        reply.index = record == NULL ? (kv_index){0} : record->index;
+        engine_answer_encode(engine);
+        engine_answer(engine, session, &reply, engine->answer.verdict);
+    }
+}
+
+/* Room for a body; NULL: not in this step. */
+static struct kv_buffer *next_order(struct engine_batches *batches)
+{
+    if (batches->order_count == ENGINE_BATCH_ORDERS_MAX) {
+        batches->at.us = 0;
+        return NULL;
+    }
+    kv_buffer_clear(&batches->orders[batches->order_count]);
+    return &batches->orders[batches->order_count];
+}
+
+/* Without a session, as a TICK: the order remembers nothing of it. False: the body is empty. */
+static bool order(struct engine *engine, const struct kv_buffer *body)
+{
+    if (body->size == 0) {
+        return false;
+    }
+    const uint64_t parts[] = {engine->group.value, engine->cursor.clock.value, engine->now.us,
+                              ++engine->batches.ordered};
+    engine->batches.order_count++;
+    *engine_emit_submit(engine) = (struct machine_dispatch){
+        .id = {.sequence = engine_hash(parts, sizeof parts) >> 1 | 1, .attempt = KV_ATTEMPT_OWN},
+        .destinations = kv_group_set_of(engine->group),
+        .body = kv_buffer_slice(body)};
+    return true;
+}
+
+void engine_batches_go_on(struct engine *engine, const struct engine_event *event)
+{
+    const struct machine_calls_ops *ops = engine->machine.ops->calls;
+    const struct machine_lead lead = {engine, event->directory, engine->now, engine->clock.now_us};
+    struct engine_batches *batches = &engine->batches;
+    struct engine_batch *batch;
+    struct kv_buffer *body;
+    batches->at = KV_INSTANT_NEVER;
+    batches->order_count = 0;
+    if (ops == NULL) {
+        return;
+    }
+    answer_calls(engine);
+    TAILQ_FOREACH(batch, &batches->active, of_active)
+    {
+        body = batch->verifies ? next_order(batches) : NULL;
+        if (body != NULL) {
+            batches->at =
+                kv_instant_min(batches->at, engine_verify(engine, batch, event->members, body));
+            (void)order(engine, body);
+        }
+    }
+    bool more = engine->leads && lead.directory != NULL;
+    while (more && (body = next_order(batches)) != NULL) {
+        batches->at = kv_instant_min(batches->at, ops->close(engine->machine.state, &lead, body));
+        more = order(engine, body);
+    }
+}
+
+void engine_expect(struct engine *engine)
+{
+    if (engine->footprint.calls != NULL && engine->leads) {
+        engine->machine.ops->calls->expect(engine->machine.state);
+        engine->batches.at.us = 0;
+    }
+}
+
+uint64_t engine_outvoted(const struct engine *engine)
+{
+    return engine->batches.outvoted;
+}
+
+void engine_batches_close(struct engine_batches *batches)
+{
+    for (uint32_t i = 0; i < ENGINE_BATCH_ORDERS_MAX; i++) {
+        kv_buffer_close(&batches->orders[i]);
+    }
+}

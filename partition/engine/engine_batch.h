@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_batch: batches of calls, for the files of the engine. [docs/protocol/calls.md, Q2, Q3, J1-J6]
+ *
+ * engine_tag.c says who waits for whom, engine_batch.c what a batch does at its turn, engine_verify.c how members agree on its outcome. */
+#ifndef PARTITION_ENGINE_ENGINE_BATCH_H
+#define PARTITION_ENGINE_ENGINE_BATCH_H
+
+#include "partition/engine/engine.h"
+
+struct engine_run;
+struct engine_tag;
+struct engine_tagged;
+
+/* Commands that a leader orders in one step; the others follow with the next. */
+#define ENGINE_BATCH_ORDERS_MAX 64
+
+/* What has been delivered about a batch. It is the first byte of run->no, so it is saved; an outcome stands behind it. */
+enum engine_round { ENGINE_ROUND_FIRST = 1, ENGINE_ROUND_REDO, ENGINE_ROUND_SETTLED };
+
+/* What a member has computed. */
+struct engine_token {
+    kv_node_id node;
+    enum engine_round round; /* 0: nothing */
+    struct kv_buffer outcome;
+};
+
+struct engine_batch {
+    struct engine_run *run;
+    struct engine_tag *tag;
+    struct wire_spared spared;
+    bool verifies;
+    bool behind;             /* another one of its tag: it counts in run->blocked */
+    bool active;             /* it has its turn, and calls */
+    struct calls_batch *job; /* that is out; or NULL */
+    struct engine_token own;
+    struct engine_token *others; /* KV_MEMBERS_MAX, or NULL */
+    kv_instant quiet_until;      /* a token or a verdict has left */
+    kv_instant patient_until;    /* 0: no majority has told yet */
+    TAILQ_ENTRY(engine_batch) of_tag, of_active;
+};
+TAILQ_HEAD(engine_batch_list, engine_batch);
+
+struct engine_batches {
+    struct engine_tag *tags; /* uthash */
+    struct engine_batch_list active;
+    kv_instant at; /* when engine_batches_go_on has something to do; 0: now */
+    uint64_t ordered, outvoted;
+    uint32_t order_count;
+    struct kv_buffer orders[ENGINE_BATCH_ORDERS_MAX]; /* bodies, of this step */
+};
+
+/* ---- engine_tag.c ---- */
+
+/* Whether no batch stands in the way of the opened footprint. */
+bool engine_tag_is_free(const struct engine *engine);
+/* The run has taken the places of the opened footprint; it leaves them. */
+void engine_tag_enter(struct engine *engine, struct engine_run *run);
+void engine_tag_leave(struct engine *engine, struct engine_run *run);
+/* The locks on keys that a batch would take, into `ret` if that is not NULL. Returns how many. */
+struct engine_inside;
+uint32_t engine_tag_locks(const struct engine_batch *batch, struct engine_inside *ret);
+/* NULL: there is none. */
+struct engine_batch *engine_tag_batch(const struct engine *engine, kv_slice tag,
+                                      kv_timestamp timestamp);
+kv_slice engine_tag_name(const struct engine_tag *tag);
+
+/* ---- engine_batch.c ---- */
+
+enum engine_round engine_batch_round(const struct engine_batch *batch);
+/* At its turn: whether it can be executed. If not, it is under way. */
+bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch);
+/* What it is executed with. */
+struct machine_vote engine_batch_vote(const struct engine *engine,
+                                      const struct engine_batch *batch);
+void engine_batch_free(struct engine *engine, struct engine_batch *batch);
+void engine_on_batch(struct engine *engine, struct calls_batch *job);
+/* A SETTLE or a REDO is delivered. */
+void engine_on_settle(struct engine *engine, struct machine_calls settle);
+/* Behind a step: answers, tokens, and what a leader orders. */
+void engine_batches_go_on(struct engine *engine, const struct engine_event *event);
+void engine_batches_close(struct engine_batches *batches);
+
+/* ---- engine_verify.c ---- */
+
+void engine_on_token(struct engine *engine, const struct wire_message *message);
+/* Tell the token; or, at a leader, perhaps append a verdict to *ret. Returns when to do so again. */
+kv_instant engine_verify(struct engine *engine, struct engine_batch *batch,
+                         const struct wire_config *members, struct kv_buffer *ret);
+
+#endif

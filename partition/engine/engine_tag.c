@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_tag: a batch is alone with the keys of its tag, though nobody knows which of them it will touch. [Q2]
+ *
+ * Each tag has a line of the runs that have a place for one of its keys, and of its batches. Batches end in their order, also those that
+ * come to nothing. So a run waits only for the last batch that takes one of its keys; and a batch looks whom it has to wait for only when it
+ * is the first. A log that is replayed puts very many into one line, and each costs the same. */
+#include <string.h>
+
+#include "partition/engine/engine_internal.h"
+
+struct engine_tagged {
+    struct engine_run *run;
+    struct engine_tag *tag;
+    bool locks;
+    TAILQ_ENTRY(engine_tagged) in_line, in_locks;
+    struct engine_tagged *next; /* of the run */
+};
+TAILQ_HEAD(line, engine_tagged);
+
+struct engine_tag {
+    struct line line, locks;
+    struct engine_batch_list batches;
+    uint32_t batch_count;
+    UT_hash_handle hh;
+    uint8_t name[];
+};
+
+kv_slice engine_tag_name(const struct engine_tag *tag)
+{
+    return kv_slice_of(tag->name, tag->hh.keylen);
+}
+
+static struct engine_tag *find(const struct engine *engine, kv_slice name)
+{
+    struct engine_tag *tag = NULL;
+    HASH_FIND(hh, engine->batches.tags, name.data, name.size, tag);
+    return tag;
+}
+
+static bool is_tagged(kv_slice variable)
+{
+    return variable.size <= KV_KEY_BYTES_MAX && wire_has_tag(variable);
+}
+
+/* The key of a place, if it has this tag; else empty. */
+static kv_slice key_in(const struct engine_tag *tag, const struct engine_place *place)
+{
+    const kv_slice key = place->queue == NULL
+                             ? (kv_slice){0}
+                             : kv_slice_of(place->queue->key, place->queue->key_size);
+    return is_tagged(key) && kv_slice_equal(wire_tag_of(key), engine_tag_name(tag)) ? key
+                                                                                    : (kv_slice){0};
+}
+
+static bool meets(const struct engine_batch *batch, const struct engine_run *run)
+{
+    for (uint32_t i = 0; i < run->place_count; i++) {
+        const kv_slice key = key_in(batch->tag, &run->places[i]);
+        if (key.size > 0 && !wire_spared_has(&batch->spared, key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const struct engine_batch *last_to_take(const struct engine_tag *tag, kv_slice key)
+{
+    const struct engine_batch *batch =
+        tag == NULL ? NULL : TAILQ_LAST(&tag->batches, engine_batch_list);
+    while (batch != NULL && wire_spared_has(&batch->spared, key)) {
+        batch = TAILQ_PREV(batch, engine_batch_list, of_tag);
+    }
+    return batch;
+}
+
+bool engine_tag_is_free(const struct engine *engine)
+{
+    for (uint32_t i = 0; i < engine->footprint.count; i++) {
+        const kv_slice key = engine->footprint.variables[i].key;
+        if (is_tagged(key) && last_to_take(find(engine, wire_tag_of(key)), key) != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static struct engine_tag *join(struct engine *engine, struct engine_run *run, kv_slice name)
+{
+    struct engine_tag *tag = find(engine, name);
+    if (tag == NULL) {
+        tag = kv_alloc_zero(1, sizeof *tag + name.size);
+        TAILQ_INIT(&tag->line);
+        TAILQ_INIT(&tag->locks);
+        TAILQ_INIT(&tag->batches);
+        memcpy(tag->name, name.data, name.size);
+        HASH_ADD_KEYPTR(hh, engine->batches.tags, tag->name, name.size, tag);
+    } else if (TAILQ_LAST(&tag->line, line)->run == run) {
+        return tag;
+    }
+    struct engine_tagged *tagged = kv_alloc(sizeof *tagged);
+    *tagged = (struct engine_tagged){
+        .run = run, .tag = tag, .locks = run->lock != NULL, .next = run->tagged};
+    run->tagged = tagged;
+    TAILQ_INSERT_TAIL(&tag->line, tagged, in_line);
+    if (tagged->locks) {
+        TAILQ_INSERT_TAIL(&tag->locks, tagged, in_locks);
+    }
+    return tag;
+}
+
+static void advance(struct engine *engine, const struct engine_tag *tag)
+{
+    struct engine_batch *batch = TAILQ_FIRST(&tag->batches);
+    if (batch == NULL || !batch->behind) {
+        return;
+    }
+    for (const struct engine_tagged *front = TAILQ_FIRST(&tag->line); front->run != batch->run;
+         front = TAILQ_NEXT(front, in_line)) {
+        if (batch->run->refusal == WIRE_VERDICT_OK && meets(batch, front->run)) {
+            engine_wait_for(batch->run, front->run);
+        }
+    }
+    batch->behind = false;
+    engine_queue_unblock(engine, batch->run);
+}
+
+void engine_tag_enter(struct engine *engine, struct engine_run *run)
+{
+    const struct machine_calls *calls = engine->footprint.calls;
+    for (uint32_t i = 0; i < engine->footprint.count; i++) {
+        const kv_slice key = engine->footprint.variables[i].key;
+        const struct engine_batch *last =
+            is_tagged(key) ? last_to_take(join(engine, run, wire_tag_of(key)), key) : NULL;
+        if (last != NULL) {
+            engine_wait_for(run, last->run);
+        }
+    }
+    if (calls == NULL || calls->kind != MACHINE_CALLS_BATCH) {
+        return;
+    }
+    struct engine_tag *tag = join(engine, run, calls->tag);
+    run->batch = kv_alloc(sizeof *run->batch);
+    *run->batch = (struct engine_batch){.run = run,
+                                        .tag = tag,
+                                        .spared = wire_spared_copy(&calls->spared),
+                                        .verifies = calls->verifies,
+                                        .behind = true};
+    run->blocked++;
+    TAILQ_INSERT_TAIL(&tag->batches, run->batch, of_tag);
+    tag->batch_count++;
+    advance(engine, tag);
+}
+
+void engine_tag_leave(struct engine *engine, struct engine_run *run)
+{
+    if (run->batch != NULL) {
+        TAILQ_REMOVE(&run->batch->tag->batches, run->batch, of_tag);
+        run->batch->tag->batch_count--;
+        engine_batch_free(engine, run->batch);
+        run->batch = NULL;
+    }
+    while (run->tagged != NULL) {
+        struct engine_tagged *tagged = run->tagged;
+        struct engine_tag *tag = tagged->tag;
+        run->tagged = tagged->next;
+        TAILQ_REMOVE(&tag->line, tagged, in_line);
+        if (tagged->locks) {
+            TAILQ_REMOVE(&tag->locks, tagged, in_locks);
+        }
+        kv_free(tagged);
+        advance(engine, tag);
+        if (TAILQ_EMPTY(&tag->line)) {
+            KV_ASSERT(engine->batches.tags != NULL);
+            HASH_DEL(engine->batches.tags, tag);
+            kv_free(tag);
+        }
+    }
+}
+
+uint32_t engine_tag_locks(const struct engine_batch *batch, struct engine_inside *ret)
+{
+    const struct engine_tagged *front;
+    uint32_t count = 0;
+    TAILQ_FOREACH(front, &batch->tag->locks, in_locks)
+    {
+        if (!meets(batch, front->run)) {
+            continue;
+        }
+        if (ret != NULL) {
+            ret[count].lock = front->run->lock;
+        }
+        count++;
+    }
+    return count;
+}
+
+struct engine_batch *engine_tag_batch(const struct engine *engine, kv_slice tag,
+                                      kv_timestamp timestamp)
+{
+    const struct engine_tag *found = find(engine, tag);
+    struct engine_batch *batch =
+        found == NULL ? NULL : TAILQ_LAST(&found->batches, engine_batch_list);
+    while (batch != NULL && kv_timestamp_compare(batch->run->timestamp, timestamp) != 0) {
+        batch = TAILQ_PREV(batch, engine_batch_list, of_tag);
+    }
+    return batch;
+}
+
+/* ---- What a leader asks ---- */
+
+uint32_t engine_batches_of(const struct engine *engine, kv_slice tag)
+{
+    const struct engine_tag *found = find(engine, tag);
+    return found == NULL ? 0 : found->batch_count;
+}
+
+/* Whether it is a lock whose end has not been delivered. */
+static bool lasts(const struct engine_run *run)
+{
+    const struct engine_inside *inside = run->lock == NULL ? NULL : TAILQ_FIRST(&run->lock->inside);
+    while (inside != NULL && !inside->run->releases) {
+        inside = TAILQ_NEXT(inside, link);
+    }
+    return run->lock != NULL && inside == NULL;
+}
+
+static bool is_held_up(const struct engine_run *run)
+{
+    bool held = lasts(run);
+    for (uint32_t i = 0; i < run->place_count && !held; i++) {
+        const struct engine_place *place = &run->places[i];
+        held = place->queue != NULL && !place->granted &&
+               lasts(TAILQ_FIRST(&place->queue->places)->run);
+    }
+    return held;
+}
+
+static void spare(kv_slice key, uint32_t most, struct wire_spared *ret)
+{
+    if (key.size > 0 && ret->count == most && !ret->all) { /* many may wait for one key */
+        wire_spared_sort(ret);
+        ret->all = ret->count == most;
+    }
+    if (key.size > 0 && !ret->all) {
+        ret->keys[ret->count++] = key;
+    }
+}
+
+void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t most,
+                          struct wire_spared *ret)
+{
+    const struct engine_tag *found = engine->locks == NULL ? NULL : find(engine, tag);
+    for (const struct engine_tagged *tagged = found == NULL ? NULL : TAILQ_FIRST(&found->line);
+         tagged != NULL; tagged = TAILQ_NEXT(tagged, in_line)) {
+        const uint32_t count = is_held_up(tagged->run) ? tagged->run->place_count : 0;
+        for (uint32_t i = 0; i < count; i++) {
+            spare(key_in(found, &tagged->run->places[i]), most, ret);
+        }
+    }
+    ret->count = ret->all ? 0 : ret->count;
+    wire_spared_sort(ret);
+}

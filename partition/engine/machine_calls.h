@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* machine_calls: the part of a machine that runs calls in batches; see machine.h. [docs/protocol/calls.md]
+ *
+ *     open -> take -> the driver runs the batch -> outcome -> execute, with the outcome as this group's own vote -> answered ...
+ *
+ * Calls themselves are commands that end as MACHINE_PENDING. */
+#ifndef PARTITION_ENGINE_MACHINE_CALLS_H
+#define PARTITION_ENGINE_MACHINE_CALLS_H
+
+#include "partition/command/call.h"
+
+struct engine;
+struct calls_batch;
+
+/* A variable of this size is a tag, with zeros behind it. */
+#define MACHINE_TAG_VARIABLE_BYTES (KV_KEY_BYTES_MAX + 3)
+
+/* What a command has to do with calls. */
+struct machine_calls {
+    enum {
+        MACHINE_CALLS_OTHER,  /* it may open or answer some */
+        MACHINE_CALLS_BATCH,  /* it takes all keys of the tag but those that it spares */
+        MACHINE_CALLS_SETTLE, /* from its delivery on, `batch` has this outcome */
+        MACHINE_CALLS_REDO    /* or is to run again, in order */
+    } kind;
+    kv_slice tag;
+    struct wire_spared spared;
+    bool verifies; /* only a SETTLE ends the batch */
+    kv_timestamp batch;
+    kv_slice outcome; /* empty: there is none, and its calls have FAILED */
+};
+
+/* What a leader knows. */
+struct machine_lead {
+    const struct engine *engine; /* for the questions below */
+    const struct wire_directory *directory;
+    kv_instant now;
+    uint64_t time_us; /* ordered */
+};
+
+/* Batches of a tag that are delivered and not over. */
+uint32_t engine_batches_of(const struct engine *engine, kv_slice tag);
+/* Its keys that a lock has, or somebody who waits for one; ret->keys has room for `most`. They borrow until the next step. */
+void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t most,
+                          struct wire_spared *ret);
+
+struct machine_calls_ops {
+    /* The opened batch, for the driver. NULL: it has no calls. */
+    struct calls_batch *(*take)(void *state, bool in_order);
+    /* Nobody waits for it any more, and it must not read the state; it still comes back. */
+    void (*cancel)(struct calls_batch *batch);
+    /* It has come back, and is freed. *ret is replaced by its outcome; NULL: it was cancelled. */
+    void (*outcome)(void *state, struct calls_batch *batch, struct kv_buffer *ret);
+    /* The next call that has ended; its answer borrows until the next one. False: none. */
+    bool (*answered)(void *state, kv_message_id *ret_id, kv_timestamp *ret_timestamp,
+                     struct wire_answer *ret);
+
+    /* A leader's alone. The opened command is about to be ordered. */
+    void (*expect)(void *state);
+    /* Append a CLOSE, if one is due. Returns when to ask again at the latest. */
+    kv_instant (*close)(void *state, const struct machine_lead *lead, struct kv_buffer *ret);
+    /* Append the command that opens as this SETTLE or REDO. */
+    void (*settle)(void *state, const struct machine_calls *settle, struct kv_buffer *ret);
+};
+
+#endif

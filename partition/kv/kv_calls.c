@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_calls: CALL and CLOSE stand in the queue of their tag, so a batch finds the same calls open at every member. [G1, G2, Q5, Q6] */
+#include "partition/engine/engine.h"
+#include "partition/kv/kv_internal.h"
+
+bool kv_calls_open(struct kv_machine *machine, struct machine_footprint *ret)
+{
+    struct wire_command *command = &machine->command;
+    struct kv_calls *calls = &machine->calls;
+    const bool own = kv_message_id_is_own(machine->context.id);
+    const kv_slice tag = command->keys[0];
+    if (own != kv_session_is_none(machine->context.id.session) ||
+        !wire_call_fits(command, machine->context.destinations, own)) {
+        return false;
+    }
+    memset(&ret->cuts, 0,
+           sizeof *ret - offsetof(struct machine_footprint, cuts)); /* all but the variables */
+    memset(calls->variable, 0, WIRE_TAG_BYTES_MAX);
+    memcpy(calls->variable, tag.data, tag.size);
+    ret->variables[0] =
+        (struct machine_variable){kv_slice_of(calls->variable, sizeof calls->variable), true};
+    ret->count = command->op != WIRE_OP_SETTLE;
+    ret->answers = true;
+    ret->calls = &calls->footprint;
+    calls->footprint = (struct machine_calls){.tag = tag};
+    if (command->op == WIRE_OP_SETTLE) {
+        calls->footprint.kind =
+            command->number == WIRE_SETTLE_REDO ? MACHINE_CALLS_REDO : MACHINE_CALLS_SETTLE;
+        calls->footprint.batch = command->token;
+        calls->footprint.outcome = command->values[0];
+    } else if (command->op == WIRE_OP_CLOSE) {
+        if (!wire_plan_decode(command->values[0], &calls->plan)) {
+            return false;
+        }
+        calls->footprint.kind = MACHINE_CALLS_BATCH;
+        calls->footprint.spared =
+            (struct wire_spared){calls->plan.spares_all, command->key_count - 1, command->keys + 1};
+        calls->footprint.verifies = calls->plan.mode == TURNS_VERIFY;
+    }
+    return true;
+}
+
+/* Calls behind a batch that waits are not in the table yet; and one tag must not take all the room of the engine. */
+bool kv_calls_full(const void *state)
+{
+    const struct kv_machine *machine = state;
+    const struct calls_table *table = &machine->calls.table;
+    const struct calls_tag *tag = NULL;
+    if (machine->command.op != WIRE_OP_CALL) {
+        return false;
+    }
+    HASH_FIND(hh, table->tags, machine->command.keys[0].data, machine->command.keys[0].size, tag);
+    const bool waits =
+        machine->command.number > 0; /* the others keep room: they may be those who signal */
+    return table->count + (tag == NULL ? 0 : tag->closing.expected) >=
+               (waits ? 1U : 2U) * CALLS_MAX ||
+           table->bytes >= (waits ? 1U : 2U) * CALLS_BYTES_MAX;
+}
+
+/* ---- Execution ---- */
+
+/* The home first: a group that is not born yet does not know whether tags count. */
+static enum wire_verdict judge_call(const struct kv_machine *machine)
+{
+    if (!kv_group_equal(kv_home_of(machine, machine->command.keys[0]), machine->group)) {
+        return WIRE_VERDICT_STALE;
+    }
+    return machine->homes.tags ? WIRE_VERDICT_OK : WIRE_VERDICT_UNSUPPORTED;
+}
+
+static void open_call(struct kv_machine *machine)
+{
+    const struct wire_command *command = &machine->command;
+    const struct machine_context *context = &machine->context;
+    struct calls_table *table = &machine->calls.table;
+    /* The next TICK may tell of time from before. */
+    const uint64_t until_us =
+        command->number == 0 ? 0
+                             : context->time_us + ENGINE_TIME_US + (uint64_t)command->number * 1000;
+    (void)calls_table_add(table, calls_table_tag(table, command->keys[0]), context->id,
+                          (struct calls_call){context->timestamp, wire_command_call(command)},
+                          until_us);
+}
+
+static void apply(struct kv_machine *machine, struct calls_tag *tag, kv_slice bytes)
+{
+    static const struct calls_end failed = {.verdict = WIRE_VERDICT_FAILED};
+    struct calls_entry *entries[TURNS_CALLS_MAX];
+    struct calls_outcome outcome;
+    struct wire_row row;
+    const uint32_t count = calls_table_oldest(tag, machine->calls.plan.count, entries);
+    const bool sound = count > 0 && calls_outcome_open(bytes, calls_tag_name(tag), count, &outcome);
+    while (sound && calls_outcome_next_row(&outcome.rows, &row)) {
+        if (row.present) {
+            kv_put_row(machine, row.key, row.value, machine->context.timestamp, &KV_BOND_NONE);
+        } else {
+            (void)kv_remove_row(machine, row.key);
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        calls_table_apply(&machine->calls.table, tag, entries[sound ? outcome.ends[i].call : i],
+                          sound ? &outcome.ends[i] : &failed);
+    }
+    calls_table_time_out(&machine->calls.table, tag, machine->context.time_us);
+}
+
+enum machine_outcome kv_calls_execute(struct kv_machine *machine, const struct machine_vote *votes,
+                                      uint32_t count, struct wire_answer *ret)
+{
+    const kv_slice name = machine->command.keys[0];
+    if (machine->command.op == WIRE_OP_CLOSE) {
+        struct calls_tag *tag = calls_table_tag(&machine->calls.table, name);
+        if (count > 0 && votes[0].verdict == WIRE_VERDICT_OK) {
+            apply(machine, tag, votes[0].payload);
+        }
+        tag->closing.batches -= tag->closing.batches > 0;
+        calls_table_tidy(&machine->calls.table, tag);
+    } else if (machine->command.op == WIRE_OP_CALL) {
+        ret->verdict = judge_call(machine);
+        if (ret->verdict == WIRE_VERDICT_OK) {
+            open_call(machine);
+            return MACHINE_PENDING;
+        }
+        ret->places[0] =
+            (struct wire_place){.verdict = WIRE_VERDICT_STALE, .group = kv_home_of(machine, name)};
+        ret->place_count = ret->verdict == WIRE_VERDICT_STALE;
+    }
+    return MACHINE_DONE;
+}
+
+static bool answered(void *state, kv_message_id *ret_id, kv_timestamp *ret_timestamp,
+                     struct wire_answer *ret)
+{
+    const struct calls_entry *entry =
+        calls_table_next_ended(&((struct kv_machine *)state)->calls.table);
+    if (entry != NULL) {
+        *ret_id = entry->id;
+        *ret_timestamp = entry->call.timestamp;
+        wire_answer_begin(ret, entry->verdict);
+        ret->rows[0] = (struct wire_row){.value = kv_buffer_slice(&entry->text), .present = true};
+        ret->row_count = entry->verdict == WIRE_VERDICT_OK || entry->text.size > 0;
+    }
+    return entry != NULL;
+}
+
+/* ---- Batches ---- */
+
+static bool read_row(const struct calls_batch *batch, kv_slice key, kv_slice *ret)
+{
+    const struct kv_machine *machine = batch->machine;
+    const struct kv_bond bond = kv_bond_of(&machine->bonds, key);
+    struct kv_map_row row;
+    if (kv_bond_hides(&bond, batch->timestamp) || !store_get(machine->rows, key, &row)) {
+        return false;
+    }
+    *ret = row.value;
+    return true;
+}
+
+/* There is room, so nothing moves. */
+static kv_slice copy_into(struct kv_buffer *room, kv_slice bytes)
+{
+    kv_buffer_append(room, bytes.data, bytes.size);
+    return kv_slice_of(room->data + room->size - bytes.size, bytes.size);
+}
+
+static struct calls_batch *take(void *state, bool in_order)
+{
+    struct kv_machine *machine = state;
+    struct kv_calls *calls = &machine->calls;
+    struct calls_entry *entries[TURNS_CALLS_MAX];
+    const uint32_t count = calls_table_oldest(calls_table_tag(&calls->table, calls->footprint.tag),
+                                              calls->plan.count, entries);
+    size_t size = calls->footprint.tag.size;
+    if (count == 0) {
+        return NULL;
+    }
+    struct calls_batch *batch = kv_alloc(sizeof *batch);
+    *batch = (struct calls_batch){.group = machine->group,
+                                  .timestamp = machine->context.timestamp,
+                                  .plan = calls->plan,
+                                  .in_order = in_order,
+                                  .spared = wire_spared_copy(&calls->footprint.spared),
+                                  .read = read_row,
+                                  .machine = machine};
+    batch->plan.count = count;
+    for (uint32_t i = 0; i < count; i++) {
+        size += entries[i]->size;
+    }
+    kv_buffer_reserve(&batch->bytes, size);
+    batch->tag = copy_into(&batch->bytes, calls->footprint.tag);
+    for (uint32_t i = 0; i < count; i++) {
+        struct wire_call *asked = &batch->calls[i].asked;
+        batch->calls[i] = entries[i]->call;
+        asked->procedure = copy_into(&batch->bytes, asked->procedure);
+        asked->argument = copy_into(&batch->bytes, asked->argument);
+        asked->names = copy_into(&batch->bytes, asked->names);
+    }
+    return batch;
+}
+
+static void cancel(struct calls_batch *batch)
+{
+    batch->cancelled = true;
+}
+
+static void outcome(void *state, struct calls_batch *batch, struct kv_buffer *ret)
+{
+    if (ret != NULL) {
+        calls_closer_learn(&((struct kv_machine *)state)->calls.closer, batch);
+        kv_buffer_close(ret);
+        *ret = batch->outcome;
+        batch->outcome = (struct kv_buffer){0};
+    }
+    calls_batch_free(batch);
+}
+
+/* ---- At a leader ---- */
+
+static void expect(void *state)
+{
+    struct kv_machine *machine = state;
+    if (machine->command.op == WIRE_OP_CALL && judge_call(machine) == WIRE_VERDICT_OK) {
+        struct calls_tag *tag = calls_table_tag(&machine->calls.table, machine->command.keys[0]);
+        tag->closing.expected++;
+        tag->closing.named = wire_command_call(&machine->command).names.size > 0;
+    }
+}
+
+static kv_instant close_next(void *state, const struct machine_lead *lead, struct kv_buffer *ret)
+{
+    struct kv_machine *machine = state;
+    struct kv_calls *calls = &machine->calls;
+    struct wire_command *close = &machine->dispatch;
+    struct wire_plan plan;
+    const struct calls_tag *tag = calls_closer_next(&calls->closer, &calls->table, lead, &plan);
+    if (tag != NULL) {
+        struct wire_spared spared = {.keys = close->keys + 1};
+        struct kv_buffer value = {0};
+        wire_command_begin(close, WIRE_OP_CLOSE);
+        close->keys[0] = calls_tag_name(tag);
+        engine_keys_to_spare(lead->engine, close->keys[0], KV_COMMAND_KEYS_MAX - 1, &spared);
+        close->key_count = 1 + spared.count;
+        plan.spares_all = spared.all;
+        wire_plan_encode(&plan, &value);
+        close->values[close->value_count++] = kv_buffer_slice(&value);
+        wire_command_encode(close, ret);
+        kv_buffer_close(&value);
+    }
+    return calls->table.tags == NULL ? KV_INSTANT_NEVER : calls->closer.sweep_at;
+}
+
+static void settle(void *state, const struct machine_calls *verdict, struct kv_buffer *ret)
+{
+    struct wire_command *command = &((struct kv_machine *)state)->dispatch;
+    wire_command_begin(command, WIRE_OP_SETTLE);
+    command->keys[command->key_count++] = verdict->tag;
+    command->values[command->value_count++] = verdict->outcome;
+    command->token = verdict->batch;
+    command->number = verdict->kind == MACHINE_CALLS_REDO ? WIRE_SETTLE_REDO : 0;
+    wire_command_encode(command, ret);
+}
+
+const struct machine_calls_ops kv_calls_ops = {
+    .take = take,
+    .cancel = cancel,
+    .outcome = outcome,
+    .answered = answered,
+    .expect = expect,
+    .close = close_next,
+    .settle = settle,
+};

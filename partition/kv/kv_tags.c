@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_tags: a partition's part in TAGS. [Q1]
+ *
+ * No row moves by it: each must be where its tag is at home. Then it is away from home before, and at home behind. */
+#include "partition/kv/kv_internal.h"
+
+/* What it adds to the digest of the homes; any number but 0. */
+#define TAGS_DIGEST UINT64_C(0x7b746167737d)
+
+enum wire_verdict kv_tags_vote(const struct kv_machine *machine)
+{
+    struct store_cursor cursor;
+    struct kv_map_row row;
+    store_seek(machine->rows, kv_slice_of_text("{"), &cursor);
+    while (!machine->homes.tags && placement_next_tagged(&cursor, &row)) {
+        if (!kv_group_equal(kv_home_of(machine, wire_tag_of(row.key)), machine->group)) {
+            return WIRE_VERDICT_EXISTS;
+        }
+    }
+    return WIRE_VERDICT_OK;
+}
+
+void kv_tags_begin(struct kv_machine *machine)
+{
+    struct kv_buffer key = {0};
+    struct kv_map_row row;
+    while (placement_tagged_behind(machine->stubs, &key, &row)) {
+        kv_drop_stub(machine, kv_buffer_slice(&key));
+    }
+    machine->homes_digest += machine->homes.tags ? 0 : TAGS_DIGEST;
+    machine->homes.tags = true;
+    kv_moved_clear(&machine->moved);
+    kv_lists_destroy(&machine->drive.lists); /* they are by the buckets of before */
+    machine->drive.rests = false;
+}

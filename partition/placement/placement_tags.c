@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* placement_tags: what oracle and partitions have in common about TAGS. */
+#include "partition/placement/placement.h"
+
+void placement_tags(const struct machine_context *context, struct machine_footprint *ret)
+{
+    *ret = (struct machine_footprint){
+        .elastic = {.fences = true, .bucket = KV_BUCKETS},
+        .awaits = context->destinations, /* its own decision, too */
+        .tells = kv_group_set_without(context->destinations, context->group),
+        .answers = kv_group_equal(context->group, KV_GROUP_ORACLE)};
+    placement_take_births(true, ret);
+}
+
+enum wire_verdict placement_tags_verdict(const struct machine_vote *votes, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (votes[i].verdict != WIRE_VERDICT_OK) {
+            return wire_is_verdict(votes[i].verdict) ? votes[i].verdict : WIRE_VERDICT_UNSUPPORTED;
+        }
+    }
+    return WIRE_VERDICT_OK;
+}
+
+bool placement_next_tagged(struct store_cursor *cursor, struct kv_map_row *ret)
+{
+    while (store_next(cursor, ret) && ret->key.data[0] == '{') {
+        if (wire_has_tag(ret->key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool placement_tagged_behind(struct store *store, struct kv_buffer *key, struct kv_map_row *ret)
+{
+    struct store_cursor cursor;
+    store_seek(store, key->size == 0 ? kv_slice_of_text("{") : kv_buffer_slice(key), &cursor);
+    if (!placement_next_tagged(&cursor, ret) || store_status(store) != STATUS_OK) {
+        kv_buffer_close(key);
+        return false;
+    }
+    kv_buffer_clear(key);
+    kv_buffer_append(key, ret->key.data, ret->key.size);
+    return true;
+}

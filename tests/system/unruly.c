@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* unruly: procedures that do what kv_procedure.h forbids, or go beyond its limits. */
+#include <signal.h>
+#include <unistd.h>
+
+#include "kv_procedure.h"
+
+static void crash(kv_call *call)
+{
+    kv_call_put(call, "trace", kv_text_of("1"));
+    raise(SIGKILL); /* nothing can be done on the way out, and it leaves no core */
+}
+
+static void endless(kv_call *call)
+{
+    (void)call;
+    for (;;) {
+        pause();
+    }
+}
+
+static void remember(kv_call *call)
+{
+    static int64_t times;
+    kv_call_answer(call, kv_call_decimal(call, ++times));
+}
+
+static void pid(kv_call *call)
+{
+    kv_call_put(call, "pid", kv_call_decimal(call, getpid()));
+}
+
+/* Counts, and wrongly in the process that the argument names. */
+static void count(kv_call *call)
+{
+    const int64_t step = kv_text_number(kv_call_argument(call)) == getpid() ? 1000 : 1;
+    kv_call_put(call, "count",
+                kv_call_decimal(call, kv_text_number(kv_call_get(call, "count")) + step));
+    kv_call_answer(call, kv_call_get(call, "count"));
+}
+
+/* "FIRST ROWS BYTES" */
+static void fill(kv_call *call)
+{
+    const int64_t first = kv_text_number(kv_call_word(call, 0));
+    const int64_t rows = kv_text_number(kv_call_word(call, 1));
+    const size_t size = (size_t)kv_text_number(kv_call_word(call, 2));
+    const kv_text value = {memset(kv_call_memory(call, size), 'x', size), size};
+    for (int64_t row = first; row < first + rows; row++) {
+        kv_call_put(call, kv_call_decimal(call, row).data, value);
+    }
+}
+
+/* "PROCEDURE ARGUMENT" */
+static void nest(kv_call *call)
+{
+    const kv_text name = kv_call_word(call, 0);
+    const char *rest = kv_call_argument(call).data + name.size;
+    kv_call_put(call, "trace", name);
+    kv_call_answer(call, kv_call_run(call, name.data, *rest == '\0' ? name : kv_text_of(rest + 1)));
+}
+
+/* Changes what it has only looked at. */
+static void upgrade(kv_call *call)
+{
+    kv_call_put(call, "count",
+                kv_call_decimal(call, kv_text_number(kv_call_look(call, "count")) + 1));
+}
+
+KV_PROCEDURES({"crash", crash}, {"endless", endless}, {"remember", remember}, {"pid", pid},
+              {"count", count}, {"fill", fill}, {"nest", nest}, {"upgrade", upgrade});

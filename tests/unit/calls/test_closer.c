@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* No call stays open for want of a CLOSE. [docs/protocol/calls.md, G3] */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "partition/calls/calls_closer.h"
+#include "partition/engine/engine.h"
+#include "partition/kv/kv_machine.h"
+
+static void a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated(void **state)
+{
+    static struct calls_closer closer;
+    static const struct wire_directory directory = {.homes.tags = true};
+    const kv_group_id group = {1};
+    struct engine *engine = engine_new(group, kv_machine_new(group, 1), 0);
+    struct machine_lead lead = {.engine = engine, .directory = &directory};
+    struct calls_table table;
+    struct wire_plan plan;
+    (void)state;
+    calls_table_init(&table);
+    struct calls_tag *tag = calls_table_tag(&table, kv_slice_of_text("{t}"));
+    calls_table_add(&table, tag, (kv_message_id){.sequence = 1}, (struct calls_call){0}, 0);
+
+    assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
+    assert_null(calls_closer_next(&closer, &table, &lead, &plan));
+    lead.now = closer.sweep_at;
+    assert_ptr_equal(calls_closer_next(&closer, &table, &lead, &plan), tag);
+
+    calls_table_clear(&table);
+    engine_destroy(&engine);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_call_of_a_former_leader_is_closed_and_a_lost_close_is_repeated),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
