@@ -45,11 +45,6 @@ static bool is_well_formed(struct application *application, const struct wire_re
     if (oracles && !kv_group_equal(application->group, KV_GROUP_ORACLE)) {
         return false;
     }
-    if (oracles && engine_level(application->engine).number < WIRE_LEVEL_USERS &&
-        wire_command_decode(request->body, &application->command) == STATUS_OK &&
-        application->command.op == WIRE_OP_USER) {
-        return false;
-    }
     return request->id.attempt < KV_ATTEMPT_MAX &&
            engine_fits(application->engine, request->body, request->id, request->destinations);
 }
@@ -71,6 +66,7 @@ static bool is_above_level(struct application *application, const struct wire_re
     return level < WIRE_LEVEL_ELASTIC &&
            wire_command_decode(request->body, &application->command) == STATUS_OK &&
            (command->op == WIRE_OP_DIRECTORY || command->home_count > 0 ||
+            (level < WIRE_LEVEL_USERS && command->op == WIRE_OP_USER) ||
             (level < WIRE_LEVEL_ENDS && wire_command_needs_ends(command)));
 }
 

@@ -82,10 +82,34 @@ static void changes_of_a_damaged_store_are_not_told(void **state)
     memory_base_destroy(&base);
 }
 
+/* A node that has just started does not know its level yet, and must not call a command malformed for that. */
+static void a_command_above_the_level_is_to_be_sent_again(void **state)
+{
+    static struct node_config config;
+    static struct wire_command command;
+    struct application_context context = {.config = &config, .self = {1}, .state_bytes = 1 << 20};
+    struct kv_buffer body = {0};
+    struct node_answer answer;
+    (void)state;
+    node_config_single(&config, "tcp://127.0.0.1:*", 1);
+    const struct node_application application = application_new(KV_GROUP_ORACLE, &context);
+    wire_command_begin(&command, WIRE_OP_USER);
+    command.keys[command.key_count++] = kv_slice_of_text("ann");
+    command.values[command.value_count++] = kv_slice_of_text("");
+    wire_command_encode(&command, &body);
+    const struct wire_request request = {.id = {.session = {{.clock = {1}}}, .sequence = 1},
+                                         .destinations = kv_group_set_of(KV_GROUP_ORACLE),
+                                         .body = kv_buffer_slice(&body)};
+    assert_int_equal(application.ops->admit(application.state, &request, &answer), NODE_BUSY);
+    application.ops->destroy(application.state);
+    kv_buffer_close(&body);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(changes_of_a_damaged_store_are_not_told),
+        cmocka_unit_test(a_command_above_the_level_is_to_be_sent_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
