@@ -72,6 +72,18 @@ static const char *const finders[] = {
 /* A planted bug that no seed finds gets so many times more seeds. */
 #define RARE 100
 
+/* Where rare bugs were last found: --once tries the LEAD_SEEDS seeds up to there first. An outdated line costs only time. */
+#define LEAD_SEEDS 12
+static const struct {
+    const char *mutant;
+    uint64_t seed;
+} leads[] = {
+    {"commit_old_term", 156},      {"leader_counts_unsynced", 169},  {"blank_acknowledges", 248},
+    {"found_by_majority", 1002},   {"admitted_uncommitted", 632},    {"former_life_counts", 273},
+    {"no_not_recorded", 133},      {"cross_forecast_any_time", 465}, {"elastic_no_sessions", 223},
+    {"life_ends_unchecked", 1355}, {"calls_token_twice", 80},        {"calls_second_verdict", 64},
+};
+
 /* Core mutants exist in the program that is linked with the broken cores only. */
 #ifdef KVSIM_CORE_MUTANTS
 #define HAS_CORE_MUTANTS true
@@ -332,12 +344,29 @@ static int run_seeds(const struct command_line *line)
     return violations > 0 ? 1 : 0;
 }
 
-/* In how many of the seeds a planted bug is found; a rare one gets up to RARE times as many until
- * it is found once. */
+/* A rare bug gets up to RARE times as many seeds, until it is found once. */
+static struct shared *hunt(struct command_line line, const char *mutant)
+{
+    struct command_line near = line;
+    for (size_t i = 0; line.once && i < sizeof leads / sizeof leads[0]; i++) {
+        if (strcmp(leads[i].mutant, mutant) == 0) {
+            near.first = leads[i].seed + 1 - LEAD_SEEDS;
+            near.count = LEAD_SEEDS;
+        }
+    }
+    struct shared *shared = run_many(&near, /* quiet */ true, line.once);
+    if (atomic_load(&shared->violations) > 0) {
+        return shared;
+    }
+    munmap(shared, sizeof(*shared));
+    line.count *= RARE;
+    return run_many(&line, /* quiet */ true, /* stop_when_found */ true);
+}
+
+/* In how many of the seeds each planted bug is found. */
 static int run_mutants(struct command_line *line)
 {
     const enum sim_profile profile = line->options.profile;
-    const uint64_t count = line->count;
     int missed = 0;
     for (size_t i = 0; i < MUTANT_COUNT; i++) {
         if (mutants[i].core != HAS_CORE_MUTANTS) {
@@ -350,13 +379,7 @@ static int run_mutants(struct command_line *line)
                                 : strncmp(mutants[i].name, "calls_", 6) == 0   ? SIM_PROFILE_CALLS
                                 : strncmp(mutants[i].name, "elastic_", 8) == 0 ? SIM_PROFILE_ELASTIC
                                                                                : profile;
-        line->count = count;
-        struct shared *shared = run_many(line, /* quiet */ true, line->once);
-        if (atomic_load(&shared->violations) == 0) {
-            munmap(shared, sizeof(*shared));
-            line->count = RARE * count;
-            shared = run_many(line, /* quiet */ true, /* stop_when_found */ true);
-        }
+        struct shared *shared = hunt(*line, mutants[i].name);
         uint64_t found = atomic_load(&shared->violations);
         printf("%-26s %s in %4" PRIu64 " of %5" PRIu64 " seeds", mutants[i].name,
                found > 0 ? "found" : "NOT FOUND", found, atomic_load(&shared->runs));

@@ -124,6 +124,7 @@ static void make_durable(struct sim_disk *disk, uint32_t count)
     for (; disk->durable < count; disk->durable++) {
         const struct sim_record *record = &disk->records[disk->durable];
         view_apply(&disk->views[record->group.value], &record->persist);
+        disk->views[record->group.value].sequence = record->sequence;
         if (record->persist.kind == RAFT_PERSIST_SNAPSHOT) {
             drop_old_snapshots(disk, record->group, record->persist.point.index);
         }
@@ -148,16 +149,7 @@ void sim_disk_sync_end(struct sim_disk *disk)
 
 uint64_t sim_disk_durable_sequence(const struct sim_disk *disk, kv_group_id group)
 {
-    for (uint32_t i = disk->durable; i > 0; i--) {
-        const struct sim_record *record = &disk->records[i - 1];
-        if (record->sequence == 0) {
-            break; /* of an earlier life */
-        }
-        if (kv_group_equal(record->group, group)) {
-            return record->sequence;
-        }
-    }
-    return 0;
+    return disk->views[group.value].sequence;
 }
 
 uint32_t sim_disk_crash(struct sim_disk *disk, struct kv_prng *prng)
@@ -170,8 +162,8 @@ uint32_t sim_disk_crash(struct sim_disk *disk, struct kv_prng *prng)
     }
     disk->count = disk->durable;
     disk->syncing = 0;
-    for (uint32_t i = 0; i < disk->count; i++) {
-        disk->records[i].sequence = 0;
+    for (uint32_t g = 0; g < SIM_GROUPS_MAX; g++) {
+        disk->views[g].sequence = 0;
     }
     return unsynced - survive;
 }

@@ -19,12 +19,13 @@
 
 struct sim_record {
     kv_group_id group;
-    uint64_t sequence; /* of the member that wrote it: raft.h, Durability; 0 after a restart */
+    uint64_t sequence; /* of the member that wrote it: raft.h, Durability */
     struct raft_persist persist;
 };
 
 /* What a restart of one member would find. */
 struct sim_disk_view {
+    uint64_t sequence; /* of the last durable record; 0: none in this life */
     kv_term term;
     kv_node_id vote;
     kv_index base; /* index of the snapshot; entries above it follow in `terms` */
