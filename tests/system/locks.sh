@@ -26,6 +26,10 @@ holder() {
     await 5 held "$key"
 }
 
+# A command that runs until `let_go`.
+stays=(sh -c 'until rm "$0" 2>/dev/null || ! [ -d "${0%/*}" ]; do sleep 0.05; done' "$work/go")
+let_go() { touch "$work/go"; }
+
 make_clock
 LD_PRELOAD="$shim" start --nodes 3 --partitions 2
 
@@ -53,11 +57,12 @@ expect 4 kvctl put a 9 --token 12345.0
 expect 2 kvctl put a 9 --token x
 
 say "others wait, or are told"
-holder a sleep 1.5
+holder a "${stays[@]}"
 expect 4 kvctl lock a --no-wait -- true
 has "who would not wait" LOCKED "$err"
 expect 4 kvctl put a 5 --no-wait
 has "locks" held "$(kvctl locks)"
+let_go
 expect 0 kvctl put a 5
 wait "$holder"
 token="$(kvctl lock d --ttl 60s)"
@@ -99,7 +104,7 @@ same "the holder's write when the cluster is back" 0 $?
 
 say "a backup does not wait for who waits for a lock, and what begins with it has neither of them"
 expect 0 kvctl put f before
-holder f sleep 8
+holder f "${stays[@]}"
 kvctl lock f --ttl "${ttl_ms}ms" -- kvctl put f waited &
 waiter=$!
 await 5 waits f
@@ -108,6 +113,7 @@ putter=$!
 expect 0 kvctl backup "$work/locked" --timeout 5s
 checks=$((checks + 1))
 held f || complain "the lock was gone before the backup was taken"
+let_go
 wait "$holder" "$waiter" "$putter"
 same "who waited has had his turn" waits "$(kvctl get f)"
 (
@@ -122,11 +128,12 @@ same "who waited has had his turn" waits "$(kvctl get f)"
 ) || complain "the new cluster is not right"
 
 say "killed while it waits"
-holder k1 sleep 1.5
+holder k1 "${stays[@]}"
 kvctl lock k1 --ttl "${ttl_ms}ms" -- true &
 waiter=$!
 await 5 waits k1
 kill -9 "$waiter"
+let_go
 wait "$holder"
 begin="$(now_ms)"
 expect 0 kvctl put k1 1
@@ -159,13 +166,14 @@ done
 say "stopped for longer than its ttl, it wakes up and changes nothing"
 expect 0 kvctl mput s1 old s2 old s3 old s4 old
 kvctl lock s1 s2 s3 s4 --ttl "${ttl_ms}ms" -- sh -c \
-    "kill -STOP \$PPID; sleep 2.5; for k in s1 s2 s3 s4; do kvctl put \$k stale; echo \$? >>$work/codes; done
-     kvctl mput s1 stale s2 stale s3 stale s4 stale; echo \$? >>$work/codes; kill -CONT \$PPID" 2>"$work/stopped" &
+    "kill -STOP \$PPID; touch $work/asleep; \"\$@\"; for k in s1 s2 s3 s4; do kvctl put \$k stale; echo \$? >>$work/codes; done
+     kvctl mput s1 stale s2 stale s3 stale s4 stale; echo \$? >>$work/codes; kill -CONT \$PPID" - "${stays[@]}" 2>"$work/stopped" &
 stopped=$!
-await 5 held s1
+await 5 test -e "$work/asleep"
 begin="$(now_ms)"
 expect 0 kvctl mput s1 new s2 new s3 new s4 new
 prompt "the holder is stopped" "$begin"
+let_go
 wait "$stopped"
 same "what the stopped holder was told" "4 4 4 4 4" "$(tr '\n' ' ' <"$work/codes" | sed 's/ $//')"
 has "what it was told" LOCK_LOST "$(cat "$work/stopped")"
@@ -187,11 +195,12 @@ if [ -n "$shim" ]; then
     [ -z "${KV_SECURE:-}" ] || far=31536000 # certificates end sooner
     for jump in 3600 0 $far 0; do
         key="w$jump"
-        kvctl lock "$key" --ttl "${ttl_ms}ms" -- sh -c "sleep 2; kvctl put $key mine; echo \$? >$work/code" &
+        kvctl lock "$key" --ttl "${ttl_ms}ms" -- sh -c "\"\$@\"; sleep 1.5; kvctl put $key mine; echo \$? >$work/code" - "${stays[@]}" &
         holder=$!
         await 5 held "$key"
         write_clock "$jump"
         expect 4 kvctl put "$key" other --no-wait
+        let_go
         wait "$holder"
         same "the holder's write behind a jump to $jump" 0 "$(cat "$work/code")"
         holder "$key" sleep 30
@@ -207,11 +216,12 @@ if [ -n "$shim" ]; then
 fi
 
 say "a leader of the oracle that dies does not end a lock"
-kvctl lock l --ttl 3s -- sh -c "sleep 2; kvctl put l mine; echo \$? >$work/code" &
+kvctl lock l --ttl 3s -- sh -c "\"\$@\"; kvctl put l mine; echo \$? >$work/code" - "${stays[@]}" &
 holder=$!
 await 5 held l
 expect 0 kvctl leader transfer oracle
 expect 4 kvctl put l other --no-wait
+let_go
 wait "$holder"
 same "the holder's write behind a change of leaders" 0 "$(cat "$work/code")"
 await 10 kvctl status
