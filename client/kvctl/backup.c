@@ -62,7 +62,11 @@ static enum kvctl_exit fail_file(struct backup *backup, enum status status)
 static enum kvctl_exit look_at_cluster(struct backup *backup)
 {
     kv_cluster_status *status = NULL;
-    const kv_status got = kv_cluster_status_get(backup->client, STATUS_MS, &status);
+    const uint64_t until_us = kv_now_us() + backup->options->timeout_ms * 1000;
+    kv_status got;
+    do {
+        got = kv_cluster_status_get(backup->client, STATUS_MS, &status);
+    } while (got == KV_UNAVAILABLE && kv_now_us() < until_us && !kvctl_interrupted());
     if (got != KV_OK) {
         return fail_status(backup, got, "the cluster does not answer");
     }

@@ -31,9 +31,12 @@ static void refresh(struct monitor *monitor, const struct node_facts *facts)
     page->security = facts->security;
     json_decref(page->view);
     page->view = NULL;
-    if ((page->client == NULL &&
-         kv_client_open(facts->endpoint, &options, &page->client) != KV_OK) ||
-        survey_view(&page->survey, page->client, SURVEY_TIMEOUT_MS, &page->view) != KV_OK) {
+    kv_status status =
+        page->client == NULL ? kv_client_open(facts->endpoint, &options, &page->client) : KV_OK;
+    if (status == KV_OK) {
+        status = survey_view(&page->survey, page->client, SURVEY_TIMEOUT_MS, &page->view);
+    }
+    if (status != KV_OK && status != KV_UNAVAILABLE) { /* slow handshakes go on the next time */
         monitor_page_close(page);
     }
     page->viewed_us = kv_now_us();
