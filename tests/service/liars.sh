@@ -3,7 +3,7 @@
 source "$(dirname "$0")/lib.sh"
 kind=${1:-process} count=3 spare=d rest="b c"
 [ "$kind" = machine ] && count=4 spare=e rest="b c d"
-describe "$kind" $((count + 1)) "security: none"
+describe "$kind" $((count + 1))
 deploy --kvd "$KV_BIN/kvd-liar"
 watch_history
 liar=$(home_of a) # it leads the first term
