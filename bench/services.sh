@@ -33,8 +33,8 @@ row() {
 echo "| | crash | process, to crash | machine, to crash |"
 echo "|---|---|---|---|"
 row "one client, median in us" 1 1 .all.p50_us
-row "256 in flight from one program, 1/s" 256 1 .throughput
-row "256 in flight from 64 programs, 1/s" 256 64 .throughput
+row "256 in flight from one client, 1/s" 256 1 .throughput
+row "256 in flight from 64 clients, 1/s" 256 64 .throughput
 
 renew_all() { kvctl service renew process.yaml -q; }
 kill_leader() {
