@@ -153,7 +153,10 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
             kv_explain_silence(client);
         }
-        status = client->sealed != NULL ? kv_sealed_explain(client, status) : status;
+    }
+    if (client->sealed != NULL) {
+        status = kv_sealed_explain(client, status);
+        result = status == KV_REFUSED ? NULL : result;
     }
     kv_call_back(client, call, status, result);
 }

@@ -363,8 +363,9 @@ kv_status kv_sealed_explain(kv_client *client, kv_status status)
 {
     const struct kv_sealed *sealed = client->sealed;
     const char *endpoint = net_client_endpoint(client->net, sealed->doubted);
-    if (sealed->refuses) {
+    if (sealed->refuses && (status == KV_REFUSED || status == KV_UNSUPPORTED)) {
         kv_set_error(client, KV_SEALED_UNSUPPORTED);
+        return KV_REFUSED;
     }
     if (sealed->doubt == NULL || endpoint == NULL ||
         (status != KV_UNAVAILABLE && status != KV_IN_DOUBT)) {

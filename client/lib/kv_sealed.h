@@ -30,7 +30,8 @@ void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame);
 /* The slot that requests go to. */
 uint32_t kv_sealed_slot(const kv_client *client);
 
-/* The status of an operation that got no answer: KV_UNVERIFIED, with its reason as the error, if something came that was not believed. */
+/* The status of an operation, with its reason as the error: KV_REFUSED if it is not served here; KV_UNVERIFIED if it got no answer, but
+ * something came that was not believed. */
 kv_status kv_sealed_explain(kv_client *client, kv_status status);
 
 #endif
