@@ -110,7 +110,7 @@ deb: ## Debian packages in build/deb
 	@cmake/install-dependencies.sh --packages
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
-	@packaging/build.sh $(BUILD) $(BUILD)/deb
+	@cmake/packaging/build.sh $(BUILD) $(BUILD)/deb
 
 first-week: all ## the manual's commands on three fresh Debian systems; lintian; completions (root)
 	@cmake/install-dependencies.sh --first-week

@@ -8,7 +8,7 @@ if [ $$ != 1 ]; then
     unshare -nmpf --mount-proc sh -c 'ip link add lan type bridge && ip link add type veth' || exit 77
     outer="$(mktemp -d)"
     trap 'rm -rf --one-file-system "$outer"' EXIT
-    "$here/../../packaging/build.sh" "$KV_BIN/.." "$outer/debs" || exit 1
+    "$here/../../cmake/packaging/build.sh" "$KV_BIN/.." "$outer/debs" || exit 1
     base=/
     if [ "${1:-}" = fresh ]; then # with what the packages say that they need, as the hosts reach no mirror
         base="$outer/root"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The packages have no error by lintian; their completions complete, and their cluster files are valid.
 . "$(dirname "$0")/../system/lib.sh"
-expect 0 "$(dirname "$0")/../../packaging/build.sh" "$KV_BIN/.." "$work"
+expect 0 "$(dirname "$0")/../../cmake/packaging/build.sh" "$KV_BIN/.." "$work"
 expect 0 lintian --fail-on error "$work"/*.deb
 echo "$out"
 dpkg-deb -x "$work"/kv-client_*.deb "$work/root"
