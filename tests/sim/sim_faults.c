@@ -294,9 +294,12 @@ static struct wire_config next_config(struct sim *sim, kv_group_id group,
 {
     struct wire_config config = *present;
     kv_node_id node = any_node(sim)->id;
-    /* An operator makes a voter of nobody who does not answer: a blank member learns first. */
+    /* Nodes make voters only of learners (raft_wanted.c). This operator skips that, but not for a member that would vote for nobody: one that
+     * is blank, or was removed before it had learnt of its own admission (R11). */
     const struct order *order = sim->nodes[node.value].members[group.value].order;
-    bool can_vote = order != NULL && !raft_is_blank(order_raft(order));
+    bool can_vote =
+        order != NULL && !raft_is_blank(order_raft(order)) &&
+        raft_last(order_raft(order)).value >= raft_roll(order_raft(order))->admitted.value;
     for (uint32_t i = 0; i < config.count; i++) {
         if (!kv_node_equal(config.members[i].node, node)) {
             continue;
