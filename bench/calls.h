@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls: what the files of kvcalls share (docs/procedures.md, "What it costs"). */
+/* calls: what the files of kvcalls share (docs/bench.md, "Procedures"). */
 #ifndef BENCH_CALLS_H
 #define BENCH_CALLS_H
 

@@ -2,6 +2,8 @@
 /* turns_choice: see the header. */
 #include "multicast/turns/turns_choice.h"
 
+#include <string.h>
+
 #include "multicast/base/assert.h"
 
 /* A setting rests for so many batches, times how much worse it was than the best; and at most. */
@@ -21,10 +23,16 @@ static bool is_allowed(uint32_t i, unsigned modes, uint32_t cores)
     return (modes & TURNS_BIT(setting_at(i).mode)) != 0 && setting_at(i).width <= 2 * cores;
 }
 
-/* The smaller one: a batch is slow by accident, never fast. 0: it has not been tried twice. */
+/* The mean without the slowest: a batch is slow by accident, never fast. 0: it has not been tried twice. */
 static uint64_t cost_of(const struct turns_trial *trial)
 {
-    return trial->call_ns[0] < trial->call_ns[1] ? trial->call_ns[0] : trial->call_ns[1];
+    uint64_t sum = 0;
+    uint64_t slowest = 0;
+    for (uint32_t i = 0; i < trial->count; i++) {
+        sum += trial->call_ns[i];
+        slowest = trial->call_ns[i] > slowest ? trial->call_ns[i] : slowest;
+    }
+    return trial->count < 2 ? 0 : (sum - slowest) / (trial->count - 1);
 }
 
 static uint32_t pick(const struct turns_choice *choice, unsigned modes, uint32_t cores)
@@ -75,7 +83,13 @@ struct turns_setting turns_choose(struct turns_choice *choice, unsigned modes, u
 {
     KV_ASSERT(modes != 0 && cores >= 1);
     const uint32_t picked = pick(choice, modes, cores);
-    choice->trials[picked].batch = choice->batches;
+    struct turns_trial *trial = &choice->trials[picked];
+    if (choice->batches - trial->batch >= REST_BATCHES && trial->count > 2) {
+        /* What is old counts as two batches: the load may be another one by now. */
+        trial->call_ns[0] = trial->call_ns[1] = cost_of(trial);
+        trial->count = 2;
+    }
+    trial->batch = choice->batches;
     return turns_choice_size(choice, setting_at(picked));
 }
 
@@ -83,8 +97,11 @@ void turns_choice_learn(struct turns_choice *choice, struct turns_setting done, 
 {
     const uint32_t i = index_of(done);
     if (i < TURNS_SETTINGS && done.count > 1) { /* one alone runs alike in all */
-        choice->trials[i].call_ns[1] = choice->trials[i].call_ns[0];
-        choice->trials[i].call_ns[0] = ns / done.count + 1;
+        struct turns_trial *trial = &choice->trials[i];
+        memmove(trial->call_ns + 1, trial->call_ns,
+                sizeof trial->call_ns - sizeof trial->call_ns[0]);
+        trial->call_ns[0] = ns / done.count + 1;
+        trial->count += trial->count < TURNS_SAMPLES;
         choice->batches++;
     }
 }

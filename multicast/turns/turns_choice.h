@@ -9,7 +9,9 @@
 /* How long a batch is to take: others wait for it. */
 #define TURNS_BATCH_NS 5000000
 /* `order`, and each other mode at the widths 2, 4 and 8. */
-#define TURNS_SETTINGS  10
+#define TURNS_SETTINGS 10
+/* Batches by which a setting is judged: enough to even out calls of different lengths, few enough to follow a load within 50 ms. */
+#define TURNS_SAMPLES   8
 
 #define TURNS_BIT(mode) (1U << (mode))
 
@@ -23,8 +25,9 @@ struct turns_setting {
 struct turns_choice {
     uint64_t batches; /* that it has learnt from */
     struct turns_trial {
-        uint64_t call_ns[2]; /* of the last two batches; 0: there was none */
-        uint64_t batch;      /* when it was chosen last */
+        uint64_t call_ns[TURNS_SAMPLES]; /* of the last batches, the latest first */
+        uint32_t count;                  /* of these */
+        uint64_t batch;                  /* when it was chosen last */
     } trials[TURNS_SETTINGS];
 };
 
