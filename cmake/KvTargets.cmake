@@ -11,7 +11,8 @@ target_compile_definitions(kv_flags INTERFACE _GNU_SOURCE)
 target_include_directories(kv_flags INTERFACE ${PROJECT_SOURCE_DIR})
 target_compile_options(kv_flags INTERFACE
   -Wall -Wextra -Wconversion -Wshadow -Wswitch-enum -Wstrict-prototypes -Wmissing-prototypes
-  -Wpointer-arith -Wundef -Wvla -fno-strict-aliasing)
+  -Wpointer-arith -Wundef -Wvla -fno-strict-aliasing
+  -fno-semantic-interposition) # else gcc inlines no function of a library that is not static
 if(PROJECT_IS_TOP_LEVEL) # other projects may have other compilers, with other warnings
   target_compile_options(kv_flags INTERFACE -Werror)
 endif()
