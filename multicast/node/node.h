@@ -21,11 +21,9 @@
 #include "multicast/net/net.h"
 #include "multicast/node/node_config.h"
 #include "multicast/node/node_permit.h"
+#include "multicast/node/node_port.h"
 #include "multicast/node/node_workers.h"
 #include "multicast/order/order.h"
-
-struct node;
-struct node_member;
 
 /* Exit status of a process whose disk failed (log.h, Failure). */
 #define KV_EXIT_DISK     74
@@ -47,21 +45,6 @@ enum node_admission {
     NODE_SESSION_FULL,    /* too many above the session's floor */
     NODE_BUSY,            /* too many messages wait for others */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
-};
-
-/* The answer to an executed message. */
-struct node_answer {
-    kv_message_id id;
-    kv_timestamp timestamp;
-    kv_index index;
-    kv_slice body;
-};
-
-/* The answer to a read. */
-struct node_read_answer {
-    uint64_t token;
-    kv_timestamp timestamp; /* of the last message that it has seen */
-    kv_slice body;
 };
 
 /* What a member's application says of its state. */
@@ -99,39 +82,6 @@ struct node_changes {
     bool more; /* what is behind `next` has not been looked at */
 };
 
-/* Where a slot of an application runs: its member, at this moment. Valid while the slot runs. */
-struct node_port {
-    struct node *node;
-    struct node_member *member;
-    kv_instant now;
-    bool leads;
-    const struct wire_directory *directory; /* the node's copy */
-    const struct wire_config *members;      /* of its group */
-};
-
-/* What an application says through its port; inputs are borrowed until the call returns. */
-
-/* Answer a message, if somebody waits for it here. */
-void node_port_answer(const struct node_port *port, const struct node_answer *answer);
-void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);
-void node_port_refuse_read(const struct node_port *port,
-                           uint64_t token); /* the body is no valid read */
-
-/* A message of the kinds SIGNAL, SIGNAL_REQUEST, SIGNAL_ACK or FORWARD: to `to` if that is set, else to the leader of its group or to
- * all of its members. Sender and speaker are filled in. It may be lost. */
-void node_port_send(const struct node_port *port, const struct wire_message *message,
-                    bool everyone);
-
-/* Log what another group has told, or order a message. It may fail without a trace: the application sees what is committed. */
-void node_port_append(const struct node_port *port, const struct order_remote *remote);
-void node_port_submit(const struct node_port *port, const struct order_submit *submit);
-
-/* A computation, for the workers of the node or for its own thread. It comes back through the slot `worked`, once, or is dropped when
- * the node ends; `owner` is filled in. */
-void node_port_work(const struct node_port *port, const struct node_work *work);
-
-/* An eventfd for the application's own threads: a write to it ends the node's sleep. */
-int node_port_bell(const struct node_port *port);
 /* One more line of a status, if there is room. */
 void node_note(struct kv_buffer *notes, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

@@ -100,3 +100,8 @@ void node_port_submit(const struct node_port *port, const struct order_submit *s
     struct order_event event = {.kind = ORDER_EVENT_SUBMIT, .submit = *submit};
     step(port, &event);
 }
+
+void node_port_announce(const struct node_port *port)
+{
+    step(port, &(struct order_event){.kind = ORDER_EVENT_RAFT, .raft.kind = RAFT_EVENT_ANNOUNCE});
+}

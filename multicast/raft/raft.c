@@ -326,6 +326,9 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
     case RAFT_EVENT_LINK:
         raft_on_link(raft, event->node, event->link);
         return STATUS_OK;
+    case RAFT_EVENT_ANNOUNCE:
+        raft->announced = raft->commit;
+        return STATUS_OK;
     case RAFT_EVENT_FLUSH:
         raft_log_sweep(&raft->log);
         raft_flush(raft);

@@ -102,8 +102,9 @@ enum raft_event_kind {
     RAFT_EVENT_WANTED, /* the voters are to become those of `config`, whenever this member leads */
     RAFT_EVENT_READ,   /* leader: confirm leadership for read `token` */
     RAFT_EVENT_TRANSFER, /* leader: hand over to `node`, or to the best voter if none */
-    RAFT_EVENT_LINK,  /* the link to `node` is as `link` says; repeated while any of it is true */
-    RAFT_EVENT_FLUSH, /* end of a batch: send what is new */
+    RAFT_EVENT_LINK, /* the link to `node` is as `link` says; repeated while any of it is true */
+    RAFT_EVENT_ANNOUNCE,       /* somebody waits for followers to deliver what is committed now */
+    RAFT_EVENT_FLUSH,          /* end of a batch: send what is new */
     RAFT_EVENT_SNAPSHOT_SAVED, /* a local snapshot at `point` is durable: drop the log up to it */
     RAFT_EVENT_SNAPSHOT_RECEIVED, /* `offset` contiguous bytes of the incoming snapshot `point.index` are stored */
     RAFT_EVENT_SNAPSHOT_INSTALLED /* the incoming snapshot is complete, verified, durable and loaded */

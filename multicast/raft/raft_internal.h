@@ -149,6 +149,7 @@ struct raft {
     /* Leader. */
     kv_index term_start; /* its NOOP; nothing is served before it is committed */
     uint64_t round;
+    kv_index announced;         /* up to here the commit index does not wait for entries */
     uint64_t chunk_round;       /* numbers the pieces of snapshots sent */
     kv_node_id transfer_target; /* none: not handing over */
     kv_instant transfer_until;

@@ -12,7 +12,9 @@
  * 3. Entries leave before they are durable here (10.2.1): our own disk is one voter among
  *    others.
  * 4. A member whose link is full gets nothing but bare heartbeats, which may overtake what waits there. One whose link is slow is not
- *    silent, so nothing is sent to it twice. */
+ *    silent, so nothing is sent to it twice.
+ * 5. Rounds that follow each other closely go only to the quickest majority; a spare member gets one each news_us, and takes the place of
+ *    whom it beats. So a member that stalls costs reads news_us, once. */
 #include "multicast/raft/raft_internal.h"
 
 /* How long bytes from the leader's node stand for the leader: the largest frame at 1 Mbit/s. They may be of another group. */
@@ -98,12 +100,18 @@ static struct raft_range raft_take_range(struct raft *raft, kv_index first,
     return range;
 }
 
-/* Whether the commit index is higher than this member knows, as far as its log goes; and then when it is told. */
+/* Whether the commit index is higher than this member knows, as far as its log goes. */
 static bool raft_has_news(const struct raft *raft, const struct raft_peer *peer)
 {
     const uint64_t end = peer->next.value - 1;
     return peer->progress == RAFT_PROGRESS_PIPELINE && !peer->full &&
            peer->commit_sent.value < (raft->commit.value < end ? raft->commit.value : end);
+}
+
+/* Whether there is something for it that leaves at raft_news_at, if nothing else does before. */
+static bool raft_owes(const struct raft *raft, const struct raft_peer *peer)
+{
+    return peer->round_sent < raft->round || raft_has_news(raft, peer);
 }
 
 static kv_instant raft_news_at(const struct raft *raft, const struct raft_peer *peer)
@@ -166,6 +174,25 @@ static void raft_flush_snapshot(struct raft *raft, struct raft_peer *peer)
                (unsigned long long)log->base.value);
 }
 
+static bool raft_is_quicker(const struct raft_peer *a, const struct raft_peer *b)
+{
+    if (a->round_answered != b->round_answered) {
+        return a->round_answered > b->round_answered;
+    }
+    return a->heard_at.us != b->heard_at.us ? a->heard_at.us < b->heard_at.us : a < b;
+}
+
+static bool raft_is_spare(const struct raft *raft, const struct raft_peer *peer)
+{
+    uint32_t voters = 0, quicker = 0;
+    for (uint32_t i = 0; i < raft->peer_count; i++) {
+        const struct raft_peer *other = &raft->peers[i];
+        voters += other->voter;
+        quicker += other->voter && ((int)i == raft->self_position || raft_is_quicker(other, peer));
+    }
+    return !peer->voter || 2 * quicker > voters;
+}
+
 static void raft_flush_peer(struct raft *raft, struct raft_peer *peer, struct raft_range *last)
 {
     if (peer->progress != RAFT_PROGRESS_SNAPSHOT && peer->next.value <= raft->log.base.value) {
@@ -190,9 +217,11 @@ static void raft_flush_peer(struct raft *raft, struct raft_peer *peer, struct ra
     if (raft_flush_entries(raft, peer, last)) {
         return;
     }
-    const bool tell =
-        raft_has_news(raft, peer) && kv_instant_reached(raft_news_at(raft, peer), raft->now);
-    if (tell || peer->round_sent < raft->round) {
+    const bool awaited =
+        (peer->round_sent < raft->round && !raft_is_spare(raft, peer)) ||
+        (peer->commit_sent.value < raft->announced.value && raft_has_news(raft, peer));
+    if (awaited ||
+        (raft_owes(raft, peer) && kv_instant_reached(raft_news_at(raft, peer), raft->now))) {
         raft_send_append(raft, peer, (kv_index){peer->next.value - 1}, 0 /* count */,
                          NULL /* entries */);
     }
@@ -265,7 +294,7 @@ kv_instant raft_replicate_deadline(const struct raft *raft)
         const struct raft_peer *peer = &raft->peers[i];
         if ((int)i != raft->self_position) {
             deadline = kv_instant_min(
-                deadline, raft_has_news(raft, peer)
+                deadline, raft_owes(raft, peer)
                               ? raft_news_at(raft, peer)
                               : kv_instant_add(peer->sent_at, raft->settings.heartbeat_us));
         }

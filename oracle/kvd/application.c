@@ -168,6 +168,9 @@ static void carry_out(struct application *application, const struct node_port *p
                                                  .number = job->number,
                                                  .shard = job->shard});
     }
+    if (effects->announce) {
+        node_port_announce(port);
+    }
     for (uint32_t i = 0; i < effects->append_count; i++) {
         const struct engine_append *append = &effects->appends[i];
         engine_append_body(append, &application->remote);

@@ -149,6 +149,7 @@ struct engine_effects {
     struct calls_batch *
         *batches; /* to be run; each comes back once, or is freed behind the engine */
     uint32_t batch_count, batch_capacity;
+    bool announce; /* the leader waits for followers to run one of them, too: RAFT_EVENT_ANNOUNCE */
     struct kv_buffer bytes; /* of answers */
 };
 

@@ -38,6 +38,7 @@ bool engine_batch_is_over(struct engine *engine, struct engine_batch *batch)
         TAILQ_INSERT_TAIL(&engine->batches.active, batch, of_active);
         engine->batches.at.us = 0;
         engine_emit_batch(engine, batch->job);
+        engine->effects->announce |= batch->verifies && engine->leads;
     }
     return batch->job == NULL;
 }

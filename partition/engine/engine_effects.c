@@ -29,6 +29,7 @@ void engine_effects_clear(struct engine_effects *effects)
     effects->submit_count = 0;
     effects->job_count = 0;
     effects->batch_count = 0;
+    effects->announce = false;
     kv_buffer_clear(&effects->bytes);
 }
 

@@ -146,6 +146,10 @@ void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *memb
     carry_replies(sim, node, member);
     carry_sends(sim, node, member);
     carry_proposals(sim, node, member);
+    if (member->executions.announce) {
+        (void)sim_member_step_raft(sim, node, member,
+                                   (struct raft_event){.kind = RAFT_EVENT_ANNOUNCE});
+    }
     member->carrying = inside;
     if (sim_checks(sim, SIM_CHECK_DIGEST) && engine_unfinished(member->engine) == 0) {
         check_digest_at(&sim->states[member->group.value], &sim->report, node->id, member->executed,

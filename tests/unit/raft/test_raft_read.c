@@ -70,6 +70,51 @@ static void a_refusal_of_the_same_term_confirms_the_leadership_too(void **state)
     cluster_close(&cluster);
 }
 
+static void answer_round(uint32_t from)
+{
+    inject_reply(from, (struct wire_append_reply){
+                           .term = {1}, .success = true, .match = {1}, .round = round_sent(from)});
+}
+
+/* Bit n: a read is sent to node n at once. */
+static uint32_t asked_by_a_read(uint32_t voters)
+{
+    uint32_t asked = 0;
+    cluster_drop_all(&cluster);
+    assert_int_equal(cluster_read(&cluster, 1), STATUS_OK);
+    for (uint32_t node = 2; node <= voters; node++) {
+        asked |= cluster_count(&cluster, WIRE_MESSAGE_APPEND, node) << node;
+    }
+    return asked;
+}
+
+static void close_reads_ask_the_quickest_majority_and_a_spare_replaces_who_stalls(void **state)
+{
+    (void)state;
+    const uint64_t news_us = CLUSTER_HEARTBEAT_US / 4;
+    cluster_open(&cluster, &(struct cluster_options){.voters = 5, .seed = 1, .news_us = news_us});
+    cluster_make_leader(&cluster, 1);
+    cluster.now.us += news_us;
+    assert_int_equal(asked_by_a_read(5), 1 << 2 | 1 << 3 | 1 << 4 | 1 << 5);
+    const kv_instant all_asked = cluster.now;
+    for (uint32_t node = 5; node >= 2; node--) {
+        cluster.now.us++;
+        answer_round(node);
+    }
+    assert_int_equal(asked_by_a_read(5), 1 << 4 | 1 << 5);
+    answer_round(5);
+    assert_int_equal(ready(1), 1);
+
+    cluster.now = raft_deadline(cluster_raft(&cluster, 1));
+    assert_int_equal(cluster.now.us, all_asked.us + news_us);
+    assert_int_equal(cluster_step(&cluster, 1, (struct raft_event){.kind = RAFT_EVENT_TICK}),
+                     STATUS_OK);
+    answer_round(2);
+    assert_int_equal(ready(1), 2);
+    assert_int_equal(asked_by_a_read(5), 1 << 2 | 1 << 5);
+    cluster_close(&cluster);
+}
+
 static void reads_of_one_batch_share_one_round(void **state)
 {
     (void)state;
@@ -270,6 +315,7 @@ int main(void)
         cmocka_unit_test(a_read_waits_for_a_majority_of_its_own_round),
         cmocka_unit_test(a_refusal_of_the_same_term_confirms_the_leadership_too),
         cmocka_unit_test(reads_of_one_batch_share_one_round),
+        cmocka_unit_test(close_reads_ask_the_quickest_majority_and_a_spare_replaces_who_stalls),
         cmocka_unit_test(reads_beyond_the_limit_are_refused),
         cmocka_unit_test(a_read_before_the_first_own_commit_waits_for_it),
         cmocka_unit_test(a_deposed_leader_serves_no_read_and_fails_those_that_wait),

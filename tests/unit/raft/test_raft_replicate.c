@@ -175,6 +175,16 @@ static void a_new_commit_index_waits_for_entries_but_no_longer_than_for_news_us(
     assert_non_null(message);
     assert_int_equal(message->as.append.count, 0);
     assert_int_equal(message->as.append.commit.value, 3);
+
+    /* At once when somebody waits for it. */
+    assert_int_equal(cluster_propose(&cluster, 1, 7), STATUS_OK);
+    cluster_drop_all(&cluster);
+    inject_reply(2, (struct wire_append_reply){.term = {1}, .success = true, .match = {4}});
+    assert_int_equal(cluster_step(&cluster, 1, (struct raft_event){.kind = RAFT_EVENT_ANNOUNCE}),
+                     STATUS_OK);
+    assert_int_equal(cluster_step(&cluster, 1, tick), STATUS_OK);
+    assert_int_equal(cluster_count(&cluster, WIRE_MESSAGE_APPEND, 3), 1);
+    assert_int_equal(cluster_find(&cluster, WIRE_MESSAGE_APPEND, 3)->as.append.commit.value, 4);
     cluster_close(&cluster);
 }
 
