@@ -20,9 +20,8 @@ work="$(mktemp -d "${TMPDIR:-/tmp}/kv-scaling-XXXXXX")"
 export KV_CLUSTER="$work/cluster"
 keep="${KEEP:-$work/results}"
 mkdir -p "$keep"
-period_us=20000
-quota_us=$((period_us * quota / 100))
-[ "$quota_us" -ge 1000 ] || { period_us=$((100000 / quota)) && quota_us=1000; } # the kernel takes no less
+quota_us=1000 # the least that the kernel takes: the longer a period, the longer a message waits for a node
+period_us=$((100000 / quota))
 
 # Where groups of the cpu controller are made, and how.
 if grep -qw cpu /sys/fs/cgroup/cgroup.controllers 2>/dev/null; then

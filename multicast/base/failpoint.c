@@ -205,11 +205,13 @@ int failpoint_pass(enum failpoint point)
         return -ENOSPC;
     case FAILPOINT_QUOTA:
         return -EDQUOT;
-    case FAILPOINT_DELAY:
-        nanosleep(&(struct timespec){.tv_sec = what->delay_ms / 1000,
-                                     .tv_nsec = (long)(what->delay_ms % 1000) * 1000000},
-                  NULL);
+    case FAILPOINT_DELAY: {
+        struct timespec left = {.tv_sec = what->delay_ms / 1000,
+                                .tv_nsec = (long)(what->delay_ms % 1000) * 1000000};
+        while (nanosleep(&left, &left) != 0 && errno == EINTR) {
+        }
         return 0;
+    }
     }
     return 0;
 }

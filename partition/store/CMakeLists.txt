@@ -1,7 +1,7 @@
 kv_core(kv_map kv_map.c kv_map_node.c kv_map_entry.c kv_map_check.c LIBS kv_base PkgConfig::XXHASH)
 kv_core(kv_store store.c store_cursor.c LIBS kv_map)
 kv_library(kv_store_lmdb store_lmdb.c store_lmdb_file.c store_lmdb_head.c store_lmdb_record.c store_lmdb_view.c
-  store_lmdb_walk.c store_lmdb_write.c LIBS kv_store kv_file PkgConfig::LMDB PkgConfig::XXHASH Threads::Threads)
+  store_lmdb_walk.c store_lmdb_write.c store_trickle.c LIBS kv_store kv_file PkgConfig::LMDB PkgConfig::XXHASH Threads::Threads)
 
 set(store_tests ${PROJECT_SOURCE_DIR}/tests/unit/store)
 kv_test(unit store_map ${store_tests}/test_map.c LIBS kv_map)
@@ -9,3 +9,4 @@ kv_test(unit store ${store_tests}/test_store.c ${store_tests}/memory_base.c LIBS
 kv_test(unit store_lmdb ${store_tests}/test_store_lmdb.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)
 kv_test(unit store_lmdb_crash ${store_tests}/test_store_lmdb_crash.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)
 kv_test(unit store_lmdb_damage ${store_tests}/test_store_lmdb_damage.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)
+kv_test(unit store_trickle ${store_tests}/test_store_trickle.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)

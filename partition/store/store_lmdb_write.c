@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "partition/store/store_lmdb_internal.h"
+#include "partition/store/store_trickle.h"
 
 static void write_fail(struct store_lmdb_write *write, enum status status)
 {
@@ -69,6 +70,7 @@ enum status store_lmdb_write_new(struct store_lmdb *lmdb, struct store_lmdb_writ
         store_lmdb_write_abort(&write);
         return status;
     }
+    store_trickle_begin(lmdb->directory);
     *ret = write;
     return STATUS_OK;
 }
@@ -212,6 +214,7 @@ void store_lmdb_write_blob(struct store_lmdb_write *write, const char *name, kv_
 
 static void write_close(struct store_lmdb_write **write)
 {
+    store_trickle_end();
     if ((*write)->env != NULL) {
         mdb_env_close((*write)->env);
     }
