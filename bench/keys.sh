@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One node with many keys of 100-byte values: how fast they are loaded, read and changed, the node's private memory at rest, and how long
-# it takes from a kill to the first answer.
+# it takes from a kill until it serves, by its log, and until kvctl has an answer, which tries again at growing intervals.
 #
 # usage: bench/keys.sh [BIN [RECORDS...]]
 set -euo pipefail
@@ -11,8 +11,8 @@ export KV_CLUSTER="$work/cluster"
 trap 'kvctl cluster destroy -q 2>/dev/null || true; rm -rf "$work"' EXIT
 rate() { kvbench run -n "$records" -c 256 --timeout 60s -o json "$@" | jq '(.run // .load).throughput | floor'; }
 
-echo "| keys | load/s | gets/s | puts/s | private bytes per key | bytes per key on disk | restart ms |"
-echo "|---|---|---|---|---|---|---|"
+echo "| keys | load/s | gets/s | puts/s | private bytes per key | bytes per key on disk | serves after ms | first answer after ms |"
+echo "|---|---|---|---|---|---|---|---|"
 for records in ${sizes:-1000000 10000000}; do
     kvctl cluster start --nodes 1 --partitions 1 -q >/dev/null
     load="$(rate -w put --load-only)"
@@ -26,6 +26,8 @@ for records in ${sizes:-1000000 10000000}; do
     began="$(date +%s%3N)"
     kvctl cluster restart 1 -q >/dev/null
     kvctl scan --limit 1 -q >/dev/null
-    echo "| $records | $load | $gets | $puts | $((private_kib * 1024 / records)) | $((disk_kib * 1024 / records)) | $(($(date +%s%3N) - began)) |"
+    answered=$(($(date +%s%3N) - began))
+    serves="$(sed -n 's/.* recovered in \([0-9]*\) ms/\1/p' "$KV_CLUSTER/node-1/log" | tail -n 1)"
+    echo "| $records | $load | $gets | $puts | $((private_kib * 1024 / records)) | $((disk_kib * 1024 / records)) | $serves | $answered |"
     kvctl cluster destroy -q
 done
