@@ -185,16 +185,24 @@ static void report_trace(struct node *node, struct node_member *member)
     }
 }
 
+void node_put_out(struct node *node, struct node_member *member)
+{
+    struct order_effects *effects = &member->effects;
+    append_records(node, member);
+    if (node->failure == STATUS_OK) {
+        queue_sends(node, member, effects->raft.sends, effects->raft.send_count);
+        queue_sends(node, member, effects->sends, effects->send_count);
+    }
+    raft_effects_clear_output(&effects->raft);
+    effects->send_count = 0;
+}
+
 /* Effects are set aside while they are carried out: an application that appends or submits something steps the order, whose
  * new effects are carried out when the member is flushed next. */
 void node_carry_out(struct node *node, struct node_member *member)
 {
     const struct order_effects spare = member->handled;
-    append_records(node, member);
-    if (node->failure == STATUS_OK) {
-        queue_sends(node, member, member->effects.raft.sends, member->effects.raft.send_count);
-        queue_sends(node, member, member->effects.sends, member->effects.send_count);
-    }
+    node_put_out(node, member);
     member->handled = member->effects;
     member->effects = spare;
     const struct order_effects *effects = &member->handled;

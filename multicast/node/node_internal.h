@@ -185,6 +185,7 @@ void node_sample_state(struct node_member *member, uint64_t position);
 
 /* node_effects.c: carry out and clear what the cores want: records, sends, deliveries, reads. */
 void node_carry_out(struct node *node, struct node_member *member);
+void node_put_out(struct node *node, struct node_member *member); /* only records and sends */
 
 /* node_effects.c: make everything appended durable and tell the cores. A failure is kept in node->failure. */
 void node_sync(struct node *node);

@@ -4,7 +4,8 @@
  * 1. Frames that have arrived are opened, checked against cluster and addressee, and their messages fed to the cores; results of
  *    workers (node_crew.h) go to their applications.
  * 2. Members whose time has come are ticked; members that had an event are flushed.
- * 3. Effects are carried out, what may leave leaves, the log is synced once, and what follows from that is done. */
+ * 3. Effects are carried out, what may leave leaves, the log is synced once, and what follows from that is done. A busy follower answers
+ *    its leader before it executes. */
 #include <stdio.h>
 
 #include "multicast/node/node_internal.h"
@@ -290,8 +291,20 @@ static void tick(struct node *node)
     }
 }
 
+/* So few deliveries hardly delay a sync, and what they give to other threads is done during it. */
+#define DELIVERIES_BEFORE_SYNC_MAX 4
+
+/* The leader waits for a follower's sync, nobody for its deliveries: they stay in its effects until the sync touches it again. */
+static bool syncs_first(const struct node_member *member)
+{
+    const struct raft_effects *effects = &member->effects.raft;
+    return member->effects.delivery_count > DELIVERIES_BEFORE_SYNC_MAX &&
+           effects->persist_count > 0 && !effects->role_changed && !effects->contradicted &&
+           raft_role(order_raft(member->order)) == RAFT_FOLLOWER;
+}
+
 /* Flush what was touched and carry it out; returns whether there was anything. */
-static bool flush(struct node *node)
+static bool flush(struct node *node, bool synced)
 {
     bool any = false;
     for (uint32_t i = 0; i < node->member_count; i++) {
@@ -302,7 +315,11 @@ static bool flush(struct node *node)
         any = true;
         (void)node_step_raft(node, member, (struct raft_event){.kind = RAFT_EVENT_FLUSH});
         member->touched = false;
-        node_carry_out(node, member);
+        if (!synced && syncs_first(member)) {
+            node_put_out(node, member);
+        } else {
+            node_carry_out(node, member);
+        }
     }
     return any;
 }
@@ -331,7 +348,7 @@ static void settle(struct node *node, bool synced)
 {
     for (uint32_t i = 0; i < LOCAL_ROUNDS_MAX; i++) {
         bool talked = deliver_local(node, synced && i == 0);
-        if (!flush(node) && !talked) {
+        if (!flush(node, synced) && !talked) {
             break;
         }
     }

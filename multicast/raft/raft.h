@@ -185,6 +185,7 @@ struct raft_effects {
 
 /* Drop references, forget everything, keep the memory. */
 void raft_effects_clear(struct raft_effects *effects);
+void raft_effects_clear_output(struct raft_effects *effects); /* only records and sends */
 
 /* Free; zero-initialised structs and cleared ones are fine. */
 void raft_effects_close(struct raft_effects *effects);

@@ -16,7 +16,7 @@ struct raft_entry_block {
     struct wire_entry *entries[KV_APPEND_ENTRIES_MAX];
 };
 
-void raft_effects_clear(struct raft_effects *effects)
+void raft_effects_clear_output(struct raft_effects *effects)
 {
     for (uint32_t i = 0; i < effects->persist_count; i++) {
         wire_entry_drop(&effects->persists[i].entry);
@@ -29,6 +29,11 @@ void raft_effects_clear(struct raft_effects *effects)
     }
     effects->persist_count = 0;
     effects->send_count = 0;
+}
+
+void raft_effects_clear(struct raft_effects *effects)
+{
+    raft_effects_clear_output(effects);
     effects->read_count = 0;
     effects->chunk_wanted_count = 0;
     effects->has_chunk_received = false;
