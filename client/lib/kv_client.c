@@ -230,6 +230,7 @@ static void kv_begin_frame(kv_client *client, uint32_t slot)
     wire_frame_begin(client->writers[slot], client->cluster, KV_NODE_NONE, kv_node_of_slot(slot));
     wire_frame_set_level(client->writers[slot], client_level(client->core));
     kv_keys_begin_frame(client, client->writers[slot]);
+    client->reads[slot] = 0;
 }
 
 static void kv_finish_frame(kv_client *client, uint32_t slot)
@@ -243,6 +244,17 @@ static void kv_finish_frame(kv_client *client, uint32_t slot)
     }
 }
 
+/* So many reads leave without waiting for more, and the node works on them while the program makes the next; else the two would only take
+ * turns. Writes stay together: they share a sync. */
+#define KV_FRAME_READS_WANTED 32
+
+static bool kv_frame_is_ripe(const kv_client *client, uint32_t slot)
+{
+    const struct wire_frame_writer *writer = client->writers[slot];
+    return writer->bytes.size >= NET_FRAME_BYTES_WANTED ||
+           (writer->count >= KV_FRAME_READS_WANTED && writer->count == client->reads[slot]);
+}
+
 void kv_send(kv_client *client, uint32_t slot, const struct wire_message *message)
 {
     if (client->sealed != NULL) {
@@ -254,14 +266,15 @@ void kv_send(kv_client *client, uint32_t slot, const struct wire_message *messag
         client->dirty[slot] = true;
         client->dirty_slots[client->dirty_count++] = slot;
     }
-    if (client->writers[slot]->bytes.size < NET_FRAME_BYTES_WANTED &&
-        wire_frame_add(client->writers[slot], message) == STATUS_OK) {
-        return;
+    if (kv_frame_is_ripe(client, slot) ||
+        wire_frame_add(client->writers[slot], message) != STATUS_OK) {
+        kv_finish_frame(client, slot);
+        kv_begin_frame(client, slot);
+        const enum status status = wire_frame_add(client->writers[slot], message);
+        KV_ASSERT(status == STATUS_OK); /* one message always fits */
     }
-    kv_finish_frame(client, slot);
-    kv_begin_frame(client, slot);
-    const enum status status = wire_frame_add(client->writers[slot], message);
-    KV_ASSERT(status == STATUS_OK); /* one message always fits */
+    client->reads[slot] +=
+        message->kind == WIRE_MESSAGE_REQUEST && message->as.request.mode != WIRE_REQUEST_ORDERED;
 }
 
 static void kv_flush(kv_client *client)

@@ -81,6 +81,7 @@ struct kv_client {
     struct client_effects effects;
     struct wire_frame_writer *writers[CLIENT_SLOTS_MAX]; /* NULL: never sent to */
     bool dirty[CLIENT_SLOTS_MAX];                        /* a frame is being written */
+    uint32_t reads[CLIENT_SLOTS_MAX];                    /* among its messages */
     uint32_t dirty_slots[CLIENT_SLOTS_MAX];
     uint32_t dirty_count;
     bool active; /* the last turn received or sent: ask the sockets again before sleeping */

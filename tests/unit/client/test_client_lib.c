@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "client/lib/kv.h"
+#include "client/lib/kv_internal.h"
 #include "tests/unit/client/fake_server.h"
 
 struct rig {
@@ -619,6 +620,28 @@ static void statuses_have_names_and_counters_are_json(void **state)
     assert_int_equal(json[strlen(json) - 1], '}');
 }
 
+static uint64_t frames_before_a_turn(kv_client *client, kv_op_code code)
+{
+    const uint64_t before = client->frames_out;
+    for (int i = 0; i < 40; i++) {
+        assert_int_equal(kv_submit(client, &(kv_op){.code = code, .key = text("k")}, NULL, NULL),
+                         KV_OK);
+    }
+    const uint64_t frames = client->frames_out - before;
+    while (kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, -1);
+    }
+    return frames;
+}
+
+static void many_reads_leave_in_parts_and_writes_together(void **state)
+{
+    struct rig *rig = *state;
+    assert_int_equal(kv_put(rig->client, text("k"), text("v")), KV_OK);
+    assert_int_equal(frames_before_a_turn(rig->client, KV_OP_GET), 1);
+    assert_int_equal(frames_before_a_turn(rig->client, KV_OP_PUT), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_rig, close_rig)
@@ -648,6 +671,7 @@ int main(void)
         TEST(a_watch_gives_each_change_once_whatever_nodes_say),
         TEST(a_watch_goes_on_from_a_position_and_tells_of_gaps),
         TEST(statuses_have_names_and_counters_are_json),
+        TEST(many_reads_leave_in_parts_and_writes_together),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
