@@ -211,11 +211,24 @@ static void engine_deliver_elastic(struct engine *engine, kv_message_id id)
     }
 }
 
+/* A message without a session may be delivered again, and runs again. Behind a gate, which is this member's own, its first copy would
+ * speak for both: so the gate gives way. */
+static void engine_deliver_make_way(struct engine *engine, kv_message_id id)
+{
+    if (engine->gate.closed && kv_session_is_none(id.session) &&
+        engine_run_find(engine, id) != NULL) {
+        engine->gate.at = engine->now;
+        engine_on_gate_time(engine);
+        engine_run_ready(engine);
+    }
+}
+
 void engine_on_deliver(struct engine *engine, const struct engine_event *event)
 {
     struct wire_entry *entry = event->entry;
     const kv_timestamp timestamp = event->timestamp;
     KV_ASSERT(kv_timestamp_compare(timestamp, engine->cursor) > 0);
+    engine_deliver_make_way(engine, entry->id);
     engine->cursor = timestamp;
     engine_deliver_count(engine, event->position);
     if (wire_is_level_id(entry->id)) {
@@ -272,6 +285,9 @@ enum engine_admission engine_admit(const struct engine *engine, kv_message_id id
     const bool full = engine->waiting_count >= ENGINE_RUNS_MAX ||
                       (machine->ops->full != NULL && machine->ops->full(machine->state));
     if (kv_session_is_none(id.session)) {
+        if (engine_run_find(engine, id) != NULL) {
+            return ENGINE_RUNNING;
+        }
         return full ? ENGINE_BUSY : ENGINE_ADMIT;
     }
     const struct engine_session *session = engine_session_find(&engine->sessions, id.session);

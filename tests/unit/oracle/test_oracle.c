@@ -90,6 +90,44 @@ static void a_resent_registration_gets_the_first_id(void **state)
     assert_int_equal(open_sessions(fixture), 2);
 }
 
+/* The fixture's engine follows; `leader` is given the same. */
+static void deliver_to_both(struct fixture *fixture, struct engine *leader, enum wire_op op,
+                            kv_message_id id)
+{
+    struct engine_effects effects = {0};
+    fixture_plain(fixture, op);
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, fixture_body(fixture));
+    entry->id = id;
+    entry->destinations = kv_group_set_up_to(op == WIRE_OP_MARK ? PARTITIONS : 0);
+    struct engine_event event = {
+        .kind = ENGINE_EVENT_DELIVER, .entry = entry, .timestamp.clock = {++fixture->clock}};
+    engine_step(fixture->engine, &event, &effects);
+    event.leads = true;
+    engine_step(leader, &event, &effects);
+    engine_effects_close(&effects);
+    wire_entry_drop(&entry);
+}
+
+static void a_registration_counts_again_behind_a_gate_too(void **state)
+{
+    struct fixture *fixture = *state;
+    struct engine *leader = new_oracle();
+    struct engine_reply reply;
+    const kv_message_id registration = {.sequence = 7};
+    deliver_to_both(fixture, leader, WIRE_OP_MARK, fixture_id(1, 1, 0));
+    deliver_to_both(fixture, leader, WIRE_OP_SESSION_OPEN, registration);
+    deliver_to_both(fixture, leader, WIRE_OP_SESSION_CLOSE, fixture_id(fixture->clock, 1, 0));
+    assert_int_equal(engine_unfinished(leader), 2);
+    const enum engine_admission resent = engine_admit(leader, registration, 0, &reply);
+    deliver_to_both(fixture, leader, WIRE_OP_SESSION_OPEN, registration);
+    engine_cut_end(leader, true);
+    deliver_to_both(fixture, leader, WIRE_OP_SESSION_OPEN, (kv_message_id){.sequence = 8});
+    assert_int_equal(open_sessions(fixture), 2);
+    assert_int_equal(engine_digest(leader), engine_digest(fixture->engine));
+    assert_int_equal(resent, ENGINE_RUNNING);
+    engine_destroy(&leader);
+}
+
 static void an_ended_session_frees_its_nonce(void **state)
 {
     struct fixture *fixture = *state;
@@ -530,6 +568,7 @@ int main(void)
         TEST(the_id_of_a_session_is_the_timestamp_of_its_registration),
         TEST(a_resent_registration_gets_the_first_id),
         TEST(an_ended_session_frees_its_nonce),
+        TEST(a_registration_counts_again_behind_a_gate_too),
         TEST(beyond_the_maximum_the_session_opened_first_ends),
         TEST(the_map_names_its_version_and_the_partitions),
         TEST(keys_do_not_live_here),
