@@ -230,7 +230,7 @@ static void kv_begin_frame(kv_client *client, uint32_t slot)
     wire_frame_begin(client->writers[slot], client->cluster, KV_NODE_NONE, kv_node_of_slot(slot));
     wire_frame_set_level(client->writers[slot], client_level(client->core));
     kv_keys_begin_frame(client, client->writers[slot]);
-    client->reads[slot] = 0;
+    client->reads[slot] = client->writers[slot]->count; /* a login needs no sync either */
 }
 
 static void kv_finish_frame(kv_client *client, uint32_t slot)

@@ -6,8 +6,8 @@
  *    below `next` it pipelines all new entries, in messages of at most KV_APPEND_*, up to
  *    KV_APPEND_INFLIGHT_MAX of them; to one that is being probed it sends one and waits; to one
  *    that needs entries we no longer have it asks the driver for a piece of the snapshot.
- * 2. If there is nothing to send, but the round has risen since the last message to that member, an empty APPEND goes out at once.
- *    Heartbeats are rounds, too. If only the commit index has risen, it waits for the next entries, at most news_us: nobody needs a
+ * 2. If there is nothing to send, but the round has risen since the last message to that member, an empty APPEND goes out (5).
+ *    Heartbeats are rounds, too. If only the commit index has risen, it waits for the next entries, at most news_us, unless announced: mostly nobody needs a
  *    follower's delivery for an answer, and under load every second message would say nothing else.
  * 3. Entries leave before they are durable here (10.2.1): our own disk is one voter among
  *    others.

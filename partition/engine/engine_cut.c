@@ -9,7 +9,7 @@
  * 1. Only a member that leads cuts: one is enough, and the others need not pause. Which one it was says the answer to whoever asks
  *    for the cut; if there was none, the cut has failed.
  * 2. It is local and no part of the replicated state: the mark itself executes at its turn, waits for nobody and changes nothing.
- * 3. CUT_US bounds it: then the gate is opened and the cut is missed.
+ * 3. CUT_US bounds it: then the gate is opened and the cut is missed. So it is when a registration behind it comes again (engine_deliver.c).
  * 4. All groups cut at the same timestamp and everything before it that anybody could see has executed in each of them, so there are no
  *    votes under way between those states: what is still remembered of messages can be forgotten by whoever begins with them.
  * 5. Who waits for a lock does not hold up a cut, unless he is a change to several groups: locks themselves, which are no part of what
