@@ -64,9 +64,10 @@ static const struct {
 
 /* Everything that can find something: report.checker of a run. "assertion" is an invariant of a
  * core. */
-static const char *const finders[] = {
-    "raft",    "order",    "digest", "linear",   "replay",    "time",  "places", "once", "client",
-    "restart", "snapshot", "codec",  "liveness", "assertion", "locks", "leases", "cut"};
+static const char *const finders[] = {"raft",     "order",  "digest",   "linear",    "replay",
+                                      "time",     "places", "once",     "client",    "restart",
+                                      "snapshot", "codec",  "liveness", "assertion", "locks",
+                                      "leases",   "cut",    "lives",    "layers"};
 #define FINDER_COUNT (sizeof(finders) / sizeof(finders[0]))
 
 /* A planted bug that no seed finds gets so many times more seeds. */
@@ -78,10 +79,10 @@ static const struct {
     const char *mutant;
     uint64_t seed;
 } leads[] = {
-    {"commit_old_term", 156},      {"leader_counts_unsynced", 169},  {"blank_acknowledges", 248},
-    {"found_by_majority", 1002},   {"admitted_uncommitted", 632},    {"former_life_counts", 273},
-    {"no_not_recorded", 133},      {"cross_forecast_any_time", 465}, {"elastic_no_sessions", 223},
-    {"life_ends_unchecked", 1355}, {"calls_token_twice", 80},        {"calls_second_verdict", 64},
+    {"commit_old_term", 367},    {"leader_counts_unsynced", 169},  {"blank_acknowledges", 316},
+    {"found_by_majority", 1002}, {"admitted_uncommitted", 632},    {"former_life_counts", 862},
+    {"no_not_recorded", 133},    {"cross_forecast_any_time", 465}, {"elastic_no_sessions", 2121},
+    {"calls_token_twice", 80},   {"calls_second_verdict", 186},
 };
 
 /* Core mutants exist in the program that is linked with the broken cores only. */

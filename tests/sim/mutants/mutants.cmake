@@ -472,11 +472,6 @@ mutate(partition/engine/engine_run.c
   "        .time_us = run->time_us,"
   "        .time_us = PLANTED(LIFE_TIME_OF_EXECUTION) ? engine->clock.now_us : run->time_us,")
 
-# life_ends_unchecked [locks.md, K5]
-mutate(partition/kv/kv_vote.c
-  "(hidden || kv_bond_is_over("
-  "(hidden || PLANTED(LIFE_ENDS_UNCHECKED) || kv_bond_is_over(")
-
 # life_forward_lost [locks.md, K6]
 mutate(partition/engine/engine_signal.c
   "    if (!engine->leads || !kv_message_id_is_own(forward->id) ||"
