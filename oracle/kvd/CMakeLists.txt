@@ -18,3 +18,4 @@ kv_test(unit kvd_state_image ${PROJECT_SOURCE_DIR}/tests/unit/kvd/test_state_ima
 kv_test(unit kvd_application ${PROJECT_SOURCE_DIR}/tests/unit/kvd/test_application.c
   ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c application.c permit.c state.c state_image.c
   LIBS kv_node kv_machine kv_calls_host kv_oracle kv_store_lmdb PkgConfig::XXHASH)
+target_compile_definitions(kvd PRIVATE KVD_VERSION="${PROJECT_VERSION}")

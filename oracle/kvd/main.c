@@ -27,8 +27,6 @@
 #include "oracle/monitor/monitor_log.h"
 #include "oracle/kvd/sealed_store.h"
 
-#define KVD_VERSION "0.1.0"
-
 /* Exit statuses, besides KV_EXIT_DISK. */
 #define EXIT_OK                0
 #define EXIT_FAILED            1
