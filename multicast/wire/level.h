@@ -26,11 +26,13 @@ enum {
     WIRE_LEVEL_ELASTIC = 7,
     /* Tags, calls and their batches; procedures in the directory. */
     WIRE_LEVEL_CALLS = 8,
+    /* What version 0.3 adds: docs/compatibility.md lists it. */
+    WIRE_LEVEL_TRUST = 9,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_CALLS
+#define WIRE_VERSION     WIRE_LEVEL_TRUST
 
 /* A level, and the cluster that has it. */
 struct wire_level {
