@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# The manual stays short, each link to a heading finds it, and the table of docs/limits.md says what the compiler makes of the sources.
+# Each page of the manual stays short, each link to a heading finds it, and the table of docs/limits.md says what the compiler makes of the sources.
 set -euo pipefail
 cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
 
-words="$(cat ../README.md {kvctl,client,gate,operations,limits,security,bench}.md | wc -w)"
-[ "$words" -le 12000 ] || complain "the pages for users have $words words; they have at most 12000"
+for page in ../README.md {kvctl,client,gate,operations,limits,security,bench}.md; do
+    words="$(wc -w <"$page")"
+    [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
+done
 
 while IFS=':#' read -r page target heading; do
     target="${target#](}"
@@ -27,5 +29,5 @@ for file in "${!claims[@]}"; do
     { echo '#include <stdint.h>'; [[ $file == *.h ]] && echo "#include \"$PWD/$file\"" || grep -E '^#define \w+ +[0-9]+$' "$file"; echo "${claims[$file]}"; } |
         cc -D_GNU_SOURCE -I.. -fsyntax-only -x c - || complain "limits.md differs from $file"
 done
-[ "$status" = 0 ] && echo "check_manual: ok, $words words"
+[ "$status" = 0 ] && echo "check_manual: ok"
 exit "$status"

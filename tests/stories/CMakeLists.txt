@@ -1,0 +1,15 @@
+# Operator stories in which two features meet, on real processes. Each NAME.sh is the test story.NAME;
+# it sources ../system/lib.sh. A NAME.c is a client that a story runs, built as story_NAME.
+file(GLOB clients CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
+foreach(client ${clients})
+  get_filename_component(name ${client} NAME_WE)
+  kv_program(story_${name} ${client} LIBS kv_client)
+endforeach()
+
+file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.sh)
+foreach(script ${scripts})
+  get_filename_component(name ${script} NAME_WE)
+  add_test(NAME story.${name} COMMAND bash ${script})
+  set_tests_properties(story.${name} PROPERTIES LABELS story TIMEOUT 300 SKIP_RETURN_CODE 77
+    ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+endforeach()
