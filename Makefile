@@ -62,8 +62,8 @@ bank: all ## BANK_SECONDS=600 of transfers while keys move and nodes die; then w
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=30 bash tests/system/elastic_bank.sh
 	@for bank in procedure service; do KV_BIN=$(abspath $(BUILD))/bin KV_BANK_SECONDS=120 bash tests/system/$${bank}_bank.sh || exit 1; done
 
-bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with the released version and a bare program
-	@bash tests/compat/build_released.sh $(BUILD)/released
+bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with version 0.1 and a bare program
+	@bash tests/compat/build_released.sh 0.1 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
 	@bench/run.sh $(BUILD)/bin
 	@bench/cross.sh $(BUILD)/bin
 

@@ -6,7 +6,7 @@ set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
 libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev"
-tests="libcmocka-dev jq libnghttp2-dev
+tests="libcmocka-dev git jq libnghttp2-dev
 libhiredis-dev redis-server redis-tools python3-redis python3-zmq curl openssl"
 checks="clang clang-format clang-tidy valgrind strace iproute2 openssl"
 packages="debhelper"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Build and run every test of the main job. The last line is "N passed, N failed"; exit status 1 if any failed.
+# Build and run every test of the main job. The last line is "N passed, N failed", followed by
+# ", N skipped" if any test was skipped. Exit status 1 if any failed.
 set -uo pipefail
 build="${1:-build}"
 jobs="$(nproc)"
@@ -20,5 +21,7 @@ number() { sed -n "s/.* $1=\"\([0-9]*\)\".*/\1/p" <<<"$counts"; }
 total="$(number tests)" failed="$(number failures)" skipped="$(number skipped)" disabled="$(number disabled)"
 failed="${failed:-1}" total="${total:-0}" skipped="${skipped:-0}" disabled="${disabled:-0}"
 passed=$((total - failed - skipped - disabled))
-echo "$passed passed, $failed failed"
+summary="$passed passed, $failed failed"
+[ "$skipped" = 0 ] || summary+=", $skipped skipped"
+echo "$summary"
 [ "$failed" = 0 ] && [ "$passed" -gt 0 ]

@@ -1,10 +1,17 @@
-# The two promises of docs/compatibility.md, held against the programs of the released version.
-set(released ${PROJECT_BINARY_DIR}/released)
-add_test(NAME compat.build COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${released})
-set_tests_properties(compat.build PROPERTIES LABELS compat TIMEOUT 900 FIXTURES_SETUP released COST 1000)
+# The two promises of docs/compatibility.md, checked with the programs of each released version.
+# These are built from the repository's history. Without it, the tests are skipped.
+function(kv_compat version)
+  set(released ${PROJECT_BINARY_DIR}/released-${version})
+  add_test(NAME compat.build_${version}
+    COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${version} ${released})
+  set_tests_properties(compat.build_${version} PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77
+    FIXTURES_SETUP released_${version} COST 1000)
+  foreach(test ${ARGN})
+    add_test(NAME compat.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+    set_tests_properties(compat.${test} PROPERTIES LABELS compat TIMEOUT 600 SKIP_RETURN_CODE 77
+      FIXTURES_REQUIRED released_${version} ENVIRONMENT
+      "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_RELEASED=${released};KV_LIBRARY=$<TARGET_FILE:kv_shared>;KV_SANITIZE=${KV_SANITIZE}")
+  endforeach()
+endfunction()
 
-foreach(test data programs upgrade secure recycled tags)
-  add_test(NAME compat.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
-  set_tests_properties(compat.${test} PROPERTIES LABELS compat TIMEOUT 600 FIXTURES_REQUIRED released ENVIRONMENT
-    "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_RELEASED=${released};KV_LIBRARY=$<TARGET_FILE:kv_shared>;KV_SANITIZE=${KV_SANITIZE}")
-endforeach()
+kv_compat(0.1 data programs upgrade secure recycled tags)

@@ -1,13 +1,29 @@
 #!/usr/bin/env bash
-# build_released.sh DIR: the programs of the released version (commit f6f0752) in DIR/bin, its source in DIR/released. Once.
-# The archive is `git archive --prefix=released/ f6f0752 | xz -9e`: a checkout may have no history.
+# build_released.sh VERSION DIR [CFLAGS]: builds the programs of a released version into DIR/bin, from
+# the repository's history. Its source stays in DIR/released. A finished build is not repeated.
+# CFLAGS defaults to what compiles fastest. Exit status 77: this checkout lacks the commit.
 set -euo pipefail
 
-mkdir -p "$1"
-[ -e "$1/built" ] && exit 0
-archive="$(realpath "$(dirname "$0")/released.tar.xz")"
-cd "$1"
-cmake -E tar xf "$archive"
-cmake -S released -B . -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo -DKV_TESTS=OFF >/dev/null
-cmake --build . --target kvd kvctl kvbench >build.log || { cat build.log; exit 1; }
-touch built
+version="$1" directory="$2" flags="${3:--O0}"
+case "$version" in
+    0.1) commit=f6f075228515d70d116d5738944180775741dc8d targets=(kvd kvctl kvbench) ;;
+    0.2) commit=b6bc14507df6be787cb5966cf779f41f73314c81 targets=(kvd kvctl kvbench kvgate) ;;
+    *) echo "unknown version '$version': the released ones are 0.1 and 0.2" >&2; exit 2 ;;
+esac
+[ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags" ] && exit 0
+
+root="$(dirname "$0")/../.."
+if ! git -C "$root" cat-file -e "$commit^{commit}"; then
+    echo "cannot build version $version: commit $commit is not in this checkout." \
+        "Use a full clone, or run 'git fetch --unshallow'." >&2
+    exit 77
+fi
+mkdir -p "$directory/released"
+rm -f "$directory/built"
+git -C "$root" archive "$commit" | tar -x -C "$directory/released"
+cd "$directory"
+# -w: a release cannot be corrected for the warnings of a later compiler.
+cmake -S released -B . -G Ninja -DCMAKE_BUILD_TYPE=Release -DKV_TESTS=OFF \
+    -DCMAKE_C_FLAGS_RELEASE="$flags -DNDEBUG -w" >/dev/null
+cmake --build . --target "${targets[@]}" >build.log || { cat build.log; exit 1; }
+echo "$commit $flags" >built

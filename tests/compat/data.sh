@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A store, its cluster file and a backup, all written by the released version, open whole.
-. "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/lib.sh"
 
 old() { PATH="$KV_RELEASED/bin:$PATH" "$@"; }
 rows() { kvctl scan --encoding hex "$@" | md5sum; }

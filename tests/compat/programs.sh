@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # What was written against the released version runs unchanged: its example, its scripts, its binaries.
-. "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/lib.sh"
 
 source="$KV_RELEASED/released"
 here="$(dirname "$0")/../.."

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A log whose files have been used again is read by the released version.
-. "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/lib.sh"
 export KV_LEVEL_MAX=2 KVD_OPTIONS="--segment-mib 1"
 start --nodes 1 --partitions 1
 load() { expect 0 kvbench run -w put -n "$1" --value-bytes 10000 --load-only -c 4; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A cluster of the released version opens unchanged, and is closed while a bank runs: no command fails.
-. "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/lib.sh"
 old="$KV_RELEASED/bin"
 KV_SECURE='' start --kvd "$old/kvd"
 endpoint="$(kvctl status -o json | jq -r '.nodes[0].endpoint | ltrimstr("tcp://")')"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A store of the released version has keys that look as if they had a tag. None is ever out of reach, not for its own programs either.
-. "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/lib.sh"
 old() { "$KV_RELEASED/bin/kvctl" --timeout 60s "$@"; }
 keys=('{bank}'{1..40} '{shop}'{1..5} '{}a' '{open')
 all_there() {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Nodes of the released version and of this one serve a bank together: forwards, back and forwards again, and then the level rises.
-. "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/lib.sh"
 
 old="$KV_RELEASED/bin"
 
