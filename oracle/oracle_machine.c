@@ -76,6 +76,7 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     if (context->read) {
         take_all_keys(command, false, ret);
         ret->everything = wire_op_reads_everything(command->op);
+        ret->view.kind = MACHINE_VIEW_PLACES;
         return is_question(command->op);
     }
     if (!wire_command_fits(command, context->destinations, kv_message_id_is_execution(context->id),

@@ -61,12 +61,25 @@ static void client_count_no(struct client *client, enum wire_verdict verdict)
     client->counters.pinned += verdict == WIRE_VERDICT_PINNED;
 }
 
+/* [placement R2] The partition had the keys, but the read had to wait for one. After the second
+ * time it is ordered there, which does not need the oracle to run it. */
+static void client_note_waited(const struct client *client, struct client_operation *operation)
+{
+    const struct wire_answer *answer = &client->answer;
+    if (operation->mode == WIRE_REQUEST_READ && operation->noes > 0 && answer->place_count > 0 &&
+        answer->places[0].verdict == WIRE_VERDICT_DEFERRED &&
+        (operation->op == WIRE_OP_MGET || operation->op == WIRE_OP_WHERE)) {
+        operation->in_order = true;
+    }
+}
+
 void client_on_no(struct client *client, struct client_operation *operation, struct client_leg *leg)
 {
     const enum wire_verdict verdict = client->answer.verdict;
     client_count_no(client, verdict);
     switch (operation->role) {
     case CLIENT_ROLE_USER:
+        client_note_waited(client, operation);
         client_learn_no(client, operation);
         client_resolve_all(operation);
         if (verdict == WIRE_VERDICT_LOCK_LOST) {

@@ -141,6 +141,13 @@ void node_read_decided(struct node *node, struct node_member *member,
     }
 }
 
+/* A read that has waited is answered by a leader only: a follower may execute a command on votes
+ * that it was sent, and still lack an earlier write that the new leader has acknowledged. */
+static bool leads(const struct node_member *member)
+{
+    return raft_role(order_raft(member->order)) == RAFT_LEADER;
+}
+
 void node_reads_unpark(struct node *node, struct node_member *member)
 {
     for (uint32_t i = 0; i < member->read_capacity && member->reads_parked > 0; i++) {
@@ -148,7 +155,9 @@ void node_reads_unpark(struct node *node, struct node_member *member)
         if (read->used && !read->runs && read->index.value != 0 &&
             order_has_delivered(member->order, read->index)) {
             member->reads_parked--;
-            run_read(node, member, read);
+            node_read_decided(
+                node, member,
+                &(struct raft_read){.token = i, .index = read->index, .ready = leads(member)});
         }
     }
 }
@@ -157,7 +166,8 @@ void node_reads_give_up(struct node *node, struct node_member *member)
 {
     for (uint32_t i = 0; i < member->read_capacity && member->reads_running > 0; i++) {
         struct node_read *read = &member->reads[i];
-        if (read->used && read->runs && kv_instant_reached(read->give_up, node->now)) {
+        if (read->used && read->runs &&
+            (!leads(member) || kv_instant_reached(read->give_up, node->now))) {
             member->application.ops->drop_read(member->application.state, i);
             node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
             end_read(member, read);

@@ -89,6 +89,8 @@ static void engine_deliver_run(struct engine *engine, struct wire_entry *entry,
     run->answers = engine->footprint.answers;
     run->computes = engine_job_is_possible(engine);
     run->mere = engine->footprint.mere;
+    run->moves = engine->footprint.elastic.moves;
+    run->yields = run->moves && engine->level.number >= WIRE_LEVEL_TRUST;
     engine_signal_keep_awaited(engine, run);
     engine_forecast_redeem(engine, run);
     engine_places_enter(engine, run);

@@ -5,7 +5,11 @@
  * has an answer like any other: UNSUPPORTED, at every member and every destination.
  *
  * [Raft thesis 6.4; DESIGN] A linearizable read comes when everything that it must see has been delivered. What is delivered may still
- * wait for votes, so the read takes its place behind it. */
+ * wait for votes, so the read takes its place behind it.
+ *
+ * [placement.md, R2] That place exists at this replica only. While the read waits for one key,
+ * other replicas execute and acknowledge later writes to its other keys. So a read of several keys
+ * is never answered with values after a wait: its client is told to start again. */
 #include <string.h>
 
 #include "partition/engine/engine_internal.h"
@@ -25,18 +29,6 @@ void engine_answer_verdict(struct engine *engine, enum wire_verdict verdict)
     engine_answer_encode(engine);
 }
 
-static kv_timestamp engine_arrived(const struct engine *engine)
-{
-    const struct engine_run *run;
-    TAILQ_FOREACH(run, &engine->waiting, link)
-    {
-        if (run->brings) {
-            return (kv_timestamp){{run->timestamp.clock.value - 1}, {KV_GROUPS_MAX - 1}};
-        }
-    }
-    return engine->cursor;
-}
-
 bool engine_open(struct engine *engine, kv_slice body, const struct machine_context *context)
 {
     engine->opened = NULL;
@@ -48,12 +40,13 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
     told.arrived = engine->cursor;
     engine->footprint.elastic = (struct machine_elastic){0};
     engine->footprint.calls = NULL;
+    engine->footprint.view.kind = MACHINE_VIEW_ALL;
     const bool opened =
         engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);
     if (engine->bringing_count == 0 || !opened || !context->read || !engine->footprint.everything) {
         return opened;
     }
-    told.arrived = engine_arrived(engine); /* a walk that no other read should pay for */
+    told.arrived = engine_scan_arrived(engine); /* a walk that no other read should pay for */
     return engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);
 }
 
@@ -136,13 +129,45 @@ void engine_on_read(struct engine *engine, uint64_t token, kv_slice body)
         return;
     }
     struct engine_run *run = engine_run_new_read(engine, token, body, everything);
-    if (everything) {
-        return; /* engine_run_ready looks at it */
+    if (!everything) {
+        engine_read_park(engine, run);
+        return;
     }
-    /* The footprint borrows from a body that ends with this call: the copy is opened instead. */
-    const bool opened = engine_open_read(engine, run->body);
-    KV_ASSERT(opened);
+    engine_run_open(engine, run); /* the view must borrow from the run's copy of the body */
+    run->view = engine->footprint.view;
+}
+
+void engine_read_park(struct engine *engine, struct engine_run *run)
+{
+    struct machine_footprint *footprint = &engine->footprint;
+    engine_run_open(engine, run);
+    engine->opened = NULL; /* the footprint is cut down to the first variable that is busy */
+    const uint32_t count = footprint->count;
+    footprint->count = count > 0 ? 1 : 0;
+    for (uint32_t i = 1; i < count && engine_queue_is_free(engine); i++) {
+        footprint->variables[0] = footprint->variables[i];
+    }
     engine_queue_enter(engine, run);
+}
+
+void engine_read_resume(struct engine *engine, struct engine_run *run)
+{
+    struct wire_answer *answer = &engine->answer;
+    run->time_us = engine->clock.now_us; /* a remaining ttl must not include the wait */
+    engine_run_open(engine, run);
+    if (engine->footprint.count <= 1) {
+        engine_read_answer(engine, run->token, run->timestamp);
+        return;
+    }
+    /* Clients of every version retry after STALE, and have the read ordered if it keeps failing.
+     * The verdict for each key tells them that they asked the right partition. */
+    wire_answer_begin(answer, WIRE_VERDICT_STALE);
+    for (uint32_t i = 0; i < engine->footprint.count; i++) {
+        answer->places[answer->place_count++] =
+            (struct wire_place){.key = i, .verdict = WIRE_VERDICT_DEFERRED};
+    }
+    engine_answer_encode(engine);
+    engine_emit_read(engine, run->token, run->timestamp, kv_buffer_slice(&engine->answer_bytes));
 }
 
 void engine_drop_read(struct engine *engine, uint64_t token)

@@ -11,11 +11,6 @@
 /* A decision that is not committed after this time was refused by the log. */
 #define AGAIN_US 200000
 
-struct engine_edge {
-    struct engine_run *waits;
-    LIST_ENTRY(engine_edge) in_front, in_behind;
-};
-
 struct engine_fence {
     struct engine_run *run;
     uint32_t bucket;
@@ -64,6 +59,7 @@ void engine_wait_for(struct engine_run *waits, struct engine_run *front)
 {
     struct engine_edge *edge = kv_alloc(sizeof *edge);
     edge->waits = waits;
+    edge->front = front;
     waits->blocked++;
     LIST_INSERT_HEAD(&waits->fenced.front, edge, in_front);
     LIST_INSERT_HEAD(&front->fenced.behind, edge, in_behind);

@@ -11,7 +11,12 @@
 #include "partition/engine/engine.h"
 
 struct engine_run;
-struct engine_edge;
+
+/* `waits` has no turn until `front` has left its places. */
+struct engine_edge {
+    struct engine_run *waits, *front;
+    LIST_ENTRY(engine_edge) in_front, in_behind;
+};
 LIST_HEAD(engine_edge_list, engine_edge);
 
 /* Pauses of which the median is told. */

@@ -67,6 +67,7 @@ void engine_gate_close(struct engine *engine, uint64_t time_us)
     engine->gate = (struct engine_gate){.closed = true,
                                         .position = engine->delivered,
                                         .timestamp = engine->cursor,
+                                        .since = engine->now,
                                         .at = kv_instant_add(engine->now, time_us)};
 }
 

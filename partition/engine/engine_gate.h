@@ -13,6 +13,7 @@ struct engine_gate {
     bool cuts;              /* closed for a mark, not for reads */
     uint64_t position;      /* closed: deliveries in front of it */
     kv_timestamp timestamp; /* closed: of the last of those */
+    kv_instant since;       /* closed: when */
     kv_instant at;          /* when it is opened; open: when it may be closed again, NEVER: now */
 };
 
@@ -65,8 +66,11 @@ void engine_cut_advance(struct engine *engine);
 
 /* ---- engine_scan.c ---- */
 
-/* Whether a read of everything that comes now can be answered at once. */
-bool engine_scan_is_free(const struct engine *engine);
+/* Whether the opened read of everything can be answered at once. */
+bool engine_scan_is_free(struct engine *engine);
+
+/* All rows within the opened read's view that messages up to this one bring have arrived. */
+kv_timestamp engine_scan_arrived(const struct engine *engine);
 
 /* Answer the reads of everything that can be answered. May give others their turns. */
 void engine_scan_advance(struct engine *engine);

@@ -105,7 +105,10 @@ struct engine_run {
     struct engine_inside *insides; /* inside of others; of one with a token one */
     uint32_t inside_count;
     bool inside_waits; /* it has a token, and not its turn inside */
-    bool releases, mere, brings;
+    bool releases, mere, brings, moves;
+    bool yields; /* it moves keys, and is refused if a lock's holder overtakes it [locks.md, L8] */
+    bool stuck;  /* scratch of engine_scan.c */
+    struct machine_view view; /* of a read of everything */
     struct engine_fenced fenced;
     struct engine_tagged *tagged; /* its places in the lines of tags */
     struct engine_batch *batch;   /* NULL: it is none */
@@ -255,6 +258,10 @@ void engine_on_read(struct engine *engine, uint64_t token, kv_slice body);
 
 /* Answer a read whose command the machine has open. */
 void engine_read_answer(struct engine *engine, uint64_t token, kv_timestamp timestamp);
+
+/* A parked read of variables takes its place in a queue; its turn has come. */
+void engine_read_park(struct engine *engine, struct engine_run *run);
+void engine_read_resume(struct engine *engine, struct engine_run *run);
 
 /* ---- engine_timer.c ---- */
 

@@ -242,6 +242,7 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
     run->reports = engine->footprint.reports;
     run->computes = engine_job_is_possible(engine);
     run->mere = engine->footprint.mere;
+    run->moves = engine->footprint.elastic.moves;
     run->position = ++engine->delivered;
     for (uint32_t i = 0; i < run->signal_count; i++) {
         if (!kv_group_set_has(run->awaits, run->signals[i].group)) {
@@ -347,6 +348,7 @@ static bool engine_load_run(struct engine *engine, struct state_reader *reader)
     run->verdict = (enum wire_verdict)verdict;
     run->has_session = (flags & ENGINE_SAVED_HAS_SESSION) != 0;
     run->known = (flags & ENGINE_SAVED_KNOWN) != 0;
+    run->yields = (flags & ENGINE_SAVED_YIELDS) != 0;
     run->answers = (flags & ENGINE_SAVED_ANSWERS) != 0;
     run->timestamp = timestamp;
     run->index.value = index;
@@ -417,8 +419,7 @@ static void engine_load_reads(struct engine *engine)
         run->time_us = engine->clock.now_us;
         run->position = engine->delivered;
         engine->opened = NULL;
-        engine_run_open(engine, run);
-        engine_queue_enter(engine, run);
+        engine_read_park(engine, run);
     }
 }
 

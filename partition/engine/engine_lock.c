@@ -282,6 +282,39 @@ void engine_lock_hold(struct engine *engine, struct engine_run *run)
     engine_lock_advance(engine, run->lock);
 }
 
+/* A key that left with the older timestamp would have a lower version at its new partition than at
+ * the old one, and versions are all that orders a key's changes between partitions. Every replica
+ * refuses the same commands: while the lock is held, none of them can have had its turn. */
+void engine_lock_overtake(struct engine *engine, struct engine_run *run)
+{
+    if (run->insides[0].barrier || run->releases || run->refusal != WIRE_VERDICT_OK) {
+        return;
+    }
+    engine_run_open(engine, run);
+    for (uint32_t i = 0; i < engine->footprint.count; i++) {
+        const struct machine_variable *variable = &engine->footprint.variables[i];
+        const struct engine_queue *queue =
+            variable->write ? engine_queue_find(engine, variable->key) : NULL;
+        for (const struct engine_place *place = queue == NULL ? NULL : TAILQ_FIRST(&queue->places);
+             place != NULL; place = TAILQ_NEXT(place, link)) {
+            struct engine_run *waiter = place->run;
+            if (waiter->yields && waiter->refusal == WIRE_VERDICT_OK &&
+                waiter->position < run->position) {
+                waiter->refusal = WIRE_VERDICT_DEFERRED;
+            }
+        }
+    }
+}
+
+bool engine_lock_lasts(const struct engine_run *run)
+{
+    const struct engine_inside *inside = run->lock == NULL ? NULL : TAILQ_FIRST(&run->lock->inside);
+    while (inside != NULL && !inside->run->releases) {
+        inside = TAILQ_NEXT(inside, link);
+    }
+    return run->lock != NULL && inside == NULL;
+}
+
 void engine_lock_release(struct engine *engine, struct engine_run *run)
 {
     struct engine_lock *lock = run->inside_count > 0 ? run->insides[0].lock : NULL;

@@ -52,6 +52,13 @@ void engine_lock_on_gate(struct engine *engine, struct engine_run *run);
 /* The run holds from now on: it has executed, and is in no list. */
 void engine_lock_hold(struct engine *engine, struct engine_run *run);
 
+/* [L8] The run has its turn. If it writes inside a lock, earlier commands that wait to move those
+ * keys are refused, and their clients send them again. */
+void engine_lock_overtake(struct engine *engine, struct engine_run *run);
+
+/* Whether the run is a lock, held or not, whose release has not been delivered. */
+bool engine_lock_lasts(const struct engine_run *run);
+
 /* The lock that the run stands in ends. */
 void engine_lock_release(struct engine *engine, struct engine_run *run);
 

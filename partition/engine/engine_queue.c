@@ -9,7 +9,7 @@
 
 #include "partition/engine/engine_internal.h"
 
-static struct engine_queue *engine_queue_find(const struct engine *engine, kv_slice key)
+struct engine_queue *engine_queue_find(const struct engine *engine, kv_slice key)
 {
     struct engine_queue *queue = NULL;
     if (engine->queues != NULL) {

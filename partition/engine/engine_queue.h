@@ -25,6 +25,16 @@ struct engine_queue {
     uint8_t key[];
 };
 
+/* NULL: nobody holds the variable or waits for it. */
+struct engine_queue *engine_queue_find(const struct engine *engine, kv_slice key);
+
+/* The variable of a place; empty for the second mention of a variable in one command. */
+static inline kv_slice engine_place_key(const struct engine_place *place)
+{
+    return place->queue == NULL ? (kv_slice){0}
+                                : kv_slice_of(place->queue->key, place->queue->key_size);
+}
+
 /* Whether the opened footprint would have to wait. */
 bool engine_queue_is_free(const struct engine *engine);
 

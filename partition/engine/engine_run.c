@@ -306,6 +306,9 @@ static void engine_run_grant(struct engine *engine, struct engine_run *run)
     run->state = ENGINE_RUN_GRANTED;
     engine_open_look(engine, run);
     run->verdict = run->refusal;
+    if (run->insides != NULL) {
+        engine_lock_overtake(engine, run);
+    }
     if (kv_group_set_count(run->destinations) > 1) {
         engine_run_open(engine, run);
         run->verdict = run->refusal == WIRE_VERDICT_OK
@@ -335,8 +338,7 @@ static void engine_run_turns(struct engine *engine)
         TAILQ_REMOVE(&engine->ready, run, ready);
         run->is_ready = false;
         if (run->local) {
-            engine_run_open(engine, run);
-            engine_read_answer(engine, run->token, run->timestamp);
+            engine_read_resume(engine, run);
             engine_run_free(engine, run);
         } else {
             engine_run_grant(engine, run);

@@ -16,7 +16,8 @@
 #define ENGINE_SAVED_HAS_SESSION 1u
 #define ENGINE_SAVED_ANSWERS     2u
 #define ENGINE_SAVED_KNOWN       4u
-#define ENGINE_SAVED_RUN_FLAGS   7u
+#define ENGINE_SAVED_YIELDS      8u /* from WIRE_LEVEL_TRUST on */
+#define ENGINE_SAVED_RUN_FLAGS   15u
 
 /* Flags of a vote: it is there; it is in the log, or acknowledged. */
 #define ENGINE_SAVED_PRESENT    1u

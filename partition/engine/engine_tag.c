@@ -45,9 +45,7 @@ static bool is_tagged(kv_slice variable)
 /* The key of a place, if it has this tag; else empty. */
 static kv_slice key_in(const struct engine_tag *tag, const struct engine_place *place)
 {
-    const kv_slice key = place->queue == NULL
-                             ? (kv_slice){0}
-                             : kv_slice_of(place->queue->key, place->queue->key_size);
+    const kv_slice key = engine_place_key(place);
     return is_tagged(key) && kv_slice_equal(wire_tag_of(key), engine_tag_name(tag)) ? key
                                                                                     : (kv_slice){0};
 }
@@ -214,23 +212,13 @@ uint32_t engine_batches_of(const struct engine *engine, kv_slice tag)
     return found == NULL ? 0 : found->batch_count;
 }
 
-/* Whether it is a lock whose end has not been delivered. */
-static bool lasts(const struct engine_run *run)
-{
-    const struct engine_inside *inside = run->lock == NULL ? NULL : TAILQ_FIRST(&run->lock->inside);
-    while (inside != NULL && !inside->run->releases) {
-        inside = TAILQ_NEXT(inside, link);
-    }
-    return run->lock != NULL && inside == NULL;
-}
-
 static bool is_held_up(const struct engine_run *run)
 {
-    bool held = lasts(run);
+    bool held = engine_lock_lasts(run);
     for (uint32_t i = 0; i < run->place_count && !held; i++) {
         const struct engine_place *place = &run->places[i];
         held = place->queue != NULL && !place->granted &&
-               lasts(TAILQ_FIRST(&place->queue->places)->run);
+               engine_lock_lasts(TAILQ_FIRST(&place->queue->places)->run);
     }
     return held;
 }

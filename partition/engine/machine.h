@@ -51,6 +51,7 @@ struct machine_elastic {
     bool
         fences; /* it takes all keys of `bucket`, and its vote is what `decide` gives at a leader, through the log [B3, B4] */
     bool brings;     /* rows may come here by it [B10] */
+    bool moves;      /* it may change which partition has one of its keys [placement.md, P10] */
     bool bears;      /* it is this group's birth: clients of before are unknown here [B8] */
     uint16_t bucket; /* KV_BUCKETS: all that has a tag, and all buckets that change their homes */
 
@@ -60,6 +61,16 @@ struct machine_elastic {
 /* A variable of this size stands for a bucket, or for the births of groups. */
 #define MACHINE_ELASTIC_VARIABLE_BYTES (KV_KEY_BYTES_MAX + 2)
 
+/* What a read of everything can show, and so which commands it must wait for. */
+struct machine_view {
+    enum {
+        MACHINE_VIEW_ALL,   /* the effect of any command; the default */
+        MACHINE_VIEW_ROWS,  /* the keys in [from, to); an empty `to` is no bound */
+        MACHINE_VIEW_PLACES /* which partitions exist, and where keys are */
+    } kind;
+    kv_slice from, to; /* borrow from the body */
+};
+
 /* What a command touches, and whose votes it needs. */
 struct machine_footprint {
     uint32_t count; /* a variable that comes twice comes in the same mode */
@@ -68,7 +79,8 @@ struct machine_footprint {
                   2]; /* the keys, a lock's or a session's own, and that of births */
     bool
         cuts; /* a mark: the state between what stands before it and what behind is wanted (engine_cut) */
-    bool everything; /* a read of a range: it waits for whatever was delivered before it */
+    bool everything; /* a read without variables: it waits for earlier commands within `view` */
+    struct machine_view view;
     /* Locks [locks.md]. The variables of a command that holds ascend. */
     bool
         holds; /* executed with OK it keeps its places, until another one releases it: its timestamp is the token */

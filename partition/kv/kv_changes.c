@@ -19,6 +19,14 @@ struct change_record {
     uint16_t group;
     uint16_t place; /* among those of its command */
     bool present;
+    bool inside;    /* a struct change_link stands in front of its key */
+    uint64_t shown; /* where the record begins whose change is given under this one's index */
+};
+
+/* The changes that were made inside locks form a list, newest first. */
+struct change_link {
+    uint64_t before; /* kv_changes.inside_last, and */
+    uint64_t newest; /* kv_changes.inside_newest, before it was added */
 };
 
 _Static_assert(sizeof(struct change_record) % RECORD_ALIGN == 0, "what is behind one is aligned");
@@ -38,6 +46,11 @@ static struct kv_changes_slot *slot_of(const struct kv_changes *changes, uint64_
 static size_t place_of(const struct kv_changes *changes, uint64_t written)
 {
     return (size_t)(written & (changes->ring_bytes - 1));
+}
+
+static struct change_record *record_of(const struct kv_changes *changes, uint64_t written)
+{
+    return (struct change_record *)(void *)(changes->ring + place_of(changes, written));
 }
 
 /* The record there, and how many bytes to the next one. NULL: a blank. */
@@ -98,7 +111,7 @@ static struct change_record *take_room(struct kv_changes *changes, uint32_t byte
         }
         changes->written += left;
     }
-    return (struct change_record *)(void *)(changes->ring + place_of(changes, changes->written));
+    return record_of(changes, changes->written);
 }
 
 /* A table in which so many positions in a row have slots of their own, or one of the greatest size. */
@@ -138,17 +151,41 @@ static bool reach_position(struct kv_changes *changes, uint64_t position)
     return position >= changes->floor;
 }
 
+static uint8_t *key_of(struct change_record *record)
+{
+    return (uint8_t *)(record + 1) + (record->inside ? sizeof(struct change_link) : 0);
+}
+
+/* The record's command has waited for a lock. Each change of its key that the holder made meanwhile
+ * moves up to the index before, and this change takes the last one. */
+static void put_after_holders(struct kv_changes *changes, struct change_record *record)
+{
+    const kv_slice key = kv_slice_of(key_of(record), record->key_size);
+    struct change_link link = {changes->inside_last, changes->inside_newest};
+    while (link.newest > record->position && link.before >= changes->oldest) {
+        struct change_record *held = record_of(changes, link.before);
+        if (held->position > record->position &&
+            kv_slice_equal(key, kv_slice_of(key_of(held), held->key_size))) {
+            const uint64_t shown = held->shown;
+            held->shown = record->shown;
+            record->shown = shown;
+        }
+        memcpy(&link, held + 1, sizeof link);
+    }
+}
+
 void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
                     kv_slice key, const kv_slice *value)
 {
     const uint32_t value_size = value == NULL ? 0 : (uint32_t)value->size;
-    const uint32_t whole =
-        (uint32_t)(sizeof(struct change_record) + key.size + value_size + RECORD_ALIGN - 1);
+    const size_t head =
+        sizeof(struct change_record) + (changes->inside ? sizeof(struct change_link) : 0);
+    const uint32_t whole = (uint32_t)(head + key.size + value_size + RECORD_ALIGN - 1);
     const uint32_t bytes = whole & ~(uint32_t)(RECORD_ALIGN - 1);
-    if (position == 0 || position < changes->floor) {
-        return;
-    }
-    if (!reach_position(changes, position)) {
+    if (position == 0 || position < changes->floor || !reach_position(changes, position)) {
+        if (changes->inside_newest >= changes->floor && changes->inside_newest > 0) {
+            changes->floor = changes->inside_newest + 1; /* it may belong at one of those indexes */
+        }
         return;
     }
     struct change_record *record = take_room(changes, bytes);
@@ -164,22 +201,35 @@ void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp 
                                      .key_size = (uint16_t)key.size,
                                      .group = version.group.value,
                                      .place = (uint16_t)slot->count,
-                                     .present = value != NULL};
-    uint8_t *at = (uint8_t *)(record + 1);
+                                     .present = value != NULL,
+                                     .inside = changes->inside,
+                                     .shown = changes->written};
+    uint8_t *at = key_of(record);
     memcpy(at, key.data, key.size);
     if (value_size > 0) {
         memcpy(at + key.size, value->data, value_size);
+    }
+    if (changes->inside) {
+        const struct change_link link = {changes->inside_last, changes->inside_newest};
+        memcpy(record + 1, &link, sizeof link);
+        changes->inside_last = changes->written;
+        changes->inside_newest = position > link.newest ? position : link.newest;
+    } else if (position < changes->inside_newest) {
+        put_after_holders(changes, record);
     }
     changes->written += bytes;
     slot->end = changes->written;
     slot->count++;
 }
 
-static struct wire_change change_of(const struct change_record *record)
+static struct wire_change change_of(const struct kv_changes *changes,
+                                    const struct change_record *indexed)
 {
-    const uint8_t *at = (const uint8_t *)(record + 1);
+    KV_ASSERT(indexed->shown >= changes->oldest); /* else the floor is above it */
+    struct change_record *record = record_of(changes, indexed->shown);
+    const uint8_t *at = key_of(record);
     return (struct wire_change){
-        .index = wire_watch_index(record->position) + record->place,
+        .index = wire_watch_index(indexed->position) + indexed->place,
         .kind = record->present ? WIRE_CHANGE_PUT : WIRE_CHANGE_DELETED,
         .version = {{record->clock}, {record->group}},
         .key = kv_slice_of(at, record->key_size),
@@ -205,7 +255,7 @@ static bool read_position(const struct kv_changes *changes, const struct kv_chan
         if (record == NULL) {
             continue;
         }
-        const struct wire_change change = change_of(record);
+        const struct wire_change change = change_of(changes, record);
         if (change.index < watch->from || !begins_with(change.key, watch->prefix)) {
             continue;
         }

@@ -8,7 +8,10 @@
  * 2. The changes themselves are copied behind one another into a ring of KV_CHANGES_BYTES. Who is overwritten raises the floor above
  *    its position: below the floor nothing is given any more, so nothing is ever missing above it.
  * 3. Ring and table begin small and are doubled until they have these sizes, before anything is forgotten. A member whom nobody watches
- *    remembers all the same, because it may be the one to go on with when another has died. */
+ *    remembers all the same, because it may be the one to go on with when another has died.
+ * 4. A lock's holder overtakes the commands that wait for the lock. The changes of one key still get
+ *    that key's indexes in the order of execution, the same at every member [locks.md, L9]. None of
+ *    them has been shown before: a watch stops at the first command that waits. */
 #ifndef KV_KV_CHANGES_H
 #define KV_KV_CHANGES_H
 
@@ -49,6 +52,9 @@ struct kv_changes {
     uint64_t floor;   /* positions below it may have lost changes */
     uint64_t newest;  /* greatest position that changed anything */
     uint64_t lowest;  /* least one; 0: there is none yet */
+    bool inside; /* set by the caller: the command whose changes are added runs inside a lock */
+    uint64_t inside_newest; /* greatest position of such a command; 0: none */
+    uint64_t inside_last;   /* where the record of the last such change begins */
 };
 
 /* A command at this position (0: nobody knows it, and nothing is kept) has changed a key; value NULL: removed it. All changes of a

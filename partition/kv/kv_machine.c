@@ -10,6 +10,7 @@ static bool opens_read(struct kv_machine *machine, struct machine_footprint *ret
         ret->count = 0;
         ret->cuts = false;
         ret->everything = true;
+        ret->view = (struct machine_view){MACHINE_VIEW_ROWS, command->keys[0], command->keys[1]};
         return true;
     }
     if (!wire_op_is_access(command->op) || command->exec || command->owner_count > 0 ||
@@ -40,6 +41,7 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
         machine->keeps = true;
         return opens_read(machine, ret);
     }
+    machine->changes.inside = wire_command_is_inside(command);
     if (wire_op_is_of_calls(command->op)) {
         return kv_calls_open(machine, ret);
     }

@@ -12,9 +12,14 @@ static void footprint_variables(const struct wire_command *command,
     const bool all = kv_group_equal(context->group, KV_GROUP_ORACLE) &&
                      kv_message_id_is_execution(context->id) &&
                      !wire_command_has_token(command); /* [locks.md, L6] */
+    const bool has_oracle = kv_group_set_has(context->destinations, KV_GROUP_ORACLE);
     for (uint32_t i = 0; i < command->key_count; i++) {
         const unsigned duties =
             wire_command_duties(command, i, context->group, context->destinations, partitions);
+        ret->elastic.moves =
+            ret->elastic.moves ||
+            (has_oracle && wire_command_duties(command, i, KV_GROUP_ORACLE, context->destinations,
+                                               partitions) != 0);
         if (duties != 0 || all) {
             ret->variables[ret->count++] = (struct machine_variable){
                 .key = command->keys[i],

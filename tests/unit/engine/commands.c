@@ -231,6 +231,25 @@ kv_timestamp order_lock_two(struct together *together, kv_message_id id, kv_slic
     return last(together);
 }
 
+void order_under(struct together *together, kv_message_id id, kv_timestamp token, kv_slice key,
+                 unsigned at, const char *value)
+{
+    struct wire_command *command = command_begin(together, WIRE_OP_PUT);
+    command->token = token;
+    command->keys[command->key_count++] = key;
+    command_add_value(command, value);
+    order_at(together, id, at);
+}
+
+void order_level(struct together *together, uint16_t number)
+{
+    struct kv_buffer body = {0};
+    wire_level_encode((struct wire_level){.number = number, .epoch = {1}}, &body);
+    together_order_body(together, wire_level_id((kv_clock){together->clock}),
+                        kv_group_set_up_to(TOGETHER_PARTITIONS), 0, kv_buffer_slice(&body));
+    kv_buffer_close(&body);
+}
+
 void order_about(struct together *together, kv_message_id id, enum wire_op op, kv_timestamp token)
 {
     command_begin(together, op)->token = token;

@@ -51,6 +51,13 @@ kv_timestamp order_lock_two(struct together *together, kv_message_id id, kv_slic
                             kv_slice b, unsigned at_b);
 void order_about(struct together *together, kv_message_id id, enum wire_op op, kv_timestamp token);
 
+/* A put under the token of a lock. */
+void order_under(struct together *together, kv_message_id id, kv_timestamp token, kv_slice key,
+                 unsigned at, const char *value);
+
+/* Raise the feature level of all groups. */
+void order_level(struct together *together, uint16_t number);
+
 /* Let happen what happens within a time, timers included. */
 void run_for(struct together *together, uint64_t us);
 

@@ -12,16 +12,6 @@
 
 #define SHORT_US 100000
 
-static void order_under(struct together *together, kv_message_id id, kv_timestamp token,
-                        kv_slice key, unsigned at, const char *value)
-{
-    struct wire_command *command = command_begin(together, WIRE_OP_PUT);
-    command->token = token;
-    command->keys[command->key_count++] = key;
-    command_add_value(command, value);
-    (void)together_order(together, id, kv_group_set_of(group_of(at)));
-}
-
 /* ---- Grants ---- */
 
 static void others_wait_for_a_lock_and_its_holder_does_not(void **state)

@@ -121,7 +121,9 @@ static void check_read(struct together *together, struct reference *replay,
     const enum status status =
         wire_answer_decode(kv_buffer_slice(&read->answer), &together->answer);
     KV_ASSERT(known && status == STATUS_OK);
-    KV_ASSERT(reference_same(&expected, &together->answer));
+    const bool again = together->answer.place_count > 1 && /* it had to wait [placement.md, R2] */
+                       together->answer.places[0].verdict == WIRE_VERDICT_DEFERRED;
+    KV_ASSERT(again || reference_same(&expected, &together->answer));
 }
 
 /* All messages once more, with the reads where they stand among them. */
