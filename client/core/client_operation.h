@@ -112,7 +112,7 @@ struct client_operation {
     enum wire_policy policy;
     kv_group_id target; /* of the policy; 0: choose */
     enum client_target_choice choice;
-    kv_instant deadline;
+    kv_instant submitted, deadline;
 
     /* The attempt. */
     enum wire_request_mode mode;

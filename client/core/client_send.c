@@ -192,12 +192,32 @@ static uint32_t client_budget_ms(const struct client *client,
     return left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX;
 }
 
+/* A call's wait begins when it is submitted, but a partition counts from the call's arrival. So it
+ * is sent with what is left, as long as no sending of this attempt can have been ordered. */
+static void client_shorten_wait(struct client *client, struct client_operation *operation)
+{
+    const int64_t waited_ms = (int64_t)((client->now.us - operation->submitted.us) / 1000);
+    if (waited_ms == 0 || client_is_in_doubt(operation)) {
+        return;
+    }
+    struct wire_command *call = client_decode(client, kv_buffer_slice(&operation->command));
+    if (call->number > 0) {
+        call->number = call->number > waited_ms ? call->number - waited_ms : 1;
+        kv_buffer_clear(&operation->body);
+        wire_command_encode(call, &operation->body);
+        operation->recoded = true;
+    }
+}
+
 void client_send(struct client *client, struct client_operation *operation, struct client_leg *leg)
 {
     const kv_node_id node = client_choose(client, operation, leg);
     if (kv_node_equal(node, KV_NODE_NONE)) {
         client_pause(client, operation, leg);
         return;
+    }
+    if (operation->op == WIRE_OP_CALL) {
+        client_shorten_wait(client, operation);
     }
     leg->state = CLIENT_LEG_SENT;
     leg->target = node;

@@ -141,6 +141,7 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     operation->never_ordered = command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL;
     operation->policy = client_policy_of(client, submit);
     operation->target = submit->target;
+    operation->submitted = client->now;
     operation->deadline = submit->deadline;
     client->outstanding++;
     client->counters.submitted++;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* From one attempt to the next: after a definitive NO, under the same sequence, and in the end by the oracle. */
+#include "partition/command/call.h"
 #include "tests/unit/client/client_fixture.h"
 
 #include <stdio.h>
@@ -38,6 +39,47 @@ static uint64_t floor_now(struct bench *bench)
     bench_skip(bench);
     assert_int_equal(bench_submit(bench, ++tag, WIRE_OP_PUT, "probe", 60 * SECOND), STATUS_OK);
     return bench_expect_send(bench).floor;
+}
+
+/* ---- The wait of a call ---- */
+
+static struct bench_send begin_call(struct bench *bench, uint32_t wait_ms)
+{
+    static struct wire_command call;
+    wire_command_begin_call(&call, kv_slice_of_text("{tag}"),
+                            (struct wire_call){.procedure = kv_slice_of_text("take")}, wait_ms);
+    assert_int_equal(bench_submit_command(bench, 1, &call, 60 * SECOND, false), STATUS_OK);
+    return bench_expect_send(bench);
+}
+
+static void a_call_that_is_sent_elsewhere_waits_only_for_the_rest_of_its_time(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send send = begin_call(bench, 15000);
+    const uint64_t began_us = send.at_us;
+    bench_advance(bench, 9 * SECOND);
+    bench_skip(bench);
+    bench_say_no(bench, &send, WIRE_VERDICT_STALE, 0, 0, 0);
+    send = bench_next_request(bench, SECOND);
+    assert_int_equal(send.number, 15000 - (send.at_us - began_us) / 1000);
+
+    bench_advance(bench, 7 * SECOND);
+    bench_skip(bench);
+    bench_say_no(bench, &send, WIRE_VERDICT_STALE, 0, 0, 0);
+    assert_int_equal(bench_next_request(bench, SECOND).number, 1);
+}
+
+static void the_time_in_which_a_call_is_refused_counts_as_waiting(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send send = begin_call(bench, 15000);
+    const uint64_t began_us = send.at_us;
+    while (send.at_us < began_us + 9 * SECOND) {
+        bench_refuse(bench, &send, WIRE_OUTCOME_BUSY, 0);
+        send = bench_next_request(bench, SECOND);
+    }
+    assert_int_equal(send.number, 15000 - (send.at_us - began_us) / 1000);
+    assert_int_equal(bench_next_request(bench, SECOND).number, send.number); /* it is in doubt */
 }
 
 /* ---- The same sequence ---- */
@@ -381,6 +423,8 @@ static void a_question_to_the_oracle_is_never_an_exec(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(a_call_that_is_sent_elsewhere_waits_only_for_the_rest_of_its_time),
+        TEST(the_time_in_which_a_call_is_refused_counts_as_waiting),
         TEST(a_no_begins_the_next_attempt_of_the_same_sequence),
         TEST(the_floor_does_not_pass_a_sequence_between_its_attempts),
         TEST(the_floor_stays_also_while_the_next_attempt_is_waited_for),
