@@ -131,6 +131,9 @@ static void watch(struct benchmark *benchmark, struct crew *crew, uint64_t from_
     uint64_t now = from_us;
 
     while (wait_for_crew(crew, now + SLEEP_US)) {
+        if (benchmark->control != NULL) {
+            (void)kv_client_run(benchmark->control, 0); /* so that it follows the nodes */
+        }
         now = kv_now_us();
         if (*benchmark->interrupt != 0 && !atomic_exchange(&plan->stop, true)) {
             benchmark->result->interrupted = true;

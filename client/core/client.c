@@ -8,8 +8,6 @@
  *    their bodies. */
 #include "client/core/client_internal.h"
 
-#include <string.h>
-
 /* Effects that one step is likely to have; more is fine. */
 #define CLIENT_EFFECTS_INITIAL 32
 
@@ -45,15 +43,6 @@ void client_wake_at(struct client *client, kv_instant at)
     client->next_wake = kv_instant_min(client->next_wake, at);
 }
 
-static kv_slice client_copy(kv_slice bytes)
-{
-    uint8_t *copy = kv_alloc(bytes.size + 1);
-    if (bytes.size > 0) {
-        memcpy(copy, bytes.data, bytes.size);
-    }
-    return kv_slice_of(copy, bytes.size);
-}
-
 struct client *client_new(const struct client_settings *settings, kv_instant now)
 {
     struct client *client;
@@ -86,7 +75,8 @@ void client_make(const struct client_settings *settings, kv_instant now, struct 
     client->hellos_at_once = settings->greets_all ? settings->endpoint_count : 0;
     for (uint32_t i = 0; i < settings->endpoint_count; i++) {
         KV_ASSERT(settings->endpoints[i].size <= WIRE_ENDPOINT_BYTES_MAX);
-        client->endpoints[i].text = client_copy(settings->endpoints[i]);
+        kv_buffer_append(&client->endpoints[i].text, settings->endpoints[i].data,
+                         settings->endpoints[i].size);
     }
     client->hello_turn = (uint32_t)kv_prng_below(&client->prng, settings->endpoint_count);
     client->merged = kv_alloc_zero(KV_SCAN_ROWS_MAX, sizeof *client->merged);
@@ -112,11 +102,7 @@ void client_destroy(struct client **client_ref)
         client_session_free(client, session);
     }
     for (uint32_t i = 0; i < client->endpoint_count; i++) {
-        union {
-            const uint8_t *given;
-            uint8_t *owned;
-        } text = {client->endpoints[i].text.data};
-        kv_free(text.owned);
+        kv_buffer_close(&client->endpoints[i].text);
     }
     client_places_clear(&client->places);
     kv_buffer_close(&client->cluster_name);

@@ -37,6 +37,7 @@
  *
  * Invariants. C1 Every sequence at or below a session's floor has a definitive answer, or was never ordered.
  *             C2 Two operations never share an id; an id, which has one attempt, has one body and one set of groups.
+ *                Only the wait of a CALL shrinks, and only while every sending has been refused.
  *             C3 Sequences above the floor of a session that takes writes are at most its window.
  *             C4 Each submitted operation completes exactly once, at its deadline at the latest (as soon as time is told).
  *             C5 Operations outstanding <= outstanding_max, and CLIENT_RENEWALS_MAX KEEPALIVEs more; abandoned ones <= CLIENT_ABANDONED_MAX; places <=
@@ -244,6 +245,13 @@ uint64_t client_welcomes(const struct client *client);
 
 /* Ask a node for the map with the next TIME event, if the last question is older than this. */
 void client_ask_map(struct client *client, uint64_t age_us);
+
+/* Greet every known node and every endpoint at once, with the next TIME event. */
+void client_search(struct client *client);
+
+/* One more endpoint to greet; it is copied. Not during a step or before its effects are carried out.
+ * True: it was neither an endpoint nor the address of a known node. */
+bool client_add_endpoint(struct client *client, kv_slice endpoint);
 
 /* The limits in force: the cluster's, or the compiled ones until a node has answered. */
 struct client_limits {

@@ -44,10 +44,9 @@ struct client_session {
     kv_instant opened;
     uint64_t next_sequence;
     uint64_t floor;
-    uint32_t live; /* entries of ring that are not NULL */
-    bool retired;  /* takes no more operations */
-    bool
-        frozen; /* an operation was left without a definitive answer: the floor stands still (C1) */
+    uint32_t live;   /* entries of ring that are not NULL */
+    bool retired;    /* takes no more operations */
+    bool frozen;     /* an operation was left without a definitive answer: the floor stays (C1) */
     bool outgrown;   /* partitions have been born that do not know it [elastic.md, B8] */
     bool ending;     /* its END is in flight */
     uint32_t window; /* a power of two */
@@ -58,7 +57,7 @@ TAILQ_HEAD(client_session_list, client_session);
 struct client_endpoint {
     bool connected;
     bool refused;
-    kv_slice text;
+    struct kv_buffer text;
 };
 
 struct client_node {
@@ -121,7 +120,8 @@ struct client {
     kv_instant hello_at; /* say hello again */
     kv_instant hello_last;
     uint64_t hello_us; /* patience with the next one */
-    uint32_t hello_turn;
+    uint32_t hello_turn, spare_turn;
+    bool searching;        /* the next hello goes to everybody */
     kv_node_id hello_node; /* that was greeted last */
     char refusal[CLIENT_REFUSAL_BYTES_MAX];
 

@@ -11,6 +11,9 @@
 /* Endpoints to begin with; more are learnt from the cluster. */
 #define CLIENT_ENDPOINTS_MAX 16
 
+/* The last ones of them, which give way to endpoints that are found later when there is no room. */
+#define CLIENT_ENDPOINTS_SPARE 8
+
 /* A slot is a connection: first those of the endpoints, then one per node id. */
 #define CLIENT_SLOTS_MAX (CLIENT_ENDPOINTS_MAX + KV_NODES_MAX)
 

@@ -4,7 +4,7 @@
  * 1. Until the first WELCOME, the endpoints are greeted in turn, each with more patience than the
  *    one before.
  * 2. After it, nodes are connected when something is sent to them, and the endpoints only serve
- *    again when all nodes are silent.
+ *    again when all nodes are silent, or in a search.
  * 3. A refusal concerns one endpoint. When all have refused, what waits for the map is told so at
  *    once. */
 #include "client/core/client_internal.h"
@@ -48,7 +48,8 @@ static uint32_t client_connect_endpoint(struct client *client, uint32_t i)
     struct client_endpoint *endpoint = &client->endpoints[i];
     if (!endpoint->connected) {
         endpoint->connected = true;
-        client_emit(client, CLIENT_EFFECT_CONNECT, i)->as.endpoint = endpoint->text;
+        client_emit(client, CLIENT_EFFECT_CONNECT, i)->as.endpoint =
+            kv_buffer_slice(&endpoint->text);
     }
     return i;
 }
@@ -66,13 +67,8 @@ static kv_node_id client_some_node(struct client *client)
     return KV_NODE_NONE;
 }
 
-void client_say_hello(struct client *client)
+static void client_greet(struct client *client, uint32_t slot, kv_node_id node)
 {
-    const kv_node_id node = client_some_node(client);
-    const uint32_t slot =
-        kv_node_equal(node, KV_NODE_NONE)
-            ? client_connect_endpoint(client, client->hello_turn++ % client->endpoint_count)
-            : client_connect_node(client, node);
     struct client_effect *effect = client_emit(client, CLIENT_EFFECT_SEND, slot);
     effect->as.send.kind = WIRE_MESSAGE_HELLO;
     effect->as.send.group = KV_GROUP_ORACLE;
@@ -80,6 +76,45 @@ void client_say_hello(struct client *client)
     effect->as.send.as.hello = (struct wire_hello){WIRE_VERSION_MIN, WIRE_VERSION};
     client->counters.hellos++;
     client->hello_last = client->now;
+}
+
+static bool client_knows_node_at(const struct client *client, kv_slice endpoint)
+{
+    bool knows = false;
+    for (uint16_t id = 1; id <= KV_NODES_MAX && !knows; id++) {
+        knows = kv_slice_equal(client_node_endpoint(client, (kv_node_id){id}), endpoint);
+    }
+    return knows;
+}
+
+static void client_greet_all(struct client *client)
+{
+    for (kv_node_id node = {1}; node.value <= KV_NODES_MAX; node.value++) {
+        if (client->nodes[node.value].known) {
+            client_greet(client, client_connect_node(client, node), node);
+        }
+    }
+    for (uint32_t i = 0; i < client->endpoint_count; i++) {
+        if (!client_knows_node_at(client, kv_buffer_slice(&client->endpoints[i].text))) {
+            client_greet(client, client_connect_endpoint(client, i), KV_NODE_NONE);
+        }
+    }
+    client->searching = false;
+    client->hello_at = kv_instant_add(client->now, client->hello_us);
+}
+
+void client_say_hello(struct client *client)
+{
+    if (client->searching) {
+        client_greet_all(client);
+        return;
+    }
+    const kv_node_id node = client_some_node(client);
+    const uint32_t slot =
+        kv_node_equal(node, KV_NODE_NONE)
+            ? client_connect_endpoint(client, client->hello_turn++ % client->endpoint_count)
+            : client_connect_node(client, node);
+    client_greet(client, slot, node);
     if (kv_node_equal(node, KV_NODE_NONE) && client->hellos_at_once > 0 &&
         client->counters.hellos % client->hellos_at_once != 0) {
         client->hello_at = client->now;
@@ -115,6 +150,13 @@ static void client_learn_nodes(struct client *client, const struct wire_welcome 
             memcpy(node->endpoint, endpoint.data, endpoint.size);
             node->endpoint_size = (uint32_t)endpoint.size;
             node->connected = false;
+        }
+    }
+    for (kv_node_id id = {1}; id.value <= KV_NODES_MAX; id.value++) {
+        struct client_node *node = &client->nodes[id.value];
+        if (node->connected && !node->known) { /* or the link would be retried for ever */
+            node->connected = false;
+            (void)client_emit(client, CLIENT_EFFECT_DISCONNECT, client_slot_of(id));
         }
     }
 }
@@ -334,6 +376,7 @@ void client_on_welcome(struct client *client, const struct client_event *event)
     client_learn_limits(client, welcome);
     client->hello_at = KV_INSTANT_NEVER;
     client->hello_us = CLIENT_HELLO_US;
+    client->searching = false;
     client->map_known = true;
     client_begin(client);
 }
@@ -375,6 +418,37 @@ void client_ask_map(struct client *client, uint64_t age_us)
         client->hello_at = client->now;
         client_wake_at(client, client->hello_at);
     }
+}
+
+void client_search(struct client *client)
+{
+    if (!client->closed) {
+        client->searching = true;
+        client->hello_at = client->now;
+        client_wake_at(client, client->hello_at);
+    }
+}
+
+bool client_add_endpoint(struct client *client, kv_slice endpoint)
+{
+    KV_ASSERT(endpoint.size > 0 && endpoint.size <= WIRE_ENDPOINT_BYTES_MAX);
+    bool known = client_knows_node_at(client, endpoint);
+    for (uint32_t i = 0; i < client->endpoint_count && !known; i++) {
+        known = kv_slice_equal(kv_buffer_slice(&client->endpoints[i].text), endpoint);
+    }
+    if (known) {
+        return false;
+    }
+    const uint32_t place = client->endpoint_count < CLIENT_ENDPOINTS_MAX
+                               ? client->endpoint_count++
+                               : CLIENT_ENDPOINTS_MAX - CLIENT_ENDPOINTS_SPARE +
+                                     client->spare_turn++ % CLIENT_ENDPOINTS_SPARE;
+    struct client_endpoint *added = &client->endpoints[place];
+    added->connected = false;
+    added->refused = false;
+    kv_buffer_clear(&added->text);
+    kv_buffer_append(&added->text, endpoint.data, endpoint.size);
+    return true;
 }
 
 kv_group_id client_home_of(const struct client *client, kv_slice key)

@@ -18,7 +18,7 @@ kv_library(gate_doors
   batch/bundle.c batch/direct.c batch/queue.c batch/round.c batch/task.c
   door/channels.c door/connection.c door/door.c door/errands.c door/greeting.c door/keyspace.c door/procedures.c door/server.c door/session.c
   http/http.c http/http_exchange.c http/http_keys.c http/http_lines.c
-  LIBS gate_redis kvctl_commands kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
+  LIBS gate_redis kvctl_commands kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
   PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_doors PUBLIC GATE_VERSION="${PROJECT_VERSION}")
 target_include_directories(gate_doors PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/endpoints/scout.h"
 #include "multicast/base/assert.h"
 
 /* Each has connections and a session at the nodes; a burst beyond it pays for new ones. */
@@ -37,7 +38,20 @@ struct gate_accounts {
     _Atomic(struct gate_account *) first;
     pthread_mutex_t checking; /* and adding */
     uint8_t secret[crypto_generichash_KEYBYTES];
+    struct kv_scout *scout; /* tells new and idle clients where the nodes are now */
 };
+
+static kv_client_options options_of(const struct gate_account *account)
+{
+    const struct gate *gate = account->gate;
+    return (kv_client_options){.struct_size = sizeof(kv_client_options),
+                               .timeout_ms = gate->timeout_ms,
+                               .cluster_name = gate->cluster,
+                               .identity = gate->identity,
+                               .cluster_path = gate->cluster_path,
+                               .keyless = account->kind == KIND_KEYLESS,
+                               .login_of = account->model};
+}
 
 static struct gate_account *add(const struct gate *gate, const struct gate_account *like)
 {
@@ -74,10 +88,13 @@ void gate_accounts_open(struct gate *gate, bool open)
         gate->anonymous = add(gate, &(struct gate_account){.kind = KIND_KEYLESS, .admin = true});
     }
     kv_client_close(&client);
+    const kv_client_options options = options_of(gate->own);
+    gate->accounts->scout = kv_scout_new(gate->endpoints, &options);
 }
 
 void gate_accounts_close(struct gate *gate)
 {
+    kv_scout_destroy(&gate->accounts->scout);
     for (struct gate_account *account = gate->accounts->first, *next; account != NULL;
          account = next) {
         next = account->next;
@@ -110,15 +127,8 @@ bool gate_account_is_admin(const struct gate_account *account)
 
 static kv_status open_client(const struct gate_account *account, kv_client **ret)
 {
-    const struct gate *gate = account->gate;
-    const kv_client_options options = {.struct_size = sizeof options,
-                                       .timeout_ms = gate->timeout_ms,
-                                       .cluster_name = gate->cluster,
-                                       .identity = gate->identity,
-                                       .cluster_path = gate->cluster_path,
-                                       .keyless = account->kind == KIND_KEYLESS,
-                                       .login_of = account->model};
-    return kv_client_open(gate->endpoints, &options, ret);
+    const kv_client_options options = options_of(account);
+    return kv_client_open(account->gate->endpoints, &options, ret);
 }
 
 kv_status gate_account_take(struct gate_account *account, kv_client **ret)
@@ -136,6 +146,9 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
     if (idle != NULL) {
         (void)kv_client_run(idle,
                             0); /* or it would send into connections that have ended meanwhile */
+    }
+    if (status == KV_OK) {
+        kv_scout_guide(account->gate->accounts->scout, *ret);
     }
     return status;
 }

@@ -9,7 +9,7 @@ kv_library(kvctl_commands
   change.c cluster_gate.c demo.c prompt.c cluster_remove.c flight.c elastic.c elastic_nodes.c elastic_partitions.c elastic_rebalance.c guess.c input.c range.c shown.c
   cluster_secure.c health_keys.c keygen.c users.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
-target_link_libraries(kvctl_commands PUBLIC kv_survey)
+target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
 # `kvctl procedures new` writes this header.
@@ -22,7 +22,7 @@ target_sources(kvctl_commands PRIVATE health_calls.c procedures.c procedures_new
 set_source_files_properties(procedures_new.c PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(kvctl_commands PUBLIC kv_turns PkgConfig::XXHASH)
 
-kv_program(kvctl main.c LIBS kvctl_commands kv_survey kv_client)
+kv_program(kvctl main.c LIBS kvctl_commands kv_scout kv_survey kv_client)
 install(TARGETS kvctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 if(KV_TESTS)

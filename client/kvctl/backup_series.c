@@ -194,7 +194,11 @@ enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options, const c
     /* A file system without such locks is no reason to have no backups. */
     const bool usable = series.handle >= 0 &&
                         (flock(series.handle, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK);
+    if (options->every_ms != 0) {
+        (void)kvctl_follow_begin(options);
+    }
     const enum kvctl_exit code = usable ? repeat(&series) : fail_call(&series, "");
+    kvctl_follow_end();
     file_close(NULL, &series.handle);
     return code;
 }

@@ -9,11 +9,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/endpoints/scout.h"
 #include "client/kvctl/command.h"
 #include "client/kvctl/operation.h"
 #include "client/kvctl/process.h"
 #include "client/kvctl/shown.h"
 #include "client/kvctl/target.h"
+#include "client/lib/service_card.h"
 
 #define HISTORY_LINES_MAX 1000
 
@@ -29,8 +31,38 @@ struct prompt {
     const char *typed;  /* of that word */
     char offers[OFFERS_MAX][OFFER_BYTES_MAX];
     int offer_count;
-    bool offers_cut; /* there are more */
+    bool offers_cut;        /* there are more */
+    struct kv_scout *scout; /* NULL: each line reads the cluster file */
 };
+
+/* In the environment of the lines. Its value is changed in place, because setenv is not safe beside
+ * the scout's thread. */
+#define ENDPOINTS_NAME "KV_ENDPOINTS="
+static char
+    endpoints[sizeof ENDPOINTS_NAME + (size_t)CLIENT_ENDPOINTS_MAX * (WIRE_ENDPOINT_BYTES_MAX + 1)];
+
+/* A list of endpoints names the nodes of the moment; the prompt may outlive them. */
+static struct kv_scout *follow_endpoints(const struct kvctl_options *options)
+{
+    const char *list = getenv("KV_ENDPOINTS");
+    if (list == NULL || list[0] == '\0' || service_is_card(list) ||
+        (size_t)snprintf(endpoints, sizeof endpoints, ENDPOINTS_NAME "%s", list) >=
+            sizeof endpoints) {
+        return NULL;
+    }
+    return putenv(endpoints) == 0 ? kvctl_follow_begin(options) : NULL;
+}
+
+static void update_endpoints(const struct prompt *prompt)
+{
+    struct kv_addresses nodes;
+    size_t at = strlen(ENDPOINTS_NAME);
+    kv_scout_addresses(prompt->scout, &nodes);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        at += (size_t)snprintf(endpoints + at, sizeof endpoints - at, "%s%s", i == 0 ? "" : ",",
+                               nodes.texts[i]);
+    }
+}
 
 static struct prompt *read_words(EditLine *editor)
 {
@@ -200,6 +232,7 @@ static bool run_line(struct prompt *prompt, const char *line)
     if (strcmp(words[0], "exit") == 0 || strcmp(words[0], "quit") == 0) {
         return false;
     }
+    update_endpoints(prompt);
     (void)kvctl_process_run_self(words);
     return true;
 }
@@ -271,7 +304,9 @@ enum kvctl_exit kvctl_prompt(const struct kvctl_options *options)
     el_set(editor, EL_BIND, " ", "kv-space", NULL);
     el_set(editor, EL_BIND, "^R", "em-inc-search-prev", NULL);
     puts("Tab completes commands, options and keys; 'help' lists the commands, 'exit' ends.");
+    prompt.scout = follow_endpoints(options);
     converse(editor, &prompt, lines);
+    kvctl_follow_end();
     el_end(editor);
     history_end(lines);
     tok_end(prompt.tokenizer);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/endpoints/scout.h"
 #include "client/kvctl/locked.h"
 #include "multicast/net/net.h"
 
@@ -14,6 +15,10 @@
 
 /* Of the client that was opened last. */
 static uint64_t client_timeout_ms;
+
+/* Between kvctl_follow_begin and kvctl_follow_end. */
+static struct kvctl_target followed;
+static struct kv_scout *scout;
 
 /* The rest of a target whose endpoints have been found, or the report that they have not. */
 static enum kvctl_exit complete(const struct kvctl_options *options, enum status found,
@@ -61,15 +66,39 @@ void kvctl_target_close(struct kvctl_target *target)
     memset(target, 0, sizeof(*target));
 }
 
-enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
-                              const struct kvctl_target *target, kv_client **ret)
+static kv_client_options client_options_of(const struct kvctl_options *options,
+                                           const struct kvctl_target *target)
 {
-    const kv_client_options client_options = {
-        .struct_size = sizeof(client_options),
+    return (kv_client_options){
+        .struct_size = sizeof(kv_client_options),
         .timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT),
         .cluster_name = target->endpoints.cluster,
         .cluster_path = target->endpoints.file,
     };
+}
+
+struct kv_scout *kvctl_follow_begin(const struct kvctl_options *options)
+{
+    const struct kv_endpoints_options given = {.list = options->endpoints,
+                                               .path = options->cluster};
+    struct kv_endpoints_error error;
+    if (kv_endpoints_find(&given, &followed.endpoints, &error) == STATUS_OK) {
+        const kv_client_options client_options = client_options_of(options, &followed);
+        scout = kv_scout_new(followed.endpoints.list, &client_options);
+    }
+    return scout;
+}
+
+void kvctl_follow_end(void)
+{
+    kv_scout_destroy(&scout);
+    kvctl_target_close(&followed);
+}
+
+enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
+                              const struct kvctl_target *target, kv_client **ret)
+{
+    const kv_client_options client_options = client_options_of(options, target);
     client_timeout_ms = client_options.timeout_ms;
     *ret = NULL;
     const kv_status status = kv_client_open(target->endpoints.list, &client_options, ret);
@@ -80,6 +109,9 @@ enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "'%s' is not a list of endpoints; give HOST:PORT,HOST:PORT,...",
                           target->endpoints.list);
+    }
+    if (status == KV_OK && scout != NULL) {
+        kv_scout_guide(scout, *ret);
     }
     return status == KV_OK ? KVCTL_EXIT_OK : kvctl_fail_status(options, NULL, status, "connect");
 }

@@ -32,6 +32,11 @@ void kvctl_target_close(struct kvctl_target *target);
 enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
                               const struct kvctl_target *target, kv_client **ret);
 
+/* For a command that opens clients again and again: until kvctl_follow_end, a scout follows the
+ * cluster's nodes and guides each new client. Returns it (borrowed), or NULL; reports nothing. */
+struct kv_scout *kvctl_follow_begin(const struct kvctl_options *options);
+void kvctl_follow_end(void);
+
 /* Both in one, for commands that do not need the target any more. */
 enum kvctl_exit kvctl_connect_any(const struct kvctl_options *options, kv_client **ret);
 

@@ -50,9 +50,7 @@ const char *kv_client_error(const kv_client *client)
 
 /* ---- Opening ---- */
 
-/* One endpoint "host:port", with or without "tcp://", as "tcp://host:port" into ret. False: it has
- * another form. */
-static bool kv_read_endpoint(const char *text, size_t size, char ret[WIRE_ENDPOINT_BYTES_MAX])
+bool kv_read_endpoint(const char *text, size_t size, char ret[WIRE_ENDPOINT_BYTES_MAX])
 {
     static const char scheme[] = "tcp://";
     const size_t scheme_size = sizeof scheme - 1;
@@ -222,12 +220,12 @@ kv_node_id kv_node_of_slot(uint32_t slot)
         (uint16_t)(slot < CLIENT_ENDPOINTS_MAX ? 0 : slot - CLIENT_ENDPOINTS_MAX + 1)};
 }
 
-static void kv_begin_frame(kv_client *client, uint32_t slot)
+static void kv_begin_frame(kv_client *client, uint32_t slot, kv_node_id to)
 {
     if (client->writers[slot] == NULL) {
         client->writers[slot] = kv_alloc_zero(1, sizeof *client->writers[slot]);
     }
-    wire_frame_begin(client->writers[slot], client->cluster, KV_NODE_NONE, kv_node_of_slot(slot));
+    wire_frame_begin(client->writers[slot], client->cluster, KV_NODE_NONE, to);
     wire_frame_set_level(client->writers[slot], client_level(client->core));
     kv_keys_begin_frame(client, client->writers[slot]);
     client->reads[slot] = client->writers[slot]->count; /* a login needs no sync either */
@@ -261,15 +259,18 @@ void kv_send(kv_client *client, uint32_t slot, const struct wire_message *messag
         kv_sealed_send(client, message);
         return;
     }
+    /* A greeting is for whichever node listens at that address now. */
+    const kv_node_id to =
+        message->kind == WIRE_MESSAGE_HELLO ? KV_NODE_NONE : kv_node_of_slot(slot);
     if (!client->dirty[slot]) {
-        kv_begin_frame(client, slot);
+        kv_begin_frame(client, slot, to);
         client->dirty[slot] = true;
         client->dirty_slots[client->dirty_count++] = slot;
     }
-    if (kv_frame_is_ripe(client, slot) ||
+    if (kv_frame_is_ripe(client, slot) || !kv_node_equal(client->writers[slot]->to, to) ||
         wire_frame_add(client->writers[slot], message) != STATUS_OK) {
         kv_finish_frame(client, slot);
-        kv_begin_frame(client, slot);
+        kv_begin_frame(client, slot, to);
         const enum status status = wire_frame_add(client->writers[slot], message);
         KV_ASSERT(status == STATUS_OK); /* one message always fits */
     }
@@ -309,6 +310,7 @@ static void kv_send_effect(kv_client *client, uint32_t slot, const struct client
     message->from = KV_NODE_NONE;
     message->to = send->to;
     if (send->kind == WIRE_MESSAGE_HELLO) {
+        message->to = KV_NODE_NONE;
         message->as.hello = send->as.hello;
     } else {
         KV_ASSERT(send->kind == WIRE_MESSAGE_REQUEST);
@@ -398,6 +400,9 @@ static void kv_on_message(kv_client *client, uint32_t slot)
                                            .slot = slot,
                                            .message = message,
                                            .epoch = client->reader.epoch});
+    if (message->kind == WIRE_MESSAGE_WELCOME) {
+        kv_discovery_on_welcome(client);
+    }
     if (message->kind == WIRE_MESSAGE_REFUSAL && kv_client_is_orphaned(client)) {
         kv_set_error(client, "%s", client_refusal(client->core));
         client->refused = true; /* ends the waits that go past the core, as that of a watch */
@@ -445,6 +450,9 @@ static void kv_turn_work(kv_client *client, void *unused)
         kv_on_frame(client, slot, frame);
     }
     const kv_instant now = kv_now();
+    if (kv_instant_reached(client->discovery.due, now) && !client->spent) {
+        kv_discovery_on_due(client);
+    }
     if (kv_instant_reached(client_deadline(client->core), now)) {
         bool slow[KV_NODES_MAX + 1] = {false};
         for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
@@ -464,13 +472,17 @@ void kv_turn(kv_client *client)
     }
 }
 
+/* When the next turn is due if nothing arrives. */
+static kv_instant kv_deadline(const kv_client *client)
+{
+    return kv_instant_min(kv_instant_min(client_deadline(client->core), client->discovery.due),
+                          (kv_instant){kv_locks_deadline(client)});
+}
+
 static void kv_wait_work(kv_client *client, void *until)
 {
     const uint64_t until_us = *(const uint64_t *)until;
-    const uint64_t wake_us =
-        kv_instant_min(kv_instant_min(client_deadline(client->core), (kv_instant){until_us}),
-                       (kv_instant){kv_locks_deadline(client)})
-            .us;
+    const uint64_t wake_us = kv_instant_min(kv_deadline(client), (kv_instant){until_us}).us;
     const uint64_t now_us = kv_now_us();
     if (wake_us > now_us) {
         net_client_wait(client->net, wake_us - now_us);
@@ -514,8 +526,7 @@ int kv_client_timeout_ms(const kv_client *client)
     if (client->active || client->dirty_count > 0) {
         return 0;
     }
-    const kv_instant at =
-        kv_instant_min(client_deadline(client->core), (kv_instant){kv_locks_deadline(client)});
+    const kv_instant at = kv_deadline(client);
     const uint64_t now_us = kv_now_us();
     if (at.us == KV_INSTANT_NEVER.us) {
         return -1;

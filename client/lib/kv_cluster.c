@@ -50,6 +50,9 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
         client->refused = true;
         return false;
     }
+    if (kv_discovery_is_outdated(client)) {
+        kv_discovery_refresh(client, until_us);
+    }
     kv_turn(client);
     while (client_partitions(client->core) == 0 && kv_may_wait(client, until_us)) {
         kv_wait(client, until_us);

@@ -8,18 +8,13 @@
 kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
 {
     const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
-    const uint64_t before = client_welcomes(client->core);
+    const bool had_map = client_partitions(client->core) > 0;
     if (!kv_find_cluster(client, until_us)) {
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
-    while (client_welcomes(client->core) == before) {
-        if (!kv_may_wait(client, until_us)) {
-            kv_set_error(client, "no node of the cluster answers");
-            return kv_no_answer(client);
-        }
-        client_ask_map(client->core, 0);
-        kv_wait(client, until_us);
-        kv_turn(client);
+    if (had_map && !kv_discovery_await(client, until_us)) {
+        kv_set_error(client, "no node of the cluster answers");
+        return kv_no_answer(client);
     }
     if (wire_directory_decode(client_directory(client->core), ret) != STATUS_OK) {
         kv_set_error(client,

@@ -70,11 +70,19 @@ struct kv_listener {
     void (*hear)(struct kv_listener *listener, uint32_t slot, const struct wire_message *message);
 };
 
+/* When the cluster map is asked for: kv_discovery.h. */
+struct kv_discovery {
+    kv_instant due;
+    bool asking;       /* no answer so far: when it is due, search */
+    uint64_t welcomes; /* of the core, when the last one came */
+};
+
 struct kv_client {
     struct client *core;
     enum net_transport transport;
     struct net_client *net;
     struct kv_keys keys;
+    struct kv_discovery discovery;
     struct kv_sealed *sealed; /* NULL: its nodes do not lie */
     bool refused;             /* during this call: waiting is of no use, and `error` says why */
     bool prepared;            /* the next submission is `command` as it is */
@@ -125,6 +133,17 @@ void kv_locks_turn(kv_client *client);
 uint64_t kv_locks_deadline(const kv_client *client);
 void kv_locks_close(kv_client *client);
 
+/* kv_discovery.c */
+/* Inside of kv_try: a WELCOME has been fed to the core; discovery.due has come. */
+void kv_discovery_on_welcome(kv_client *client);
+void kv_discovery_on_due(kv_client *client);
+/* Whether the map is old because the client has not been run. */
+bool kv_discovery_is_outdated(const kv_client *client);
+/* Run until a node has sent its map. False: none has by this time of kv_now_us. */
+bool kv_discovery_await(kv_client *client, uint64_t until_us);
+/* The same for a caller that can go on with the old map: leaves it half of its time at least. */
+void kv_discovery_refresh(kv_client *client, uint64_t until_us);
+
 /* kv_memory.c */
 /* Do work that may call kv_alloc. False: the client is spent, by it or before. */
 bool kv_try(kv_client *client, void (*work)(kv_client *client, void *context), void *context);
@@ -170,6 +189,9 @@ kv_node_id kv_next_node(const kv_client *client, kv_node_id last);
 bool kv_is_round_over(kv_node_id from, kv_node_id to, kv_node_id began);
 
 /* kv_client.c */
+/* One endpoint "host:port", with or without "tcp://", as "tcp://host:port" into ret. False: it has
+ * another form. */
+bool kv_read_endpoint(const char *text, size_t size, char ret[WIRE_ENDPOINT_BYTES_MAX]);
 /* The node that is reached by a slot; none: it is that of an endpoint of the caller. */
 kv_node_id kv_node_of_slot(uint32_t slot);
 /* Remember why the last failure happened. */

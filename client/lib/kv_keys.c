@@ -94,12 +94,12 @@ bool kv_keys_open(kv_client *client, const kv_client_options *options, const cha
         memcpy(keys->login, options->login_of->keys.login, sizeof keys->login);
         keys->generation = options->login_of->keys.generation;
     }
+    (void)snprintf(keys->cluster_path, PATH_MAX, "%s",
+                   options->cluster_path == NULL ? "" : options->cluster_path);
     keys->keyless = options->keyless;
     if (keys->keyless) {
         return true;
     }
-    (void)snprintf(keys->cluster_path, PATH_MAX, "%s",
-                   options->cluster_path == NULL ? "" : options->cluster_path);
     (void)snprintf(keys->path, PATH_MAX, "%s", named == NULL ? "" : named);
     for (size_t i = 0; i < PLACES && keys->path[0] == '\0'; i++) {
         if (find_place(keys, i, &place) && file_has_changed(place.key, &(uint64_t){0}) &&

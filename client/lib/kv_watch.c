@@ -21,8 +21,8 @@
 /* How long a member that does not answer is waited for when the others have forgotten. */
 #define WATCH_GAP_US (5 * 1000 * 1000)
 
-/* Between two questions whether there are new partitions, or other nodes. */
-#define WATCH_MAP_US (500 * 1000)
+/* Nodes that are asked for their map before a partition is said not to exist. */
+#define WATCH_MAPS_MAX 3
 
 struct watch_group {
     uint32_t group;
@@ -47,8 +47,7 @@ struct kv_watch {
     kv_client *client;
     uint8_t prefix[KV_KEY_BYTES_MAX];
     size_t prefix_size;
-    uint32_t turn;   /* the group that is looked at first */
-    uint64_t map_us; /* when it asks for the map next */
+    uint32_t turn; /* the group that is looked at first */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
 };
@@ -198,10 +197,6 @@ static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_
 static void follow_births(kv_watch *watch)
 {
     struct client *core = watch->client->core;
-    if (kv_now_us() >= watch->map_us) { /* the clock of a core without operations stands still */
-        watch->map_us = kv_now_us() + WATCH_MAP_US;
-        client_ask_map(core, 0);
-    }
     for (; watch->group_count < client_partitions(core); watch->group_count++) {
         watch->groups[watch->group_count] =
             (struct watch_group){.group = watch->group_count + 1, .position = wire_watch_index(1)};
@@ -267,6 +262,27 @@ static bool takes_positions(kv_watch *watch, const kv_watch_position *positions,
     return true;
 }
 
+/* A partition that the map lacks would be refused in a position, or be taken for one that is born
+ * under the watch and be read from its beginning. So the map must be fresh. */
+static bool find_partitions(kv_client *client, const kv_watch_position *positions, uint32_t count,
+                            uint64_t until_us)
+{
+    const bool had_map = client_partitions(client->core) > 0;
+    uint32_t named = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        named = positions[i].group > named ? positions[i].group : named;
+    }
+    if (!kv_find_cluster(client, until_us)) {
+        return false;
+    }
+    for (uint32_t i = 0;
+         i < WATCH_MAPS_MAX && ((i == 0 && had_map) || named > client_partitions(client->core));
+         i++) {
+        kv_discovery_refresh(client, until_us);
+    }
+    return true;
+}
+
 static bool has_begun(const kv_watch *watch)
 {
     for (uint32_t i = 0; i < watch->group_count; i++) {
@@ -286,7 +302,7 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
         return client != NULL && client->watcher != NULL ? KV_BUSY : KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
-    if (!kv_find_cluster(client, until_us)) {
+    if (!find_partitions(client, positions, count, until_us)) {
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
     kv_watch *watch = kv_try_alloc(client, sizeof *watch);

@@ -42,6 +42,31 @@ static void endpoints_are_greeted_in_turn_until_one_answers(void **state)
     bench_expect_nothing(bench); /* a known map is not asked for without need */
 }
 
+static void a_search_greets_every_address_once_however_many_were_added(void **state)
+{
+    struct bench *bench = *state;
+    bool greeted[CLIENT_SLOTS_MAX] = {false};
+    char endpoint[32];
+    bench_begin(bench, 1);
+    bench_skip(bench);
+    assert_false(
+        client_add_endpoint(bench->client, client_node_endpoint(bench->client, (kv_node_id){1})));
+    for (int i = 0; i < 3 * CLIENT_ENDPOINTS_MAX; i++) {
+        snprintf(endpoint, sizeof endpoint, "tcp://new:%d", 1 + i);
+        assert_true(client_add_endpoint(bench->client, kv_slice_of_text(endpoint)));
+        assert_false(client_add_endpoint(bench->client, kv_slice_of_text(endpoint)));
+    }
+    client_search(bench->client);
+    bench_advance(bench, 1);
+    for (int i = 0; i < BENCH_NODES + CLIENT_ENDPOINTS_MAX; i++) {
+        const struct bench_send send = bench_expect_send(bench);
+        assert_int_equal(send.kind, WIRE_MESSAGE_HELLO);
+        assert_false(greeted[send.slot]);
+        greeted[send.slot] = true;
+    }
+    bench_expect_nothing(bench);
+}
+
 static void patience_with_greetings_grows_up_to_its_limit(void **state)
 {
     struct bench *bench = *state;
@@ -611,6 +636,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
     const struct CMUnitTest tests[] = {
         TEST(endpoints_are_greeted_in_turn_until_one_answers),
+        TEST(a_search_greets_every_address_once_however_many_were_added),
         TEST(patience_with_greetings_grows_up_to_its_limit),
         TEST(operations_wait_for_the_map_and_go_to_the_leader),
         TEST(keys_are_routed_to_their_home),

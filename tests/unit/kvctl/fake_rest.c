@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "client/lib/kv_directory.h"
+#include "client/lib/kv_discovery.h"
 #include "client/lib/kv_inspect.h"
 #include "tests/unit/kvctl/fake_client.h"
 
@@ -43,6 +44,19 @@ uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
     (void)client;
     (void)partitions;
     return 0;
+}
+
+/* ---- Discovery: its nodes have no addresses ---- */
+
+void kv_discovery_addresses(const kv_client *client, struct kv_addresses *ret)
+{
+    (void)client;
+    ret->count = 0;
+}
+
+void kv_discovery_offer(kv_client *client, const struct kv_addresses *addresses)
+{
+    (void)client, (void)addresses;
 }
 
 /* ---- Watches: of what has been put in `fake`, and nothing more ---- */

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_discovery: keeps a client's copy of the cluster map current, so that the client outlives the nodes
+ * it started with. For the programs of this tree; not part of libkv's interface.
+ *
+ * 1. While the client runs, it asks one node for the map twice a second, busy or idle.
+ * 2. If no node answers for a second, it searches: it greets every address that it knows of at once.
+ *    These are the nodes of its map, the endpoints it was opened with, those that the cluster file
+ *    lists now, and those that were offered to it.
+ * 3. A greeting names no node, so a new node at an old address answers it. It does name the cluster
+ *    and its id, so another cluster does not.
+ *
+ * Threads: that of the client. Inputs are borrowed until the call returns. */
+#ifndef CLIENT_LIB_KV_DISCOVERY_H
+#define CLIENT_LIB_KV_DISCOVERY_H
+
+#include "client/core/client_limits.h"
+#include "client/lib/kv.h"
+#include "multicast/wire/message.h"
+
+/* Addresses of some nodes, each as "tcp://host:port". */
+struct kv_addresses {
+    uint32_t count;
+    char texts[CLIENT_ENDPOINTS_SPARE][WIRE_ENDPOINT_BYTES_MAX + 1];
+};
+
+/* The first nodes of the client's map; none until a node has answered. */
+void kv_discovery_addresses(const kv_client *client, struct kv_addresses *ret);
+
+/* Tell the client what another one has learned. If an address is new to it, it searches in its next
+ * turn. Never waits. */
+void kv_discovery_offer(kv_client *client, const struct kv_addresses *addresses);
+
+#endif
