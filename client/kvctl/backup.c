@@ -73,6 +73,11 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
     snprintf(backup->head.cluster, sizeof backup->head.cluster, "%s",
              kv_cluster_status_name(status));
     backup->head.partitions = kv_cluster_status_partitions(status);
+    if (backup->parent->instead != NULL &&
+        backup->parent->id.value != kv_cluster_status_id(status)) {
+        backup_increment_destroy(&backup->increment); /* a chain is of one cluster */
+        backup->path = backup->parent->instead;
+    }
     kv_cluster_status_free(status);
     const char *earlier = backup->parent->head.cluster;
     return earlier[0] == '\0' || strcmp(earlier, backup->head.cluster) == 0

@@ -10,6 +10,9 @@
 struct kvctl_parent {
     struct backup_head head; /* a cluster of another name is refused; "": any */
     const char *path;        /* NULL: the new one is full all the same */
+    /* If set: the path of the full backup that is made instead, unless the cluster has this id. */
+    const char *instead;
+    kv_epoch id;
 };
 
 /* One backup into a file, and its summary. */
@@ -18,6 +21,10 @@ enum kvctl_exit kvctl_backup_once(const struct kvctl_options *options, const cha
 
 /* --every, --keep */
 enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options, const char *directory);
+
+/* The newest backup in a directory, for a restore. Says which, and which others might be meant. */
+enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options, const char *directory,
+                                    struct file_path *ret);
 
 enum kvctl_exit kvctl_run_backup_check(const struct kvctl_command *command,
                                        const struct kvctl_options *options);

@@ -472,16 +472,20 @@ static const struct kvctl_command commands[] = {
      "Stop all nodes, and give it copies of all data directories that are left. It says what is "
      "lost, has that confirmed on standard input (else exit code 4), and writes a file for 'kvctl "
      "restore'.\n\n  kvctl salvage saved.backup n1 n3\n"},
-    {"restore", "FILE", 1, 1,
+    {"restore", "FILE|DIR|-", 1, 1,
      LOCAL | KVCTL_BIT(SECURE) | KVCTL_BIT(NODES) | KVCTL_BIT(PARTITIONS) | KVCTL_BIT(REPLICAS) |
          KVCTL_BIT(NAME) | KVCTL_BIT(KVD),
      0, kvctl_run_restore, "start a new local cluster from a backup",
      "As 'kvctl cluster start', in a directory that is missing or empty (else exit code 2). Name "
      "and partitions are by default those of the file; with --partitions some are added or retired "
      "afterwards. The file is checked before anything is made: exit code 1 if it is damaged. The "
-     "cluster has a new id, so running clients of the old one are refused.\n"
+     "cluster has a new id, so running clients of the old one are refused. Of a DIR it takes the "
+     "newest backup. "
+     "A pipe is first copied into $TMPDIR, or /var/tmp.\n"
      "\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday\n"
+     "  kvctl restore backups --dir /tmp/kv-latest\n"
+     "  zcat monday.kvb.gz | kvctl restore - --dir /tmp/kv-monday\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday --nodes 5 --name monday\n"},
     {"user add", "NAME", 1, 1, CLIENT | KVCTL_BIT(ROLE) | KVCTL_BIT(PREFIX) | KVCTL_BIT(PASSWORD),
      KVCTL_USER_ADD, kvctl_run_user, "let a user in, or change its role and prefixes",

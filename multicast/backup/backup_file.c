@@ -21,6 +21,7 @@ struct reader {
     struct file_reader *file;
     struct backup_chain *chain; /* of an increment, in the place of that */
     XXH3_state_t *hash;
+    uint8_t *piece;       /* READ_BYTES */
     uint64_t done, total; /* bytes of the file */
     const struct backup_progress *progress;
     struct backup_error *error;
@@ -135,37 +136,97 @@ static void get_end(struct reader *reader)
     }
 }
 
+/* False: reader->status and its error say why; there is nothing to close. */
+static bool reader_open(struct reader *reader)
+{
+    struct stat about;
+    struct file_error failure = {{0}};
+    const char *path = reader->path;
+    reader->status = backup_is_increment(path)
+                         ? backup_chain_open(path, &reader->chain, &failure)
+                         : file_reader_new(path, 0, UINT64_MAX, &reader->file, &failure);
+    if (reader->status != STATUS_OK) {
+        snprintf(reader->error->text, sizeof reader->error->text, "%s", failure.text);
+        return false;
+    }
+    reader->total = reader->chain != NULL     ? backup_chain_bytes(reader->chain)
+                    : stat(path, &about) == 0 ? (uint64_t)about.st_size
+                                              : 0; /* for the progress */
+    reader->hash = XXH3_createState();
+    KV_ASSERT(reader->hash != NULL);
+    XXH3_64bits_reset(reader->hash);
+    reader->piece = kv_alloc(READ_BYTES);
+    return true;
+}
+
+static enum status reader_close(struct reader *reader)
+{
+    kv_free(reader->piece);
+    XXH3_freeState(reader->hash);
+    file_reader_destroy(&reader->file);
+    backup_chain_close(&reader->chain);
+    return reader->status;
+}
+
 enum status backup_file_check(const char *path, const struct backup_progress *progress,
                               struct backup_head *ret, struct backup_part ret_parts[KV_GROUPS_MAX],
                               struct backup_error *error)
 {
-    struct stat about;
-    struct file_error failure = {{0}};
     struct reader reader = {.path = path, .progress = progress, .error = error};
-    reader.status = backup_is_increment(path)
-                        ? backup_chain_open(path, &reader.chain, &failure)
-                        : file_reader_new(path, 0, UINT64_MAX, &reader.file, &failure);
-    if (reader.status != STATUS_OK) {
-        snprintf(error->text, sizeof error->text, "%s", failure.text);
+    if (!reader_open(&reader)) {
         return reader.status;
     }
-    reader.total = reader.chain != NULL      ? backup_chain_bytes(reader.chain)
-                   : stat(path, &about) == 0 ? (uint64_t)about.st_size
-                                             : 0; /* for the progress */
-    reader.hash = XXH3_createState();
-    KV_ASSERT(reader.hash != NULL);
-    XXH3_64bits_reset(reader.hash);
-    uint8_t *piece = kv_alloc(READ_BYTES);
     get_head(&reader, ret);
     for (uint32_t g = 0; reader.status == STATUS_OK && g <= ret->partitions; g++) {
-        get_part(&reader, g, piece, &ret_parts[g]);
+        get_part(&reader, g, reader.piece, &ret_parts[g]);
     }
     if (reader.status == STATUS_OK) {
         get_end(&reader);
     }
-    kv_free(piece);
-    XXH3_freeState(reader.hash);
-    file_reader_destroy(&reader.file);
-    backup_chain_close(&reader.chain);
-    return reader.status;
+    return reader_close(&reader);
+}
+
+static void skip(struct reader *reader, uint64_t bytes)
+{
+    while (bytes > 0 && reader->status == STATUS_OK) {
+        const size_t size = bytes < READ_BYTES ? (size_t)bytes : READ_BYTES;
+        get(reader, reader->piece, size);
+        bytes -= size;
+    }
+}
+
+/* The head has no id, and released programs refuse a longer one. It stands at the front of the blob
+ * "engine" of the oracle's image (oracle/kvd/state_image.h, partition/engine/engine_save.c). */
+static kv_epoch get_id(struct reader *reader)
+{
+    static const char wanted[] = "engine";
+    skip(reader, 2 + 8 + 8 + 8 + 2); /* group, bytes, digest; the image's magic and group */
+    uint64_t blobs = get_number(reader, 2);
+    skip(reader, 2 + 2);
+    for (; blobs > 0 && reader->status == STATUS_OK; blobs--) {
+        char name[UINT8_MAX + 1] = "";
+        get(reader, name, (size_t)get_number(reader, 1));
+        const uint64_t bytes = get_number(reader, 8);
+        if (strcmp(name, wanted) == 0) {
+            char magic[sizeof "KVL1"] = "";
+            get(reader, magic, sizeof magic - 1);
+            skip(reader, 2); /* the level */
+            return (kv_epoch){strcmp(magic, "KVL1") == 0 ? get_number(reader, 8) : 0};
+        }
+        skip(reader, bytes);
+    }
+    fail(reader, STATUS_CORRUPT, "the oracle's image has no state");
+    return (kv_epoch){0};
+}
+
+enum status backup_file_peek(const char *path, struct backup_head *ret, kv_epoch *ret_id,
+                             struct backup_error *error)
+{
+    struct reader reader = {.path = path, .error = error};
+    if (!reader_open(&reader)) {
+        return reader.status;
+    }
+    get_head(&reader, ret);
+    *ret_id = get_id(&reader);
+    return reader_close(&reader);
 }

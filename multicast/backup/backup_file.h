@@ -84,4 +84,9 @@ KV_MUST_CHECK enum status
 backup_file_check(const char *path, const struct backup_progress *progress, struct backup_head *ret,
                   struct backup_part ret_parts[KV_GROUPS_MAX], struct backup_error *error);
 
+/* Only the head, and the id of the cluster; 0: it had none, as in version 0.1. No digest is checked.
+ * Statuses as above. */
+KV_MUST_CHECK enum status backup_file_peek(const char *path, struct backup_head *ret,
+                                           kv_epoch *ret_id, struct backup_error *error);
+
 #endif

@@ -89,6 +89,32 @@ static kv_group_set drop_the_rest(struct salvage *salvage)
     return groups;
 }
 
+/* Returns the partitions that get buckets without their keys. */
+static kv_group_set tell_unowned(const struct salvage *salvage)
+{
+    kv_group_set groups = {0};
+    for (uint32_t g = 1; g <= salvage->partitions; g++) {
+        uint32_t count = 0;
+        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+            count += salvage->unowned[bucket] == g;
+        }
+        if (count == 0) {
+            continue;
+        }
+        groups.bits |= UINT64_C(1) << g;
+        printf("group %u: no survivor owns %u of its buckets. THE KEYS STORED IN THEM ARE LOST. "
+               "Buckets:",
+               g, count);
+        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+            if (salvage->unowned[bucket] == g) {
+                printf(" %u", bucket);
+            }
+        }
+        putchar('\n');
+    }
+    return groups;
+}
+
 static bool is_agreed(kv_group_set losing, const char *file)
 {
     char phrase[PHRASE_BYTES] = "lose data of group", answer[PHRASE_BYTES] = "";
@@ -187,6 +213,7 @@ static int make_backup(struct salvage *salvage, const char *file, const char *sc
     }
     losing.bits |= drop_the_rest(salvage).bits;
     salvage_mend(salvage);
+    losing.bits |= tell_unowned(salvage).bits;
     printf("keys in two partitions, of which the newer version is kept: %" PRIu64
            "; placed keys that are nowhere: %" PRIu64 "\n",
            salvage->doubled, salvage->vanished);

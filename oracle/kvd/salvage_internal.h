@@ -36,8 +36,9 @@ struct salvage {
     kv_group_set sound[KV_NODES_MAX + 1]; /* the members of each node that could be read */
     struct wire_config alone[KV_GROUPS_MAX];
     struct salvage_member members[KV_GROUPS_MAX];
-    kv_timestamp cut;           /* behind everything */
-    uint64_t doubled, vanished; /* keys: in two partitions; known to be in one, and not there */
+    kv_timestamp cut;            /* behind everything */
+    uint64_t doubled, vanished;  /* keys: in two partitions; known to be in one, and not there */
+    uint8_t unowned[KV_BUCKETS]; /* of a bucket that no survivor owns: its new home; else 0 */
     struct node_error error;
 };
 
@@ -52,7 +53,7 @@ void salvage_member_close(struct salvage_member *member);
 /* Sets the cut. CORRUPT: a log cannot be continued. */
 KV_MUST_CHECK enum status salvage_settle(struct salvage *salvage);
 
-/* Sets partitions, doubled and vanished. */
+/* Sets partitions, doubled, vanished and unowned. */
 void salvage_mend(struct salvage *salvage);
 
 #endif

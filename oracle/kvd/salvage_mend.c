@@ -24,6 +24,17 @@ static kv_group_id choose_home(const struct salvage *salvage, uint32_t bucket, u
     return (kv_group_id){said};
 }
 
+/* Not so if its partition is lost, or if the survivor that gave it away is newer than the one that
+ * took it. */
+static bool is_owned(const struct salvage *salvage, uint32_t bucket)
+{
+    bool owned = false;
+    for (uint32_t g = 1; g <= salvage->partitions && !owned; g++) {
+        owned = salvage->members[g].node.value != 0 && partition(salvage, g)->homes.of[bucket] == g;
+    }
+    return owned;
+}
+
 static void mend_homes(struct salvage *salvage, struct oracle_machine *oracle)
 {
     struct wire_directory *directory = &oracle->directory;
@@ -45,6 +56,7 @@ static void mend_homes(struct salvage *salvage, struct oracle_machine *oracle)
         const kv_group_id home = choose_home(
             salvage, bucket, (uint8_t)MIN(directory->homes.of[bucket], salvage->partitions));
         changed = changed || home.value != directory->homes.of[bucket];
+        salvage->unowned[bucket] = is_owned(salvage, bucket) ? 0 : (uint8_t)home.value;
         directory->homes.of[bucket] = (uint8_t)home.value;
         for (uint32_t g = 1; g <= salvage->partitions; g++) {
             kv_set_home(partition(salvage, g), bucket, home);
