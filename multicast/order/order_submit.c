@@ -82,6 +82,16 @@ enum status order_on_submit(struct order *order, const struct order_submit *subm
         order_messages_find(&order->messages, submit->id) != NULL
             ? ORDER_ID_NEW
             : order_sessions_look(order_sessions_of(order, submit->id), submit->id);
+    if (state == ORDER_ID_BELOW_FLOOR && kv_message_id_is_own(submit->id) &&
+        !submit->by_application) {
+        /* [locks.md, K6] Another group has named its own message by its cursor, which may stay
+         * below our floor for as long as its clock is behind. Such a message may run any number of
+         * times, so it gets a name from our cursor, which no delivered message has. */
+        struct order_submit renamed = *submit;
+        renamed.id.session.registered =
+            (kv_timestamp){{order->cursor.clock.value + 1}, order->group};
+        return order_propose(order, &renamed, (kv_clock){0}, (kv_clock){0});
+    }
     const bool was_here =
         state == ORDER_ID_FORGOTTEN || (state == ORDER_ID_BELOW_FLOOR && !submit->by_application);
     if (order_leads(order) && was_here) {

@@ -476,6 +476,23 @@ static void deliver_own(struct fixture *f, uint64_t token)
     order_effects_clear(&f->effects);
 }
 
+/* Its group's clock may be behind for long, and the key that it is to expire would stay as long. */
+static void a_forwarded_own_message_is_ordered_however_old_its_name(void **state)
+{
+    struct fixture *f = *state;
+    lead(f);
+    for (uint64_t token = 100; token <= 100 + ORDER_OWN_MAX; token++) {
+        deliver_own(f, token);
+    }
+    const struct order_event event = {
+        .kind = ORDER_EVENT_SUBMIT,
+        .submit = {.id = {.session = {{{1}, {2}}}, .sequence = 3, .attempt = KV_ATTEMPT_OWN},
+                   .destinations = kv_group_set_of((kv_group_id){1}),
+                   .body = kv_slice_of("body", 4)}};
+    assert_int_equal(step(f, event), STATUS_OK);
+    assert_int_equal(step(f, event), STATUS_EXISTS);
+}
+
 /* A SOFT for an own message; returns whether it was proposed at once. Otherwise it was asked about. */
 static bool own_is_proposed(struct fixture *f, uint64_t token)
 {
@@ -562,6 +579,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_new_leader_needs_no_oracle_for_what_is_in_its_log,
                                         set_up_oracle_first, tear_down),
         ORDER_TEST(the_application_may_order_what_a_floor_covers_but_nothing_twice),
+        ORDER_TEST(a_forwarded_own_message_is_ordered_however_old_its_name),
         ORDER_TEST(own_messages_displace_no_session_of_a_client),
         ORDER_TEST(an_own_message_is_proposed_at_once_unless_it_may_have_been_here_long_ago),
         ORDER_TEST(ids_of_own_messages_from_before_a_snapshot_are_asked_about),
