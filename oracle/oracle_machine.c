@@ -111,6 +111,7 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     if (wire_command_goes_to_all(command) || command->op == WIRE_OP_MAP) {
         placement_take_births(false, ret);
     }
+    ret->closes = command->op == WIRE_OP_SESSION_CLOSE && !wire_command_has_token(command);
     if (command->op == WIRE_OP_TICK) {
         ret->passes_us = (uint64_t)command->number;
         ret->since = command->token;

@@ -142,12 +142,16 @@ static void client_on_session_unknown(struct client *client, struct client_opera
 }
 
 /* [X2] No verdict: an earlier sending may have been executed and its record have lost its body. Its
- * answer may still come, so ask again later; the doubt remains. */
+ * answer may still come, so ask again later; the doubt remains. A read simply starts again. */
 static void client_on_refused(struct client *client, struct client_operation *operation,
                               struct client_leg *leg, kv_node_id from)
 {
     operation->doubt = true;
-    if (leg != NULL && client_is_latest(leg, from)) {
+    if (operation->role == CLIENT_ROLE_USER && operation->read_only && operation->session != NULL &&
+        wire_op_is_access(operation->op)) {
+        client_leave(client, operation);
+        client_restart(client, operation);
+    } else if (leg != NULL && client_is_latest(leg, from)) {
         client_pause_for(client, operation, leg, leg->timeout_us);
         leg->timeout_us = client_backoff(leg->timeout_us, CLIENT_TIMEOUT_US_MAX, 1);
     }

@@ -70,6 +70,10 @@
  * refused. Large answers are those of ordered reads; a write's answer has at most KV_ANSWER_VALUE_BYTES_MAX. */
 #define KV_SESSION_RECORD_BYTES_MAX (16 * 1024 * 1024)
 
+/* The same for all sessions of a group together: clients that were killed never say that they have
+ * their answers. */
+#define KV_GROUP_RECORD_BYTES_MAX (32 * 1024 * 1024)
+
 /* Bytes of a present value that EXISTS and MISMATCH answers carry along; a longer one is left out. */
 #define KV_ANSWER_VALUE_BYTES_MAX (4 * 1024)
 

@@ -54,6 +54,8 @@ void engine_destroy(struct engine **engine)
     (*engine)->machine.ops->destroy((*engine)->machine.state);
     kv_buffer_close(&(*engine)->answer_bytes);
     kv_buffer_close(&(*engine)->scratch);
+    kv_buffer_close(&(*engine)->releases.close);
+    kv_buffer_close(&(*engine)->releases.trim);
     engine_forecasts_close(&(*engine)->forecasts);
     engine_batches_close(&(*engine)->batches);
     kv_free((*engine)->jobs.slots);
@@ -112,6 +114,9 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     engine_maybe_dispatch(engine);
     engine_maybe_time(engine);
     engine_fences_decide(engine);
+    if (engine->sessions.large_bytes > KV_GROUP_RECORD_BYTES_MAX) {
+        engine_release_trim(engine);
+    }
     engine_maybe_drive(engine, event->directory);
     engine_effects_settle(effects);
     engine->effects = NULL;

@@ -8,7 +8,7 @@ static uint64_t engine_check_records(const struct engine_session *session)
 {
     const struct engine_records *records = &session->records;
     uint64_t digest = 0;
-    uint64_t far_bytes = 0, competing_bytes = 0;
+    uint64_t competing_bytes = 0;
     uint32_t count = 0;
     for (uint32_t i = 0; i < records->capacity; i++) {
         const struct engine_record *record = &records->slots[i];
@@ -21,9 +21,6 @@ static uint64_t engine_check_records(const struct engine_session *session)
         KV_ASSERT(kv_timestamp_compare(record->timestamp, session->last) <= 0);
         KV_ASSERT(record->size <= KV_BODY_BYTES_MAX);
         KV_ASSERT(!record->running || (record->hash == 0 && record->size == 0));
-        if (record->size > ENGINE_RECORD_NEAR_BYTES) {
-            far_bytes += record->size;
-        }
         if (record->size > ENGINE_RECORD_FREE_BYTES) {
             competing_bytes += record->size;
             KV_ASSERT(record->newer_bytes + record->size <= KV_SESSION_RECORD_BYTES_MAX);
@@ -33,7 +30,7 @@ static uint64_t engine_check_records(const struct engine_session *session)
     }
     KV_ASSERT(count == records->count);
     KV_ASSERT(count <= KV_SESSION_OUTSTANDING_MAX); /* E5 */
-    KV_ASSERT(far_bytes == records->far_bytes);
+    KV_ASSERT(competing_bytes == records->large_bytes);
     KV_ASSERT(competing_bytes <= KV_SESSION_RECORD_BYTES_MAX);
     return digest;
 }
@@ -43,7 +40,7 @@ static void engine_check_sessions(const struct engine *engine)
     const struct engine_sessions *sessions = &engine->sessions;
     const struct engine_session *session;
     kv_timestamp last = {0};
-    uint64_t digest = 0;
+    uint64_t digest = 0, large_bytes = 0;
     uint32_t count = 0;
     TAILQ_FOREACH(session, &sessions->by_age, by_age)
     {
@@ -51,10 +48,11 @@ static void engine_check_sessions(const struct engine *engine)
         KV_ASSERT(kv_timestamp_compare(session->last, last) >= 0);
         last = session->last;
         digest += session->hash + engine_check_records(session);
+        large_bytes += session->records.large_bytes;
         count++;
     }
     KV_ASSERT(kv_timestamp_compare(last, engine->cursor) <= 0);
-    KV_ASSERT(digest == sessions->digest);
+    KV_ASSERT(digest == sessions->digest && large_bytes == sessions->large_bytes);
     KV_ASSERT(count == sessions->count && count == HASH_COUNT(sessions->by_id));
     KV_ASSERT(count <= sessions->max); /* E5 */
 }

@@ -237,6 +237,10 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
         engine_deliver_level(engine, wire_entry_body(entry));
         return;
     }
+    if (engine_is_release_id(entry->id)) {
+        engine_release_deliver(engine, wire_entry_body(entry));
+        return;
+    }
     struct engine_reply reply = {.id = entry->id, .timestamp = timestamp, .index = entry->index};
     struct engine_session *session = engine_deliver_session(engine, entry, timestamp);
     struct engine_record *record;
@@ -260,6 +264,9 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
     if (engine_open(engine, wire_entry_body(entry), &context)) {
         const kv_session_id ends = engine->footprint.ends;
         engine_deliver_elastic(engine, entry->id);
+        if (engine->footprint.closes) {
+            engine_release_announce(engine, event->directory, entry->id.session);
+        }
         if (engine->footprint.passes_us > 0) {
             engine_deliver_time(engine, timestamp);
         }

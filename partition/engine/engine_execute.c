@@ -40,6 +40,7 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
     told.arrived = engine->cursor;
     engine->footprint.elastic = (struct machine_elastic){0};
     engine->footprint.calls = NULL;
+    engine->footprint.closes = false;
     engine->footprint.view.kind = MACHINE_VIEW_ALL;
     const bool opened =
         engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);

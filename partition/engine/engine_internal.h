@@ -21,6 +21,7 @@
 #include "partition/engine/engine_jobs.h"
 #include "partition/engine/engine_lock.h"
 #include "partition/engine/engine_queue.h"
+#include "partition/engine/engine_release.h"
 #include "partition/engine/engine_session.h"
 
 /* Messages known only by votes that are not in the log: beyond it new ones are dropped, and come again. */
@@ -155,6 +156,7 @@ struct engine {
     struct engine_queue *queues;  /* uthash, by key */
     struct engine_jobs jobs;
     struct engine_fences fences;
+    struct engine_releases releases;
     struct engine_errands errands;
     struct engine_batches batches;
     struct engine_forecasts forecasts;

@@ -97,10 +97,10 @@ static bool engine_load_record(struct engine *engine, struct engine_session *ses
         kv_timestamp_compare(reply.timestamp, session->last) > 0) {
         return false;
     }
-    if (reply.answer.size > ENGINE_RECORD_NEAR_BYTES &&
+    if (reply.answer.size > ENGINE_RECORD_FREE_BYTES &&
         (newer > KV_SESSION_RECORD_BYTES_MAX ||
          newer + reply.answer.size > KV_SESSION_RECORD_BYTES_MAX ||
-         session->records.far_bytes + reply.answer.size > KV_SESSION_RECORD_BYTES_MAX)) {
+         session->records.large_bytes + reply.answer.size > KV_SESSION_RECORD_BYTES_MAX)) {
         return false;
     }
     reply.complete = complete == 1;

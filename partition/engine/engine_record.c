@@ -71,13 +71,26 @@ static uint64_t engine_record_hash(const struct engine_session *session,
     return engine_hash(parts, sizeof(parts));
 }
 
+static uint32_t engine_record_large_bytes(const struct engine_record *record)
+{
+    return record->size > ENGINE_RECORD_FREE_BYTES ? record->size : 0;
+}
+
+/* Of a record that is far. */
+static void engine_record_free_answer(struct engine_sessions *sessions,
+                                      struct engine_session *session, struct engine_record *record)
+{
+    session->records.large_bytes -= engine_record_large_bytes(record);
+    sessions->large_bytes -= engine_record_large_bytes(record);
+    kv_free(record->answer.far);
+}
+
 /* Free the slot. */
 static void engine_record_drop(struct engine_sessions *sessions, struct engine_session *session,
                                struct engine_record *record)
 {
     if (engine_record_is_far(record)) {
-        session->records.far_bytes -= record->size;
-        kv_free(record->answer.far);
+        engine_record_free_answer(sessions, session, record);
     }
     sessions->digest -= record->hash;
     session->records.count--;
@@ -88,8 +101,7 @@ static void engine_record_lose_body(struct engine_sessions *sessions,
                                     struct engine_session *session, struct engine_record *record)
 {
     KV_ASSERT(engine_record_is_far(record));
-    session->records.far_bytes -= record->size;
-    kv_free(record->answer.far);
+    engine_record_free_answer(sessions, session, record);
     record->size = 0;
     sessions->digest -= record->hash;
     record->hash = engine_record_hash(session, record);
@@ -150,6 +162,28 @@ void engine_record_begin(struct engine_sessions *sessions, struct engine_session
     }
 }
 
+/* So many bytes of large answers have come after it. */
+static void engine_record_age(struct engine_sessions *sessions, struct engine_session *session,
+                              struct engine_record *record, uint64_t bytes)
+{
+    record->newer_bytes += bytes;
+    if (record->size > ENGINE_RECORD_FREE_BYTES &&
+        record->newer_bytes + record->size > KV_SESSION_RECORD_BYTES_MAX) {
+        engine_record_lose_body(sessions, session, record);
+    }
+}
+
+void engine_record_trim(struct engine_sessions *sessions, struct engine_session *session,
+                        kv_timestamp until)
+{
+    for (uint32_t i = 0; i < session->records.capacity; i++) {
+        struct engine_record *record = &session->records.slots[i];
+        if (record->sequence != 0 && kv_timestamp_compare(record->timestamp, until) <= 0) {
+            engine_record_age(sessions, session, record, KV_SESSION_RECORD_BYTES_MAX);
+        }
+    }
+}
+
 /* A large answer competes with those that were delivered before it: the oldest lose. */
 static void engine_record_compete(struct engine_sessions *sessions, struct engine_session *session,
                                   const struct engine_reply *reply)
@@ -160,15 +194,9 @@ static void engine_record_compete(struct engine_sessions *sessions, struct engin
     }
     for (uint32_t i = 0; i < records->capacity; i++) {
         struct engine_record *record = &records->slots[i];
-        if (record->sequence == 0) {
-            continue;
-        }
-        if (kv_timestamp_compare(record->timestamp, reply->timestamp) < 0) {
-            record->newer_bytes += reply->answer.size;
-        }
-        if (record->size > ENGINE_RECORD_FREE_BYTES &&
-            record->newer_bytes + record->size > KV_SESSION_RECORD_BYTES_MAX) {
-            engine_record_lose_body(sessions, session, record);
+        if (record->sequence != 0) {
+            const bool older = kv_timestamp_compare(record->timestamp, reply->timestamp) < 0;
+            engine_record_age(sessions, session, record, older ? reply->answer.size : 0);
         }
     }
 }
@@ -184,7 +212,8 @@ static void engine_record_fill(struct engine_sessions *sessions, struct engine_s
     if (engine_record_is_far(record)) {
         record->answer.far = kv_alloc(record->size);
         memcpy(record->answer.far, reply->answer.data, record->size);
-        session->records.far_bytes += record->size;
+        session->records.large_bytes += engine_record_large_bytes(record);
+        sessions->large_bytes += engine_record_large_bytes(record);
     } else if (record->size > 0) {
         memcpy(record->answer.near, reply->answer.data, record->size);
     }

@@ -51,8 +51,8 @@ struct engine_records {
     struct engine_record *slots;
     uint32_t capacity;
     uint32_t count;
-    uint64_t highest;   /* no record is above it */
-    uint64_t far_bytes; /* of answers outside of the slots */
+    uint64_t highest;     /* no record is above it */
+    uint64_t large_bytes; /* of answers above ENGINE_RECORD_FREE_BYTES */
 };
 
 /* As the bytes of a hash key: without padding. */
@@ -81,8 +81,9 @@ struct engine_sessions {
     struct engine_session_list by_age; /* oldest delivery first */
     uint32_t count;
     uint32_t max;
-    kv_session_id floor; /* the largest id that was ever dropped */
-    uint64_t digest;     /* sum of the hashes of sessions and records, modulo 2^64 */
+    kv_session_id floor;  /* the largest id that was ever dropped */
+    uint64_t large_bytes; /* of all their records */
+    uint64_t digest;      /* sum of the hashes of sessions and records, modulo 2^64 */
 };
 
 /* ---- engine_session.c ---- */
@@ -137,6 +138,10 @@ void engine_record_put(struct engine_sessions *sessions, struct engine_session *
 void engine_record_load(struct engine_sessions *sessions, struct engine_session *session,
                         const struct engine_reply *reply, enum wire_verdict verdict,
                         uint64_t newer_bytes);
+
+/* Messages up to this timestamp lose their large answers, now or when they finish. */
+void engine_record_trim(struct engine_sessions *sessions, struct engine_session *session,
+                        kv_timestamp until);
 
 /* Drop all records up to `floor`, which becomes the session's. */
 void engine_record_prune(struct engine_sessions *sessions, struct engine_session *session,

@@ -90,7 +90,8 @@ struct machine_footprint {
     bool no_wait;       /* it is LOCKED if it would have to wait for a lock */
     kv_timestamp token; /* it runs inside of this lock, and takes no other places; {0,0}: none */
     kv_session_id
-        ends; /* no message of this client runs any more that is delivered behind; {0}: none */
+        ends;    /* no message of this client runs any more that is delivered behind; {0}: none */
+    bool closes; /* its own client needs no answer any more; false unless `open` sets it */
     uint64_t passes_us; /* so much time has passed at this group, since `since` was delivered */
     kv_timestamp since;
     struct machine_elastic elastic;
@@ -210,7 +211,9 @@ struct machine_ops {
     bool (*tick)(void *state, uint64_t us, kv_timestamp since, struct machine_dispatch *ret);
     /* The next four are a leader's alone, change nothing that is replicated, and may be NULL. */
 
-    /* The vote on a command that fences, with its payload. Nothing in front of it touches the bucket. */
+    /* The vote on a command that fences, with its payload. Nothing in front of it touches the
+     * bucket. The payload of PINNED, TOO_LARGE (too many keys) and DEFERRED (too many changed
+     * values) is a key to blame. */
     enum wire_verdict (*decide)(void *state, struct kv_buffer *ret);
 
     /* Behind each step: perhaps an errand. Returns when it wants to be asked again at the latest. `directory` NULL: the lead is over. */

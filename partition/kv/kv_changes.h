@@ -9,9 +9,9 @@
  *    its position: below the floor nothing is given any more, so nothing is ever missing above it.
  * 3. Ring and table begin small and are doubled until they have these sizes, before anything is forgotten. A member whom nobody watches
  *    remembers all the same, because it may be the one to go on with when another has died.
- * 4. A lock's holder overtakes the commands that wait for the lock. The changes of one key still get
- *    that key's indexes in the order of execution, the same at every member [locks.md, L9]. None of
- *    them has been shown before: a watch stops at the first command that waits. */
+ * 4. A lock's holder overtakes the commands that wait for the lock. The changes of one key still
+ *    get that key's indexes in the order of execution, the same at every member [locks.md, L9].
+ *    None of them has been shown before: a watch stops at the first command that waits. */
 #ifndef KV_KV_CHANGES_H
 #define KV_KV_CHANGES_H
 

@@ -435,6 +435,38 @@ static void an_oracle_that_is_away_lets_it_be_unavailable_and_is_left_alone(void
     bench_assert_completed(bench, 2, CLIENT_REFUSED);
 }
 
+/* ---- Reads of several keys ---- */
+
+static void a_read_that_has_waited_twice_is_ordered_at_its_partition(void **state)
+{
+    static const struct wire_answer waited = {
+        .verdict = WIRE_VERDICT_STALE,
+        .place_count = 2,
+        .places = {{.key = 0, .verdict = WIRE_VERDICT_DEFERRED},
+                   {.key = 1, .verdict = WIRE_VERDICT_DEFERRED}}};
+    struct bench *bench = *state;
+    struct bench_send send = submit(bench, 1, WIRE_OP_MGET, KEYS_ON(2, 2), 0, 0);
+    for (int waits = 0; waits < 2; waits++) {
+        assert_int_equal(send.mode, WIRE_REQUEST_READ);
+        bench_answer_with(bench, &send, &waited);
+        send = bench_expect_send(bench);
+    }
+    assert_int_equal(send.mode, WIRE_REQUEST_ORDERED);
+    assert_int_equal(send.group.value, 2);
+}
+
+static void an_ordered_read_whose_answer_was_dropped_starts_again(void **state)
+{
+    struct bench *bench = *state;
+    const struct bench_send first = submit(bench, 1, WIRE_OP_MGET, KEYS_ON(1, 2), 0, 0);
+    bench_refuse(bench, &first, WIRE_OUTCOME_REFUSED, 0);
+    assert_int_equal(bench_expect_send(bench).op, WIRE_OP_SESSION_CLOSE);
+    const kv_session_id session = bench_open_session(bench);
+    const struct bench_send again = bench_expect_send(bench);
+    assert_int_equal(again.op, WIRE_OP_MGET);
+    assert_int_equal(kv_session_compare(again.id.session, session), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
 
 int main(void)
@@ -457,6 +489,8 @@ int main(void)
         TEST(the_target_stays_through_all_attempts),
         TEST(a_word_of_the_oracle_without_sense_is_asked_for_again),
         TEST(an_oracle_that_is_away_lets_it_be_unavailable_and_is_left_alone),
+        TEST(a_read_that_has_waited_twice_is_ordered_at_its_partition),
+        TEST(an_ordered_read_whose_answer_was_dropped_starts_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -274,6 +274,7 @@ static void step(struct together *together, struct together_member *member,
 {
     event.now = together->now;
     event.leads = leads(together, member);
+    event.directory = together->directory;
     engine_step(member->engine, &event, &member->effects);
     engine_check(member->engine);
     const struct engine_effects *effects = &member->effects;

@@ -70,8 +70,9 @@ struct together {
     uint32_t answer_count, answer_capacity;
     struct together_read *reads;
     uint32_t read_count, read_capacity;
-    bool plain;                  /* without the reference, which knows no locks */
-    struct reference *reference; /* that has run everything ordered so far */
+    const struct wire_directory *directory; /* that all members know; NULL: none */
+    bool plain;                             /* without the reference, which knows no locks */
+    struct reference *reference;            /* that has run everything ordered so far */
     uint64_t clock;
     kv_instant now;
     struct together_watcher watchers[TOGETHER_GROUPS];

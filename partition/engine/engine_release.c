@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_release: see the header. */
+#include "partition/engine/engine_release.h"
+
+#include "partition/engine/engine_internal.h"
+#include "partition/engine/state_bytes.h"
+
+/* A trim that is not delivered after this time was lost. */
+#define AGAIN_US 200000
+
+/* What a trim keeps, of the sessions that were active last. */
+#define KEPT_BYTES (KV_GROUP_RECORD_BYTES_MAX / 2)
+_Static_assert(KEPT_BYTES >= KV_SESSION_RECORD_BYTES_MAX, "the last session keeps its answers");
+
+enum release_kind {
+    RELEASE_CLOSE = 1, /* the session that the timestamp names has ended */
+    RELEASE_TRIM = 2   /* messages up to the timestamp lose their large answers */
+};
+
+static kv_slice encode(enum release_kind kind, kv_timestamp timestamp, struct kv_buffer *room)
+{
+    kv_buffer_clear(room);
+    state_write_u8(room, (uint8_t)kind);
+    state_write_timestamp(room, timestamp);
+    return kv_buffer_slice(room);
+}
+
+/* Returns the kind; 0: the body is no RELEASE. */
+static uint8_t decode(kv_slice body, kv_timestamp *ret)
+{
+    struct state_reader reader = {body, false};
+    const uint8_t kind = state_read_u8(&reader);
+    *ret = state_read_timestamp(&reader);
+    return reader.failed || reader.rest.size > 0 ? 0 : kind;
+}
+
+static bool may_order(const struct engine *engine)
+{
+    return engine->leads && engine->level.number >= WIRE_LEVEL_TRUST;
+}
+
+static void order(struct engine *engine, kv_slice body)
+{
+    const uint64_t parts[] = {engine->group.value, engine->cursor.clock.value, engine->now.us,
+                              ++engine->releases.count};
+    *engine_emit_submit(engine) = (struct machine_dispatch){
+        .id = {.sequence = ENGINE_RELEASE_BIT | engine_hash(parts, sizeof parts) >> 2U,
+               .attempt = KV_ATTEMPT_OWN},
+        .destinations = kv_group_set_of(engine->group),
+        .body = body};
+}
+
+/* One message to each partition: a multicast would stop all groups while one of them is down. */
+void engine_release_announce(struct engine *engine, const struct wire_directory *directory,
+                             kv_session_id session)
+{
+    if (!may_order(engine) || directory == NULL) {
+        return;
+    }
+    const kv_slice body = encode(RELEASE_CLOSE, session.registered, &engine->releases.close);
+    for (kv_group_id to = {1}; to.value <= directory->partitions; to.value++) {
+        *engine_emit_send(engine) =
+            (struct engine_send){.everyone = true,
+                                 .message = {.kind = WIRE_MESSAGE_FORWARD,
+                                             .group = to,
+                                             .as.forward = {.id = {.sequence = ENGINE_RELEASE_BIT,
+                                                                   .attempt = KV_ATTEMPT_OWN},
+                                                            .destinations = kv_group_set_of(to),
+                                                            .body = body}}};
+    }
+}
+
+/* A client that only wrote is not worth an entry in the log. */
+static bool has_values(struct engine *engine, const struct engine_session *session)
+{
+    for (uint32_t i = 0; i < session->records.capacity; i++) {
+        const struct engine_record *record = &session->records.slots[i];
+        if (record->sequence != 0 &&
+            (record->running ||
+             (wire_answer_decode(engine_record_answer(record), &engine->answer) == STATUS_OK &&
+              engine->answer.row_count > 0))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void engine_release_hear(struct engine *engine, kv_slice body)
+{
+    kv_session_id id;
+    if (!may_order(engine) || decode(body, &id.registered) != RELEASE_CLOSE) {
+        return;
+    }
+    const struct engine_session *session = engine_session_find(&engine->sessions, id);
+    if (session != NULL && has_values(engine, session)) {
+        order(engine, body);
+    }
+}
+
+void engine_release_trim(struct engine *engine)
+{
+    const struct engine_session *session = NULL;
+    uint64_t kept = 0;
+    if (!may_order(engine) || !kv_instant_reached(engine->releases.quiet_until, engine->now)) {
+        return;
+    }
+    TAILQ_FOREACH_REVERSE(session, &engine->sessions.by_age, engine_session_list, by_age)
+    {
+        kept += session->records.large_bytes;
+        if (kept > KEPT_BYTES) {
+            order(engine, encode(RELEASE_TRIM, session->last, &engine->releases.trim));
+            engine->releases.quiet_until = kv_instant_add(engine->now, AGAIN_US);
+            return;
+        }
+    }
+}
+
+void engine_release_deliver(struct engine *engine, kv_slice body)
+{
+    struct engine_sessions *sessions = &engine->sessions;
+    struct engine_session *session = NULL;
+    kv_timestamp named;
+    const uint8_t kind = decode(body, &named);
+    if (kind == RELEASE_CLOSE && engine_session_find(sessions, (kv_session_id){named}) != NULL) {
+        engine_session_end(sessions, (kv_session_id){named}, engine->cursor);
+    } else if (kind == RELEASE_TRIM) {
+        engine->releases.quiet_until = engine->now;
+        TAILQ_FOREACH(session, &sessions->by_age, by_age)
+        {
+            engine_record_trim(sessions, session, named);
+        }
+    }
+}

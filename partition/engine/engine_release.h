@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_release: frees recorded answers that nobody will ask for, or that take too much room.
+ * [docs/execution.md, X13, X14]
+ *
+ * Records are replicated state, so a leader frees nothing by itself. From feature level 9 on it
+ * orders a RELEASE: a message of its group to itself, which the engine executes at its delivery.
+ * A RELEASE may be lost or come twice. It never makes a message run again: a record keeps its
+ * sequence number when it loses its answer, and an ended session refuses everything.
+ *
+ *     u8 kind  u64+u16 timestamp
+ *
+ * Pure; for the files of the engine. */
+#ifndef PARTITION_ENGINE_ENGINE_RELEASE_H
+#define PARTITION_ENGINE_ENGINE_RELEASE_H
+
+#include "partition/engine/engine.h"
+
+struct engine_releases {
+    struct kv_buffer close, trim; /* bodies; the effects of a step borrow them */
+    uint64_t count;               /* ordered by this member */
+    kv_instant quiet_until;       /* a trim is under way */
+};
+
+/* No other message of a group itself has this bit in its sequence number and no session. */
+#define ENGINE_RELEASE_BIT (UINT64_C(1) << 63U)
+
+static inline bool engine_is_release_id(kv_message_id id)
+{
+    return kv_message_id_is_own(id) && id.sequence >= ENGINE_RELEASE_BIT &&
+           kv_session_is_none(id.session);
+}
+
+/* At the oracle: a client has closed this session. The leader tells the partitions. */
+void engine_release_announce(struct engine *engine, const struct wire_directory *directory,
+                             kv_session_id session);
+
+/* At a partition: that news has arrived. The leader orders it, if the session has left values. */
+void engine_release_hear(struct engine *engine, kv_slice body);
+
+/* After a step in which large answers exceed KV_GROUP_RECORD_BYTES_MAX: the leader orders a trim.
+ */
+void engine_release_trim(struct engine *engine);
+
+/* A RELEASE is delivered. One that cannot be decoded does nothing. */
+void engine_release_deliver(struct engine *engine, kv_slice body);
+
+#endif
