@@ -15,3 +15,4 @@ function(kv_compat version)
 endfunction()
 
 kv_compat(0.1 data programs upgrade secure recycled tags)
+kv_compat(0.2 data_0.2 upgrade_0.2)

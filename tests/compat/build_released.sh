@@ -7,7 +7,7 @@ set -euo pipefail
 version="$1" directory="$2" flags="${3:--O0}"
 case "$version" in
     0.1) commit=f6f075228515d70d116d5738944180775741dc8d targets=(kvd kvctl kvbench) ;;
-    0.2) commit=b6bc14507df6be787cb5966cf779f41f73314c81 targets=(kvd kvctl kvbench kvgate) ;;
+    0.2) commit=b6bc14507df6be787cb5966cf779f41f73314c81 targets=(kvd kvctl kvbench kvgate kv_static) ;;
     *) echo "unknown version '$version': the released ones are 0.1 and 0.2" >&2; exit 2 ;;
 esac
 [ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags" ] && exit 0

@@ -1,21 +1,9 @@
 #!/usr/bin/env bash
 # What was written against the released version runs unchanged: its example, its scripts, its binaries.
+# shellcheck source=tests/compat/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-source="$KV_RELEASED/released"
-here="$(dirname "$0")/../.."
-
-say "the library has every function, and every struct but the options has its size"
-same "functions that are gone" "" "$(grep -vxFf <(nm -D --defined-only "$KV_LIBRARY" | sed 's/.* //; s/@.*//') "$source/client/lib/libkv.symbols")"
-{
-    printf '#include <stdio.h>\n#include <kv.h>\nint main(void) {\n'
-    sed -n 's/^} \(kv_[a-z_]*\);.*/printf("\1 %zu ", sizeof(\1));/p' "$source/client/lib/kv.h" | grep -v kv_client_options
-    grep -oE '^    KV_(OP|STEP|GUARD|POLICY|CHANGE)_[A-Z_]+' "$source/client/lib/kv.h" | sed 's/.*/printf("& %d", (int)&);/'
-    echo '}'
-} >"$work/sizes.c"
-expect 0 cc -I"$source/client/lib" "$work/sizes.c" -o "$work/then"
-expect 0 cc -I"$here/client/lib" "$work/sizes.c" -o "$work/now"
-same "sizes and numbers" "$("$work/then")" "$("$work/now")"
+check_library
 
 say "its example, with either header and this library"
 start --nodes 3 --partitions 2
@@ -30,8 +18,7 @@ say "its binaries against these nodes"
 expect 0 "$KV_RELEASED/bin/kvbench" bank --accounts 20 --clients 4 --moves 20 --seconds 1
 expect 0 "$KV_RELEASED/bin/kvctl" lock a -- "$KV_RELEASED/bin/kvctl" put a 1
 await 10 "$KV_RELEASED/bin/kvctl" status
-fields() { "$1" status -o json | jq -r '[paths | map(strings) | join(".")] | unique[]'; }
-same "fields that are gone" "" "$(fields "$KV_RELEASED/bin/kvctl" | grep -vxFf <(fields kvctl))"
+check_fields status
 
 say "its binaries follow a node that is added, and are refused once a partition is"
 expect 0 kvctl cluster add-node --timeout 60s

@@ -1,0 +1,102 @@
+#!/usr/bin/env bash
+# Nodes go from version 0.2 to this one, back, and forward again, and then the level rises. All the
+# time the programs of both versions run a bank, watch, and serve Redis and HTTP.
+# shellcheck disable=SC2317 # await and expect call the functions
+# shellcheck source=tests/compat/lib.sh
+. "$(dirname "$0")/lib.sh"
+
+declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
+started=()
+trap 'touch "$work/stop"; kill "${started[@]}" 2>/dev/null; finish' EXIT
+count=0
+
+bank() {
+    until [ -e "$work/stop" ]; do
+        for bin in "${bins[@]}"; do
+            "$bin/kvbench" bank --accounts 40 --clients 2 --moves 20 --seconds 1 --timeout 20s -o json || return 1
+        done
+    done
+}
+door() { sed -n "s/^$2 //p" "$work/$1.gate"; }
+# Restarts in quick succession may leave a watch a gap, so only the last change is certain.
+has_seen() { cut -f5 "$work/$1.watch" | grep -x "$count"; }
+
+# Each program of each version adds one to a key that moves.
+use_programs() {
+    for version in old new; do
+        expect 0 "${bins[$version]}/kvctl" incr counter --timeout 20s
+        same "the $version gate counts" $((count += 2)) "$(redis-cli -u "redis://$(door $version redis)" incr counter)"
+        same "and serves HTTP" $count "$(curl --noproxy '*' -sS "$(door $version http)/v1/keys/counter")"
+        expect 0 "${bins[$version]}/kvctl" move counter --to $((count / 2 % 3 + 1)) --timeout 20s
+        expect 0 "$work/$version.hello" "$endpoints"
+    done
+}
+
+# roll VERSION: one node after the other, with the level held.
+roll() {
+    say "node by node to the $1 version"
+    for node in 1 2 3; do
+        expect 0 kvctl checkpoint $node --timeout 60s # for the next program to read
+        KV_LEVEL_MAX=8 expect 0 kvctl cluster restart $node --kvd "${bins[$1]}/kvd" --timeout 60s
+        await 60 kvctl status
+        [ $node != 2 ] || use_programs
+    done
+    expect 0 status_is '.level == 8'
+}
+
+check_library
+read -ra libraries < <(pkg-config --libs libzmq gnutls libsodium libxxhash)
+hello=(cc -I"$source/client/lib" -I"$source" "$source/docs/examples/client_hello.c")
+expect 0 "${hello[@]}" "$KV_RELEASED/client/lib/libkv.a" "${libraries[@]}" -o "$work/old.hello"
+expect 0 "${hello[@]}" ${KV_SANITIZE:+-fsanitize=$KV_SANITIZE} "$KV_LIBRARY" \
+    -Wl,-rpath,"$(dirname "$KV_LIBRARY")" -o "$work/new.hello"
+
+say "nodes of version 0.2"
+PATH="${bins[old]}:$PATH" start --nodes 3 --partitions 3
+endpoints="$(kvctl status -o json | jq -r '[.nodes[].endpoint] | join(",")')"
+for version in old new; do
+    "${bins[$version]}/kvgate" --redis 127.0.0.1:0 --http 127.0.0.1:0 --timeout 20s >"$work/$version.gate" &
+    started+=($!)
+    await 20 grep http "$work/$version.gate"
+done
+[ "$failures" = 0 ] || done_
+bank >"$work/bank.json" 2>"$work/bank.err" &
+banker=$!
+for version in old new; do
+    "${bins[$version]}/kvctl" watch counter >"$work/$version.watch" 2>"$work/$version.said" &
+    started+=($!)
+    await 20 grep begins "$work/$version.said"
+done
+use_programs
+for version in old new; do await 20 has_seen $version; done
+
+roll new
+roll old
+roll new
+
+say "the level rises"
+expect 0 kvctl upgrade --timeout 60s
+await 20 status_is '.level == 9'
+use_programs
+touch "$work/stop"
+wait "$banker"
+ended=$?
+same "the bank ends well: $(cat "$work/bank.err")" 0 "$ended"
+expect 0 jq -es 'length >= 2 and all(.correct) and (map(.transfers.ok) | add > 0)' "$work/bank.json"
+for version in old new; do await 20 has_seen $version; done
+
+say "at level 9: positions, output fields and exit codes of version 0.2"
+expect 5 "${bins[old]}/kvctl" watch counter --timeout 100ms
+from="$(sed -n 's/^kvctl: watch: ends; --from //p' <<<"$err")"
+use_programs
+expect 0 kvctl watch counter --from "$from" --count 4 --timeout 20s
+same "changes, in order" "$(seq $((count - 3)) $count)" "$(cut -f5 <<<"$out")"
+await 60 "${bins[old]}/kvctl" status
+for command in status "node list" "partition list" "cluster status" "where counter"; do
+    # shellcheck disable=SC2086 # its words
+    check_fields $command
+done
+
+say "its own tests of the gateway, with these programs"
+expect 0 env -C "$source/tests/gate" /usr/bin/python3 -B -W ignore -m unittest test_http test_zeromq
+done_
