@@ -421,7 +421,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
 {
     const struct kvctl_options *options = cluster->options;
     kv_cluster_status *status = NULL;
-    struct kvctl_health health = {.healthy = false};
+    struct health health = {.healthy = false};
     struct kv_endpoints_error other;
     const bool taken = kv_endpoints_are_taken(cluster->local.directory, &cluster->file, &other);
     const kv_status got =
@@ -430,7 +430,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
             : kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &status);
     const bool answered = got == KV_OK;
     if (answered) {
-        kvctl_health_of(status, &cluster->file, &health);
+        health_of(status, &cluster->file, &health);
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = answered ? kvctl_health_json(status, &health) : json_object();
@@ -459,7 +459,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
     }
     const enum kvctl_exit verdict = kvctl_health_exit(&health);
     if (answered) {
-        kvctl_health_close(&health);
+        health_close(&health);
         kv_cluster_status_free(status);
     }
     return verdict;

@@ -160,7 +160,7 @@ static bool node_serves(const struct kvctl_cluster *cluster, const kv_cluster_st
         const kv_member_status member = kv_cluster_status_member(status, i);
         serving += member.node == node && member.leader != 0 ? 1 : 0;
     }
-    if (kvctl_health_voters(status, 0) > 0) { /* the file does not tell any more */
+    if (health_voters(status, 0) > 0) { /* the file does not tell any more */
         wanted = 0;
         for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
             wanted += kv_cluster_status_member(status, i).node == node;
@@ -191,7 +191,7 @@ static bool has_stranger(const struct kvctl_cluster *cluster, const kv_cluster_s
 }
 
 /* All members vote, and the level is the highest that all nodes know. */
-static bool is_settled(const kv_cluster_status *status, const struct kvctl_health *health)
+static bool is_settled(const kv_cluster_status *status, const struct health *health)
 {
     bool may_rise = true;
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
@@ -212,14 +212,14 @@ static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uin
     if (node != 0) {
         ready = node_serves(cluster, status, node);
     } else {
-        struct kvctl_health health;
-        kvctl_health_of(status, &cluster->file, &health);
+        struct health health;
+        health_of(status, &cluster->file, &health);
         ready = !settled || is_settled(status, &health);
         for (uint32_t group = 0; group < health.group_count; group++) {
             ready = ready && health.groups[group].leader != 0 &&
                     health.groups[group].reachable * 2 > health.groups[group].members;
         }
-        kvctl_health_close(&health);
+        health_close(&health);
     }
     ready = ready && !has_stranger(cluster, status);
     kv_cluster_status_free(status);

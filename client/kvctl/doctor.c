@@ -34,20 +34,20 @@ struct patient {
     json_t *report;
 };
 
-enum weight { WARNING, PROBLEM };
-
-__attribute__((format(printf, 4, 5))) static void find(struct doctor *doctor, enum weight weight,
+__attribute__((format(printf, 4, 5))) static void find(struct doctor *doctor, enum problem kind,
                                                        const char *advice, const char *format, ...)
 {
+    const bool grave = problem_table[kind].severity == PROBLEM_UNHEALTHY;
     va_list arguments;
     va_start(arguments, format);
-    json_array_append_new(
-        doctor->findings,
-        json_pack("{ss ss so? ss}", "verdict", weight == PROBLEM ? "problem" : "warning", "check",
-                  doctor->check, "finding", json_vsprintf(format, arguments), "advice", advice));
+    json_array_append_new(doctor->findings,
+                          json_pack("{ss ss so? ss ss}", "verdict", grave ? "problem" : "warning",
+                                    "check", doctor->check, "finding",
+                                    json_vsprintf(format, arguments), "advice", advice, "kind",
+                                    problem_table[kind].name));
     va_end(arguments);
-    doctor->has_problem = doctor->has_problem || weight == PROBLEM;
-    doctor->has_warning = doctor->has_warning || weight == WARNING;
+    doctor->has_problem = doctor->has_problem || grave;
+    doctor->has_warning = doctor->has_warning || !grave;
 }
 
 static const json_t *machine_field(const struct patient *patient, const char *name)
@@ -62,17 +62,18 @@ static void check_sync(struct doctor *doctor, const struct patient *patient)
     const double median_ms = latency_quantile_ms(&sync, 0.5);
     const double p99_ms = latency_quantile_ms(&sync, 0.99);
     if (median_ms > SYNC_MEDIAN_MS_MAX || p99_ms > SYNC_P99_MS_MAX) {
-        find(doctor, WARNING, "give its data directory an SSD that nothing else writes to",
+        find(doctor, PROBLEM_SLOW_SYNC,
+             "give its data directory an SSD that nothing else writes to",
              "node %u: syncs since its start took %.1f ms (median), %.1f ms (p99)",
              patient->node.node, median_ms, p99_ms);
     }
     if (json_is_true(machine_field(patient, "no_sync"))) {
-        find(doctor, PROBLEM, "restart it without --unsafe-no-sync",
+        find(doctor, PROBLEM_NO_SYNC, "restart it without --unsafe-no-sync",
              "node %u does not sync: a power cut loses answered writes", patient->node.node);
     }
     if (json_is_true(machine_field(patient, "in_memory"))) {
-        find(doctor, WARNING, "move its --dir to a disk", "node %u keeps its data on tmpfs",
-             patient->node.node);
+        find(doctor, PROBLEM_IN_MEMORY, "move its --dir to a disk",
+             "node %u keeps its data on tmpfs", patient->node.node);
     }
 }
 
@@ -84,7 +85,7 @@ static void check_clock(struct doctor *doctor, const struct patient *patient)
     const double behind_us =
         (double)doctor->survey->asked_us - survey_number(patient->report, "clock_us");
     if (ahead_us > CLOCK_APART_US_MAX || behind_us > CLOCK_APART_US_MAX) {
-        find(doctor, WARNING,
+        find(doctor, PROBLEM_CLOCK,
              "run NTP on both: data are safe, but certificates, expiry dates and traces go by it",
              "node %u: its clock is %.1f s %s this machine's", patient->node.node,
              (ahead_us > 0 ? ahead_us : behind_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind");
@@ -95,7 +96,7 @@ static void check_limits(struct doctor *doctor, const struct patient *patient)
 {
     const double files = json_number_value(machine_field(patient, "files_max"));
     if (files < FILES_LEAST) {
-        find(doctor, WARNING, "start it with 'ulimit -n 65536' or LimitNOFILE=65536",
+        find(doctor, PROBLEM_FILE_LIMIT, "start it with 'ulimit -n 65536' or LimitNOFILE=65536",
              "node %u may open %.0f files, and each client takes one", patient->node.node, files);
     }
 }
@@ -104,7 +105,7 @@ static void check_space(struct doctor *doctor, const struct patient *patient)
 {
     const double reserve = json_number_value(machine_field(patient, "reserve_bytes"));
     if ((double)patient->node.disk_free < RESERVES_LEAST * reserve) {
-        find(doctor, patient->node.no_space ? PROBLEM : WARNING,
+        find(doctor, patient->node.no_space ? PROBLEM_DISK_FULL : PROBLEM_DISK_LOW,
              "enlarge its disk; or delete keys, then 'kvctl checkpoint'",
              "node %u has %.0f MiB free, and refuses writes below %.0f", patient->node.node,
              (double)patient->node.disk_free / MIB, reserve / MIB);
@@ -135,10 +136,10 @@ static void check_version(struct doctor *doctor, const struct patient *patient)
     const double known = survey_number(patient->report, "level_known");
     const uint32_t level = kv_cluster_status_level(doctor->survey->status);
     if (strcmp(patient->version, first.version) != 0) {
-        find(doctor, WARNING, "finish the upgrade", "node %u runs %s, node %u %s",
+        find(doctor, PROBLEM_VERSIONS, "finish the upgrade", "node %u runs %s, node %u %s",
              patient->node.node, patient->version, first.node.node, first.version);
     } else if (known > level) {
-        find(doctor, WARNING, "when all nodes run the new kvd: 'kvctl upgrade'",
+        find(doctor, PROBLEM_VERSIONS, "when all nodes run the new kvd: 'kvctl upgrade'",
              "node %u knows feature level %.0f, the cluster has %u", patient->node.node, known,
              level);
     }
@@ -152,14 +153,14 @@ static void check_settings(struct doctor *doctor, const struct patient *patient)
         const char *name = json_object_iter_key(at);
         const char *other = survey_word(json_object_get(first.report, "settings"), name);
         if (other[0] != '\0' && strcmp(other, survey_word(own, name)) != 0) {
-            find(doctor, WARNING, "give all nodes the same, unless this is meant",
+            find(doctor, PROBLEM_SETTINGS, "give all nodes the same, unless this is meant",
                  "%s is %s at node %u, %s at node %u", name, survey_word(own, name),
                  patient->node.node, other, first.node.node);
         }
     }
     if (strcmp(survey_word(patient->report, "log_level"), "debug") == 0) {
-        find(doctor, WARNING, "'kvctl log info'", "node %u logs each decision, which slows it",
-             patient->node.node);
+        find(doctor, PROBLEM_SETTINGS, "'kvctl log info'",
+             "node %u logs each decision, which slows it", patient->node.node);
     }
 }
 
@@ -171,7 +172,7 @@ static void check_ports(struct doctor *doctor, const struct patient *patient)
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const char *why = kv_cluster_status_node_note(status, i, note);
         if (why[0] != '\0') {
-            find(doctor, WARNING,
+            find(doctor, PROBLEM_LINK_DOWN,
                  "look at the firewall between them, and at the endpoint in the cluster file",
                  "node %u does not reach node %u at %s", kv_cluster_status_node(status, i).node,
                  patient->node.node, why);
@@ -185,11 +186,11 @@ static void check_answers(struct doctor *doctor)
         const struct patient patient = patient_at(doctor, i);
         if (patient.node.reachable && patient.version[0] == '\0') {
             doctor->check = "versions";
-            find(doctor, WARNING, "upgrade it", "node %u runs a kvd that is too old to be examined",
-                 patient.node.node);
+            find(doctor, PROBLEM_VERSIONS, "upgrade it",
+                 "node %u runs a kvd that is too old to be examined", patient.node.node);
         } else if (patient.report == NULL) {
             doctor->check = "ports";
-            find(doctor, WARNING,
+            find(doctor, PROBLEM_NODE_DOWN,
                  "start its kvd, or open the port; if it is gone for good: 'kvctl node replace'",
                  "node %u does not answer at %s, and is not examined", patient.node.node,
                  patient.node.endpoint);
@@ -199,17 +200,15 @@ static void check_answers(struct doctor *doctor)
 
 static void check_health(struct doctor *doctor, const struct node_config *config)
 {
-    static const char advice[] = "see 'kvctl status', and \"What to do when\" in operations.md";
-    struct kvctl_health health;
-    kvctl_health_of(doctor->survey->status, config, &health);
+    static const char advice[] = "see 'kvctl status', and docs/problems.md";
+    struct health health;
+    health_of(doctor->survey->status, config, &health);
     doctor->check = "health";
-    for (size_t i = 0; i < json_array_size(health.problems); i++) {
-        find(doctor, PROBLEM, advice, "%s", json_string_value(json_array_get(health.problems, i)));
+    for (size_t i = 0; i < json_array_size(health.findings); i++) {
+        const json_t *finding = json_array_get(health.findings, i);
+        find(doctor, health_kind(finding), advice, "%s", survey_word(finding, "text"));
     }
-    for (size_t i = 0; i < json_array_size(health.warnings); i++) {
-        find(doctor, WARNING, advice, "%s", json_string_value(json_array_get(health.warnings, i)));
-    }
-    kvctl_health_close(&health);
+    health_close(&health);
 }
 
 static void check_nodes(struct doctor *doctor)

@@ -1,42 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* health_keys: whether a cluster is closed, whom it has refused, and which certificates end. */
+/* health_keys: whether a cluster is closed, and whom it has refused. */
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "client/kvctl/security.h"
-
-/* Time enough to renew it, also over holidays. */
-#define WARN_DAYS 30
-#define DAY_S     86400
 
 static long long number_of(const kv_cluster_status *status, uint32_t i, const char *name)
 {
     return strtoll(kv_cluster_status_node_note(status, i, name), NULL, 10);
-}
-
-void kvctl_health_judge_end(struct kvctl_health *health, const char *whose, int64_t ends_s)
-{
-    if (ends_s > 0 && ends_s - time(NULL) < WARN_DAYS * DAY_S) {
-        const long long days = (ends_s - time(NULL) + DAY_S - 1) / DAY_S;
-        json_array_append_new(
-            health->warnings,
-            kvctl_text_json("the certificate of %s ends within %lld days; see 'kvctl help keygen'",
-                            whose, days));
-    }
-}
-
-void kvctl_health_judge_keys(const kv_cluster_status *status, struct kvctl_health *health)
-{
-    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        const char *trouble = kv_cluster_status_node_note(status, i, "trouble");
-        char whose[sizeof "node 4294967295"];
-        snprintf(whose, sizeof whose, "node %u", kv_cluster_status_node(status, i).node);
-        kvctl_health_judge_end(health, whose, number_of(status, i, "key_ends"));
-        if (trouble[0] != '\0') {
-            json_array_append_new(health->warnings, kvctl_text_json("%s: %s", whose, trouble));
-        }
-    }
 }
 
 void kvctl_health_keys_json(const kv_cluster_status *status, uint32_t i, json_t *node)

@@ -60,6 +60,10 @@ static void print_view(json_t *view)
     for (size_t i = 0; i < json_array_size(problems); i++) {
         printf("! %s\n", json_string_value(json_array_get(problems, i)));
     }
+    const json_t *advice = json_object_get(view, "advice");
+    for (size_t i = 0; i < json_array_size(advice); i++) {
+        printf("note: %s\n", json_string_value(json_array_get(advice, i)));
+    }
     for (void *at = json_object_iter(tables); at != NULL; at = json_object_iter_next(tables, at)) {
         if (json_array_size(json_object_iter_value(at)) > 0) {
             printf("\n%s\n", json_object_iter_key(at));

@@ -201,8 +201,8 @@ struct partition {
 };
 
 /* As the leader says, or else the member that has applied most. */
-static struct partition partition_of(const kv_cluster_status *status,
-                                     const struct kvctl_health *health, uint32_t group)
+static struct partition partition_of(const kv_cluster_status *status, const struct health *health,
+                                     uint32_t group)
 {
     struct partition partition = {0};
     uint64_t applied = 0;
@@ -220,7 +220,7 @@ static struct partition partition_of(const kv_cluster_status *status,
 }
 
 static void print_partitions(const struct kvctl_request *request, const kv_cluster_status *status,
-                             const struct kvctl_health *health, const kv_result *result,
+                             const struct health *health, const kv_result *result,
                              const struct wire_directory *directory)
 {
     json_t *answer = kvctl_request_json(request, KV_OK, result);
@@ -287,13 +287,13 @@ static enum kvctl_exit list_partitions(const struct kvctl_request *request,
     if (status != KV_OK) {
         code = kvctl_request_fail(request, *client, status, NULL);
     } else {
-        struct kvctl_health health;
-        kvctl_health_of(cluster, target->config, &health);
+        struct health health;
+        health_of(cluster, target->config, &health);
         struct wire_directory *directory = kv_alloc(sizeof *directory);
         print_partitions(request, cluster, &health, result,
                          kv_directory_get(*client, directory) == KV_OK ? directory : NULL);
         kv_free(directory);
-        kvctl_health_close(&health);
+        health_close(&health);
     }
     kv_cluster_status_free(cluster);
     kv_result_free(result);

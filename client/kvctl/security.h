@@ -31,10 +31,6 @@ enum kvctl_exit kvctl_cluster_secure(struct kvctl_cluster *cluster);
 /* Remove its keys, and the links to them in ~/.config/kv. */
 void kvctl_cluster_remove_keys(const struct kvctl_cluster *cluster);
 
-/* Warn of keys of nodes; of one that ends at this Unix time (0: there is none), if that is soon. */
-void kvctl_health_judge_keys(const kv_cluster_status *status, struct kvctl_health *health);
-void kvctl_health_judge_end(struct kvctl_health *health, const char *whose, int64_t ends_s);
-
 /* Fields of node i; one line on all. */
 void kvctl_health_keys_json(const kv_cluster_status *status, uint32_t i, json_t *node);
 void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file);

@@ -31,7 +31,7 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
                                     const struct kvctl_target *target, kv_client *client)
 {
     kv_cluster_status *status = NULL;
-    struct kvctl_health health;
+    struct health health;
     const kv_status got =
         kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &status);
     if (got == KV_UNAVAILABLE) {
@@ -40,15 +40,15 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
     if (got != KV_OK) {
         return kvctl_fail_status(options, client, got, "status");
     }
-    kvctl_health_of(status, target->config, &health);
-    kvctl_health_judge_end(&health, "this user", kv_client_key_ends(client));
+    health_of(status, target->config, &health);
+    health_judge_certificate(&health, "this user", kv_client_key_ends(client));
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, kvctl_health_json(status, &health));
     } else {
         kvctl_health_print(status, &health, stdout);
     }
     const enum kvctl_exit code = kvctl_health_exit(&health);
-    kvctl_health_close(&health);
+    health_close(&health);
     kv_cluster_status_free(status);
     return kvctl_flush(options, code);
 }
@@ -94,10 +94,10 @@ static uint32_t leader_of(kv_client *client, uint32_t group)
         if (kv_cluster_status_get(client, ms, &status) != KV_OK) {
             continue;
         }
-        struct kvctl_health health;
-        kvctl_health_of(status, NULL, &health);
+        struct health health;
+        health_of(status, NULL, &health);
         leader = group < health.group_count ? health.groups[group].leader : 0;
-        kvctl_health_close(&health);
+        health_close(&health);
         kv_cluster_status_free(status);
     }
     return leader;

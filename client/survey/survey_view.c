@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/survey/health.h"
 #include "client/survey/latency.h"
 #include "client/survey/survey.h"
 
@@ -53,7 +54,6 @@ static json_t *node_row(struct view *view, uint32_t place)
 {
     const kv_cluster_status *status = view->now->status;
     const kv_node_status node = kv_cluster_status_node(status, place);
-    const char *alarm = kv_cluster_status_node_alarm(status, place);
     const char *security = kv_cluster_status_node_note(status, place, "security");
     struct latency sync = {0};
     if (seconds_of(view, node.node) > 0) {
@@ -61,12 +61,8 @@ static json_t *node_row(struct view *view, uint32_t place)
                          json_object_get(view->before->answers[node.node], "sync"));
     }
     view->open = view->open && (security[0] == '\0' || strcmp(security, "none") == 0);
-    const char *trouble = !node.reachable    ? "does not answer"
-                          : alarm[0] != '\0' ? "has an alarm; see kvctl status"
-                          : node.no_space    ? "refuses writes: its disk is almost full"
-                                             : NULL;
-    if (trouble != NULL) {
-        json_array_append_new(view->problems, json_sprintf("node %u %s", node.node, trouble));
+    if (!node.reachable) {
+        json_array_append_new(view->problems, json_sprintf("node %u does not answer", node.node));
     }
     return json_pack(
         "{si ss so so so so so so}", "node", node.node, "state", node.reachable ? "up" : "down",
@@ -102,9 +98,6 @@ static json_t *group_row(struct view *view, uint32_t group)
     const uint64_t lag = heard ? best.applied - applied_least : 0;
     view->lag = lag > view->lag ? lag : view->lag;
     view->oracle_serves = view->oracle_serves || (group == 0 && leader.node != 0);
-    if (leader.node == 0) {
-        json_array_append_new(view->problems, json_sprintf("group %u has no leader", group));
-    }
     return json_pack(
         "{si so so so so so sO? so so}", "group", group, "leader",
         known(leader.node != 0, leader.node), "term", known(heard, best.term), "voting",
@@ -191,7 +184,15 @@ static json_t *lock_rows(struct view *view, kv_client *client)
 
 static json_t *view_of(const struct survey *now, const struct survey *before, kv_client *client)
 {
-    struct view view = {.now = now, .before = before, .problems = json_array(), .open = true};
+    struct health health;
+    health_of(now->status, /* config */ NULL, &health);
+    struct view view = {.now = now,
+                        .before = before,
+                        .problems =
+                            health_texts(&health, PROBLEM_UNHEALTHY, PROBLEM_DEGRADED, true),
+                        .open = true};
+    json_t *advice = health_texts(&health, PROBLEM_ADVICE, PROBLEM_ADVICE, true);
+    health_close(&health);
     json_t *nodes = json_array();
     json_t *groups = json_array();
     for (uint32_t i = 0; i < kv_cluster_status_nodes(now->status); i++) {
@@ -204,12 +205,12 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
                                command_rows(&view), "locks", lock_rows(&view, client), "slow",
                                survey_slow(now, SLOW_ROWS_MAX));
     return json_pack(
-        "{so si sI so so so sI sb so so}", "cluster", text_of(kv_cluster_status_name(now->status)),
-        "level", kv_cluster_status_level(now->status), "time_ms",
-        (json_int_t)(now->asked_us / 1000), "rate",
+        "{so si sI so so so sI sb so so so}", "cluster",
+        text_of(kv_cluster_status_name(now->status)), "level", kv_cluster_status_level(now->status),
+        "time_ms", (json_int_t)(now->asked_us / 1000), "rate",
         before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
         quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag", (json_int_t)view.lag,
-        "open", view.open, "problems", view.problems, "tables", tables);
+        "open", view.open, "problems", view.problems, "advice", advice, "tables", tables);
 }
 
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret)

@@ -1,4 +1,4 @@
-kv_core(kv_base assert.c bytes.c prng.c status.c trace.c)
+kv_core(kv_base assert.c bytes.c prng.c problem.c status.c trace.c)
 # No core: it ends processes.
 kv_library(kv_failpoint failpoint.c LIBS kv_base)
 

@@ -67,6 +67,7 @@ function draw(view) {
   byId("cluster").textContent = view.cluster;
   byId("level").textContent = `feature level ${view.level}`;
   judge(view.problems.length > 0 ? "needs attention" : "serving", view.problems);
+  byId("advice").replaceChildren(...view.advice.map((advice) => element("li", advice)));
   document.querySelectorAll("figure").forEach(plot);
   for (const [name, rows] of Object.entries(view.tables)) {
     const place = byId(name).querySelector("div");

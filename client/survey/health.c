@@ -1,0 +1,325 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* health: see the header. */
+#include "client/survey/health.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "client/survey/survey.h"
+
+/* A node that has been up for so long has been found by all who can find it. */
+#define FOUND_MS 3000
+
+/* Time enough to renew a certificate, also over holidays. */
+#define WARN_DAYS 30
+#define DAY_S     INT64_C(86400)
+
+/* More than a node's longest note or alarm. */
+#define TEXT_BYTES 2048
+
+/* Returns the finding, which stays the health's. */
+__attribute__((format(printf, 3, 4))) static json_t *find(struct health *health, enum problem kind,
+                                                          const char *format, ...)
+{
+    const enum problem_severity severity = problem_table[kind].severity;
+    char text[TEXT_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    json_t *finding =
+        json_pack("{ss ss so}", "kind", problem_table[kind].name, "severity",
+                  problem_severity_name(severity), "text", survey_text(text, strlen(text)));
+    json_array_append_new(health->findings, finding);
+    health->healthy = health->healthy && severity != PROBLEM_UNHEALTHY;
+    health->recovering = health->recovering || severity == PROBLEM_RECOVERING;
+    health->degraded = health->degraded || severity == PROBLEM_DEGRADED;
+    return finding;
+}
+
+static long long number_noted(const kv_cluster_status *status, uint32_t place, const char *name)
+{
+    return strtoll(kv_cluster_status_node_note(status, place, name), NULL, 10);
+}
+
+/* ---- Groups ---- */
+
+struct group_name {
+    char text[sizeof "partition 4294967295"];
+};
+
+static struct group_name name_of(uint32_t group)
+{
+    struct group_name name = {"the oracle"};
+    if (group != 0) {
+        (void)snprintf(name.text, sizeof name.text, "partition %u", group);
+    }
+    return name;
+}
+
+static bool is_learner(kv_member_status member)
+{
+    return strcmp(member.role, "learner") == 0;
+}
+
+bool health_has_quorum(const struct health_group *group, uint32_t lost)
+{
+    return 2 * (group->reachable - group->learners) > group->members + 2 * lost;
+}
+
+uint32_t health_voters(const kv_cluster_status *status, uint32_t group)
+{
+    long long newest = 0;
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const char *digits = kv_cluster_status_node_note(status, i, "voters");
+        const long long version = number_noted(status, i, "directory");
+        if (version > newest && group < strlen(digits)) {
+            newest = version;
+            voters = (uint32_t)(digits[group] - '0');
+        }
+    }
+    return voters;
+}
+
+/* As the nodes say; else as the file does; else by the default rule for placing groups. */
+static uint32_t size_of(const kv_cluster_status *status, const struct node_config *config,
+                        uint32_t group, uint32_t heard)
+{
+    const uint32_t nodes = kv_cluster_status_nodes(status);
+    const uint32_t placed =
+        nodes < NODE_CONFIG_MEMBERS_DEFAULT ? nodes : NODE_CONFIG_MEMBERS_DEFAULT;
+    uint32_t voters = health_voters(status, group);
+    for (uint32_t i = 0; i < nodes && voters == 0; i++) {
+        const char *digits = kv_cluster_status_node_note(status, i, "voters");
+        voters = group < strlen(digits) ? (uint32_t)(digits[group] - '0') : 0;
+    }
+    if (voters == 0 && config != NULL && group < config->group_count) {
+        voters = config->groups[group].count;
+    }
+    return voters > 0 ? voters : heard > placed ? heard : placed;
+}
+
+static void judge_group(const kv_cluster_status *status, const struct node_config *config,
+                        uint32_t group, struct health *health)
+{
+    struct health_group *judged = &health->groups[group];
+    const struct group_name name = name_of(group);
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.group != group) {
+            continue;
+        }
+        judged->reachable++;
+        judged->learners += is_learner(member);
+        if (member.term > judged->term) {
+            judged->term = member.term;
+            judged->leader = 0;
+        }
+        if (member.term == judged->term && strcmp(member.role, "leader") == 0) {
+            judged->leader = member.node;
+        }
+    }
+    judged->members = size_of(status, config, group, judged->reachable);
+    if (judged->leader == 0) {
+        find(health, PROBLEM_NO_LEADER, "%s has no leader", name.text);
+    }
+    if (judged->reachable * 2 <= judged->members) {
+        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u members are reachable",
+             name.text, judged->reachable, judged->members);
+    } else if (!health_has_quorum(judged, 0)) {
+        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u members have their data",
+             name.text, judged->reachable - judged->learners, judged->members);
+    } else if (judged->reachable < judged->members && !health_has_quorum(judged, 1)) {
+        find(health, PROBLEM_NO_SPARE,
+             "%s is degraded: survives no further loss; %u of %u members are reachable", name.text,
+             judged->reachable, judged->members);
+    }
+}
+
+/* Digests are comparable where two replicas have executed the same prefix. Nodes of version 0.1
+ * report figures of different moments; their replicas compare themselves all the same. */
+static void judge_digests(const kv_cluster_status *status, struct health *health)
+{
+    const uint32_t count = kv_cluster_status_members(status);
+    for (uint32_t i = 0; i < count && kv_cluster_status_level(status) >= WIRE_LEVEL_EPOCH; i++) {
+        const kv_member_status a = kv_cluster_status_member(status, i);
+        for (uint32_t j = i + 1; j < count; j++) {
+            const kv_member_status b = kv_cluster_status_member(status, j);
+            if (a.group == b.group && a.delivered == b.delivered && a.applied == b.applied &&
+                a.waiting == 0 && b.waiting == 0 && a.digest != b.digest) {
+                find(health, PROBLEM_REPLICAS_DIFFER,
+                     "%s: nodes %u and %u have delivered the same commands and have different "
+                     "states",
+                     name_of(a.group).text, a.node, b.node);
+            }
+        }
+    }
+}
+
+/* ---- Nodes ---- */
+
+long long health_outvoted(const kv_cluster_status *status, uint32_t place)
+{
+    long long sum = 0;
+    for (unsigned group = 1; group < KV_GROUPS_MAX; group++) {
+        char name[sizeof "outvoted.4294967295"];
+        (void)snprintf(name, sizeof name, "outvoted.%u", group);
+        sum += number_noted(status, place, name);
+    }
+    return sum;
+}
+
+void health_judge_certificate(struct health *health, const char *whose, int64_t ends_s)
+{
+    const int64_t left_s = ends_s - time(NULL);
+    if (ends_s > 0 && left_s < WARN_DAYS * DAY_S) {
+        find(health, PROBLEM_CERTIFICATE,
+             "the certificate of %s ends within %lld days; see 'kvctl help keygen'", whose,
+             (long long)((left_s + DAY_S - 1) / DAY_S));
+    }
+}
+
+/* Three problems have had a place in the status since before the table. */
+static void judge_reported(const kv_cluster_status *status, uint32_t place, struct health *health)
+{
+    const kv_node_status node = kv_cluster_status_node(status, place);
+    const char *alarm = kv_cluster_status_node_alarm(status, place);
+    const char *calls = kv_cluster_status_node_note(status, place, "calls_alarm");
+    if (alarm[0] != '\0') {
+        find(health, PROBLEM_DATA_SUSPECT, "node %u: ALARM: %s", node.node, alarm);
+    }
+    if (calls[0] != '\0') {
+        find(health, PROBLEM_CALLS_STUCK, "node %u: %s", node.node, calls);
+    }
+    if (node.no_space) {
+        find(health, PROBLEM_DISK_FULL,
+             "node %u: its disk is almost full (%llu MiB free); groups that it leads take no "
+             "writes",
+             node.node, (unsigned long long)(node.disk_free >> 20));
+    }
+    for (enum problem kind = 0; kind < PROBLEMS; kind++) {
+        const char *text = kv_cluster_status_node_note(status, place, problem_table[kind].note);
+        if (text[0] != '\0') {
+            json_object_set_new(find(health, kind, "node %u: %s", node.node, text), "node",
+                                json_integer(node.node));
+        }
+    }
+}
+
+static void judge_node(const kv_cluster_status *status, uint32_t place, struct health *health)
+{
+    const uint32_t node = kv_cluster_status_node(status, place).node;
+    const char *trouble = kv_cluster_status_node_note(status, place, "trouble");
+    const long long outvoted = health_outvoted(status, place);
+    char whose[sizeof "node 4294967295"];
+    bool learns = false;
+    for (uint32_t m = 0; m < kv_cluster_status_members(status); m++) {
+        const kv_member_status member = kv_cluster_status_member(status, m);
+        learns = learns || (member.node == node && is_learner(member));
+    }
+    if (learns) {
+        find(health, PROBLEM_CATCHING_UP,
+             "node %u has not all of its data back: replace no other disk now", node);
+    }
+    judge_reported(status, place, health);
+    (void)snprintf(whose, sizeof whose, "node %u", node);
+    health_judge_certificate(health, whose, number_noted(status, place, "key_ends"));
+    if (trouble[0] != '\0') {
+        find(health, PROBLEM_CERTIFICATE, "%s: %s", whose, trouble);
+    }
+    if (outvoted > 0) {
+        find(health, PROBLEM_OUTVOTED,
+             "node %u was outvoted on %lld batches of calls; where calls name all their rows, that "
+             "is a fault",
+             node, outvoted);
+    }
+}
+
+static void judge_links_to(const kv_cluster_status *status, uint32_t place, struct health *health)
+{
+    const kv_node_status to = kv_cluster_status_node(status, place);
+    const char *why = kv_cluster_status_node_note(status, place, "why");
+    char name[sizeof "link.4294967295"];
+    char unheard[sizeof "unheard.4294967295"];
+    if (why[0] != '\0') {
+        find(health, PROBLEM_NODE_DOWN, "node %u (%s): %s", to.node, to.endpoint, why);
+    }
+    (void)snprintf(name, sizeof name, "link.%u", to.node);
+    (void)snprintf(unheard, sizeof unheard, "unheard.%u", to.node);
+    for (uint32_t k = 0; k < kv_cluster_status_nodes(status) && to.uptime_ms >= FOUND_MS; k++) {
+        const kv_node_status from = kv_cluster_status_node(status, k);
+        why = kv_cluster_status_node_note(status, k, name);
+        if (why[0] != '\0' && from.uptime_ms >= FOUND_MS) {
+            find(health, PROBLEM_LINK_DOWN, "node %u does not reach node %u at %s; trying again",
+                 from.node, to.node, why);
+        } else if (kv_cluster_status_node_note(status, k, unheard)[0] != '\0') {
+            find(health, PROBLEM_LINK_DOWN,
+                 "node %u leads group %lld and gets no answers from its replica on node %u; check "
+                 "the network between them",
+                 from.node, number_noted(status, k, unheard), to.node);
+        }
+    }
+}
+
+/* ---- The whole ---- */
+
+void health_of(const kv_cluster_status *status, const struct node_config *config,
+               struct health *health)
+{
+    *health = (struct health){.healthy = true, .findings = json_array()};
+    /* The nodes know; the cluster file may have been changed since the cluster was made. */
+    uint32_t partitions = kv_cluster_status_partitions(status);
+    if (partitions == 0 && config != NULL) {
+        partitions = config->partitions;
+    }
+    health->group_count = partitions < KV_GROUPS_MAX ? partitions + 1 : KV_GROUPS_MAX;
+    for (uint32_t group = 0; group < health->group_count; group++) {
+        judge_group(status, config, group, health);
+    }
+    judge_digests(status, health);
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        judge_node(status, i, health);
+    }
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        judge_links_to(status, i, health);
+    }
+}
+
+void health_close(struct health *health)
+{
+    json_decref(health->findings);
+    health->findings = NULL;
+}
+
+enum problem health_kind(const json_t *finding)
+{
+    enum problem kind = 0;
+    while (kind + 1 < PROBLEMS &&
+           strcmp(problem_table[kind].name, survey_word(finding, "kind")) != 0) {
+        kind++;
+    }
+    return kind;
+}
+
+json_t *health_texts(const struct health *health, enum problem_severity worst,
+                     enum problem_severity mildest, bool hide_keys)
+{
+    json_t *texts = json_array();
+    for (size_t i = 0; i < json_array_size(health->findings); i++) {
+        const json_t *finding = json_array_get(health->findings, i);
+        const struct problem_row *row = &problem_table[health_kind(finding)];
+        if (row->severity < worst || row->severity > mildest) {
+            continue;
+        }
+        json_array_append_new(texts,
+                              hide_keys && row->flag == PROBLEM_PRIVATE
+                                  ? json_sprintf("node %.0f: %s; see kvctl status",
+                                                 survey_number(finding, "node"), row->summary)
+                                  : json_string(survey_word(finding, "text")));
+    }
+    return texts;
+}

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* health: the problems (multicast/base/problem.h) that the status of a cluster shows. `kvctl
+ * status`, `doctor`, `top` and the status page all use this one judgement.
+ *
+ * A group is healthy if a replica that answered leads it in the highest term that was reported, and
+ * a majority of its replicas answered and vote.
+ *
+ * Ownership. Inputs are borrowed; a health owns its JSON until it is closed. */
+#ifndef CLIENT_SURVEY_HEALTH_H
+#define CLIENT_SURVEY_HEALTH_H
+
+#include <jansson.h>
+
+#include "client/lib/kv.h"
+#include "multicast/base/problem.h"
+#include "multicast/node/node_config.h"
+
+struct health_group {
+    uint32_t leader;    /* node, 0: none */
+    uint32_t members;   /* in the group */
+    uint32_t reachable; /* of them */
+    uint32_t learners;  /* of those: they do not vote */
+    uint64_t term;
+};
+
+struct health {
+    bool healthy; /* it serves, and nothing is wrong with its data */
+    bool degraded, recovering;
+    /* Array of {"kind", "severity", "text"}, with "node" if a node has reported it. */
+    json_t *findings;
+    uint32_t group_count; /* the oracle included */
+    struct health_group groups[KV_GROUPS_MAX];
+};
+
+/* Judge. `config` tells the sizes of the groups where the nodes do not; it may be NULL. */
+void health_of(const kv_cluster_status *status, const struct node_config *config,
+               struct health *health);
+void health_close(struct health *health);
+
+/* Add a finding if a certificate expires soon after now; `ends_s` is Unix time, 0 for none. */
+void health_judge_certificate(struct health *health, const char *whose, int64_t ends_s);
+
+/* The row of a finding. */
+enum problem health_kind(const json_t *finding);
+
+/* The texts of the findings with a severity from `worst` to `mildest`, as a new array. With
+ * `hide_keys`, a text that may name keys is replaced by its summary. */
+json_t *health_texts(const struct health *health, enum problem_severity worst,
+                     enum problem_severity mildest, bool hide_keys);
+
+/* Whether a majority of the group is left when `lost` more replicas are lost. */
+bool health_has_quorum(const struct health_group *group, uint32_t lost);
+
+/* Voters of a group in a cluster that has changed, by the newest cluster map; 0: it has not. */
+uint32_t health_voters(const kv_cluster_status *status, uint32_t group);
+
+/* Batches of calls on which the node at this place in the status was outvoted. */
+long long health_outvoted(const kv_cluster_status *status, uint32_t place);
+
+#endif

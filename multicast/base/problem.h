@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* problem: everything that can be wrong with a cluster, as one table. Pure.
+ *
+ * The exit codes of `kvctl status` and `kvctl doctor`, the metrics, /readyz and the status page all
+ * follow from these columns. docs/problems.md shows the table, and a test compares the two. */
+#ifndef MULTICAST_BASE_PROBLEM_H
+#define MULTICAST_BASE_PROBLEM_H
+
+/* Worst first. `status` exits with 9, 11, 10 and 0; `doctor` with 9 for the first, else with 10. */
+enum problem_severity { PROBLEM_UNHEALTHY, PROBLEM_RECOVERING, PROBLEM_DEGRADED, PROBLEM_ADVICE };
+
+enum problem_source {
+    PROBLEM_BY_NODE,   /* a node finds it: metric kv_problem, status note "problem.NAME" */
+    PROBLEM_BY_STATUS, /* the answers of all nodes show it */
+    PROBLEM_BY_DOCTOR  /* only `kvctl doctor` looks for it */
+};
+
+enum problem_flag {
+    PROBLEM_PLAIN = 0,
+    PROBLEM_ALARM = 1,   /* sets the metric kv_alarm */
+    PROBLEM_UNREADY = 2, /* the node cannot serve: /readyz fails */
+    PROBLEM_PRIVATE = 4 /* its text may name keys; without the right to all, one gets the summary */
+};
+
+/* X(NAME, "name", severity, source, flag, "summary") */
+#define PROBLEM_MAP(X)                                                                             \
+    X(NO_LEADER, "no_leader", UNHEALTHY, STATUS, PLAIN, "a group has no leader")                   \
+    X(NO_QUORUM, "no_quorum", UNHEALTHY, STATUS, PLAIN, "a group has no quorum")                   \
+    X(DATA_SUSPECT, "data_suspect", UNHEALTHY, NODE, ALARM,                                        \
+      "data contradict what other nodes remember")                                                 \
+    X(REPLICAS_DIFFER, "replicas_differ", UNHEALTHY, NODE, ALARM,                                  \
+      "replicas have different states")                                                            \
+    X(ORIGIN_DIFFERS, "origin_differs", UNHEALTHY, NODE, ALARM,                                    \
+      "nodes come from different restores or cluster files")                                       \
+    X(OTHER_CLUSTER, "other_cluster", UNHEALTHY, NODE, ALARM,                                      \
+      "another cluster has the same name and sends to this node")                                  \
+    X(REPLICA_LOST, "replica_lost", UNHEALTHY, NODE, ALARM,                                        \
+      "the only replica of a group has lost its data")                                             \
+    X(BOOTSTRAP_WAITS, "bootstrap_waits", UNHEALTHY, NODE, UNREADY,                                \
+      "an empty node waits for the other nodes of its cluster file")                               \
+    X(CALLS_STUCK, "calls_stuck", UNHEALTHY, NODE, ALARM, "a batch of calls cannot run")           \
+    X(PROCEDURE_MISSING, "procedure_missing", UNHEALTHY, NODE, ALARM,                              \
+      "a replica lacks a file of procedures")                                                      \
+    X(DISK_FULL, "disk_full", UNHEALTHY, NODE, UNREADY, "the disk is almost full")                 \
+    X(LOG_FULL, "log_full", UNHEALTHY, NODE, UNREADY, "the log has reached --log-mib-max")         \
+    X(CHECKPOINT_FAILS, "checkpoint_fails", UNHEALTHY, NODE, PLAIN,                                \
+      "there is no room for a checkpoint")                                                         \
+    X(NO_SYNC, "no_sync", UNHEALTHY, NODE, PLAIN, "a node runs with --unsafe-no-sync")             \
+    X(CATCHING_UP, "catching_up", RECOVERING, STATUS, PLAIN, "a replica does not vote yet")        \
+    X(NO_SPARE, "no_spare", DEGRADED, STATUS, PLAIN, "a group survives no further loss")           \
+    X(LINK_DOWN, "link_down", DEGRADED, STATUS, PLAIN, "a node does not reach another one")        \
+    X(REPLICA_ISOLATED, "replica_isolated", DEGRADED, NODE, UNREADY, "a replica hears no leader")  \
+    X(SNAPSHOT_FAILS, "snapshot_fails", DEGRADED, NODE, PLAIN,                                     \
+      "there is no room for the snapshot that a replica needs")                                    \
+    X(NODE_DOWN, "node_down", ADVICE, STATUS, PLAIN, "a node does not answer")                     \
+    X(NODE_REMOVED, "node_removed", ADVICE, NODE, UNREADY, "this node has been removed")           \
+    X(MOVE_BLOCKED, "move_blocked", ADVICE, NODE, PRIVATE, "keys cannot move yet")                 \
+    X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \
+      "the oracle had to dispatch a command again")                                                \
+    X(OUTVOTED, "outvoted", ADVICE, STATUS, PLAIN, "a replica was outvoted on calls")              \
+    X(CERTIFICATE, "certificate", ADVICE, STATUS, PLAIN,                                           \
+      "a certificate expires soon, or a new one was not accepted")                                 \
+    X(SLOW_SYNC, "slow_sync", ADVICE, DOCTOR, PLAIN, "syncs are slow")                             \
+    X(IN_MEMORY, "in_memory", ADVICE, DOCTOR, PLAIN, "data are on tmpfs")                          \
+    X(DISK_LOW, "disk_low", ADVICE, DOCTOR, PLAIN, "less than four reserves are free")             \
+    X(CLOCK, "clock", ADVICE, DOCTOR, PLAIN, "clocks differ")                                      \
+    X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
+    X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \
+    X(SETTINGS, "settings", ADVICE, DOCTOR, PLAIN, "settings differ, or debug logging is on")
+
+enum problem {
+#define X(NAME, name, severity, source, flag, summary) PROBLEM_##NAME,
+    PROBLEM_MAP(X)
+#undef X
+        PROBLEMS
+};
+
+struct problem_row {
+    const char *name;
+    const char *note; /* "problem.NAME" */
+    const char *summary;
+    enum problem_severity severity;
+    enum problem_source source;
+    enum problem_flag flag;
+};
+
+extern const struct problem_row problem_table[PROBLEMS];
+
+/* "unhealthy", "recovering", "degraded" or "advice". */
+const char *problem_severity_name(enum problem_severity severity);
+
+#endif
