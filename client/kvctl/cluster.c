@@ -8,6 +8,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -262,11 +263,15 @@ static enum kvctl_exit start_once(struct kvctl_cluster *cluster, enum kvctl_wait
     if (code == KVCTL_EXIT_OK && cluster->backup != NULL) {
         code = kvctl_cluster_fill(cluster);
     }
+    if (cluster->created) { /* its nodes need not wait for an existing cluster to reach them */
+        (void)setenv("KVD_NEW_CLUSTER", "1", 1);
+    }
     for (uint32_t i = 0; i < cluster->file.node_count && code == KVCTL_EXIT_OK; i++) {
         if (kvctl_process_of(&cluster->local, cluster->file.nodes[i].node.value) == 0) {
             code = kvctl_cluster_start_node(cluster, i);
         }
     }
+    (void)unsetenv("KVD_NEW_CLUSTER");
     if (code != KVCTL_EXIT_OK) {
         return code;
     }

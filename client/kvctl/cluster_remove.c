@@ -13,7 +13,7 @@
 #include "multicast/file/file.h"
 #include "client/kvctl/security.h"
 
-#define DATA  "/data?(.restoring)"
+#define DATA  "/data?(.restoring|/restoring)"
 #define STATE DATA "/state/+([0-9])?(.next|.old|.image|.incoming|.backup|.damaged-+([0-9]))"
 
 /* Below node-N and gate. */

@@ -2,7 +2,9 @@
 /* file: see the header. */
 #include "multicast/file/file.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -209,6 +211,29 @@ enum status file_sync(struct file_io *io, int handle, const char *path, struct f
     int result = failpoint(FAILPOINT_FILE_SYNC);
     result = result != 0 ? result : io_of(io)->fdatasync(io, handle);
     return result < 0 ? file_fail_call(error, result, path, "cannot sync") : STATUS_OK;
+}
+
+bool file_keep_room(struct file_io *io, int handle, uint64_t from, uint64_t to)
+{
+    return io_of(io) != file_io_system() ||
+           fallocate(handle, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from)) == 0 ||
+           (errno != ENOSPC && errno != EDQUOT);
+}
+
+int file_is_empty(const char *directory)
+{
+    DIR *entries = opendir(directory);
+    const struct dirent *entry = NULL;
+    bool empty = true;
+    if (entries == NULL) {
+        return -errno;
+    }
+    while (empty && (entry = readdir(entries)) != NULL) {
+        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
+                strcmp(entry->d_name, "lost+found") == 0;
+    }
+    closedir(entries);
+    return empty;
 }
 
 enum status file_size(struct file_io *io, int handle, const char *path, uint64_t *ret,

@@ -76,6 +76,10 @@ enum status file_write_all(struct file_io *io, int handle, const char *path, con
 enum status file_write_zeros(struct file_io *io, int handle, const char *path, uint64_t from,
                              uint64_t to, struct file_error *error);
 
+/* Have the file system keep room for these bytes of the file, whose size stays as it is. False:
+ * there is none. True also where room cannot be kept, as for the files of a test's io. */
+bool file_keep_room(struct file_io *io, int handle, uint64_t from, uint64_t to);
+
 enum status file_sync(struct file_io *io, int handle, const char *path, struct file_error *error);
 
 enum status file_size(struct file_io *io, int handle, const char *path, uint64_t *ret,
@@ -93,6 +97,9 @@ enum status file_make_directory(struct file_io *io, const char *path, struct fil
 
 /* Remove a directory with everything in it, or a file, as far as that can be done: of the operating system, and not durably. */
 void file_remove_tree(const char *path);
+
+/* Whether a directory has no entry but lost+found, as a new file system: 1, 0, or -errno. */
+int file_is_empty(const char *directory);
 
 /* What this process can still write below a directory, quotas of btrfs included: 0, or -errno. Takes some microseconds; with such quotas
  * up to some milliseconds. */

@@ -96,6 +96,11 @@ KV_MUST_CHECK enum status log_next(struct log *log, struct log_record *ret,
  * nothing was changed. */
 KV_MUST_CHECK enum status log_append(struct log *log, const struct log_record *record);
 
+/* Have the file system keep room for what was appended and for `bytes` more, so that nobody else who
+ * writes to the disk can make their writes fail. False: the disk is full; the log is unharmed.
+ * Costs a system call about once per MiB. */
+bool log_reserve(struct log *log, uint64_t bytes);
+
 /* Make everything appended durable. No-op when nothing was appended since the last one. */
 KV_MUST_CHECK enum status log_sync(struct log *log, struct file_error *error);
 

@@ -33,6 +33,7 @@ struct log_segment {
     uint64_t position; /* where the next batch goes; a block behind it always fits, for the seal */
     uint64_t
         filled; /* bytes of the file; behind position zeros, or what it had as an older segment */
+    uint64_t kept; /* bytes from its beginning for which the file system keeps room */
     struct file_path path;
 };
 
@@ -98,6 +99,8 @@ struct log {
     uint32_t record_count;
     struct log_reader reader;
     struct log_spares spares;
+    uint64_t
+        next_kept; /* room in the next segment, a .new file until it is used; 0: none is made */
     struct log_sweep sweep;
     struct log_counters counters;
 };

@@ -259,7 +259,9 @@ static enum status segment_switch(struct log *log, uint64_t need, uint32_t flags
         .previous_hash = seal.hash,
     };
     struct log_segment next;
-    const uint64_t spare = log->spares.count > 0 ? log->spares.numbers[--log->spares.count] : 0;
+    const uint64_t spare = log->next_kept > 0      ? header.number
+                           : log->spares.count > 0 ? log->spares.numbers[--log->spares.count]
+                                                   : 0;
     status = log_segment_create(directory, &header, spare, &next, error);
     if (status != STATUS_OK) {
         return status;
@@ -271,6 +273,8 @@ static enum status segment_switch(struct log *log, uint64_t need, uint32_t flags
     }
     file_close(directory->io, &log->segment.handle);
     log->segment = next;
+    log->segment.kept = log->next_kept;
+    log->next_kept = 0;
     log->counters.segments++;
     return STATUS_OK;
 }
@@ -279,6 +283,54 @@ static enum status segment_switch(struct log *log, uint64_t need, uint32_t flags
 static bool segment_has_room(const struct log_segment *segment, uint64_t size)
 {
     return segment->position + size + LOG_BLOCK_BYTES <= segment->capacity;
+}
+
+/* Room is asked for in these units. */
+#define KEEP_STEP_BYTES (UINT64_C(1024) * 1024)
+
+/* `*kept` is to become at least `wanted`; rounded up, unless that is beyond `most` or does not fit. */
+static bool keep_room(struct file_io *io, int handle, uint64_t *kept, uint64_t wanted,
+                      uint64_t most)
+{
+    const uint64_t rounded = wanted + KEEP_STEP_BYTES < most ? wanted + KEEP_STEP_BYTES : most;
+    if (*kept < wanted && rounded > wanted && file_keep_room(io, handle, *kept, rounded)) {
+        *kept = rounded;
+    }
+    if (*kept < wanted && file_keep_room(io, handle, *kept, wanted)) {
+        *kept = wanted;
+    }
+    return *kept >= wanted;
+}
+
+static bool keep_room_in_next(struct log *log, uint64_t wanted)
+{
+    struct file_io *io = log->directory.io;
+    struct file_path path;
+    int handle = -1;
+    if (log->next_kept >= wanted || (log->next_kept == 0 && log->spares.count > 0)) {
+        return true; /* a spare has its room, and there are spares only on a roomy disk */
+    }
+    const bool kept = log_segment_path(&log->directory, log->segment.number + 1, false, &path,
+                                       NULL) == STATUS_OK &&
+                      file_open(io, path.text, log->next_kept > 0 ? FILE_WRITE : FILE_CREATE,
+                                &handle, NULL) == STATUS_OK &&
+                      keep_room(io, handle, &log->next_kept, wanted, log->segment_bytes);
+    file_close(io, &handle);
+    return kept;
+}
+
+bool log_reserve(struct log *log, uint64_t bytes)
+{
+    struct log_segment *segment = &log->segment;
+    /* Zeros are written up to two steps ahead, and a batch that does not fit moves as a whole. */
+    const uint64_t need =
+        log_round_up(log->batch.size + bytes) + 2 * log_fill_step(log->segment_bytes);
+    const bool fits = segment_has_room(segment, need);
+    segment->kept = segment->kept > segment->position ? segment->kept : segment->position;
+    return keep_room(log->directory.io, segment->handle, &segment->kept,
+                     fits ? segment->position + need + LOG_BLOCK_BYTES : segment->capacity,
+                     segment->capacity) &&
+           (fits || keep_room_in_next(log, need + UINT64_C(2) * LOG_BLOCK_BYTES));
 }
 
 enum status log_write_mark(struct log *log, uint32_t flags, struct file_error *error)

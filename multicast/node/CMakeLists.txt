@@ -5,7 +5,7 @@ kv_library(kv_node_workers node_workers.c LIBS kv_base Threads::Threads)
 kv_library(kv_node
   node.c node_backup.c node_checkpoint.c node_compare.c node_crew.c node_doubt.c node_effects.c node_identity.c node_level.c node_links.c node_outbox.c node_peers.c node_port.c node_reads.c node_records.c node_recover.c node_requests.c
   node_retention.c node_space.c node_staging.c node_status.c node_transfer.c node_turn.c node_waiters.c node_watch.c node_writer.c
-  node_directory.c node_members.c node_audit.c node_door.c node_guard.c node_users.c node_meter.c node_observer.c
+  node_directory.c node_members.c node_audit.c node_door.c node_guard.c node_users.c node_meter.c node_observer.c node_origin.c node_problems.c
   LIBS kv_node_config kv_node_tuner kv_node_witness kv_node_workers kv_order kv_log kv_net PkgConfig::XXHASH)
 
 kv_test(unit node_config ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_config.c LIBS kv_node_config)

@@ -66,6 +66,7 @@ static void keep_identity(struct node *node)
     enum status status = node_identity_read(node->settings.directory, &found, &error);
     if (status == STATUS_OK) {
         node->level.written = found.level;
+        node->origin.restore = found.restore;
     } else if (status == STATUS_NOT_FOUND) {
         node_identity_of(node->config, node->self, &made);
         status = node_identity_write(node->settings.directory, &made, &error);

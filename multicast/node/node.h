@@ -193,12 +193,14 @@ struct node_settings {
     int stop_fd;           /* readable when the node is to end; -1: never */
     enum trace_level trace;
     uint64_t election_timeout_us; /* 0: NODE_ELECTION_TIMEOUT_US */
-    uint64_t log_bytes_max;       /* of entries held; 0: NODE_LOG_BYTES_MAX */
-    uint64_t checkpoint_bytes;    /* 0: NODE_CHECKPOINT_BYTES */
-    uint64_t checkpoint_us;       /* 0: NODE_CHECKPOINT_US */
-    uint64_t scrub_us;            /* 0: NODE_SCRUB_US */
-    uint64_t segment_bytes;       /* of the log; 0: LOG_SEGMENT_BYTES */
-    uint64_t reserve_bytes;       /* node_space.h; 0: NODE_RESERVE_BYTES */
+    uint64_t
+        bootstrap_wait_us;     /* an empty node waits so long for an existing cluster to reach it */
+    uint64_t log_bytes_max;    /* of entries held; 0: NODE_LOG_BYTES_MAX */
+    uint64_t checkpoint_bytes; /* 0: NODE_CHECKPOINT_BYTES */
+    uint64_t checkpoint_us;    /* 0: NODE_CHECKPOINT_US */
+    uint64_t scrub_us;         /* 0: NODE_SCRUB_US */
+    uint64_t segment_bytes;    /* of the log; 0: LOG_SEGMENT_BYTES */
+    uint64_t reserve_bytes;    /* node_space.h; 0: NODE_RESERVE_BYTES */
     int (*free_bytes)(const char *directory,
                       uint64_t *ret); /* NULL: file_free_bytes; tests say what they want */
     uint64_t company_us; /* order.h; not 0: messages wait for company, too (node_outbox.h) */

@@ -208,6 +208,7 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
         fail(node, member, status);
         return;
     }
+    cut->failed = result;
     if (written) {
         cut->count++;
         cut->shrinks = node->space.is_low;
@@ -221,6 +222,7 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
     }
     cut->not_before = kv_instant_add(node->now, CHECKPOINT_RETRY_US);
     cut->wanted = true;
+    cut->shrinks = result == STATUS_NO_SPACE; /* what the failed one has written is of no use */
     node_complain(node, NODE_WARN, "group %u: no room for a checkpoint (%s); the log grows",
                   (unsigned)member->group.value, status_text(result));
 }

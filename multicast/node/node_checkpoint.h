@@ -23,6 +23,7 @@ struct node_cut {
     bool wanted;               /* somebody has asked for one */
     struct raft_snapshot_point point; /* of the one that is under way, or was last */
     kv_instant not_before;            /* the last one failed */
+    enum status failed;               /* why; STATUS_OK: it did not */
     kv_instant scrub_at;              /* when it is read through next */
     bool shrinks;                     /* the disk is to get back what the last one does not need */
     uint64_t count;                   /* written since the node was opened */

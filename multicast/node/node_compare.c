@@ -68,7 +68,13 @@ enum node_opinion node_compare_hear(struct node_compare *compare, kv_node_id fro
         const struct node_sample theirs = {message->samples[i].position,
                                            message->samples[i].digest};
         const struct node_sample *own = own_at(compare, theirs.position);
-        if (theirs.position == 0 || own == NULL || own->digest == theirs.digest) {
+        if (theirs.position == 0 || own == NULL) {
+            continue;
+        }
+        if (own->digest == theirs.digest) {
+            if (theirs.position >= compare->others[place].last.position) { /* it was rebuilt */
+                compare->others[place].last = (struct node_sample){0};
+            }
             continue;
         }
         opinion = compare->others[place].last.position == 0 ? NODE_OPINION_OTHER : opinion;
@@ -80,4 +86,18 @@ enum node_opinion node_compare_hear(struct node_compare *compare, kv_node_id fro
         }
     }
     return opinion;
+}
+
+kv_node_id node_compare_dissenter(const struct node_compare *compare,
+                                  const struct wire_config *members, uint64_t *ret_at)
+{
+    for (uint32_t i = 0; i < KV_MEMBERS_MAX; i++) {
+        const struct wire_config_member *member =
+            wire_config_find(members, compare->others[i].node);
+        if (compare->others[i].last.position != 0 && member != NULL && member->voter) {
+            *ret_at = compare->others[i].last.position;
+            return member->node;
+        }
+    }
+    return KV_NODE_NONE;
 }

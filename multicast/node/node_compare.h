@@ -51,4 +51,8 @@ enum node_opinion {
 enum node_opinion node_compare_hear(struct node_compare *compare, kv_node_id from, uint32_t voters,
                                     const struct wire_compare *message, uint64_t *ret_at);
 
+/* A voter whose state has differed from this member's and has not been equal since; or none. */
+kv_node_id node_compare_dissenter(const struct node_compare *compare,
+                                  const struct wire_config *members, uint64_t *ret_at);
+
 #endif

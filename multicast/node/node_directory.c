@@ -358,6 +358,10 @@ static void spread(struct node *node)
                                node->now)) {
             (void)!node_links_set(node, (kv_node_id){id}, "");
         }
+        /* A node that has just come back may be empty, and know none of today's nodes. */
+        const bool down = net_server_why(node->net, (kv_node_id){id})[0] != '\0';
+        directory->of[id].due = directory->of[id].due || (directory->of[id].down && !down);
+        directory->of[id].down = down;
         if (directory->of[id].due) {
             node_directory_tell(node, (kv_node_id){id});
         }
@@ -393,9 +397,6 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
     if (node->settings.host != NULL) {
         node->settings.host->notes(node->settings.host->context, ret);
     }
-    if (copy->wanted.version == 0) {
-        return;
-    }
     for (uint32_t g = 0; g < copy->wanted.group_count; g++) {
         const struct wire_config *members = &copy->members[g].config;
         uint32_t voters = 0;
@@ -404,7 +405,9 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
         }
         sizes[g] = (char)('0' + voters);
     }
-    node_note(ret, "directory=%" PRIu64, copy->wanted.version);
+    if (copy->wanted.version > 0) {
+        node_note(ret, "directory=%" PRIu64, copy->wanted.version);
+    }
     node_note(ret, "voters=%s", sizes);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;

@@ -22,6 +22,7 @@ struct node_directory {
     uint16_t round; /* the node that was told last for no reason */
     struct node_told {
         bool due;
+        bool down; /* the link to it, at the last look */
         kv_instant heard_at;
         char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* as it says itself; "": it has not */
     } of[KV_NODES_MAX + 1];

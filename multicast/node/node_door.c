@@ -13,7 +13,7 @@
 
 #define MARK_FILE "CLOSED"
 
-/* A node that will not found a store stays so long, for the others to hear its roll call and end, too. */
+/* A node that will not found a store stays so long, for the others to hear that it is ready and end, too. */
 #define LEAVE_US 2000000
 
 static const char not_founded[] =
@@ -132,20 +132,6 @@ static bool is_new(const struct node *node)
     return blank;
 }
 
-/* Whether all members of one of its groups are new. */
-static bool would_found(const struct node *node)
-{
-    bool would = false;
-    for (uint32_t i = 0; i < node->member_count && !would; i++) {
-        const struct wire_config *members = raft_config(order_raft(node->members[i].order));
-        would = members->count > 0;
-        for (uint32_t m = 0; m < members->count; m++) {
-            would = would && node->door.blank[members->members[m].node.value];
-        }
-    }
-    return would;
-}
-
 enum status node_door_open(struct node *node, struct node_error *error)
 {
     struct node_door *door = &node->door;
@@ -165,11 +151,9 @@ enum status node_door_open(struct node *node, struct node_error *error)
         door->shy =
             door->wanted == NODE_SECURITY_NONE && is_new(node) && !net_server_is_local(node->net);
     }
-    door->blank[node->self.value] = true;
     door->leave_at = KV_INSTANT_NEVER;
-    const bool refuses = door->shy && would_found(node);
-    if (refuses || !apply(node, true /* new_key */)) {
-        snprintf(error->text, sizeof error->text, "%s", refuses ? not_founded : door->trouble.text);
+    if (!apply(node, true /* new_key */)) {
+        snprintf(error->text, sizeof error->text, "%s", door->trouble.text);
         return STATUS_UNSAFE;
     }
     if (door->shy) {
@@ -245,6 +229,10 @@ void node_door_look(struct node *node)
     }
     ensure_mark(node);
     door->shy = door->shy && said(node) != door->security;
+    if (door->shy && node->origin.agreed) {
+        const uint64_t stay_us = node->config->node_count > 1 ? LEAVE_US : 0;
+        door->leave_at = kv_instant_min(door->leave_at, kv_instant_add(node->now, stay_us));
+    }
     if (door->shy && kv_instant_reached(door->leave_at, node->now)) {
         node->failure = file_fail(&node->failure_text, STATUS_UNSAFE, "%s", not_founded);
     }
@@ -266,10 +254,6 @@ bool node_door_on_peer(struct node *node, const struct wire_message *message)
     door->shy = message->kind == WIRE_MESSAGE_ROLL_CALL ||
                 (message->kind == WIRE_MESSAGE_ROLL_REPLY &&
                  message->as.roll_reply.state == WIRE_ROLL_BLANK);
-    door->blank[message->from.value] = true;
-    if (would_found(node)) {
-        door->leave_at = kv_instant_min(door->leave_at, kv_instant_add(node->now, LEAVE_US));
-    }
     return door->shy;
 }
 

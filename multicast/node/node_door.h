@@ -23,8 +23,7 @@ struct node_door {
     struct keys_error trouble; /* why that has failed; "": it has not */
     bool marked;               /* the directory says that it is closed */
 
-    bool shy;                     /* it is new and exposed: it joins a store, but founds none */
-    bool blank[KV_NODES_MAX + 1]; /* peers that are new, too */
+    bool shy; /* it is new and exposed: it joins a store, but founds none */
     kv_instant leave_at;
 
     struct wire_users users;

@@ -68,6 +68,14 @@ static bool admits_user(struct node *node, struct net_route *route, const struct
     return false;
 }
 
+/* An unknown node may have been added while this one was down. It may speak as a peer, and is then
+ * heard only when it brings the cluster map (node_turn.c). */
+static bool admits_node(const struct node *node, kv_node_id id, bool as_peer)
+{
+    return node->links.of[id.value].endpoint[0] != '\0' ||
+           (as_peer && node->directory.copy.wanted.nodes[id.value].state == WIRE_NODE_NONE);
+}
+
 bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from)
 {
     const struct keys_who *who = net_server_who(node->net, route);
@@ -80,7 +88,7 @@ bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id fro
         why = "the certificate has ended; renew it (kvctl keygen)";
     } else if (from.value != 0 && !kv_node_equal(from, who->node)) {
         why = "speaks as a node that it is not";
-    } else if (who->kind == KEYS_NODE && node->links.of[who->node.value].endpoint[0] == '\0') {
+    } else if (who->kind == KEYS_NODE && !admits_node(node, who->node, from.value != 0)) {
         why = "this node is no member of the cluster";
     } else {
         return who->kind == KEYS_NODE || admits_user(node, route, who);

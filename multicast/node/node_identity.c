@@ -77,6 +77,10 @@ static void encode(const struct node_identity *identity, struct kv_buffer *ret)
         line(ret, "level: %u\ncluster-id: %016" PRIx64 "\n", (unsigned)identity->level.number,
              identity->level.epoch.value);
     }
+    if (identity->restore.backup != 0) {
+        line(ret, "backup: %016" PRIx64 "\nbackup-cut: %" PRIu64 "\nrestore-clock: %" PRIu64 "\n",
+             identity->restore.backup, identity->restore.cut_us, identity->restore.clock_us);
+    }
     if (identity->partitions > 0) {
         line(ret, "partitions: %u\n", identity->partitions);
     }
@@ -154,6 +158,12 @@ static bool read_fact(struct node_identity *ret, const char *name, const char *v
         good = read_number(value, 16, UINT64_MAX, &ret->cluster.value);
     } else if (strcmp(name, "cluster-id") == 0) {
         good = read_number(value, 16, UINT64_MAX, &ret->level.epoch.value);
+    } else if (strcmp(name, "backup") == 0) {
+        good = read_number(value, 16, UINT64_MAX, &ret->restore.backup);
+    } else if (strcmp(name, "backup-cut") == 0) {
+        good = read_number(value, 10, UINT64_MAX, &ret->restore.cut_us);
+    } else if (strcmp(name, "restore-clock") == 0) {
+        good = read_number(value, 10, UINT64_MAX, &ret->restore.clock_us);
     } else if (strcmp(name, "level") == 0) {
         good = read_number(value, 10, UINT16_MAX, &number);
         ret->level.number = (uint16_t)number;

@@ -27,6 +27,7 @@ struct node_identity {
     uint32_t partitions;                      /* 0: not known */
     struct wire_config groups[KV_GROUPS_MAX]; /* members; none: not known */
     struct wire_level level;                  /* in force, as far as this node has heard */
+    struct wire_restore restore;              /* that made the directory; zero: none did */
     char others[NODE_IDENTITY_OTHERS_BYTES];  /* lines */
 };
 

@@ -4,6 +4,7 @@
 #define KV_NODE_INTERNAL_H
 
 #include "multicast/base/assert.h"
+#include "multicast/base/problem.h"
 #include "multicast/log/log.h"
 #include "multicast/net/net.h"
 #include "multicast/node/node.h"
@@ -16,6 +17,7 @@
 #include "multicast/node/node_doubt.h"
 #include "multicast/node/node_level.h"
 #include "multicast/node/node_links.h"
+#include "multicast/node/node_origin.h"
 #include "multicast/node/node_outbox.h"
 #include "multicast/node/node_peers.h"
 #include "multicast/node/node_records.h"
@@ -84,9 +86,12 @@ struct node_member {
     char state_path[NODE_PATH_BYTES], image_path[NODE_PATH_BYTES], incoming_path[NODE_PATH_BYTES];
     char backup_path[NODE_PATH_BYTES];
     struct node_doubt doubt;
-    wire_tag tag;        /* of its life: who begins anew is somebody else */
-    bool lost;           /* it had data that cannot be trusted */
-    uint64_t held_bytes; /* of entries that its raft holds */
+    wire_tag tag;                  /* of its life: who begins anew is somebody else */
+    bool lost;                     /* it had data that cannot be trusted */
+    bool may_bootstrap;            /* as its raft was last told (node_origin.h) */
+    kv_instant led_at;             /* when it last knew a leader, or needed none */
+    kv_instant snapshot_failed_at; /* when there was last no room for one; 0: not since the last */
+    uint64_t held_bytes;           /* of entries that its raft holds */
     uint64_t commands;
     uint64_t reads_served;
     uint64_t messages;        /* to other members, of this group and of others */
@@ -108,6 +113,7 @@ struct node {
     struct node_outbox outbox;
     struct node_level level;
     struct node_peers peers;
+    struct node_origin origin;
     struct node_waiters waiters;
     struct node_meter meter;
     struct node_watches watches;
@@ -193,6 +199,11 @@ void node_sync(struct node *node);
 /* node_space.c: look at the disk, if it is time. */
 void node_look_at_space(struct node *node);
 
+/* node_space.c: whether the log has room for a command, or for what a peer's message would add. An
+ * APPEND is always taken, without its entries if need be. */
+bool node_space_takes_request(struct node *node, uint64_t bytes);
+bool node_space_takes_message(struct node *node, struct wire_message *message);
+
 /* node_port.c: where the member's application runs now. */
 struct node_port node_port_of(struct node *node, struct node_member *member);
 
@@ -215,6 +226,15 @@ void node_read_decided(struct node *node, struct node_member *member,
 void node_reads_unpark(struct node *node, struct node_member *member);  /* after deliveries */
 void node_reads_give_up(struct node *node, struct node_member *member); /* now and then */
 void node_reads_close(struct node_member *member);
+
+/* node_problems.c: append one problem to the notes of a status; or all that the node has now, with
+ * the notes of its applications. */
+void node_problem(struct kv_buffer *notes, enum problem kind, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+void node_problems_notes(const struct node *node, struct kv_buffer *ret);
+void node_problems_find(const struct node *node, bool ret[PROBLEMS]); /* sets those that it has */
+void node_problems_hide_keys(struct kv_buffer *notes);                /* PROBLEM_PRIVATE */
+void node_problems_tick(struct node *node);                           /* every few milliseconds */
 
 /* node_status.c */
 struct wire_member_status node_member_status(const struct node_member *member);

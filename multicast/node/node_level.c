@@ -3,6 +3,7 @@
 #include "multicast/node/node_level.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "multicast/node/node_identity.h"
 #include "multicast/node/node_internal.h"
@@ -52,6 +53,7 @@ void node_level_learn(struct node *node, struct wire_level level)
     node_outbox_send_waiting(&node->outbox); /* a frame has one level */
     node->level.in_force = raised;
     node->outbox.level = raised;
+    memset(node->outbox.muted, 0, sizeof node->outbox.muted); /* the id keeps clusters apart now */
     for (uint32_t i = 0; i < node->member_count; i++) {
         order_set_level(node->members[i].order, raised.number);
     }

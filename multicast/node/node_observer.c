@@ -45,14 +45,10 @@ void node_facts(struct node *node, struct node_facts *ret)
 {
     const struct net_counters net = net_server_counters(node->net);
     const uint16_t level = node->level.in_force.number;
-    struct kv_buffer alarm = {0};
-    node_doubts_alarm(node, &alarm);
     *ret = (struct node_facts){
         .node = node->self,
         .security = node->door.security,
         .stopping = node->stop_by.us != KV_INSTANT_NEVER.us,
-        .alarmed = alarm.size > 0,
-        .no_space = node->space.is_low,
         .level = level,
         .level_max = node->settings.level_max > level ? node->settings.level_max : level,
         .uptime_us = node->now.us - node->started.us,
@@ -70,7 +66,7 @@ void node_facts(struct node *node, struct node_facts *ret)
         .workers = node_crew_status(node).workers,
         .member_count = node->member_count,
     };
-    kv_buffer_close(&alarm);
+    node_problems_find(node, ret->problems);
     snprintf(ret->endpoint, sizeof ret->endpoint, "%s", net_server_endpoint(node->net));
     for (uint32_t i = 0; i < node->member_count; i++) {
         ret->members[i] = facts_of(node, &node->members[i]);

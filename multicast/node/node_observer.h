@@ -8,6 +8,7 @@
 #ifndef MULTICAST_NODE_NODE_OBSERVER_H
 #define MULTICAST_NODE_NODE_OBSERVER_H
 
+#include "multicast/base/problem.h"
 #include "multicast/net/net.h"
 #include "multicast/node/node_config.h"
 #include "multicast/wire/message.h"
@@ -89,7 +90,8 @@ struct node_facts {
     kv_node_id node;
     char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* where a client on its machine reaches it */
     enum node_security security;
-    bool stopping, alarmed, no_space;
+    bool stopping;
+    bool problems[PROBLEMS];
     uint16_t level, level_max;
     uint64_t uptime_us;
     uint64_t disk_free_bytes, reserve_bytes;

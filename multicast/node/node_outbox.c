@@ -38,13 +38,23 @@ static void begin_to_peer(const struct node_outbox *outbox, kv_node_id peer,
 static void send_to_peer(struct node_outbox *outbox, kv_node_id peer,
                          struct wire_frame_writer *frame)
 {
-    if (frame->count > 0) {
+    if (frame->count > 0 && !outbox->muted[peer.value]) {
         frame->stamp = outbox->stamped[peer.value] ? outbox->stamp : (struct wire_stamp){0};
         net_server_send_peer(outbox->net, peer,
                              frame == &outbox->alone.frame ? NET_BULK : NET_PROMPT,
                              wire_frame_finish(frame));
-        frame->count = 0;
     }
+    frame->count = 0;
+}
+
+void node_outbox_send_alone(struct node_outbox *outbox, const struct wire_message *message)
+{
+    struct wire_frame_writer *frame = &outbox->alone.frame;
+    begin_to_peer(outbox, message->to, frame);
+    const enum status status = wire_frame_add(frame, message);
+    KV_ASSERT(status == STATUS_OK);
+    net_server_send_peer(outbox->net, message->to, NET_PROMPT, wire_frame_finish(frame));
+    frame->count = 0;
 }
 
 /* Of a message between groups: what makes it large, and what it is about. Empty of all others. */

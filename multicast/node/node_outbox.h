@@ -29,6 +29,7 @@ struct node_outbox {
     kv_epoch told_epoch;     /* to clients */
     struct wire_stamp stamp;
     bool stamped[KV_NODES_MAX + 1]; /* peers whose frames carry it */
+    bool muted[KV_NODES_MAX + 1];   /* peers whose frames are dropped (node_origin.h) */
     kv_instant now;
     uint64_t
         patience_us; /* what nobody waits for leaves with the next frame, or this late (multicast rule 40) */
@@ -61,6 +62,9 @@ void node_outbox_close(struct node_outbox *outbox);
  * and send first) or to this node (the message is lost, like any other may be). */
 KV_MUST_CHECK enum status node_outbox_add(struct node_outbox *outbox,
                                           const struct wire_message *message, bool after_sync);
+
+/* Send a small message to another node at once, in a frame of its own, even if that is muted. */
+void node_outbox_send_alone(struct node_outbox *outbox, const struct wire_message *message);
 
 /* Add an answer to a client. */
 void node_outbox_answer(struct node_outbox *outbox, const struct net_route *route,

@@ -13,6 +13,9 @@
 /* Peers are waited for this long behind the first one: longer than a link takes to come back, shorter than the first election. */
 #define GREETINGS_US 750000
 
+/* For so long a node without a cluster id ticks even when it is idle, so that it bootstraps soon. */
+#define BEGIN_US 2000000
+
 /* Several times what the largest cluster needs. */
 #define FILE_BYTES_MAX (64 * 1024)
 
@@ -93,6 +96,7 @@ void node_peers_open(struct node *node)
     (void)node_peers_sync(node);
     node_level_learn(node, node->level.written);
     node_level_look(node);
+    node_origin_open(node);
 }
 
 void node_peers_close(struct node *node)
@@ -218,13 +222,14 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
 {
     struct node_peers *peers = &node->peers;
     if (epoch_of(node).value == 0) {
-        return frame->epoch.value == 0;
+        return frame->epoch.value == 0 && node_origin_hears(node, frame->from);
     }
     if (frame->epoch.value != epoch_of(node).value) {
         maybe_greet(node, frame->from);
         /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory now. */
         return peers->witness.started && frame->epoch.value == 0 &&
-               peers->witness.peers[frame->from.value].tag.value == 0;
+               peers->witness.peers[frame->from.value].tag.value == 0 &&
+               node_origin_hears(node, frame->from);
     }
     if (frame->version > node->level.in_force.number) {
         node_level_learn(node, (struct wire_level){frame->version, frame->epoch});
@@ -258,6 +263,9 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
         on_foreign(node, frame->from, frame->epoch);
         return;
     }
+    if (epoch_of(node).value == 0 && !node_origin_may_follow(node, frame->from)) {
+        return;
+    }
 
     const bool first = peer->tag.value == 0;
     *peer = (struct node_peer){.tag = greeting->tag};
@@ -289,6 +297,8 @@ void node_peers_turn(struct node *node)
         return;
     }
     peers->tick_at = kv_instant_add(node->now, TICK_US);
+    node_origin_tick(node);
+    node_problems_tick(node);
     node_level_tick(node);
     ask_around(node);
     node_doubts_tick(node);
@@ -298,7 +308,10 @@ void node_peers_turn(struct node *node)
     }
 }
 
-kv_instant node_peers_deadline(const struct node_peers *peers)
+kv_instant node_peers_deadline(const struct node *node)
 {
-    return peers->changed && peers->file >= 0 ? peers->tick_at : KV_INSTANT_NEVER;
+    const struct node_peers *peers = &node->peers;
+    const bool begins = node->settings.level_max != 0 && epoch_of(node).value == 0 &&
+                        node->now.us - node->started.us < BEGIN_US;
+    return begins || (peers->changed && peers->file >= 0) ? peers->tick_at : KV_INSTANT_NEVER;
 }

@@ -51,6 +51,6 @@ bool node_peers_sync(struct node *node);
 
 /* In each turn; and when the next one is needed for it. */
 void node_peers_turn(struct node *node);
-kv_instant node_peers_deadline(const struct node_peers *peers);
+kv_instant node_peers_deadline(const struct node *node);
 
 #endif

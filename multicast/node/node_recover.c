@@ -46,6 +46,7 @@ static void make_member(struct node *node, struct node_member *member)
         .news_us = timeout / HEARTBEATS_PER_TIMEOUT / NEWS_PER_HEARTBEAT,
         .tag = member->tag,
         .lost = member->lost || exists,
+        .waits = node->settings.level_max != 0, /* node_origin.h */
         .bootstrap = copy->wanted.founders[group.value],
         .trace = member->trace,
     };

@@ -59,7 +59,8 @@ static bool order_request(struct node *node, struct node_member *member,
                    .user = kv_session_is_none(request->id.session) ? route->user : 0,
                    .body = request->body},
     };
-    if (node->space.is_low && !makes_room(node, member, request)) {
+    if ((node->space.is_low && !makes_room(node, member, request)) ||
+        !node_space_takes_request(node, request->body.size)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NO_SPACE);
         return true;
     }

@@ -3,7 +3,10 @@
  *
  * A failed write ends the process (log.h), so a disk must not run full: while less than a reserve is free, a node refuses what
  * clients want to have ordered. The reserve is for what goes on: heartbeats, elections, messages that other groups have ordered,
- * followers' entries, checkpoints; and for deletes, which make room by the checkpoints that follow them. Reads need no space. It is taken back by itself when there is some more than the reserve. */
+ * followers' entries, checkpoints; and for deletes, which make room by the checkpoints that follow them. Reads need no space. It is taken back by itself when there is some more than the reserve.
+ *
+ * Checkpoints and other programs may use the reserve up at any moment. So the log also has the file
+ * system keep room for each entry before it is accepted, from a client or from a peer. */
 #ifndef KV_NODE_NODE_SPACE_H
 #define KV_NODE_NODE_SPACE_H
 
@@ -15,7 +18,10 @@
 struct node_space {
     kv_instant next; /* look again */
     uint64_t free_bytes;
+    uint64_t accepted_bytes; /* for the log in this turn */
+    uint64_t unseen_bytes;   /* the same in earlier turns, since the last look */
     bool is_low;
+    bool starved; /* the log has found no room, whatever is said to be free */
 };
 
 /* What is free is `free_bytes`; returns whether is_low has changed. It ends an eighth above the reserve, so that a disk at the

@@ -140,8 +140,11 @@ void node_on_status_request(struct node *node, const struct net_route *route,
         node->settings.observer->notes(node->settings.observer, &notes);
     }
     node_door_notes(node, &notes);
-    node_directory_notes(node, &notes);
+    node_problems_notes(node, &notes);
     node_links_notes(node, &notes);
+    if (!node_guard_sees_all(node, route)) {
+        node_problems_hide_keys(&notes);
+    }
     struct wire_member_status members[KV_GROUPS_MAX];
     for (uint32_t i = 0; i < node->member_count; i++) {
         members[i] = node_member_status(&node->members[i]);

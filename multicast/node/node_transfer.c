@@ -89,6 +89,7 @@ void node_transfer_on_dumped(struct node *node, struct node_member *member, enum
     if (result == STATUS_OK) {
         result = file_open(NULL, member->image_path, FILE_READ, &file, &error);
     }
+    member->snapshot_failed_at = result == STATUS_OK ? (kv_instant){0} : node->now;
     if (result != STATUS_OK) {
         node_complain(node, NODE_WARN,
                       "group %u: no image of its state could be written to %s (%s)",
@@ -152,8 +153,10 @@ static bool has_room(struct node *node, struct node_member *member,
 {
     const uint64_t free_bytes = node->space.free_bytes, reserve = node->settings.reserve_bytes;
     if (free_bytes >= reserve && chunk->total <= (free_bytes - reserve) / INCOMING_TIMES) {
+        member->snapshot_failed_at = (kv_instant){0};
         return true;
     }
+    member->snapshot_failed_at = node->now;
     if (member->incoming.refused.value != chunk->index.value) {
         node_complain(node, NODE_WARN,
                       "group %u: no room for an image of %llu bytes: it takes twice as much, %llu "

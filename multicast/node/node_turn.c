@@ -153,6 +153,7 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         WIRE_CASES_OF(APPLICATION)
         return on_application_message(node, member, message);
     case WIRE_MESSAGE_GREETING:
+    case WIRE_MESSAGE_ORIGIN:
     case WIRE_MESSAGE_NEWS:
         WIRE_CASES_OF(ASKED)
         WIRE_CASES_OF(ANSWERED)
@@ -176,11 +177,16 @@ static bool is_known(const struct node *node, kv_node_id peer)
 static void on_node(struct node *node, const struct wire_message *message, bool heard)
 {
     if (message->kind == WIRE_MESSAGE_NEWS) {
+        if (node->reader.epoch.value != 0 && node_origin_is_open(node)) {
+            node_level_learn(node, (struct wire_level){node->reader.version, node->reader.epoch});
+        }
         if (is_of_this_epoch(node, &node->reader)) {
             node_directory_on_news(node, message->from, &message->as.news);
         }
     } else if (!heard && !is_known(node, message->from)) {
         node_directory_on_stranger(node, message->from);
+    } else if (message->kind == WIRE_MESSAGE_ORIGIN) {
+        node_origin_on_message(node, &node->reader, &message->as.origin);
     } else if (message->kind == WIRE_MESSAGE_GREETING) {
         node_peers_on_greeting(node, &node->reader, &message->as.greeting);
     } else if (heard && message->kind == WIRE_MESSAGE_HELLO) {
@@ -215,9 +221,16 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
     if (from_client) {
         return frame->to.value == 0 || kv_node_equal(frame->to, node->self);
     }
-    return kv_node_equal(frame->to, node->self) && !kv_node_equal(frame->from, node->self) &&
-           (is_known(node, frame->from) || is_of_this_epoch(node, frame)) &&
-           net_server_admit(node->net, route, frame->from);
+    if (!kv_node_equal(frame->to, node->self) || kv_node_equal(frame->from, node->self)) {
+        return false;
+    }
+    const bool accepts = is_known(node, frame->from) || is_of_this_epoch(node, frame) ||
+                         (frame->epoch.value != 0 && node_origin_is_open(node));
+    if (accepts && !net_server_admit(node->net, route, frame->from)) {
+        return false;
+    }
+    node_origin_on_frame(node, frame);
+    return accepts;
 }
 
 static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
@@ -242,7 +255,7 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
             if (node_guard_message(node, route, &message)) {
                 node_on_client(node, route, &message);
             }
-        } else {
+        } else if (node_space_takes_message(node, &message)) {
             on_node(node, &message, heard);
             if (!heard && message.kind == WIRE_MESSAGE_GREETING && is_known(node, reader->from)) {
                 heard =
@@ -333,7 +346,7 @@ static bool deliver_local(struct node *node, bool synced)
         enum status status = wire_frame_open(&node->reader, wire_frame_finish(&node->local));
         KV_ASSERT(status == STATUS_OK);
         while (wire_frame_next(&node->reader, &message) == STATUS_OK) {
-            (void)on_peer(node, &message);
+            (void)(node_space_takes_message(node, &message) && on_peer(node, &message));
         }
         any = true;
     }
@@ -439,7 +452,7 @@ bool node_turn(struct node *node)
 kv_instant node_deadline(const struct node *node)
 {
     kv_instant deadline = kv_instant_min(node->stop_by, node_watch_deadline(&node->watches));
-    deadline = kv_instant_min(deadline, node_peers_deadline(&node->peers));
+    deadline = kv_instant_min(deadline, node_peers_deadline(node));
     deadline = kv_instant_min(deadline, node_outbox_deadline(&node->outbox));
     for (uint32_t i = 0; i < node->member_count; i++) {
         deadline = kv_instant_min(deadline, order_deadline(node->members[i].order));

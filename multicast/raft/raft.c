@@ -319,6 +319,10 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
     case RAFT_EVENT_WANTED:
         raft->wanted = *event->config;
         return STATUS_OK;
+    case RAFT_EVENT_BOOTSTRAP:
+        raft->settings.waits = !event->allowed;
+        raft->caller.call_at = raft->now;
+        return STATUS_OK;
     case RAFT_EVENT_READ:
         return raft_on_read(raft, event->token);
     case RAFT_EVENT_TRANSFER:

@@ -59,6 +59,7 @@ struct raft_settings {
     wire_tag
         tag;   /* of the data directory; 0: there is none, and the member is never blank (tests) */
     bool lost; /* the member had data and cannot read them: it is blank, and the group is not new */
+    bool waits; /* a blank member founds no group until RAFT_EVENT_BOOTSTRAP allows it */
     struct wire_config
         bootstrap;       /* members while neither a snapshot nor a CONFIG entry says otherwise */
     struct trace *trace; /* borrowed; NULL: none */
@@ -100,8 +101,9 @@ enum raft_event_kind {
     RAFT_EVENT_PROPOSE, /* leader: append `entry` (kind, reach, ... set; index and term are set here) */
     RAFT_EVENT_CHANGE, /* leader: append a CONFIG entry with `config`: one voter more or less, or learners; a learner votes only with the one in force */
     RAFT_EVENT_WANTED, /* the voters are to become those of `config`, whenever this member leads */
-    RAFT_EVENT_READ,   /* leader: confirm leadership for read `token` */
-    RAFT_EVENT_TRANSFER, /* leader: hand over to `node`, or to the best voter if none */
+    RAFT_EVENT_BOOTSTRAP, /* whether a blank member may found the group from now on: `allowed` */
+    RAFT_EVENT_READ,      /* leader: confirm leadership for read `token` */
+    RAFT_EVENT_TRANSFER,  /* leader: hand over to `node`, or to the best voter if none */
     RAFT_EVENT_LINK, /* the link to `node` is as `link` says; repeated while any of it is true */
     RAFT_EVENT_ANNOUNCE,       /* somebody waits for followers to deliver what is committed now */
     RAFT_EVENT_FLUSH,          /* end of a batch: send what is new */
@@ -119,6 +121,7 @@ struct raft_event {
     uint64_t token;
     uint64_t offset;
     kv_node_id node;
+    bool allowed;
     struct raft_link link;
     const struct wire_config *config;
     const struct raft_snapshot_point *point;
@@ -234,6 +237,8 @@ bool raft_config_is_settled(const struct raft *raft); /* that configuration is c
 kv_index
 raft_config_index(const struct raft *raft);   /* of its entry, or of a snapshot behind that */
 bool raft_can_serve(const struct raft *raft); /* leads, and an entry of its own term is committed */
+uint64_t raft_silence_us(const struct raft *raft,
+                         kv_node_id node); /* of a voter, as its leader sees it; else 0 */
 bool raft_is_sending_snapshot(
     const struct raft *raft); /* a later SNAPSHOT_SAVED would make a member start anew */
 

@@ -94,7 +94,7 @@ void raft_maybe_found(struct raft *raft)
 {
     const struct wire_config *bootstrap = &raft->settings.bootstrap;
     struct wire_roll founders = {0};
-    if (raft->settings.lost) {
+    if (raft->settings.lost || raft->settings.waits) {
         return;
     }
     for (uint32_t i = 0; i < bootstrap->count; i++) {

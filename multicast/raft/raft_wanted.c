@@ -77,6 +77,17 @@ void raft_maybe_walk(struct raft *raft)
     (void)raft_on_change(raft, &config); /* else with the next heartbeat */
 }
 
+uint64_t raft_silence_us(const struct raft *raft, kv_node_id node)
+{
+    for (uint32_t i = 0; i < raft->peer_count && raft->role == RAFT_LEADER; i++) {
+        const struct raft_peer *peer = &raft->peers[i];
+        if (kv_node_equal(peer->node, node) && peer->voter && (int)i != raft->self_position) {
+            return raft->now.us - peer->heard_at.us;
+        }
+    }
+    return 0;
+}
+
 kv_instant raft_walk_deadline(const struct raft *raft)
 {
     bool walks = raft->wanted.count > 0 && !wire_config_alike(&raft->wanted, raft_config(raft));

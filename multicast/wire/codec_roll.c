@@ -97,6 +97,26 @@ void wire_read_greeting(struct wire_reader *reader, struct wire_greeting *ret)
     ret->your_stamp.synced = wire_read_u64(reader);
 }
 
+void wire_pack_origin(struct kv_buffer *packer, const struct wire_origin *message)
+{
+    wire_pack_uint(packer, message->restore.backup);
+    wire_pack_uint(packer, message->restore.cut_us);
+    wire_pack_uint(packer, message->restore.clock_us);
+    wire_pack_uint(packer, message->layout);
+    wire_pack_bool(packer, message->ready);
+    wire_pack_bool(packer, message->asks);
+}
+
+void wire_read_origin(struct wire_reader *reader, struct wire_origin *ret)
+{
+    ret->restore.backup = wire_read_u64(reader);
+    ret->restore.cut_us = wire_read_u64(reader);
+    ret->restore.clock_us = wire_read_u64(reader);
+    ret->layout = wire_read_u64(reader);
+    ret->ready = wire_read_bool(reader);
+    ret->asks = wire_read_bool(reader);
+}
+
 void wire_pack_news(struct kv_buffer *packer, const struct wire_news *message)
 {
     wire_pack_text(packer, message->endpoint);

@@ -55,7 +55,12 @@ void wire_directory_found(struct wire_directory *directory, uint32_t founded)
 void wire_directory_renew(struct wire_directory *directory)
 {
     const struct wire_procedures procedures = directory->wanted.procedures;
+    const bool rebalances = directory->wanted.rebalance == WIRE_REBALANCE_ON;
     memset(&directory->wanted, 0, sizeof directory->wanted);
+    directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
+    if (rebalances && directory->moves == 0) {
+        directory->moves = 1; /* makes it newer than the copies that come from a cluster file */
+    }
     directory->wanted.procedures = procedures;
     want_what_is(directory);
 }
@@ -76,6 +81,7 @@ static bool merge_facts(struct wire_directory *directory, const struct wire_dire
     if (directory->wanted.version == 0) {
         want_what_is(directory);
         directory->wanted.procedures = other->wanted.procedures; /* of a backup */
+        directory->wanted.rebalance = other->wanted.rebalance;
     }
     return true;
 }
@@ -103,7 +109,9 @@ bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_
 {
     bool may = next->group_count >= wanted->group_count;
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
-        may = may && next->nodes[id].state >= wanted->nodes[id].state;
+        const bool stays = wanted->nodes[id].state == WIRE_NODE_LEAVING &&
+                           next->nodes[id].state == WIRE_NODE_IN; /* sent from level 9 on */
+        may = may && (stays || next->nodes[id].state >= wanted->nodes[id].state);
     }
     for (uint32_t g = 0; g < next->group_count; g++) {
         const struct wire_config *voters = &next->voters[g];

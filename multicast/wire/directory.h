@@ -85,7 +85,7 @@ uint32_t wire_homes_count(const struct wire_homes *homes, kv_group_id group);
 /* Of a store that has never changed, without nodes. */
 void wire_directory_found(struct wire_directory *directory, uint32_t founded);
 
-/* Forget nodes and members, and want what is so: what a backup keeps [N2]. */
+/* Forget nodes and members, and want what is so, with the same settings: what a backup keeps [N2]. */
 void wire_directory_renew(struct wire_directory *directory);
 
 /* Take the parts of `other` that are newer. Returns whether there were any. */

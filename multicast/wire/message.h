@@ -62,6 +62,7 @@
 #define WIRE_NODE_MESSAGES(X)                                                                      \
     X(COMPARE, compare, 31, MEMBER, MEMBER, "digests of the state at positions of the sequence")   \
     X(GREETING, greeting, 43, NODE, NODE, "who I am, and what I last saw of you")                  \
+    X(ORIGIN, origin, 45, NODE, NODE, "where my data come from, and whether we may bootstrap")     \
     X(NEWS, news, 44, NODE, NODE, "where I am, and my copy of the directory")
 
 /* What clients ask of a node. */

@@ -63,6 +63,22 @@ struct wire_greeting {
     struct wire_stamp your_stamp;
 };
 
+/* The `kvd restore` that a data directory comes from; zero: none. */
+struct wire_restore {
+    uint64_t backup;   /* a digest of its content */
+    uint64_t cut_us;   /* when it was taken, Unix time */
+    uint64_t clock_us; /* at which the restored cluster began */
+};
+
+/* Between nodes of which one has no cluster id yet (node/node_origin.h). It is sent at every level,
+ * in a frame of its own: versions before 0.3 drop that frame. */
+struct wire_origin {
+    struct wire_restore restore;
+    uint64_t layout; /* a digest of the sender's groups; 0: its cluster has changed since */
+    bool ready;      /* the sender has found that the cluster is new */
+    bool asks;       /* for the addressee's ORIGIN */
+};
+
 /* An encoded directory (directory.h) with all nodes and groups has half as much. */
 #define WIRE_DIRECTORY_BYTES_MAX ((size_t)80 * 1024)
 

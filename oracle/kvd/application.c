@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/problem.h"
 #include "partition/command/command.h"
 #include "multicast/wire/codec.h"
 #include "oracle/kvd/permit.h"
@@ -393,6 +394,14 @@ static void application_notes(const void *state, struct kv_buffer *ret)
                       pauses.median_us, pauses.longest_us);
         }
         return;
+    }
+    if (oracle_machine_alarms(&application->oracle) > 0) {
+        node_note(ret,
+                  "%s=the oracle has had to dispatch %" PRIu64
+                  " commands again, which should not happen; they were executed once, but please "
+                  "report it as a bug",
+                  problem_table[PROBLEM_ORACLE_RETRIED].note,
+                  oracle_machine_alarms(&application->oracle));
     }
     const struct oracle_rebalance told = oracle_machine_rebalance(&application->oracle);
     if (told.trials > 0) {

@@ -7,10 +7,14 @@
 #include "client/lib/kv_directory.h"
 #include "multicast/net/names.h"
 #include "multicast/node/node_directory.h"
+#include "multicast/wire/codec.h"
 
 /* The node that is asked may hear of `kvctl node add` a moment later: so often, with this pause. */
 #define ASKS_MAX     20
 #define ASK_PAUSE_MS 100
+
+/* Several times what nodes take to connect again. */
+#define OVERHEAR_US 5000000
 
 static enum status ask(const struct join_settings *settings, struct wire_directory *ret,
                        struct node_error *error)
@@ -33,6 +37,53 @@ static enum status ask(const struct join_settings *settings, struct wire_directo
     return status == KV_OK ? STATUS_OK : status == KV_UNAVAILABLE ? STATUS_NETWORK : STATUS_INVALID;
 }
 
+/* The directory of a NEWS for this node in the frame, if there is one. */
+static bool read_news(kv_slice frame, kv_node_id self, struct wire_directory *ret)
+{
+    struct wire_frame_reader reader = {0};
+    struct wire_message message;
+    bool found = false;
+    const bool ours = wire_frame_open(&reader, frame) == STATUS_OK && reader.from.value != 0 &&
+                      kv_node_equal(reader.to, self);
+    while (ours && !found && wire_frame_next(&reader, &message) == STATUS_OK) {
+        found = message.kind == WIRE_MESSAGE_NEWS &&
+                wire_directory_decode(message.as.news.directory, ret) == STATUS_OK;
+    }
+    wire_frame_reader_close(&reader);
+    return found;
+}
+
+/* The node named by --join may have been replaced. Today's nodes still send to this one's address,
+ * and the first thing that they send is the cluster map. */
+static bool overhear(const struct join_settings *settings, struct wire_directory *ret)
+{
+    char endpoint[WIRE_ENDPOINT_BYTES_MAX];
+    struct net_server *server = NULL;
+    struct keys *keys = NULL;
+    struct keys_error trouble;
+    const char *why = NULL;
+    bool found = false;
+    (void)snprintf(endpoint, sizeof endpoint, "tcp://%.100s", settings->listen);
+    const bool listens =
+        (settings->identity == NULL ||
+         keys_load(settings->identity, &keys, &trouble) == STATUS_OK) &&
+        net_server_open(&(struct net_settings){.listen = endpoint}, &server, &why) == STATUS_OK &&
+        net_server_secure(server, keys, /* closed */ keys != NULL);
+    const uint64_t end_us = kv_now_us() + OVERHEAR_US;
+    while (listens && !found && kv_now_us() < end_us) {
+        struct net_route route;
+        kv_slice frame;
+        if (net_server_receive(server, &route, &frame) != STATUS_OK) {
+            (void)net_server_wait(server, (uint64_t)ASK_PAUSE_MS * 1000);
+        } else if (keys == NULL || net_server_who(server, &route)->kind == KEYS_NODE) {
+            found = read_news(frame, settings->self, ret);
+        }
+    }
+    net_server_close(&server);
+    keys_drop(&keys);
+    return found;
+}
+
 /* An address that others can use is where the node is from now on [N3]. */
 static void listen_at(struct node_config_node *self, const char *listen)
 {
@@ -49,6 +100,9 @@ enum status join_cluster(const struct join_settings *settings, struct wire_direc
     kv_group_set hosted;
     enum status status = node_directory_read(settings->directory, ret, &hosted, error);
     status = status == STATUS_NOT_FOUND ? ask(settings, ret, error) : status;
+    if (status == STATUS_NETWORK && settings->listen != NULL && overhear(settings, ret)) {
+        status = STATUS_OK;
+    }
     if (status != STATUS_OK) {
         return status;
     }

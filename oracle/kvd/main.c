@@ -44,6 +44,9 @@
 /* Clocks of a cluster stay below it. */
 #define RESTORE_CLOCK_MAX (1ul << 60)
 
+/* Longer than the nodes of an existing cluster take to connect again (NET_RECONNECT_MS_MAX). */
+#define BOOTSTRAP_WAIT_US 1000000
+
 /* A single node has nobody to wait for. */
 #define DEV_ELECTION_TIMEOUT_US 100000
 
@@ -497,6 +500,12 @@ static uint32_t founded_with(const struct options *options, const char *director
 static enum status settle(const struct options *options, struct node_config *config,
                           const char *directory)
 {
+    if (restore_is_unfinished(directory)) {
+        monitor_log(NODE_ERROR,
+                    "a restore into the data directory was interrupted; run 'kvd restore' again",
+                    NULL);
+        return STATUS_CORRUPT;
+    }
     const kv_node_id self = {(uint16_t)options->node};
     struct node_identity *identity = kv_alloc_zero(1, sizeof *identity);
     struct node_error error = {{0}};
@@ -600,6 +609,8 @@ static int run_node(const struct options *options, struct node_config *config,
         .stop_fd = open_stop_signal(),
         .trace = monitor_log_shows(NODE_DEBUG) ? TRACE_DECISION : TRACE_NONE,
         .election_timeout_us = options->dev ? DEV_ELECTION_TIMEOUT_US : 0,
+        .bootstrap_wait_us =
+            options->dev || getenv("KVD_NEW_CLUSTER") != NULL ? 0 : BOOTSTRAP_WAIT_US,
         .log_bytes_max = options->log_bytes_max,
         .segment_bytes = options->segment_bytes,
         .reserve_bytes = options->reserve_bytes,
@@ -630,22 +641,22 @@ static int run_node(const struct options *options, struct node_config *config,
 
 static int run_restore(const struct options *options, const struct node_config *config)
 {
-    const struct restore_settings settings = {
-        .config = config,
-        .self = {(uint16_t)options->node},
-        .directory = options->directory,
-        .file = options->restore_file,
-        .clock = options->restore_clock,
-        .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes};
-    struct node_error error = {{0}};
     const struct node_settings node = {.config = config,
-                                       .self = settings.self,
+                                       .self = {(uint16_t)options->node},
                                        .directory = options->directory,
                                        .key_path = key_path(options),
                                        .security = options->security};
+    const struct restore_settings settings = {
+        .config = config,
+        .self = node.self,
+        .directory = options->directory,
+        .file = options->restore_file,
+        .clock = options->restore_clock,
+        .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes,
+        .door = &node};
+    struct node_error error = {{0}};
     enum status status = node_door_before_restore(&node, &error);
     status = status == STATUS_OK ? restore_node(&settings, &error) : status;
-    status = status == STATUS_OK ? node_door_behind_restore(&node, &error) : status;
     if (status != STATUS_OK) {
         fprintf(stderr, "kvd: %s\n", error.text);
     }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "multicast/backup/backup_chain.h"
 #include "multicast/backup/backup_file.h"
@@ -13,6 +14,7 @@
 #include "multicast/file/file.h"
 #include "multicast/node/node_checkpoint.h"
 #include "multicast/node/node_directory.h"
+#include "multicast/node/node_door.h"
 #include "multicast/node/node_identity.h"
 #include "multicast/node/node_records.h"
 #include "multicast/wire/codec.h"
@@ -21,6 +23,9 @@
 #include "partition/kv/kv_machine.h"
 
 #define RESTORE_PATH_BYTES 4096
+
+/* Where the data are made in a directory that exists. */
+#define RESTORE_INSIDE "restoring"
 
 /* Positions of a restored group begin this far behind those of its backup, and up to as much again by the time of the restore. So a watcher
  * of the cluster before, which has gone on behind the backup, or of another restore, names a position that this one does not have, and is
@@ -33,8 +38,10 @@ struct restore {
     struct node_error *error;
     struct backup_head head;
     struct backup_part parts[KV_GROUPS_MAX];
-    kv_timestamp anew; /* the new cluster begins behind it */
-    char making[RESTORE_PATH_BYTES];
+    kv_timestamp anew;       /* the new cluster begins behind it */
+    struct file_path target; /* the data directory, without a final slash */
+    bool inside;             /* that exists: it may be a mount point, and keeps owner and mode */
+    char making[RESTORE_PATH_BYTES + sizeof "/" RESTORE_INSIDE];
 };
 
 static enum status fail(struct restore *restore, enum status status, const char *what)
@@ -191,30 +198,91 @@ static enum status make(struct restore *restore, const char *ending)
     return fail_file(restore, file_make_directory(NULL, path, &error), &error);
 }
 
+/* What a data directory has after a restore. */
+static const char *const parts_of_node[] = {"state",  "wal",       "LOCK",    "META",
+                                            "CLOSED", "DIRECTORY", "IDENTITY"};
+#define PARTS_OF_NODE (sizeof parts_of_node / sizeof parts_of_node[0])
+
+/* kvd does not start while the emptied directory is there. */
+static enum status move_up(const struct restore *restore, struct file_error *error)
+{
+    enum status status = STATUS_OK;
+    for (size_t i = 0; i < PARTS_OF_NODE && status == STATUS_OK; i++) {
+        struct file_path from, to;
+        status = file_path_join(&from, restore->making, parts_of_node[i], error);
+        if (status == STATUS_OK && access(from.text, F_OK) == 0) {
+            status = file_path_join(&to, restore->target.text, parts_of_node[i], error);
+            status = status == STATUS_OK ? file_rename(NULL, from.text, to.text, error) : status;
+        }
+    }
+    status = status == STATUS_OK ? file_sync_directory(NULL, restore->target.text, error) : status;
+    if (status == STATUS_OK && rmdir(restore->making) != 0) {
+        return file_fail_call(error, -errno, restore->making, "cannot remove");
+    }
+    return status == STATUS_OK ? file_sync_directory(NULL, restore->target.text, error) : status;
+}
+
 /* It is whole, and its name durable. */
 static enum status give_name(struct restore *restore)
 {
-    const char *name = restore->settings->directory;
+    const char *name = restore->target.text;
     struct file_error error = {{0}};
-    enum status status = file_rename(NULL, restore->making, name, &error);
-    if (status == STATUS_OK) {
+    enum status status = restore->inside ? move_up(restore, &error)
+                                         : file_rename(NULL, restore->making, name, &error);
+    if (status == STATUS_OK && !restore->inside) {
         status = file_sync_name(NULL, name, &error);
     }
     return fail_file(restore, status, &error);
 }
 
+/* Of a try that has failed or was killed: half a node would be in the way of the next one. */
+static void remove_unfinished(const struct restore *restore)
+{
+    const bool may_have_moved = restore->inside && access(restore->making, F_OK) == 0;
+    for (size_t i = 0; i < PARTS_OF_NODE && may_have_moved; i++) {
+        struct file_path part;
+        if (file_path_join(&part, restore->target.text, parts_of_node[i], NULL) == STATUS_OK) {
+            file_remove_tree(part.text);
+        }
+    }
+    file_remove_tree(restore->making);
+}
+
 /* Missing or empty; else nothing is begun. */
 static enum status check_directory(struct restore *restore)
 {
-    const char *path = restore->settings->directory;
-    if (rmdir(path) == 0 || errno == ENOENT) {
+    char *path = restore->target.text;
+    struct file_error error = {{0}};
+    snprintf(path, sizeof restore->target.text, "%s", restore->settings->directory);
+    for (size_t size = strlen(path); size > 1 && path[size - 1] == '/'; size--) {
+        path[size - 1] = '\0';
+    }
+    const int result = file_is_empty(path);
+    restore->inside = result != -ENOENT;
+    snprintf(restore->making, sizeof restore->making,
+             restore->inside ? "%s/" RESTORE_INSIDE : "%s.restoring", path);
+    if (result == 1 || result == -ENOENT || restore_is_unfinished(path)) {
+        remove_unfinished(restore);
+    }
+    if (result == -ENOENT || file_is_empty(path) == 1) {
         return STATUS_OK;
     }
-    if (errno == ENOTEMPTY || errno == EEXIST || errno == ENOTDIR) {
-        return fail(restore, STATUS_EXISTS, path);
-    }
-    struct file_error error = {{0}};
-    return fail_file(restore, file_fail_call(&error, -errno, path, "cannot be used"), &error);
+    return fail_file(
+        restore,
+        result == 0 || result == -ENOTDIR
+            ? file_fail(&error, STATUS_EXISTS,
+                        "%.300s: exists already, and is no empty directory; nothing was "
+                        "changed; move its content away, or give another --dir",
+                        path)
+            : file_fail_call(&error, result, path, "cannot be used"),
+        &error);
+}
+
+bool restore_is_unfinished(const char *directory)
+{
+    struct file_path path;
+    return file_path_join(&path, directory, RESTORE_INSIDE, NULL) == STATUS_OK &&
+           access(path.text, F_OK) == 0;
 }
 
 /* The cluster file cannot say how many partitions the store began with. */
@@ -228,6 +296,18 @@ static enum status make_directory(struct restore *restore)
         node_directory_write(restore->making, directory, hosted, restore->error);
     kv_free(directory);
     return status;
+}
+
+/* What peers compare before they form a group (node_origin.h). */
+static struct wire_restore name_restore(const struct restore *restore)
+{
+    uint64_t digest = restore->head.cut.clock.value;
+    for (uint32_t g = 0; g <= restore->head.partitions; g++) {
+        digest = XXH3_64bits_withSeed(&restore->parts[g].digest, sizeof digest, digest);
+    }
+    return (struct wire_restore){.backup = digest | 1,
+                                 .cut_us = restore->head.cut.clock.value,
+                                 .clock_us = restore->anew.clock.value};
 }
 
 static enum status expand(struct restore *restore)
@@ -248,7 +328,6 @@ static enum status restore_all(struct restore *restore)
     if (status != STATUS_OK) {
         return status;
     }
-    file_remove_tree(restore->making); /* of a try that was killed */
     status = make(restore, "");
     status = status == STATUS_OK ? make_log(restore) : status;
     status = status == STATUS_OK ? make(restore, "/state") : status;
@@ -263,15 +342,21 @@ static enum status restore_all(struct restore *restore)
     if (status == STATUS_OK) {
         struct node_identity identity;
         node_identity_of(settings->config, settings->self, &identity);
+        identity.restore = name_restore(restore);
         status = node_identity_write(restore->making, &identity, restore->error);
     }
     status = status == STATUS_OK && restore->head.added > 0 ? make_directory(restore) : status;
     if (status == STATUS_OK && expands) {
         file_remove_tree(restore->whole.text);
     }
+    if (status == STATUS_OK) {
+        struct node_settings door = *settings->door;
+        door.directory = restore->making;
+        status = node_door_behind_restore(&door, restore->error);
+    }
     status = status == STATUS_OK ? give_name(restore) : status;
     if (status != STATUS_OK) {
-        file_remove_tree(restore->making); /* half a node would be in the way of the next try */
+        remove_unfinished(restore);
     }
     return status;
 }
@@ -282,7 +367,6 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
     struct backup_error found = {{0}};
     restore->settings = settings;
     restore->error = error;
-    snprintf(restore->making, sizeof restore->making, "%s.restoring", settings->directory);
     enum status status =
         backup_file_check(settings->file, NULL, &restore->head, restore->parts, &found);
     if (status != STATUS_OK) {

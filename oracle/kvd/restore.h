@@ -5,7 +5,8 @@
  * that its log is at index 1, in term 1, with nothing under way; and the log says the same. The same on every node, since all of it is made from the file, the
  * cluster file and one clock: so the members of a group begin as if they had all applied one same entry.
  *
- * It is made in DIR.restoring, which gets its name when everything is there. */
+ * It is made in DIR.restoring, which gets its name when everything is there; if DIR exists, in
+ * DIR/restoring, whose content is then moved up. */
 #ifndef KV_KVD_RESTORE_H
 #define KV_KVD_RESTORE_H
 
@@ -18,11 +19,15 @@ struct restore_settings {
     const char *file;
     uint64_t clock; /* the new cluster begins behind it, or behind the cut if that is later */
     uint64_t state_bytes;
+    const struct node_settings *door; /* for node_door_behind_restore */
 };
 
 /* INVALID: the file has another number of partitions. EXISTS: the directory is not empty. CORRUPT, VERSION: of the file. IO, NO_SPACE,
  * FULL. */
 KV_MUST_CHECK enum status restore_node(const struct restore_settings *settings,
                                        struct node_error *error);
+
+/* Whether a restore into this directory was interrupted, so that it may hold half a node. */
+bool restore_is_unfinished(const char *directory);
 
 #endif

@@ -209,7 +209,12 @@ const char *monitor_why_unready(const struct monitor_snapshot *snapshot)
             return "a member is catching up";
         }
     }
-    return facts->no_space ? "the disk is almost full" : why_hangs(snapshot, UNREADY_US);
+    for (enum problem kind = 0; kind < PROBLEMS; kind++) {
+        if (facts->problems[kind] && problem_table[kind].flag == PROBLEM_UNREADY) {
+            return problem_table[kind].summary;
+        }
+    }
+    return why_hangs(snapshot, UNREADY_US);
 }
 
 bool monitor_shows_counts(const struct monitor *monitor, const struct node_facts *facts)

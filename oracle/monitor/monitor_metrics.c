@@ -8,7 +8,7 @@
 
 /* X("name", value, "help") */
 #define NODE_METRICS(X)                                                                            \
-    X("kv_alarm", facts->alarmed, "Whether a person has to look at this node's data.")             \
+    X("kv_alarm", is_alarmed(facts), "Whether a person has to look at this node's data.")          \
     X("kv_feature_level", facts->level, "Feature level in force.")                                 \
     X("kv_feature_level_max", facts->level_max, "Level to which this node lets it rise.")          \
     X("kv_disk_free_bytes", facts->disk_free_bytes, "Free below the data directory.")              \
@@ -136,6 +136,27 @@ static void write_process(const struct monitor *monitor, FILE *out)
                  "With the pages of checkpoints that are mapped.");
 }
 
+static bool is_alarmed(const struct node_facts *facts)
+{
+    bool alarmed = false;
+    for (enum problem kind = 0; kind < PROBLEMS; kind++) {
+        alarmed = alarmed || (facts->problems[kind] && problem_table[kind].flag == PROBLEM_ALARM);
+    }
+    return alarmed;
+}
+
+static void write_problems(const struct node_facts *facts, FILE *out)
+{
+    write_head(out, "kv_problem", "gauge", "Whether this node has the problem; see problems.md.");
+    for (enum problem kind = 0; kind < PROBLEMS; kind++) {
+        const struct problem_row *row = &problem_table[kind];
+        if (row->source == PROBLEM_BY_NODE) {
+            fprintf(out, "kv_problem{kind=\"%s\",severity=\"%s\"} %d\n", row->name,
+                    problem_severity_name(row->severity), facts->problems[kind]);
+        }
+    }
+}
+
 static void write_facts(const struct monitor *monitor, const struct node_facts *facts, FILE *out)
 {
     /* What is left of a text is quoted in JSON as in a label. */
@@ -146,6 +167,7 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
     json_dumpf(cluster, out, JSON_ENCODE_ANY);
     json_decref(cluster);
     fputs("} 1\n", out);
+    write_problems(facts, out);
 #define X(name, number, help) write_number(out, name, (double)(number), help);
     NODE_METRICS(X)
 #undef X

@@ -318,6 +318,12 @@ static bool equal_greeting(const struct wire_greeting *a, const struct wire_gree
            SAME(your_stamp.synced);
 }
 
+static bool equal_origin(const struct wire_origin *a, const struct wire_origin *b)
+{
+    return SAME(restore.backup) && SAME(restore.cut_us) && SAME(restore.clock_us) && SAME(layout) &&
+           SAME(ready) && SAME(asks);
+}
+
 static bool equal_news(const struct wire_news *a, const struct wire_news *b)
 {
     return SAME_BYTES(endpoint) && SAME_BYTES(directory);

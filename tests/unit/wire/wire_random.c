@@ -535,6 +535,12 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
     case WIRE_MESSAGE_CHECKPOINT_REPLY:
         ret->as.checkpoint_reply.members = (uint32_t)wire_random_number(random, KV_GROUPS_MAX);
         return;
+    case WIRE_MESSAGE_ORIGIN:
+        ret->as.origin = (struct wire_origin){{any64(random), any64(random), any64(random)},
+                                              any64(random),
+                                              wire_random_number(random, 1) == 1,
+                                              wire_random_number(random, 1) == 1};
+        return;
     case WIRE_MESSAGE_NEWS:
         ret->as.news = (struct wire_news){wire_random_bytes(random, WIRE_ENDPOINT_BYTES_MAX - 1),
                                           kv_slice_of_text("directory")};

@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_problems: the problems that a node finds itself, as notes of its status (base/problem.h). */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "multicast/node/node_internal.h"
+
+/* Election timeouts without a leader after which a replica is isolated: an election takes two. */
+#define ISOLATED_TIMEOUTS 5
+
+/* A leader offers its snapshot again much sooner, as long as a replica needs it. */
+#define SNAPSHOT_FAILURE_US 10000000
+
+void node_problem(struct kv_buffer *notes, enum problem kind, const char *format, ...)
+{
+    char text[NODE_ERROR_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    node_note(notes, "%s=%s", problem_table[kind].note, text);
+}
+
+void node_problems_tick(struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        const struct raft *raft = order_raft(member->order);
+        if (member->led_at.us == 0 || raft_leader(raft).value != 0 ||
+            raft_role(raft) == RAFT_LEARNER || member->doubt.doubted) {
+            member->led_at = node->now;
+        }
+    }
+}
+
+static void note_member(const struct node *node, const struct node_member *member,
+                        struct kv_buffer *ret)
+{
+    const unsigned group = member->group.value;
+    const uint64_t alone_us = member->led_at.us == 0 ? 0 : node->now.us - member->led_at.us;
+    uint64_t position = 0;
+    const kv_node_id other =
+        node_compare_dissenter(&member->compare, raft_config(order_raft(member->order)), &position);
+    if (other.value != 0) {
+        node_problem(ret, PROBLEM_REPLICAS_DIFFER,
+                     "its replica of group %u and that of node %u have different states at "
+                     "position %" PRIu64 "; start all replicas, so that a majority decides, or "
+                     "start the wrong one with an empty data directory",
+                     group, (unsigned)other.value, position);
+    }
+    if (alone_us > ISOLATED_TIMEOUTS * node->settings.election_timeout_us) {
+        node_problem(ret, PROBLEM_REPLICA_ISOLATED,
+                     "its replica of group %u has heard no leader for %" PRIu64
+                     " s; check that the other nodes run and reach it",
+                     group, alone_us / 1000000);
+    }
+    if (member->cut.failed != STATUS_OK) {
+        node_problem(ret, PROBLEM_CHECKPOINT_FAILS,
+                     "there is no room for a checkpoint of group %u, so its log grows; %s", group,
+                     member->cut.failed == STATUS_FULL
+                         ? "restart it with a larger --state-gib-max, or add partitions"
+                         : "make room on its disk");
+    }
+    if (member->snapshot_failed_at.us != 0 &&
+        node->now.us - member->snapshot_failed_at.us < SNAPSHOT_FAILURE_US) {
+        node_problem(ret, PROBLEM_SNAPSHOT_FAILS,
+                     "a replica of group %u cannot catch up, because this node cannot store the "
+                     "snapshot; free twice the size of the group above the disk's reserve",
+                     group);
+    }
+}
+
+/* It is a problem only if that node answers clients; else the node is simply down. */
+static void note_unheard(const struct node *node, kv_node_id peer, struct kv_buffer *ret)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (raft_silence_us(order_raft(node->members[i].order), peer) >
+            ISOLATED_TIMEOUTS * node->settings.election_timeout_us) {
+            node_note(ret, "unheard.%u=%u", (unsigned)peer.value,
+                      (unsigned)node->members[i].group.value);
+            return;
+        }
+    }
+}
+
+void node_problems_notes(const struct node *node, struct kv_buffer *ret)
+{
+    node_origin_problems(node, ret);
+    if (node->settings.unsafe_no_sync) {
+        node_problem(ret, PROBLEM_NO_SYNC,
+                     "it does not sync, so a power cut loses acknowledged writes; restart it "
+                     "without --unsafe-no-sync");
+    }
+    if (node->entry_bytes > node->settings.log_bytes_max) {
+        node_problem(ret, PROBLEM_LOG_FULL,
+                     "its log holds more than --log-mib-max, so it refuses writes until "
+                     "checkpoints catch up; check its disk, or raise the limit");
+    }
+    if (node->directory.copy.wanted.nodes[node->self.value].state == WIRE_NODE_OUT) {
+        node_problem(ret, PROBLEM_NODE_REMOVED, "it has been removed from the cluster; stop it");
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        note_member(node, &node->members[i], ret);
+    }
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        note_unheard(node, node->config->nodes[i].node, ret);
+    }
+    node_directory_notes(node, ret);
+}
+
+static bool is_named(kv_slice line, const char *name)
+{
+    const size_t size = strlen(name);
+    return line.size > size && memcmp(line.data, name, size) == 0 && line.data[size] == '=';
+}
+
+/* PROBLEMS: the line reports none. */
+static enum problem kind_of(kv_slice line)
+{
+    enum problem kind = 0;
+    while (kind < PROBLEMS && !is_named(line, problem_table[kind].note)) {
+        kind++;
+    }
+    return is_named(line, "calls_alarm") ? PROBLEM_CALLS_STUCK : kind;
+}
+
+/* Takes the first line, with its line feed, from notes that are not empty. */
+static kv_slice take_line(kv_slice *notes)
+{
+    const uint8_t *end = memchr(notes->data, '\n', notes->size);
+    const kv_slice line = {notes->data, (size_t)(end - notes->data) + 1};
+    *notes = (kv_slice){end + 1, notes->size - line.size};
+    return line;
+}
+
+void node_problems_find(const struct node *node, bool ret[PROBLEMS])
+{
+    struct kv_buffer text = {0};
+    node_doubts_alarm(node, &text);
+    ret[PROBLEM_DATA_SUSPECT] = text.size > 0;
+    ret[PROBLEM_DISK_FULL] = node->space.is_low;
+    kv_buffer_clear(&text);
+    node_problems_notes(node, &text);
+    for (kv_slice rest = kv_buffer_slice(&text); rest.size > 0;) {
+        const enum problem kind = kind_of(take_line(&rest));
+        if (kind != PROBLEMS) {
+            ret[kind] = true;
+        }
+    }
+    kv_buffer_close(&text);
+}
+
+void node_problems_hide_keys(struct kv_buffer *notes)
+{
+    struct kv_buffer shown = {0};
+    for (kv_slice rest = kv_buffer_slice(notes); rest.size > 0;) {
+        const kv_slice line = take_line(&rest);
+        const enum problem kind = kind_of(line);
+        if (kind != PROBLEMS && problem_table[kind].flag == PROBLEM_PRIVATE) {
+            node_problem(&shown, kind, "%s; an admin sees why", problem_table[kind].summary);
+        } else {
+            node_note(&shown, "%.*s", (int)line.size - 1, (const char *)line.data);
+        }
+    }
+    kv_buffer_close(notes);
+    *notes = shown;
+}

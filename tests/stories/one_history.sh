@@ -1,0 +1,86 @@
+#!/usr/bin/env bash
+# An empty node never starts a second history of a group that exists, however old its cluster file is.
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/../system/lib.sh"
+
+fill() { seq 100 | sed 's/.*/{"op":"put","key":"k&","value":"v"}/' | kvctl pipe >/dev/null; }
+keys() { kvctl scan --timeout 30s | wc -l; }
+has_kind() { status_is "any(.findings[]; .kind == \"$1\")"; }
+wipe() {
+    for node in "$@"; do
+        kvctl cluster kill "$node" -q
+        rm -r "$KV_CLUSTER/node-$node/data"
+    done
+}
+launch() { kvctl cluster restart "$@" -q --timeout 1ms 2>/dev/null; }
+
+say "the only replica of a partition loses its disk: it is not replaced by an empty one"
+start --nodes 3 --replicas 1
+fill
+kvctl cluster kill 2 -q
+mv "$KV_CLUSTER/node-2/data" "$work/kept"
+launch 2
+await 30 has_kind replica_lost
+expect 9 kvctl status; has "the group" "only replica of group 1" "$out"
+wipe 2
+mv "$work/kept" "$KV_CLUSTER/node-2/data"
+expect 0 kvctl cluster restart 2
+
+say "the partition gets two more replicas, and its first one loses its disk"
+expect 0 kvctl node even --replicas 3 --timeout 60s
+wipe 2
+await 30 status_is 'all(.groups[]; .leader != null)'
+expect 0 kvctl cluster restart 2 --timeout 60s
+await 60 kvctl status
+same "keys" 100 "$(keys)"
+
+say "while the other nodes are down, an empty one waits for them"
+kvctl cluster kill 1 3 -q
+wipe 2
+launch 2
+await 30 has_kind bootstrap_waits
+expect 9 kvctl status; has "whom it waits for" "node 1, 3" "$out"
+expect 0 status_is 'all(.groups[]; .leader == null)'
+expect 0 kvctl cluster restart 1 3 --timeout 60s
+await 60 kvctl status
+same "keys" 100 "$(keys)"
+same "data that were set aside" "" "$(find "$KV_CLUSTER" -name '*.damaged-*')"
+expect 0 kvctl cluster destroy -q
+
+say "a cluster has grown from one node, whose file names no other"
+start --nodes 1
+fill
+cp "$KV_CLUSTER/cluster.yaml" "$work/first.yaml"
+expect 0 kvctl cluster add-node
+expect 0 kvctl cluster add-node
+expect 0 kvctl node even --replicas 3 --timeout 60s
+id="$(kvctl status -o json | jq -r .id)"
+first() {
+    rm -rf "$work/first"
+    kvd --config "$work/first.yaml" --node 1 --dir "$work/first" 2>>"$work/first.log" &
+    pid=$!
+}
+trap 'kill -9 "$pid" 2>/dev/null; finish' EXIT
+first_is() { KV_CLUSTER="$work/first.yaml" status_is "$1"; }
+wipe 1
+
+say "with an empty disk it begins another cluster while the others are away, and says so later"
+kvctl cluster pause 2 3 -q
+first
+await 30 first_is ".healthy and .id != null and .id != \"$id\""
+kvctl cluster resume 2 3 -q
+await 30 first_is 'any(.findings[]; .kind == "other_cluster") and (.healthy | not)'
+same "keys at the others" 100 "$(KV_ENDPOINTS="$(sed -n 's,.*tcp://\([0-9.:]*\).*,\1,p' "$KV_CLUSTER/cluster.yaml" | tail -n 1)" KV_CLUSTER='' keys)"
+
+say "and it returns to its cluster if that reaches it"
+rejoins() { # on a busy machine they may be too late
+    kill -9 "$pid" && wait "$pid"
+    first
+    until first_is '.id != null'; do kill -0 "$pid" || return 1; done
+    first_is ".id == \"$id\""
+}
+await 30 rejoins
+await 60 kvctl status
+same "keys" 100 "$(keys)"
+same "data that were set aside" "" "$(find "$KV_CLUSTER" -name '*.damaged-*')"
+done_
