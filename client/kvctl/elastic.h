@@ -45,6 +45,8 @@ struct kvctl_elastic {
     kv_cluster_status *status;       /* of the last kvctl_elastic_ask; may be NULL */
     uint32_t subject;                /* the node, partition or setting that the command names */
     kv_node_id added;
+    bool resumes;                           /* the watching of an earlier `partition add` */
+    kv_node_id stays;                       /* whose replacement is cancelled */
     char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* of a node to add */
     uint64_t began_us, told_us;
 };

@@ -7,7 +7,8 @@
 #include "client/kvctl/cluster_file.h"
 #include "client/kvctl/elastic.h"
 #include "client/kvctl/security.h"
-#include "multicast/net/names.h"
+#include "multicast/net/net.h"
+#include "multicast/wire/codec.h"
 
 /* How long whoever is at the address of a new node has to show that it is taken; and a local node, to start. */
 #define PROBE_MS 300
@@ -161,16 +162,39 @@ static kv_node_id node_at(const struct wire_wanted *wanted, const char *endpoint
     return KV_NODE_NONE;
 }
 
-static bool is_taken(const char *endpoint)
+/* Whether a kvd answers there. Its frame says which, even if it refuses a client without a key.
+ * *ret is that node if it is one of this cluster, else none. */
+static bool is_taken(const struct kvctl_elastic *elastic, kv_node_id *ret)
 {
-    const kv_client_options options = {.struct_size = sizeof options, .keyless = true};
-    kv_client *client = NULL;
-    kv_cluster_status *status = NULL;
-    kv_status got = kv_client_open(endpoint, &options, &client);
-    got = got == KV_OK ? kv_cluster_status_get(client, PROBE_MS, &status) : got;
-    kv_cluster_status_free(status);
-    kv_client_close(&client);
-    return got == KV_OK || got == KV_REFUSED;
+    const struct wire_wanted *wanted = &elastic->directory.wanted;
+    const struct wire_message hello = {.kind = WIRE_MESSAGE_HELLO,
+                                       .as.hello = {WIRE_VERSION_MIN, WIRE_VERSION}};
+    const uint64_t end_us = kv_now_us() + UINT64_C(1000) * PROBE_MS;
+    struct wire_frame_writer question = {0};
+    struct wire_frame_reader answer = {0};
+    struct net_client *client = NULL;
+    bool taken = false;
+    wire_frame_begin(&question, (kv_cluster_id){0}, KV_NODE_NONE, KV_NODE_NONE);
+    const bool asked = wire_frame_add(&question, &hello) == STATUS_OK &&
+                       net_client_open(NET_TRANSPORT_DEFAULT, &client) == STATUS_OK &&
+                       net_client_connect(client, 0, elastic->endpoint) == STATUS_OK &&
+                       net_client_send(client, 0, wire_frame_finish(&question)) == STATUS_OK;
+    for (uint64_t now_us = kv_now_us(); asked && !taken && now_us < end_us; now_us = kv_now_us()) {
+        uint32_t slot = 0;
+        kv_slice frame;
+        net_client_wait(client, end_us - now_us);
+        taken = net_client_receive(client, &slot, &frame) == STATUS_OK &&
+                wire_frame_open(&answer, frame) != STATUS_CORRUPT;
+    }
+    const bool ours =
+        taken && kvctl_elastic_is_up(elastic, answer.from) &&
+        answer.cluster.value == wire_cluster_id(kv_slice_of_text(wanted->name)).value &&
+        (answer.epoch.value == 0 || answer.epoch.value == kv_cluster_status_id(elastic->status));
+    *ret = ours ? answer.from : KV_NODE_NONE;
+    net_client_close(&client);
+    wire_frame_writer_close(&question);
+    wire_frame_reader_close(&answer);
+    return taken;
 }
 
 static enum kvctl_exit read_endpoint(struct kvctl_elastic *elastic, const char *word)
@@ -188,14 +212,22 @@ static enum kvctl_exit read_endpoint(struct kvctl_elastic *elastic, const char *
             "%s: '%s' is not an address at which others can reach a node; give HOST:PORT",
             elastic->command->name, word);
     }
-    if (node_at(&elastic->directory.wanted, elastic->endpoint).value == 0 &&
-        is_taken(elastic->endpoint)) {
-        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "%s: a kvd that is no node of this cluster answers at %s; stop it, or "
-                          "take another port",
-                          elastic->command->name, elastic->endpoint);
+    kv_node_id member = KV_NODE_NONE;
+    if (node_at(&elastic->directory.wanted, elastic->endpoint).value != 0 ||
+        !is_taken(elastic, &member)) {
+        return KVCTL_EXIT_OK;
     }
-    return KVCTL_EXIT_OK;
+    if (member.value != 0) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "%s: %s is node %u already, which the cluster knows as %s; give the "
+                          "address of the new node",
+                          elastic->command->name, elastic->endpoint, (unsigned)member.value,
+                          elastic->directory.wanted.nodes[member.value].endpoint);
+    }
+    return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                      "%s: a kvd that is no node of this cluster answers at %s; stop it, or take "
+                      "another port",
+                      elastic->command->name, elastic->endpoint);
 }
 
 /* [N1] Above all ids that there ever were. */
@@ -252,7 +284,7 @@ static void tell_added(const struct kvctl_elastic *elastic)
     if (wanted->founders[0].count == 1) {
         kvctl_note(elastic->options,
                    "note: from now on start node %u with --join, too: with an empty disk and its "
-                   "old file it would begin a second cluster",
+                   "old file it would begin a second cluster whenever the others are down",
                    (unsigned)wanted->founders[0].members[0].node.value);
     }
 }
@@ -269,6 +301,65 @@ enum kvctl_exit kvctl_node_add(struct kvctl_elastic *elastic)
 
 /* ---- node remove, replace, even ---- */
 
+/* The leaving node whose place `heir` is to take in a group; none if there is none. Of several,
+ * the one at the same position, which is where a replacement puts its node. */
+static kv_node_id predecessor_of(const struct wire_directory *directory,
+                                 const struct wire_wanted *wanted, uint32_t group, kv_node_id heir)
+{
+    const struct wire_config *voters = &wanted->voters[group];
+    const struct wire_config *members = &directory->members[group].config;
+    const struct wire_config_member *place = wire_config_find(voters, heir);
+    kv_node_id found = KV_NODE_NONE;
+    for (uint32_t i = 0; place != NULL && i < members->count; i++) {
+        const kv_node_id node = members->members[i].node;
+        if (members->members[i].voter && wire_config_find(voters, node) == NULL &&
+            directory->wanted.nodes[node.value].state == WIRE_NODE_LEAVING &&
+            (found.value == 0 || &voters->members[i] == place)) {
+            found = node;
+        }
+    }
+    return found;
+}
+
+static void swap_voter(struct wire_config *voters, kv_node_id from, kv_node_id to)
+{
+    for (uint32_t i = 0; i < voters->count && wire_config_find(voters, to) == NULL; i++) {
+        voters->members[i].node =
+            kv_node_equal(voters->members[i].node, from) ? to : voters->members[i].node;
+    }
+}
+
+/* Removing a node that has not taken anything over yet cancels the replacement. */
+static enum kvctl_exit cancel_replacement(struct kvctl_elastic *elastic, struct wire_wanted *wanted,
+                                          kv_node_id heir)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    bool votes = false;
+    for (uint32_t g = 0; g < wanted->group_count; g++) {
+        const struct wire_config_member *member =
+            wire_config_find(&directory->members[g].config, heir);
+        votes = votes || (member != NULL && member->voter);
+    }
+    for (uint32_t g = 0; g < wanted->group_count && !votes; g++) {
+        const kv_node_id stays = predecessor_of(directory, wanted, g, heir);
+        if (stays.value != 0) {
+            swap_voter(&wanted->voters[g], heir, stays);
+            wanted->nodes[stays.value].state = WIRE_NODE_IN;
+            elastic->stays = stays;
+        }
+    }
+    if (elastic->stays.value != 0 &&
+        (elastic->status == NULL || kv_cluster_status_level(elastic->status) < WIRE_LEVEL_TRUST)) {
+        return kvctl_fail(
+            elastic->options, KVCTL_EXIT_CONDITION,
+            "%s: node %u is to replace node %u, and cancelling that needs feature "
+            "level %d; give the right address instead: kvctl node replace %u HOST:PORT",
+            elastic->command->name, (unsigned)heir.value, (unsigned)elastic->stays.value,
+            WIRE_LEVEL_TRUST, (unsigned)heir.value);
+    }
+    return KVCTL_EXIT_OK;
+}
+
 static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     const kv_node_id leaving = {(uint16_t)elastic->subject};
@@ -282,13 +373,22 @@ static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wa
     if (elastic->endpoint[0] != '\0') {
         elastic->added = node_at(wanted, elastic->endpoint);
         if (elastic->added.value == 0 && node->state != WIRE_NODE_IN) {
-            return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                              "%s: other nodes have got the members of node %u already",
-                              elastic->command->name, elastic->subject);
+            return kvctl_fail(
+                elastic->options, KVCTL_EXIT_CONDITION,
+                "%s: other nodes have got the members of node %u already; if its "
+                "replacement has a wrong address, remove or replace that node ('kvctl "
+                "node list')",
+                elastic->command->name, elastic->subject);
         }
         code = elastic->added.value == 0 || kv_node_equal(elastic->added, leaving)
                    ? edit_add(elastic, wanted)
                    : code;
+        for (uint32_t g = 0; g < wanted->group_count && code == KVCTL_EXIT_OK; g++) {
+            swap_voter(&wanted->voters[g], leaving, elastic->added);
+        }
+    } else {
+        elastic->stays = KV_NODE_NONE;
+        code = cancel_replacement(elastic, wanted, leaving);
     }
     node->state = node->state == WIRE_NODE_IN ? WIRE_NODE_LEAVING : node->state;
     return code == KVCTL_EXIT_OK ? resize(elastic, wanted, leaving) : code;
@@ -316,6 +416,10 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
                                                         : code;
     warn_of_the_dead(elastic);
     code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_remove) : code;
+    if (code == KVCTL_EXIT_OK && elastic->stays.value != 0) {
+        kvctl_note(elastic->options, "note: this cancels the replacement of node %u, which stays",
+                   (unsigned)elastic->stays.value);
+    }
     if (code == KVCTL_EXIT_OK && elastic->added.value != 0 &&
         !kvctl_elastic_is_up(elastic, elastic->added)) {
         tell_added(elastic);

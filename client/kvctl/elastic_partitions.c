@@ -8,6 +8,9 @@
 /* When nothing has moved for so long, locks are looked for: longer than a round of a leader over the buckets that stay. */
 #define STILL_US 2000000
 
+/* A growth with no more buckets to go is as good as done. */
+#define LAST_BUCKETS_MAX 16
+
 const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group)
 {
     if (!kv_group_set_has(directory->wanted.retired, group)) {
@@ -196,11 +199,30 @@ static enum kvctl_exit add_one(const struct kvctl_elastic *elastic, struct wire_
     return KVCTL_EXIT_OK;
 }
 
+/* Whether this command resumes the watching of an earlier one. That has ended when only locks held
+ * buckets back; so few are left then, and those whose locks have just gone follow in a moment. */
+static bool is_growing(struct kvctl_elastic *elastic)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    const kv_group_set serving = {~directory->wanted.retired.bits};
+    const uint64_t end_us = kv_now_us() + UINT64_C(2) * STILL_US;
+    for (uint32_t left; (left = buckets_to_move(directory, serving)) > 0;) {
+        if (left <= held_by_locks(elastic)) {
+            break;
+        }
+        if (left > LAST_BUCKETS_MAX || kv_now_us() >= end_us ||
+            kvctl_elastic_wait(elastic, "%u buckets to go", left) != KVCTL_EXIT_OK) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     const struct wire_directory *directory = &elastic->directory;
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    if (buckets_to_move(directory, (kv_group_set){~wanted->retired.bits}) > 0) {
+    if (elastic->resumes || directory->partitions + 1 < wanted->group_count) {
         kvctl_note(elastic->options,
                    "note: the cluster is growing already; this adds nothing, and watches");
         return code;
@@ -223,6 +245,7 @@ enum kvctl_exit kvctl_partition_add(struct kvctl_elastic *elastic)
     const char *count = elastic->arguments.count > 0 ? elastic->arguments.words[0] : "1";
     const enum kvctl_exit code =
         kvctl_elastic_number(elastic, count, KV_GROUPS_MAX - 1, &elastic->subject);
+    elastic->resumes = code == KVCTL_EXIT_OK && is_growing(elastic);
     return code == KVCTL_EXIT_OK ? change_and_watch(elastic, edit_add) : code;
 }
 
