@@ -206,9 +206,9 @@ static const struct kvctl_command commands[] = {
      "the exit code is 1.\n"},
     {"status", "", 0, 0, CLIENT | KVCTL_BIT(WATCH) | KVCTL_BIT(INTERVAL), 0, kvctl_run_status,
      "print the nodes, groups and members",
-     "What every member says of itself: role, term, log positions, state digest. Exit code 9 if a "
-     "group has no leader or no quorum, or "
-     "if members differ in state.\n"
+     "What every member says of itself: role, term, log positions, state digest. Exit code 0 only "
+     "if no "
+     "data are out of reach or at risk; docs/problems.md lists each problem with its code.\n"
      "\n"
      "  kvctl status\n"
      "  kvctl status -w --interval 500ms\n"

@@ -20,7 +20,7 @@
     X(IN_DOUBT, 6, "no answer in time; may have been executed, or may yet be")                     \
     X(AUTH, 7, "the cluster does not accept this client")                                          \
     X(LIMIT, 8, "a limit is exceeded, or a disk is full; not executed")                            \
-    X(UNHEALTHY, 9, "the cluster is not healthy: a group has no leader or no quorum")              \
+    X(UNHEALTHY, 9, "the cluster is not healthy: data are out of reach or at risk")                \
     X(DEGRADED, 10, "the cluster serves, but a group survives no further loss")                    \
     X(RECOVERING, 11, "a node has not all of its data back: replace no other disk now")            \
     X(INTERRUPTED, 130, "interrupted")

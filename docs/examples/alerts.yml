@@ -70,8 +70,15 @@ groups:
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has found data that it cannot trust"
-          description: "Read the ALARM in its log, and suspect its disk."
+          summary: "{{ $labels.instance }} has found data that it cannot trust or process"
+          description: "Run kvctl status, and read the ALARM in its log."
+      - alert: KvProblem
+        expr: kv_problem{severity!="advice"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has the problem {{ $labels.kind }}"
+          description: "kvctl status says what to do; problems.md lists the kinds."
       - alert: KvAccessRefused
         expr: rate(kv_access_refused_total[5m]) > 0
         for: 15m

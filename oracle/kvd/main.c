@@ -132,6 +132,7 @@ static const char usage_text[] =
     "\n"
     "options are also taken from $KVD_OPTIONS, before those of the command line\n"
     "$KV_LEVEL_MAX=N keeps the feature level from rising above N (docs/compatibility.md)\n"
+    "$KVD_NEW_CLUSTER=1 lets an empty node bootstrap without a second's wait for an older cluster\n"
     "\n"
     "exit status: 0 told to stop; 1 failed; 2 usage; 65 files corrupt, foreign or of another "
     "version;\n"

@@ -67,6 +67,6 @@ class Alerts(Case):
         self.restart(2)
         self.restart(3)
         self.fires("KvDataDamaged")
-        self.restart(1, "--reserve-mib 1048576 --log-mib-max 1")  # the second for a disk with more than a TiB free
-        self.fires("KvDiskLow", "KvRequestsRejected", by=lambda: (lead("--to", 1), write(1000000)))
+        self.restart(1, "--reserve-mib 1048576 --log-mib-max 1 --unsafe-no-sync")  # the second for a disk with more than a TiB free
+        self.fires("KvDiskLow", "KvRequestsRejected", "KvProblem", by=lambda: (lead("--to", 1), write(1000000)))
         self.assertEqual(self.untried, set())

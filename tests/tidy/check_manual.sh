@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
 
-for page in ../README.md {kvctl,client,gate,operations,limits,security,bench}.md; do
+for page in ../README.md {kvctl,client,gate,operations,limits,problems,security,bench}.md; do
     words="$(wc -w <"$page")"
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done
