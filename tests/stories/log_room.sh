@@ -14,12 +14,12 @@ load() { # PREFIX COUNT
         kvctl pipe --timeout 100ms >>"$work/answers" 2>/dev/null
 }
 all_up() { status_is '[.nodes[].reachable] == [true, true, true]'; }
-is_refused() { load "$RANDOM-" 100; grep NO_SPACE "$work/answers"; }
 start
 expect 0 kvctl put first 1
 
 say "checkpoints use up the reserve"
-await 60 is_refused
+expect 1 kvbench run -w put -n 400 --value-bytes 100000 -c 24 --load-only --timeout 300ms
+await 10 exits 8 kvctl put refused 1 --timeout 200ms
 await 10 all_up
 expect 0 kvctl get first --timeout 30s
 
@@ -29,7 +29,7 @@ await 30 kvctl put again 1
 load b 100 &
 cat /dev/zero >"$KV_CLUSTER/filler" 2>/dev/null
 wait $!
-await 10 exits 8 kvctl put full "$value" --timeout 200ms
+await 10 exits 8 kvctl put full 1 --timeout 200ms
 await 10 all_up
 
 say "and an election needs no more room than the log has kept"

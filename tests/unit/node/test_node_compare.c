@@ -49,6 +49,24 @@ static void others_that_differ_from_each_other_prove_nothing(void **state)
     assert_int_equal(hear(&compare, 3, 3, 0, 8), NODE_OPINION_NONE);
 }
 
+static void a_difference_holds_until_the_other_agrees_at_a_later_position(void **state)
+{
+    (void)state;
+    const struct wire_config members = {.count = 1, .members = {{.node = {2}, .voter = true}}};
+    struct node_compare compare = {0};
+    uint64_t at = 0;
+    for (uint64_t i = 1; i <= 3; i++) {
+        node_compare_sample(&compare, 64 * i, i);
+    }
+    assert_int_equal(hear(&compare, 2, 2, 128, 7), NODE_OPINION_OTHER);
+    assert_int_equal(hear(&compare, 2, 2, 64, 1), NODE_OPINION_NONE);
+    assert_int_equal(node_compare_dissenter(&compare, &members, &at).value, 2);
+    assert_int_equal(at, 128);
+    assert_int_equal(node_compare_dissenter(&compare, &(struct wire_config){0}, &at).value, 0);
+    assert_int_equal(hear(&compare, 2, 2, 192, 3), NODE_OPINION_NONE);
+    assert_int_equal(node_compare_dissenter(&compare, &members, &at).value, 0);
+}
+
 static void of_five_members_three_make_a_majority(void **state)
 {
     (void)state;
@@ -83,6 +101,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(who_differs_from_a_majority_is_told_so),
         cmocka_unit_test(others_that_differ_from_each_other_prove_nothing),
+        cmocka_unit_test(a_difference_holds_until_the_other_agrees_at_a_later_position),
         cmocka_unit_test(of_five_members_three_make_a_majority),
         cmocka_unit_test(only_the_newest_digests_are_told_and_kept),
     };

@@ -146,6 +146,29 @@ static void a_group_of_one_has_nobody_to_ask(void **state)
     cluster_close(&cluster);
 }
 
+static void blank_members_found_no_group_until_one_is_allowed_to(void **state)
+{
+    (void)state;
+    for (uint32_t voters = 1; voters <= 3; voters += 2) {
+        struct raft_event event = {.kind = RAFT_EVENT_BOOTSTRAP, .allowed = false};
+        open_new(voters);
+        for (uint32_t node = 1; node <= voters; node++) {
+            assert_int_equal(cluster_step(&cluster, node, event), STATUS_OK);
+        }
+        cluster_run(&cluster, A_WHILE_US);
+        for (uint32_t node = 1; node <= voters; node++) {
+            assert_true(is_blank(node));
+        }
+        event.allowed = true;
+        assert_int_equal(cluster_step(&cluster, 1, event), STATUS_OK);
+        cluster_run(&cluster, A_WHILE_US);
+        for (uint32_t node = 1; node <= voters; node++) {
+            assert_false(is_blank(node));
+        }
+        cluster_close(&cluster);
+    }
+}
+
 /* Founders that nobody heard of tell the others, who were on their list, even after a restart. */
 static void a_founder_keeps_its_proof_for_the_others(void **state)
 {
@@ -432,6 +455,7 @@ int main(void)
         cmocka_unit_test(a_group_whose_members_have_all_lost_their_data_waits),
         cmocka_unit_test(a_member_that_has_lost_its_data_gets_its_place_back),
         cmocka_unit_test(a_group_of_one_has_nobody_to_ask),
+        cmocka_unit_test(blank_members_found_no_group_until_one_is_allowed_to),
         cmocka_unit_test(a_founder_keeps_its_proof_for_the_others),
         cmocka_unit_test(an_emptied_member_promises_nothing),
         cmocka_unit_test(a_majority_of_empty_disks_founds_nothing),
