@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # An empty node never starts a second history of a group that exists, however old its cluster file is.
-# shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 
 fill() { seq 100 | sed 's/.*/{"op":"put","key":"k&","value":"v"}/' | kvctl pipe >/dev/null; }

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # Status, doctor, metrics, /readyz and the status page agree on each problem; advice leaves the status at 0.
-# shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 export KV_LINK_FAULTS="$work/faults"
 

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # A replacement can be cancelled, and a node finds its way back when all that it knew are gone; with TLS.
-# shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 
 nodes_are() { kvctl node list -o json | jq -e ".nodes | $1"; }

@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # Nodes whose restores differ in any way form no group, and say why. kvd restore takes any empty directory.
-# shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 
 data() { echo "$KV_CLUSTER/node-$1/data"; }
