@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* restore: a new local cluster whose nodes begin with the file of a backup. kvd makes each node's data (kvd restore), then it is a
  * cluster start like any other. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -130,18 +129,10 @@ static enum kvctl_exit check_file(struct kvctl_cluster *cluster, const char *pip
 static enum kvctl_exit check_directory(struct kvctl_cluster *cluster)
 {
     const char *path = cluster->local.directory;
-    DIR *directory = opendir(path);
-    bool empty = true;
-    const struct dirent *entry;
-    while (directory != NULL && (entry = readdir(directory)) != NULL) {
-        empty = empty && (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0);
-    }
-    if (directory != NULL) {
-        closedir(directory);
-    }
-    return empty ? KVCTL_EXIT_OK
-                 : kvctl_fail(cluster->options, KVCTL_EXIT_USAGE,
-                              "restore: %s is not empty; give another --dir", path);
+    return file_is_empty(path) != 0
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(cluster->options, KVCTL_EXIT_USAGE,
+                            "restore: %s is not empty; give another --dir", path);
 }
 
 enum kvctl_exit kvctl_cluster_fill(struct kvctl_cluster *cluster)
