@@ -187,13 +187,20 @@ static struct text explain(const struct node *node, kv_node_id id)
     return text;
 }
 
+/* It has joined with an empty disk, and knows the groups only from its file. */
+static bool is_newcomer(const struct node *node)
+{
+    return has_id(node) && node->peers.was_empty && own_layout(node) != 0;
+}
+
 /* Peers that differ, and the last of them. That holds after they have exited, until they return. */
 static uint32_t count_different(const struct node *node, kv_node_id *ret_last)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         const struct node_origin_peer *peer = peer_at(node, i);
-        const bool current = !has_id(node) || !peer->has_id;
+        const bool current = !has_id(node) || !peer->has_id ||
+                             (is_newcomer(node) && difference_of(node, peer) == OTHER_LAYOUT);
         if (is_peer(node, i) && current && difference_of(node, peer) != SAME) {
             *ret_last = node->config->nodes[i].node;
             count++;
@@ -358,10 +365,7 @@ void node_origin_on_message(struct node *node, const struct wire_frame_reader *f
         node->origin.borrowed = true;
     }
     const enum difference now = difference_of(node, peer);
-    if (now == OTHER_LAYOUT && peer->has_id && node->peers.was_empty) {
-        node->failure =
-            file_fail(&node->failure_text, STATUS_UNSAFE, "%s", explain(node, frame->from).of);
-    } else if (now != SAME && now != before) {
+    if (now != SAME && now != before) {
         node_complain(node, NODE_WARN, "%s", explain(node, frame->from).of);
     }
     decide(node);
@@ -391,7 +395,7 @@ static void maybe_leave(struct node *node)
 {
     struct node_origin *origin = &node->origin;
     kv_node_id other = KV_NODE_NONE;
-    const bool outnumbered = !has_id(node) && is_restored(node) &&
+    const bool outnumbered = (is_newcomer(node) || (!has_id(node) && is_restored(node))) &&
                              2 * count_different(node, &other) >= node->config->node_count;
     origin->leave_at = outnumbered
                            ? kv_instant_min(origin->leave_at, kv_instant_add(node->now, LEAVE_US))
@@ -410,8 +414,10 @@ void node_origin_tick(struct node *node)
     decide(node);
     maybe_leave(node);
     /* Nodes with data of version 0.1 do not ask: its nodes would count that as damaged frames. */
-    if (!has_id(node) && (is_restored(node) || !has_history(node) || has_blank_member(node)) &&
-        kv_instant_reached(node->origin.ask_at, node->now)) {
+    const bool asks = has_id(node)
+                          ? is_newcomer(node) && node->now.us - node->started.us < SILENT_US
+                          : is_restored(node) || !has_history(node) || has_blank_member(node);
+    if (asks && kv_instant_reached(node->origin.ask_at, node->now)) {
         ask_all(node);
     }
 }

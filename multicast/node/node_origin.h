@@ -26,7 +26,7 @@ struct node_origin {
     bool borrowed;               /* from a peer, by an empty node; not in its IDENTITY yet */
     bool ready, agreed;          /* this node is ready; and so are all others */
     kv_instant ask_at;
-    kv_instant leave_at; /* a restored node is outnumbered by others, and exits then */
+    kv_instant leave_at; /* most nodes differ from this new one, which exits then */
     struct node_origin_peer {
         bool early;          /* has sent a frame while this node had no cluster id */
         kv_instant first_at; /* when that began */

@@ -46,6 +46,14 @@ same "keys" 100 "$(keys)"
 same "data that were set aside" "" "$(find "$KV_CLUSTER" -name '*.damaged-*')"
 expect 0 kvctl cluster destroy -q
 
+say "an empty node whose file has other partitions than the cluster does not stay"
+start --partitions 2
+wipe 3
+sed 's/^partitions: 2/partitions: 1/' "$KV_CLUSTER/cluster.yaml" >"$work/other.yaml"
+expect 65 timeout 30 kvd --config "$work/other.yaml" --node 3 --dir "$work/other"
+has "why" "differ in partitions or groups" "$err"
+expect 0 kvctl cluster destroy -q
+
 say "a cluster has grown from one node, whose file names no other"
 start --nodes 1
 fill
