@@ -169,6 +169,7 @@ static void a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed(
     (void)together_order(together, next(together), kv_group_set_up_to(TOGETHER_PARTITIONS));
     apply_all(together, together_leader(together, 1));
     together_lead(together, group_of(2), 1); /* after the mark: no gate keeps the lock there */
+    together_lead(together, KV_GROUP_ORACLE, 1);
     const uint32_t read = scan(together, 1, "", "");
     order_put(together, next(together), together_key(1, 2), 1, "takes effect first");
     unlock(together, token);
@@ -250,6 +251,88 @@ static void a_move_that_the_holder_overtakes_is_sent_again_from_level_9_on(void 
     assert_string_equal(value_at(together, together_key(1, 2), 1), "holder");
 }
 
+/* ---- At random ---- */
+
+#define RANDOM_RUNS  200
+#define RANDOM_STEPS 300
+
+/* On one key, at either of two partitions; half of the commands guess wrong and are STALE. */
+static void order_any(struct together *together, struct kv_prng *prng, kv_timestamp *token)
+{
+    const kv_slice key = together_key(1, 0);
+    const unsigned at = (unsigned)kv_prng_between(prng, 1, 2);
+    const uint64_t kind = kv_prng_below(prng, 8);
+    char value[sizeof "4294967295"];
+    (void)snprintf(value, sizeof value, "%u", together->message_count);
+    if (kind == 0) {
+        *token = order_lock(together, next(together), key, at);
+    } else if (kind == 1) {
+        order_about(together, next(together), WIRE_OP_UNLOCK, *token);
+    } else if (kind == 2) {
+        order_move(together, next(together), key, at, 3 - at);
+    } else if (kind <= 4) {
+        order_put(together, next(together), key, at, value);
+    } else {
+        order_under(together, next(together), *token, key, at, value);
+    }
+}
+
+static void step_any(struct together *together, struct kv_prng *prng)
+{
+    const unsigned group = (unsigned)kv_prng_below(prng, 3);
+    const uint64_t kind = kv_prng_below(prng, 16);
+    if (kind == 0) {
+        together_restart(together, together_follower(together, group));
+    } else if (kind <= 5) {
+        apply_all(together, together_follower(together, group));
+    } else if (kind <= 10) {
+        apply_all(together, together_leader(together, group));
+    } else {
+        deliver_from_to(together, group, (group + 1 + (unsigned)kind % 2) % 3);
+    }
+}
+
+/* As docs/client.md says: the last change of each partition, and of those the greatest version. */
+static struct wire_change latest_change(const struct together *together)
+{
+    struct wire_change latest = {0};
+    for (unsigned at = 1; at <= 2; at++) {
+        kv_slice seen = kv_buffer_slice(&together->watchers[at].seen);
+        struct wire_change change = {0};
+        while (seen.size > 0) {
+            assert_true(wire_changes_take(&seen, &change));
+        }
+        latest = kv_timestamp_compare(change.version, latest.version) > 0 ? change : latest;
+    }
+    return latest;
+}
+
+static void replicas_agree_and_a_watch_ends_on_the_value_whatever_happens(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= RANDOM_RUNS; seed++) {
+        void *cluster = NULL;
+        struct kv_prng prng;
+        kv_timestamp token = {.clock = {1}};
+        (void)command_setup(&cluster);
+        struct together *together = cluster;
+        kv_prng_init(&prng, seed);
+        order_level(together, WIRE_LEVEL_TRUST);
+        order_put(together, next(together), together_key(1, 0), 1, "first");
+        for (unsigned i = 0; i < RANDOM_STEPS; i++) {
+            if (kv_prng_chance(&prng, 1, 12)) {
+                order_any(together, &prng, &token);
+            }
+            step_any(together, &prng);
+        }
+        together_settle(together);
+        const unsigned owner = value_at(together, together_key(1, 0), 1)[0] != '\0' ? 1 : 2;
+        const char *value = value_at(together, together_key(1, 0), owner);
+        assert_true(kv_slice_equal(latest_change(together).value, kv_slice_of_text(value)));
+        (void)command_teardown(&cluster);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, command_setup, command_teardown)
 
 int main(void)
@@ -265,6 +348,7 @@ int main(void)
         TEST(a_watch_gives_the_changes_of_a_key_in_the_order_of_execution),
         TEST(a_replica_that_loaded_the_waiter_reports_a_gap),
         TEST(a_move_that_the_holder_overtakes_is_sent_again_from_level_9_on),
+        cmocka_unit_test(replicas_agree_and_a_watch_ends_on_the_value_whatever_happens),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
