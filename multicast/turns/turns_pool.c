@@ -5,6 +5,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <semaphore.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +19,8 @@
 /* The same on every machine, whatever its limits: what overflows at one member does so at all. */
 #define STACK_BYTES    ((size_t)8 * 1024 * 1024)
 #define EXIT_NO_MEMORY 12
+/* For signal handlers, so that they also run after a stack overflow; well above MINSIGSTKSZ. */
+#define SIGNAL_STACK_BYTES ((size_t)64 * 1024)
 
 struct thread {
     void (*work)(void *context); /* NULL: it is idle */
@@ -52,9 +55,13 @@ static bool wait_for_work(struct thread *thread)
 static void *serve(void *context)
 {
     struct thread *thread = context;
+    char signal_stack[SIGNAL_STACK_BYTES];
+    stack_t former = {.ss_flags = SS_DISABLE};
+    (void)sigaltstack(&(stack_t){.ss_sp = signal_stack, .ss_size = sizeof signal_stack}, &former);
     do {
         thread->work(thread->context);
     } while (wait_for_work(thread));
+    (void)sigaltstack(&former, NULL);
     sem_destroy(&thread->bell);
     kv_free(thread);
     return NULL;
@@ -69,7 +76,7 @@ static void start(void (*work)(void *context), void *context)
     sem_init(&thread->bell, 0, 0);
     pthread_attr_init(&attributes);
     pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-    pthread_attr_setstacksize(&attributes, STACK_BYTES);
+    pthread_attr_setstacksize(&attributes, STACK_BYTES + SIGNAL_STACK_BYTES);
     if (pthread_create(&id, &attributes, serve, thread) != 0) {
         fputs("the system gives no more threads: raise its limit of tasks or of memory\n", stderr);
         _Exit(EXIT_NO_MEMORY);

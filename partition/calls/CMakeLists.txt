@@ -1,6 +1,9 @@
 kv_core(kv_calls calls_batch.c calls_closer.c calls_table.c LIBS kv_engine kv_turns PkgConfig::XXHASH)
-kv_library(kv_calls_host calls_host.c calls_inside.c calls_modules.c calls_run.c calls_strikes.c
+kv_library(kv_calls_host calls_crash.c calls_host.c calls_inside.c calls_modules.c calls_run.c calls_strikes.c
   LIBS kv_calls kv_turns_runner kv_file ${CMAKE_DL_LIBS})
+if(KV_SANITIZE)
+  set_source_files_properties(calls_modules.c PROPERTIES COMPILE_DEFINITIONS KV_SANITIZED)
+endif()
 install(FILES kv_procedure.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 
 # kv_procedures(NAME SOURCE): bin/procedures/NAME.so.
@@ -15,5 +18,6 @@ endfunction()
 if(KV_TESTS)
   kv_procedures(examples ${PROJECT_SOURCE_DIR}/docs/examples/procedures.c)
   kv_procedures(unruly ${PROJECT_SOURCE_DIR}/tests/system/unruly.c)
+  kv_procedures(clashing ${PROJECT_SOURCE_DIR}/tests/system/clashing.c)
 endif()
 kv_test(unit calls_closer ${PROJECT_SOURCE_DIR}/tests/unit/calls/test_closer.c LIBS kv_machine)

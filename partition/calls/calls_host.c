@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "multicast/turns/turns_pool.h"
+#include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_modules.h"
 #include "partition/calls/calls_run.h"
 #include "partition/calls/calls_strikes.h"
@@ -88,7 +89,8 @@ static bool find_modules(struct calls_host *host, const struct wire_plan *plan,
                          struct calls_setting *ret, struct file_error *why)
 {
     for (uint32_t i = 0; i < plan->module_count; i++) {
-        ret->modules[i] = calls_modules_find(&host->modules, plan->modules[i]);
+        ret->modules[i] =
+            calls_modules_find_named(&host->modules, plan->modules[i], &ret->files[i]);
         if (ret->modules[i] == NULL) {
             (void)file_fail(why, STATUS_NOT_FOUND,
                             "waits for a file of procedures: copy " CALLS_DIRECTORY "/%016" PRIx64
@@ -244,6 +246,7 @@ static void begin_keeping(struct calls_host *host, bool has_batch)
     if (host->settings.directory != NULL) {
         calls_modules_scan(&host->modules, host->settings.directory);
     }
+    calls_crash_watch();
     host->keeps = true;
     turns_pool_run(keep, host);
 }

@@ -4,6 +4,7 @@
 
 #include "multicast/turns/turns_pool.h"
 #include "multicast/wire/packer.h"
+#include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_internal.h"
 
 /* What counts against a call's memory for each piece, and for each row beside its name. No sizeof: every machine must count alike. */
@@ -199,7 +200,11 @@ static void run_named(struct calls_task *task, kv_slice name)
         for (const kv_procedure *procedure = task->attempt->setting->modules[i];
              procedure->name != NULL; procedure++) {
             if (kv_slice_equal(kv_slice_of_text(procedure->name), name)) {
+                const struct calls_suspect outer = calls_suspect;
+                calls_suspect = (struct calls_suspect){task->attempt->setting->files[i],
+                                                       procedure->name, task->attempt->batch->tag};
                 procedure->run(&task->call);
+                calls_suspect = outer;
                 return;
             }
         }
@@ -252,6 +257,7 @@ void calls_inside_run(struct calls_task *task)
     if (setjmp(task->out) == 0) {
         run_named(task, task->asked->asked.procedure);
     }
+    calls_suspect.procedure = NULL; /* also if it has left by longjmp */
 }
 
 void calls_inside_forget(struct calls_task *task)

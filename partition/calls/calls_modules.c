@@ -10,10 +10,19 @@
 
 #define SUFFIX ".so"
 
+/* A file's own functions and data come before those of kvd's libraries: else a procedure that is
+ * not static and is called `revoke` would run libc's. The sanitizers refuse the flag. */
+#ifdef KV_SANITIZED
+#define BIND_OWN_FIRST 0
+#else
+#define BIND_OWN_FIRST RTLD_DEEPBIND
+#endif
+
 struct calls_module {
     uint64_t hash;
     const kv_procedure *procedures;
     struct calls_module *next;
+    char name[WIRE_NAME_BYTES_MAX + sizeof SUFFIX " (0123456789abcdef)"];
 };
 
 void calls_modules_open(struct calls_modules *modules, const char *data_directory)
@@ -52,7 +61,7 @@ static bool has_hash(const char *path, uint64_t hash)
 
 static const kv_procedure *load(const char *path, struct file_error *error)
 {
-    void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL | BIND_OWN_FIRST);
     const kv_procedure *procedures = library == NULL ? NULL : dlsym(library, "kv_procedures_1");
     if (procedures == NULL) {
         (void)file_fail(error, STATUS_INVALID, "%s",
@@ -61,7 +70,25 @@ static const kv_procedure *load(const char *path, struct file_error *error)
     return procedures;
 }
 
+/* A file that the operator has since replaced is known by its hash alone. */
+static void give_name(const struct calls_files *files, struct calls_module *module)
+{
+    snprintf(module->name, sizeof module->name, "%016" PRIx64 SUFFIX, module->hash);
+    for (uint32_t i = 0; i < files->count; i++) {
+        if (files->of[i].hash == module->hash) {
+            snprintf(module->name, sizeof module->name, "%s" SUFFIX " (%016" PRIx64 ")",
+                     files->of[i].name, module->hash);
+        }
+    }
+}
+
 const kv_procedure *calls_modules_find(struct calls_modules *modules, uint64_t hash)
+{
+    return calls_modules_find_named(modules, hash, &(const char *){NULL});
+}
+
+const kv_procedure *calls_modules_find_named(struct calls_modules *modules, uint64_t hash,
+                                             const char **ret_name)
 {
     struct file_path path;
     pthread_mutex_lock(&modules->mutex);
@@ -76,8 +103,12 @@ const kv_procedure *calls_modules_find(struct calls_modules *modules, uint64_t h
             : NULL;
     if (module == NULL && procedures != NULL) {
         module = kv_alloc(sizeof *module);
-        *module = (struct calls_module){hash, procedures, modules->loaded};
+        *module = (struct calls_module){hash, procedures, modules->loaded, ""};
+        give_name(&modules->files, module);
         modules->loaded = module;
+    }
+    if (module != NULL) {
+        *ret_name = module->name;
     }
     pthread_mutex_unlock(&modules->mutex);
     return procedures;

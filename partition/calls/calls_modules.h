@@ -49,4 +49,8 @@ void calls_modules_files(struct calls_modules *modules, struct calls_files *ret)
 /* The procedures of a file; NULL: the node does not have it. Blocks the first time. */
 const kv_procedure *calls_modules_find(struct calls_modules *modules, uint64_t hash);
 
+/* The same, with a name for the file that is valid until calls_modules_close. */
+const kv_procedure *calls_modules_find_named(struct calls_modules *modules, uint64_t hash,
+                                             const char **ret_name);
+
 #endif

@@ -18,6 +18,7 @@
 
 struct calls_setting {
     const kv_procedure *modules[WIRE_MODULES_MAX]; /* those of the plan */
+    const char *files[WIRE_MODULES_MAX];           /* their names, for the log; may be NULL */
     pthread_mutex_t *latch;                        /* held by whoever steps the machine */
     bool dawdles;                                  /* calls are delayed at random */
 };

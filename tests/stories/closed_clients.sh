@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # What clients have read does not stay in the state after they have closed.
+# shellcheck disable=SC2317 # await calls the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Reads, scans and watches while commands wait for a lock. KV_CLIENT_BIN may name the programs of
 # another version for the commands that wait.
+# shellcheck disable=SC2317 # await calls the functions
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
 trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT

@@ -32,6 +32,8 @@ await 240 all_aside
 for node in 1 2 3; do same "starts of node $node" 3 "$(grep -c 'serves at' "$KV_CLUSTER/node-$node/log")"; done
 expect 0 call '{good}' count
 expect 0 kvctl put plain 1 --timeout 60s
+expect 0 kvctl scan --prefix '{good}' --timeout 60s
+expect 5 kvctl scan --prefix '{bad}c' --timeout 300ms
 expect 0 kvctl procedures skip '{bad}' --timeout 60s
 expect 1 wait $crashed; has "its client" FAILED "$(cat "$work/crashed")"
 expect 3 kvctl get '{bad}trace'

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* unruly: procedures that do what kv_procedure.h forbids, or go beyond its limits. */
+#include <sched.h>
 #include <signal.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "kv_procedure.h"
@@ -9,6 +11,45 @@ static void crash(kv_call *call)
 {
     kv_call_put(call, "trace", kv_text_of("1"));
     raise(SIGKILL); /* nothing can be done on the way out, and it leaves no core */
+}
+
+static size_t descend(size_t depth, size_t bottom) // NOLINT(misc-no-recursion)
+{
+    volatile size_t frame[64] = {depth};
+    return depth == bottom ? 0 : descend(depth + 1, bottom) + frame[0];
+}
+
+/* Ends the process in the way that the argument names. */
+static void fail(kv_call *call)
+{
+    const char *way = kv_call_argument(call).data;
+    if (strcmp(way, "null") == 0) {
+        const volatile char *absent = kv_call_get(call, "absent").data;
+        kv_call_answer(call, kv_call_decimal(call, *absent));
+    } else if (strcmp(way, "stack") == 0) {
+        kv_call_answer(call, kv_call_decimal(call, (int64_t)descend(0, SIZE_MAX - strlen(way))));
+    } else if (strcmp(way, "exit") == 0) {
+        exit(EXIT_FAILURE); // NOLINT(concurrency-mt-unsafe)
+    }
+    abort();
+}
+
+static int64_t now_ms(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* Computes for as many milliseconds as the argument says, and counts. */
+static void slow(kv_call *call)
+{
+    const int64_t end_ms = now_ms() + kv_text_number(kv_call_argument(call));
+    while (now_ms() < end_ms) {
+        (void)sched_yield();
+    }
+    kv_call_put(call, "count",
+                kv_call_decimal(call, kv_text_number(kv_call_get(call, "count")) + 1));
 }
 
 static void endless(kv_call *call)
@@ -68,4 +109,5 @@ static void upgrade(kv_call *call)
 }
 
 KV_PROCEDURES({"crash", crash}, {"endless", endless}, {"remember", remember}, {"pid", pid},
-              {"count", count}, {"fill", fill}, {"nest", nest}, {"upgrade", upgrade});
+              {"count", count}, {"fill", fill}, {"nest", nest}, {"upgrade", upgrade},
+              {"fail", fail}, {"slow", slow});

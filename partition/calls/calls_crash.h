@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_crash: when a procedure ends the process, one line on standard error says which.
+ *
+ * This covers invalid memory accesses, stack overflows, arithmetic traps, abort() and exit(). The
+ * process then ends as it would have without the handler. A stack overflow needs an alternate
+ * signal stack, which the threads of turns_pool.h have. */
+#ifndef PARTITION_CALLS_CALLS_CRASH_H
+#define PARTITION_CALLS_CALLS_CRASH_H
+
+#include "multicast/base/bytes.h"
+
+/* What a thread is running. All of it is borrowed while it is current. */
+struct calls_suspect {
+    const char *file;      /* NULL: not known */
+    const char *procedure; /* NULL: the thread runs none */
+    kv_slice tag;
+};
+
+/* The calling thread's. Whoever enters or leaves a procedure sets it. */
+extern _Thread_local struct calls_suspect calls_suspect;
+
+/* Install the handlers, for the life of the process. Any thread; later calls do nothing. */
+void calls_crash_watch(void);
+
+#endif
