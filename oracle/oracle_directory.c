@@ -32,7 +32,6 @@ enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret)
     const struct oracle_machine *machine = state;
     const struct wire_directory *directory = &machine->directory;
     const struct wire_passage passage = wire_command_passage(&machine->command);
-    (void)ret;
     if (machine->command.op == WIRE_OP_TAGS) {
         return WIRE_VERDICT_OK; /* its vote says the rest */
     }
@@ -40,6 +39,7 @@ enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret)
          pinned = pinned->hh.next) {
         if (wire_bucket_in(&directory->homes, kv_slice_of(pinned->key, pinned->size)) ==
             passage.bucket) {
+            kv_buffer_append(ret, pinned->key, pinned->size);
             return WIRE_VERDICT_PINNED;
         }
     }

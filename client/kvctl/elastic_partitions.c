@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* elastic_partitions: partition add, retire and even. */
+#include <string.h>
 #include <unistd.h>
 
 #include "client/kvctl/elastic.h"
+#include "multicast/base/problem.h"
 #include "partition/command/call.h"
 
 /* When nothing has moved for so long, locks are looked for: longer than a round of a leader over the buckets that stay. */
 #define STILL_US 2000000
+
+/* How often the nodes are asked why nothing moves; and room for an answer, which is a note. */
+#define ASK_WHY_US 1000000
+#define WHY_BYTES  1024
 
 /* A growth with no more buckets to go is as good as done. */
 #define LAST_BUCKETS_MAX 16
@@ -100,6 +106,21 @@ static void tell_pauses(struct kvctl_elastic *elastic)
                (double)worst[0] / 1000, (double)worst[1] / 1000);
 }
 
+/* Print what holds a move back, unless that was printed last: it is in `told`. */
+static void tell_obstacle(struct kvctl_elastic *elastic, char told[WHY_BYTES])
+{
+    const char *why = "";
+    kvctl_elastic_ask(elastic);
+    for (uint32_t i = 0; i < KV_NODES_MAX && elastic->status != NULL && why[0] == '\0'; i++) {
+        why = kv_cluster_status_node_note(elastic->status, i,
+                                          problem_table[PROBLEM_MOVE_BLOCKED].note);
+    }
+    if (why[0] != '\0' && strcmp(why, told) != 0) {
+        kvctl_note(elastic->options, "note: %s", why);
+        (void)snprintf(told, WHY_BYTES, "%s", why);
+    }
+}
+
 static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
 {
     const struct wire_directory *directory = &elastic->directory;
@@ -107,6 +128,8 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
     enum kvctl_exit code = KVCTL_EXIT_OK;
     uint64_t before = 0;
     uint64_t moved_us = kv_now_us();
+    uint64_t asked_us = moved_us;
+    char told[WHY_BYTES] = "";
     while (code == KVCTL_EXIT_OK && directory->partitions + 1 < directory->wanted.group_count) {
         code = kvctl_elastic_wait(elastic,
                                   "partition %u is being founded; all of its nodes have to be up",
@@ -120,7 +143,12 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
         if (before == 0) {
             break;
         }
-        if (kv_now_us() - moved_us >= STILL_US && held_by_locks(elastic) >= before) {
+        const bool locked = kv_now_us() - moved_us >= STILL_US && held_by_locks(elastic) >= before;
+        if (locked || kv_now_us() - asked_us >= ASK_WHY_US) {
+            tell_obstacle(elastic, told);
+            asked_us = kv_now_us();
+        }
+        if (locked) {
             kvctl_note(elastic->options,
                        "note: %u buckets and %llu placed keys stay while keys are locked ('kvctl "
                        "locks'); they go by themselves",

@@ -7,6 +7,7 @@
 #include "oracle/kvd/application.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "multicast/base/assert.h"
 #include "multicast/base/problem.h"
@@ -16,6 +17,7 @@
 #include "oracle/kvd/state.h"
 #include "oracle/oracle_machine.h"
 #include "partition/engine/engine.h"
+#include "partition/engine/engine_obstacle.h"
 #include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
 
@@ -217,6 +219,7 @@ static void step(struct application *application, const struct node_port *port,
     event.directory = port->directory;
     event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
     event.members = port->members;
+    event.batch_held = application->seat.held > 0;
     calls_seat_enter(&application->seat);
     engine_step(application->engine, &event, &application->effects);
     const bool sound = is_sound(application);
@@ -380,9 +383,57 @@ static void application_redirect(void *state, const struct node_port *port,
     kv_buffer_close(&body);
 }
 
+/* Of a key in a sentence, which must fit a note. */
+#define KEY_SHOWN_BYTES_MAX 160
+
+/* A sentence is `before`, the key or tag, and `after`. */
+static const struct {
+    const char *before, *after;
+} obstacle_texts[] = {
+    [ENGINE_OBSTACLE_LOCK] = {"a client has locked",
+                              "; wait until the lock ends, or find its token with 'kvctl locks' "
+                              "and end it with 'kvctl unlock'"},
+    [ENGINE_OBSTACLE_COMMAND] = {"a command on",
+                                 " waits for a lock on another key, or for a partition that is "
+                                 "down; see 'kvctl locks' and 'kvctl status'"},
+    [ENGINE_OBSTACLE_BATCH] = {"a batch of calls on",
+                               " does not finish; see 'kvctl status', and if the batch is set "
+                               "aside, run 'kvctl procedures skip' with this tag"},
+    [ENGINE_OBSTACLE_PIN] = {"the oracle has pinned",
+                             " for a command that waits for a lock, or for a partition that is "
+                             "down; see 'kvctl locks' and 'kvctl status'"},
+    [ENGINE_OBSTACLE_KEYS] = {"it has too many keys (their names may take 3 MiB), such as those of",
+                              "; delete some, or give them several tags"},
+    [ENGINE_OBSTACLE_VALUES] = {"its large values change faster than they are copied, such as",
+                                "; pause their writers for a moment"},
+};
+
+static void note_obstacle(const struct application *application, struct kv_buffer *ret)
+{
+    const struct engine_obstacle *obstacle = engine_obstacle(application->engine);
+    if (obstacle == NULL) {
+        return;
+    }
+    kv_slice key = kv_slice_of(obstacle->key, obstacle->key_size);
+    key = obstacle->kind == ENGINE_OBSTACLE_KEYS && wire_has_tag(key) ? wire_tag_of(key) : key;
+    char shown[KEY_SHOWN_BYTES_MAX + 1] = "";
+    for (size_t i = 0; i < key.size && i < KEY_SHOWN_BYTES_MAX; i++) {
+        shown[i] = (char)(key.data[i] == '\0' ? '?' : key.data[i]); /* node_note does the others */
+    }
+    char subject[sizeof "a key cannot leave retired partition 4294967295"];
+    snprintf(subject, sizeof subject,
+             obstacle->bucket < KV_BUCKETS ? "bucket %u cannot move"
+                                           : "a key cannot leave retired partition %u",
+             obstacle->bucket < KV_BUCKETS ? obstacle->bucket : application->group.value);
+    node_note(ret, "%s=%s: %s %s '%s%s'%s", problem_table[PROBLEM_MOVE_BLOCKED].note, subject,
+              obstacle_texts[obstacle->kind].before, wire_is_tag(key) ? "tag" : "key", shown,
+              key.size > KEY_SHOWN_BYTES_MAX ? "..." : "", obstacle_texts[obstacle->kind].after);
+}
+
 static void application_notes(const void *state, struct kv_buffer *ret)
 {
     const struct application *application = state;
+    note_obstacle(application, ret);
     if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
         const struct engine_pauses pauses = engine_pauses(application->engine);
         if (engine_outvoted(application->engine) > 0) {

@@ -59,6 +59,13 @@ static void raise_alarm(const struct calls_host *host, const struct calls_batch 
 
 /* ---- On the threads of batches ---- */
 
+/* Under the mutex. */
+static void set_why(struct job *job, const struct file_error *why)
+{
+    job->seat->held += (unsigned)(why->text[0] != '\0') - (unsigned)(job->why.text[0] != '\0');
+    job->why = *why;
+}
+
 static bool is_cancelled(const struct job *job)
 {
     pthread_mutex_lock(&job->seat->latch);
@@ -123,7 +130,7 @@ static void run(struct calls_host *host, struct job *job, const struct calls_set
     struct calls_batch *batch = job->batch;
     const uint32_t slot = calls_strikes_begin(&host->strikes, batch->timestamp);
     host->suspect_runs = host->suspect_runs || job->strikes > 0;
-    job->why.text[0] = '\0';
+    set_why(job, &(struct file_error){""});
     pthread_mutex_unlock(&host->mutex);
     batch->cores = host->cores;
     batch->in_order =
@@ -158,7 +165,7 @@ static bool serve(struct calls_host *host, struct job *job)
     if (why.text[0] != '\0' && strcmp(why.text, job->why.text) != 0) {
         raise_alarm(host, job->batch, why.text);
     }
-    job->why = why;
+    set_why(job, &why);
     return cancelled;
 }
 

@@ -50,6 +50,7 @@ struct calls_seat {
     pthread_mutex_t latch;
     uint32_t out;     /* batches that have not been taken back */
     atomic_uint done; /* of those */
+    atomic_uint held; /* of those: their file is missing, or they are set aside */
 };
 
 void calls_seat_open(struct calls_seat *seat, struct calls_host *host);

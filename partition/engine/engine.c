@@ -113,7 +113,10 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     }
     engine_maybe_dispatch(engine);
     engine_maybe_time(engine);
-    engine_fences_decide(engine);
+    engine_fences_decide(engine, event->batch_held);
+    if (engine->obstacle.kind != ENGINE_OBSTACLE_NONE) {
+        engine_obstacle_review(engine, event->directory);
+    }
     if (engine->sessions.large_bytes > KV_GROUP_RECORD_BYTES_MAX) {
         engine_release_trim(engine);
     }

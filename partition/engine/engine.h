@@ -82,6 +82,7 @@ struct engine_event {
     bool leads; /* this member leads its group; for every kind */
     uint32_t
         jobs_max; /* computations that may be out, for every kind; 0: they are done inside of the step. May change at any time */
+    bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
     const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
     struct wire_entry *entry;

@@ -5,8 +5,12 @@
 
 #include "partition/engine/engine_internal.h"
 
-/* How long a bucket waits for those in front: a few exchanges with other groups. */
+/* How long a bucket waits for the next of those in front to finish, at least: a few exchanges with
+ * other groups. */
 #define PATIENCE_US 20000
+
+/* How long it waits for running batches of calls: twice the default limit of one batch. */
+#define BATCH_PATIENCE_US 120000000
 
 /* A decision that is not committed after this time was refused by the log. */
 #define AGAIN_US 200000
@@ -17,6 +21,8 @@ struct engine_fence {
     bool agreed;   /* the decision is there, and a yes */
     bool met_lock; /* in front of it */
     kv_instant since, quiet_until;
+    uint32_t blocked;         /* of its run, when a leader last looked */
+    kv_instant moved_at;      /* when something in front last made progress */
     struct kv_buffer payload; /* of what this member has written */
     LIST_ENTRY(engine_fence) link;
 };
@@ -30,15 +36,21 @@ static bool covers(const struct engine_fence *fence, kv_slice key)
     return has_bucket && wire_may_be_in(fence->bucket, key);
 }
 
-static bool touches(const struct engine_fence *fence, const struct engine_run *run)
+/* The first variable of the run that the fence covers; empty: none. */
+static kv_slice first_covered(const struct engine_fence *fence, const struct engine_run *run)
 {
     for (uint32_t i = 0; i < run->place_count; i++) {
-        const struct engine_queue *queue = run->places[i].queue;
-        if (queue != NULL && covers(fence, kv_slice_of(queue->key, queue->key_size))) {
-            return true;
+        const kv_slice key = engine_place_key(&run->places[i]);
+        if (key.size > 0 && covers(fence, key)) {
+            return key;
         }
     }
-    return false;
+    return (kv_slice){0};
+}
+
+static bool touches(const struct engine_fence *fence, const struct engine_run *run)
+{
+    return first_covered(fence, run).size > 0;
 }
 
 bool engine_fence_is_free(const struct engine *engine)
@@ -165,12 +177,71 @@ void engine_fence_advance(struct engine *engine, struct engine_run *run)
     }
 }
 
+static bool waits_for_running_batch(const struct engine_run *run)
+{
+    const struct engine_edge *edge;
+    LIST_FOREACH(edge, &run->fenced.front, in_front)
+    {
+        if (edge->front->batch != NULL && edge->front->batch->active) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Nobody joins those in front of a fence, so it gets its turn if it waits while they make progress.
+ * A fixed time would never be enough for a tag whose calls take longer. */
+static kv_instant patient_until(const struct engine *engine, struct engine_fence *fence,
+                                bool batch_held)
+{
+    const bool computes = !batch_held && engine->now.us - fence->since.us < BATCH_PATIENCE_US &&
+                          waits_for_running_batch(fence->run);
+    if (computes || fence->blocked != fence->run->blocked) {
+        fence->blocked = fence->run->blocked;
+        fence->moved_at = engine->now;
+    }
+    return kv_instant_add(fence->moved_at, kv_round_trip_retry_us(engine->round_trip, PATIENCE_US));
+}
+
+/* Blame a lock if there is one in front, else whoever has been there longest. */
+static void blame_front(struct engine *engine, const struct engine_fence *fence)
+{
+    const struct engine_run *front = NULL;
+    const struct engine_edge *edge;
+    LIST_FOREACH(edge, &fence->run->fenced.front, in_front)
+    {
+        front =
+            front == NULL || front->lock == NULL || edge->front->lock != NULL ? edge->front : front;
+    }
+    if (front != NULL) {
+        engine_obstacle_meet_run(engine, fence->bucket, front, first_covered(fence, front));
+    }
+}
+
+/* The machine's NO names a key in its payload (machine.h, `decide`). */
+static void note_decision(struct engine *engine, const struct engine_fence *fence,
+                          enum wire_verdict verdict)
+{
+    const kv_slice key = kv_buffer_slice(&fence->payload);
+    if (verdict == WIRE_VERDICT_LOCKED) {
+        blame_front(engine, fence);
+    } else if (verdict == WIRE_VERDICT_PINNED) {
+        engine_obstacle_meet(engine, ENGINE_OBSTACLE_PIN, fence->bucket, key);
+    } else if (verdict == WIRE_VERDICT_TOO_LARGE) {
+        engine_obstacle_meet(engine, ENGINE_OBSTACLE_KEYS, fence->bucket, key);
+    } else if (verdict == WIRE_VERDICT_DEFERRED) {
+        engine_obstacle_meet(engine, ENGINE_OBSTACLE_VALUES, fence->bucket, key);
+    } else if (verdict == WIRE_VERDICT_OK && engine->obstacle.bucket == fence->bucket) {
+        engine->obstacle.kind = ENGINE_OBSTACLE_NONE;
+    }
+}
+
 /* Returns when it is to be looked at again. */
-static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence)
+static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence, bool batch_held)
 {
     struct engine_run *run = fence->run;
     const bool first = run->blocked == 1;
-    const kv_instant patience = kv_instant_add(fence->since, PATIENCE_US);
+    const kv_instant patience = patient_until(engine, fence, batch_held);
     enum wire_verdict verdict = WIRE_VERDICT_LOCKED;
     if (!kv_instant_reached(fence->quiet_until, engine->now)) {
         return fence->quiet_until;
@@ -183,6 +254,9 @@ static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence
         engine_run_open(engine, run);
         verdict = engine->machine.ops->decide(engine->machine.state, &fence->payload);
     }
+    if (fence->bucket < KV_BUCKETS) {
+        note_decision(engine, fence, verdict);
+    }
     *engine_emit_append(engine) = (struct engine_append){
         .id = run->id,
         .source = engine->group,
@@ -193,14 +267,15 @@ static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence
     return fence->quiet_until;
 }
 
-void engine_fences_decide(struct engine *engine)
+void engine_fences_decide(struct engine *engine, bool batch_held)
 {
     struct engine_fence *fence;
     engine->fences.at = KV_INSTANT_NEVER;
     LIST_FOREACH(fence, &engine->fences.all, link)
     {
         if (engine->leads && !engine_signal_of(fence->run, engine->group)->present) {
-            engine->fences.at = kv_instant_min(engine->fences.at, maybe_decide(engine, fence));
+            engine->fences.at =
+                kv_instant_min(engine->fences.at, maybe_decide(engine, fence, batch_held));
         }
     }
 }

@@ -45,8 +45,8 @@ void engine_fence_leave(struct engine *engine, struct engine_run *run);
 /* If the run is a fence whose decision is there, act on that. */
 void engine_fence_advance(struct engine *engine, struct engine_run *run);
 
-/* Behind a step: a leader writes the decisions that are due. */
-void engine_fences_decide(struct engine *engine);
+/* Behind a step: a leader writes the decisions that are due. `batch_held`: as in engine_event. */
+void engine_fences_decide(struct engine *engine, bool batch_held);
 
 /* How much of run->blocked is for all that. */
 uint32_t engine_fence_blocks(const struct engine_run *run);

@@ -20,6 +20,7 @@
 #include "partition/engine/engine_gate.h"
 #include "partition/engine/engine_jobs.h"
 #include "partition/engine/engine_lock.h"
+#include "partition/engine/engine_obstacle.h"
 #include "partition/engine/engine_queue.h"
 #include "partition/engine/engine_release.h"
 #include "partition/engine/engine_session.h"
@@ -156,6 +157,7 @@ struct engine {
     struct engine_queue *queues;  /* uthash, by key */
     struct engine_jobs jobs;
     struct engine_fences fences;
+    struct engine_obstacle obstacle;
     struct engine_releases releases;
     struct engine_errands errands;
     struct engine_batches batches;

@@ -171,6 +171,7 @@ void engine_places_enter(struct engine *engine, struct engine_run *run)
     }
     engine_queue_enter(engine, run);
     if (no_wait && run->blocked > 0) {
+        engine_obstacle_look(engine, run);
         engine_barriers_enter(engine, run);
     } else if (run->batch != NULL && run->refusal == WIRE_VERDICT_OK) {
         engine_batch_barriers_enter(engine, run);

@@ -44,6 +44,8 @@ void kv_drive_handed(struct kv_machine *machine, enum wire_verdict verdict)
     if (drive->lists != NULL && verdict == WIRE_VERDICT_OK) {
         drive->moved = true;
         kv_lists_drop(drive->lists, bucket);
+    } else if (drive->lists != NULL && kv_list_overflows(&drive->lists->of[bucket])) {
+        kv_lists_drop(drive->lists, bucket); /* the next round counts again: keys may have gone */
     } else if (drive->lists != NULL && verdict == WIRE_VERDICT_NOT_FOUND) {
         for (struct kv_listed *listed = drive->lists->of[bucket].keys; listed != NULL;
              listed = listed->hh.next) {
@@ -146,7 +148,7 @@ static void send_next(struct kv_machine *machine, const struct wire_directory *d
             continue;
         }
         wire_command_begin_passage(&machine->dispatch, WIRE_OP_COPY, passage);
-        if (!fill_copy(machine, list, &versions)) {
+        if (kv_list_overflows(list) || !fill_copy(machine, list, &versions)) {
             wire_command_begin_passage(&machine->dispatch, WIRE_OP_HANDOVER, passage);
             drive->bucket++;
         }

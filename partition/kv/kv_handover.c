@@ -175,11 +175,16 @@ enum wire_verdict kv_handover_decide(void *state, struct kv_buffer *ret)
         return WIRE_VERDICT_STALE;
     }
     KV_ASSERT(machine->homes.of[passage.bucket] == machine->group.value); /* else it has no list */
-    for (const struct kv_listed *listed = lists->of[passage.bucket].keys; listed != NULL;
-         listed = listed->hh.next) {
-        values += pack_item(machine, listed, ret);
-        if (values > DECISION_VALUE_BYTES_MAX || ret->size > (size_t)KV_SIGNAL_BYTES_MAX) {
-            return WIRE_VERDICT_TOO_LARGE;
+    const struct kv_list *list = &lists->of[passage.bucket];
+    for (const struct kv_listed *listed = list->keys; listed != NULL; listed = listed->hh.next) {
+        const bool overflows = kv_list_overflows(list);
+        values += overflows ? 0 : pack_item(machine, listed, ret);
+        if ((overflows && listed->hh.next == NULL) || values > DECISION_VALUE_BYTES_MAX ||
+            ret->size > (size_t)KV_SIGNAL_BYTES_MAX) {
+            kv_buffer_clear(ret);
+            kv_buffer_append(ret, listed->key, listed->hh.keylen);
+            return values > DECISION_VALUE_BYTES_MAX ? WIRE_VERDICT_DEFERRED
+                                                     : WIRE_VERDICT_TOO_LARGE;
         }
     }
     return WIRE_VERDICT_OK;

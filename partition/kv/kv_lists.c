@@ -10,6 +10,9 @@
 
 #define WALK_ROWS_MAX 256
 
+/* What a decision has for each key besides the key: its length and its partition. */
+#define ITEM_BYTES_MIN 3
+
 void kv_lists_drop(struct kv_lists *lists, uint32_t bucket)
 {
     struct kv_listed *listed = lists->of[bucket].keys;
@@ -28,12 +31,13 @@ void kv_lists_add(struct kv_lists *lists, kv_slice key)
     struct kv_list *list = &lists->of[wire_bucket_in(lists->homes, key)];
     struct kv_listed *listed = NULL;
     HASH_FIND(hh, list->keys, key.data, key.size, listed);
-    if (!list->kept || listed != NULL) {
+    if (!list->kept || listed != NULL || kv_list_overflows(list)) {
         return;
     }
     listed = kv_alloc_zero(1, sizeof *listed + key.size);
     memcpy(listed->key, key.data, key.size);
     HASH_ADD_KEYPTR(hh, list->keys, listed->key, key.size, listed);
+    list->name_bytes += key.size + ITEM_BYTES_MIN;
     lists->bytes += sizeof *listed + key.size;
     for (uint32_t bucket = KV_BUCKETS; lists->bytes > KV_LISTS_BYTES_MAX; bucket--) {
         kv_lists_drop(lists, bucket - 1);

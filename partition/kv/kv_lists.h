@@ -2,7 +2,8 @@
 /* kv_lists: the keys of buckets that are to leave, at a leader. No part of the state. [docs/protocol/elastic.md, B7]
  *
  * A store is in the order of keys, not of buckets. So the lists are made by one walk through rows and stubs, some at a time, and whatever is
- * put meanwhile and afterwards is added. A list may have keys that are gone; once the walk is over it lacks none. */
+ * put meanwhile and afterwards is added. A list may have keys that are gone; once the walk is over
+ * it lacks none, unless it overflows. */
 #ifndef PARTITION_KV_KV_LISTS_H
 #define PARTITION_KV_KV_LISTS_H
 
@@ -21,6 +22,7 @@ struct kv_listed {
 
 struct kv_list {
     bool kept;
+    size_t name_bytes;        /* that its keys take in a decision, at least */
     struct kv_listed *keys;   /* uthash */
     struct kv_listed *behind; /* the last one that was looked at for a COPY; NULL: none */
 };
@@ -37,6 +39,13 @@ struct kv_lists {
 static inline kv_slice kv_listed_key(const struct kv_listed *listed)
 {
     return kv_slice_of(listed->key, listed->hh.keylen);
+}
+
+/* The bucket has too many keys to move, and the list takes no more: else one large tag would push
+ * the lists of other buckets out of memory for ever. */
+static inline bool kv_list_overflows(const struct kv_list *list)
+{
+    return list->name_bytes > KV_SIGNAL_BYTES_MAX;
 }
 
 /* A key has a row or a stub. */

@@ -2,7 +2,7 @@ kv_library(kv_reference reference.c reference_steps.c reference_sessions.c refer
 
 # The engines of a whole cluster against it.
 set(together ${PROJECT_SOURCE_DIR}/tests/unit/engine)
-foreach(test together schedules unruly cut locks cut_locks lives ends overtaking release)
+foreach(test together schedules unruly cut locks cut_locks lives ends overtaking release obstacles)
   kv_test(unit engine_${test} ${together}/test_${test}.c ${together}/commands.c ${together}/together.c
     ${together}/together_check.c ${together}/together_watch.c LIBS kv_oracle kv_machine kv_reference)
 endforeach()
