@@ -72,6 +72,30 @@ static void maybe_close_member(struct node *node, struct node_member *member)
     node_report(node, "group %u: has no member here any more", (unsigned)group.value);
 }
 
+/* The leader promotes a learner that has acknowledged the log, whether it could execute it or not.
+ * So the learner stops before the first entry that it cannot execute. Leaders of every version
+ * repeat the APPEND, and send a snapshot once they no longer have the entry. */
+bool node_host_refuses(const struct node *node, const struct node_member *member,
+                       const struct wire_message *message)
+{
+    const struct node_host *host = node->settings.host;
+    const struct raft *raft = order_raft(member->order);
+    if (message->kind != WIRE_MESSAGE_APPEND || host == NULL ||
+        kv_group_equal(member->group, KV_GROUP_ORACLE)) {
+        return false;
+    }
+    /* Before the entry that admitted it, its log may still name it as a voter. */
+    if (raft_role(raft) != RAFT_LEARNER &&
+        raft_last(raft).value >= raft_roll(raft)->admitted.value) {
+        return false;
+    }
+    bool able = host->is_equipped(host->context, &node->directory.copy.wanted);
+    for (uint32_t i = 0; i < message->as.append.count && able; i++) {
+        able = host->can_execute(host->context, message->as.append.entries[i]);
+    }
+    return !able;
+}
+
 void node_members_follow(struct node *node)
 {
     const struct wire_directory *copy = &node->directory.copy;
@@ -84,8 +108,10 @@ void node_members_follow(struct node *node)
             g > copy->partitions && wire_config_find(&copy->wanted.founders[g], node->self) != NULL;
         const bool wanted = founds || wire_config_find(voters, node->self) != NULL;
         struct node_member *member = node_member_of(node, group);
-        if (member == NULL && wanted && !node->space.is_low &&
-            (host == NULL || host->is_equipped(host->context, &copy->wanted))) {
+        /* Asked for existing members too: the host reports what it lacks. */
+        const bool equipped =
+            wanted && (host == NULL || host->is_equipped(host->context, &copy->wanted));
+        if (member == NULL && equipped && !node->space.is_low) {
             open_member(node, group);
         } else if (member != NULL && member->directed != version) {
             member->directed = version;

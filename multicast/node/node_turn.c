@@ -8,6 +8,7 @@
  *    its leader before it executes. */
 #include <stdio.h>
 
+#include "multicast/node/node_host.h"
 #include "multicast/node/node_internal.h"
 
 /* Frames taken in one turn: bounds the time between two syncs and two looks at the clock. */
@@ -139,6 +140,9 @@ static bool on_peer(struct node *node, const struct wire_message *message)
     case WIRE_MESSAGE_ROLL_REPLY:
     case WIRE_MESSAGE_ADMITTED:
         WIRE_CASES_OF(ORDER)
+        if (node_host_refuses(node, member, message)) {
+            return true;
+        }
         tell_settled(node, member, message);
         /* A message never fails a step: what is stale or wrong in it is ignored inside. */
         (void)node_step_raft(node, member,

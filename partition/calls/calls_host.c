@@ -19,6 +19,8 @@
 /* The keeper looks at files and batches so often. Time is counted in its rounds: a process that was stopped has not run. */
 #define ROUNDS_PER_SECOND 4
 #define LINE_BYTES        1024
+/* A file that is missing is asked for several times a second. After this time nobody needs it. */
+#define MISSING_NS UINT64_C(3000000000)
 
 struct job {
     struct calls_batch *batch;
@@ -44,6 +46,13 @@ struct calls_host {
     bool keeps, closing, ending;
     bool suspect_runs; /* one with a strike: a second end must be known to be its doing */
     uint64_t calls, redone, batches[TURNS_VERIFY + 1];
+
+    /* The node's thread alone has these. */
+    struct missing_file {
+        uint64_t hash, asked_ns;
+        char name[WIRE_NAME_BYTES_MAX + 1]; /* "": the log needs it, and it is no longer in use */
+    } missing;
+    struct wire_command command; /* scratch */
 };
 
 static void raise_alarm(const struct calls_host *host, const struct calls_batch *batch,
@@ -298,14 +307,56 @@ void calls_host_destroy(struct calls_host **host)
     *host = NULL;
 }
 
+static bool has_file(struct calls_host *host, uint64_t hash, const char *name)
+{
+    if (calls_modules_find(&host->modules, hash) != NULL) {
+        return true;
+    }
+    host->missing = (struct missing_file){.hash = hash, .asked_ns = turns_now_ns()};
+    snprintf(host->missing.name, sizeof host->missing.name, "%s", name);
+    return false;
+}
+
 bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures)
 {
     bool has = true;
     begin_keeping(host, false);
     for (uint32_t i = 0; i < procedures->module_count; i++) {
-        has = has && calls_modules_find(&host->modules, procedures->modules[i].hash) != NULL;
+        has = has && has_file(host, procedures->modules[i].hash, procedures->modules[i].name);
     }
     return has;
+}
+
+bool calls_host_can_run(struct calls_host *host, kv_slice command)
+{
+    struct wire_plan plan;
+    bool has = true;
+    if (wire_command_decode(command, &host->command) != STATUS_OK ||
+        host->command.op != WIRE_OP_CLOSE || !wire_plan_decode(host->command.values[0], &plan)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < plan.module_count; i++) {
+        has = has && has_file(host, plan.modules[i], "");
+    }
+    return has;
+}
+
+static void note_missing(struct calls_host *host,
+                         void (*note)(struct kv_buffer *notes, const char *format, ...),
+                         struct kv_buffer *ret)
+{
+    const struct missing_file *missing = &host->missing;
+    if (missing->asked_ns == 0 || turns_now_ns() - missing->asked_ns > MISSING_NS ||
+        calls_modules_find(&host->modules, missing->hash) != NULL) {
+        return;
+    }
+    const bool used = missing->name[0] != '\0';
+    note(ret,
+         "problem.procedure_missing=it lacks %s%s, so it cannot run calls and its new replicas "
+         "do not vote; copy " CALLS_DIRECTORY "/%016" PRIx64
+         ".so from the data directory of another node into this node's --procedures directory%s",
+         used ? "the procedure file " : "a procedure file that its log needs", missing->name,
+         missing->hash, used ? "" : ", or run 'kvctl checkpoint' to shorten the log");
 }
 
 void calls_host_notes(struct calls_host *host,
@@ -316,6 +367,7 @@ void calls_host_notes(struct calls_host *host,
     const char *alarm = "";
     struct calls_files files;
     begin_keeping(host, false);
+    note_missing(host, note, ret);
     pthread_mutex_lock(&host->mutex);
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         const struct job *job;

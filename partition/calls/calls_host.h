@@ -34,7 +34,11 @@ void calls_host_destroy(struct calls_host **host);
 /* Whether it has all these files. */
 bool calls_host_has(struct calls_host *host, const struct wire_procedures *procedures);
 
+/* False: the command closes a batch that needs a file which the node does not have. */
+bool calls_host_can_run(struct calls_host *host, kv_slice command);
+
 /* Lines of the node's status:
+ *     problem.procedure_missing=TEXT    one of these two questions has just had the answer no
  *     module.NAME=HASH PROCEDURE...     or 0, and why it cannot be used
  *     module_looks=N                    how often it has looked for those
  *     aside.HASH=CLOCK                  a batch that is set aside, by the XXH3-64 of its tag
