@@ -1,6 +1,6 @@
 # kv_client: the client library for the programs of this tree.
 # kv_shared, kv_static: libkv.so and libkv.a for everybody else; both show the functions of kv.h and nothing else.
-set(sources kv_backup.c kv_client.c kv_cluster.c kv_command.c kv_directory.c kv_inspect.c kv_keys.c kv_links.c kv_lock.c kv_discovery.c kv_memory.c kv_operation.c kv_result.c kv_sealed.c kv_status.c kv_users.c kv_watch.c)
+set(sources kv_backup.c kv_client.c kv_cluster.c kv_command.c kv_directory.c kv_inspect.c kv_keys.c kv_links.c kv_lock.c kv_discovery.c kv_memory.c kv_operation.c kv_result.c kv_sealed.c kv_status.c kv_stream.c kv_users.c kv_watch.c)
 kv_library(kv_client ${sources} LIBS kv_service_card kv_client_core kv_command kv_net kv_wire kv_base PkgConfig::SODIUM)
 target_compile_options(kv_client PRIVATE -fvisibility=hidden)
 kv_library(kv_service_card service_card.c LIBS kv_sealed_wire kv_counter_sodium)
@@ -66,6 +66,7 @@ set(tests ${PROJECT_SOURCE_DIR}/tests/unit/client)
 kv_test(unit client_lib ${tests}/test_client_lib.c ${tests}/fake_server.c LIBS kv_client Threads::Threads)
 kv_test(unit client_lease ${tests}/test_client_lease.c ${tests}/fake_server.c LIBS kv_client Threads::Threads)
 kv_test(unit client_watch ${tests}/test_client_watch.c ${tests}/fake_server.c LIBS kv_client Threads::Threads)
+kv_test(unit client_stream ${tests}/test_client_stream.c LIBS kv_client kv_machine)
 kv_test(unit client_memory ${tests}/test_client_memory.c ${tests}/fake_server.c
   LIBS kv_client Threads::Threads -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc)
 kv_test(unit client_command ${tests}/test_client_command.c LIBS kv_client)

@@ -6,10 +6,12 @@
  * 2. Any member may answer. One that does not, or cannot, is left for the next node, with the same position: indexes are the same at
  *    all members, so nothing is seen twice and nothing is missed.
  * 3. A member that has forgotten says so, and the others are asked. A gap is told when nobody is left to ask, or those who are left
- *    have not answered for WATCH_GAP_US. */
+ *    have not answered for WATCH_GAP_US.
+ * 4. The answers are merged so that each key's changes stay in order (kv_stream.h). */
 #include <string.h>
 
 #include "client/lib/kv_internal.h"
+#include "client/lib/kv_stream.h"
 #include "multicast/base/limits.h"
 
 /* A node answers within a second (node_watch.h) if it is alive; then the next one is asked. */
@@ -26,7 +28,7 @@
 
 struct watch_group {
     uint32_t group;
-    uint64_t position; /* index of the first change that the caller has not had; 0: not known yet */
+    struct kv_stream *stream;
     kv_node_id node;   /* that is asked */
     uint64_t number;   /* of the question that is out; 0: none */
     uint64_t until_us; /* when it is given up; with none out: when the next may be asked */
@@ -37,9 +39,6 @@ struct watch_group {
     uint64_t first;    /* forgotten: least of what they have; and since when that is known */
     uint64_t since_us;
     bool gap; /* to be told */
-    struct kv_buffer changes;
-    kv_slice left; /* of them */
-    uint64_t next; /* behind them */
 };
 
 struct kv_watch {
@@ -50,6 +49,7 @@ struct kv_watch {
     uint32_t turn; /* the group that is looked at first */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
+    struct kv_stream streams[KV_GROUPS_MAX];
 };
 
 /* ---- Questions ---- */
@@ -88,8 +88,9 @@ static void ask(kv_watch *watch, struct watch_group *group)
     question->as.watch_request =
         (struct wire_watch_request){.number = ++watch->client->watch_questions,
                                     .prefix = kv_slice_of(watch->prefix, watch->prefix_size),
-                                    .from = group->position,
-                                    .bytes = WIRE_WATCH_BYTES_MAX};
+                                    .from = group->stream->position,
+                                    .bytes = WIRE_WATCH_BYTES_MAX,
+                                    .passed = group->stream->passed};
     group->number = watch->client->watch_questions;
     group->until_us = kv_now_us() + WATCH_ANSWER_US;
     (void)kv_ask(watch->client, group->node, question);
@@ -149,16 +150,13 @@ static void hear_changes(kv_watch *watch, struct watch_group *group,
 {
     kv_slice changes = reply->changes;
     struct wire_change change;
-    if (!wire_changes_take(&changes, &change) || change.index < group->position) {
+    if (!wire_changes_take(&changes, &change) || change.index < group->stream->position) {
         group->silent = true; /* it does not keep to the rules */
         ask_another(watch, group);
         return;
     }
     settle(group);
-    kv_buffer_clear(&group->changes);
-    kv_buffer_append(&group->changes, reply->changes.data, reply->changes.size);
-    group->left = kv_buffer_slice(&group->changes);
-    group->next = reply->next;
+    kv_stream_fill(group->stream, reply);
 }
 
 static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_message *message)
@@ -178,7 +176,8 @@ static void hear(struct kv_listener *listener, uint32_t slot, const struct wire_
         return;
     case WIRE_WATCH_NONE:
         settle(group);
-        group->position = reply->next > group->position ? reply->next : group->position;
+        kv_stream_fill(group->stream, &(struct wire_watch_reply){.next = reply->next,
+                                                                 .barriers = reply->barriers});
         return;
     case WIRE_WATCH_GAP:
         hear_gap(watch, group, reply->first);
@@ -198,8 +197,7 @@ static void follow_births(kv_watch *watch)
 {
     struct client *core = watch->client->core;
     for (; watch->group_count < client_partitions(core); watch->group_count++) {
-        watch->groups[watch->group_count] =
-            (struct watch_group){.group = watch->group_count + 1, .position = wire_watch_index(1)};
+        watch->streams[watch->group_count].position = wire_watch_index(1);
     }
 }
 
@@ -209,8 +207,8 @@ static void step(kv_watch *watch)
     follow_births(watch);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[i];
-        if (group->left.size > 0 || group->gap) {
-            continue; /* the caller has something to take first */
+        if (!kv_stream_is_empty(group->stream) || group->gap) {
+            continue; /* the caller has something to take first, here or from a partner */
         }
         if (group->number != 0 && kv_is_slow(watch->client, group->node)) {
             group->asked_us = kv_now_us();
@@ -232,7 +230,7 @@ static uint64_t next_step_us(const kv_watch *watch)
     uint64_t next_us = UINT64_MAX;
     for (uint32_t i = 0; i < watch->group_count; i++) {
         const struct watch_group *group = &watch->groups[i];
-        if (group->left.size == 0 && !group->gap && group->until_us < next_us) {
+        if (kv_stream_is_empty(group->stream) && !group->gap && group->until_us < next_us) {
             next_us = group->until_us;
         }
     }
@@ -248,11 +246,11 @@ static bool takes_positions(kv_watch *watch, const kv_watch_position *positions,
             kv_set_error(watch->client, "there is no partition %u", positions[i].group);
             return false;
         }
-        watch->groups[positions[i].group - 1].position = positions[i].index;
+        watch->streams[positions[i].group - 1].position = positions[i].index;
     }
     /* Who names all partitions that there once were goes on from before the births of the others. */
     uint32_t named = 0;
-    while (named < count && named < watch->group_count && watch->groups[named].position != 0) {
+    while (named < count && named < watch->group_count && watch->streams[named].position != 0) {
         named++;
     }
     if (named == count && count >= client_founded(watch->client->core)) {
@@ -286,7 +284,7 @@ static bool find_partitions(kv_client *client, const kv_watch_position *position
 static bool has_begun(const kv_watch *watch)
 {
     for (uint32_t i = 0; i < watch->group_count; i++) {
-        if (watch->groups[i].position == 0) {
+        if (watch->streams[i].position == 0) {
             return false;
         }
     }
@@ -316,8 +314,8 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
     if (prefix.size > 0) {
         memcpy(watch->prefix, prefix.data, prefix.size);
     }
-    for (uint32_t i = 0; i < watch->group_count; i++) {
-        watch->groups[i].group = i + 1;
+    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
+        watch->groups[i] = (struct watch_group){.group = i + 1, .stream = &watch->streams[i]};
     }
     client->watcher = &watch->listener;
     kv_status status = takes_positions(watch, positions, count) ? KV_OK : KV_INVALID;
@@ -348,7 +346,7 @@ void kv_watch_close(kv_watch **watch_ref)
     }
     watch->client->watcher = NULL;
     for (uint32_t i = 0; i < watch->group_count; i++) {
-        kv_buffer_close(&watch->groups[i].changes);
+        kv_stream_close(&watch->streams[i]);
     }
     kv_free(watch);
     *watch_ref = NULL;
@@ -360,18 +358,15 @@ static void tell_gap(struct watch_group *group, kv_change *ret)
 {
     *ret = (kv_change){.kind = KV_CHANGE_GAP,
                        .group = group->group,
-                       .index = group->position,
+                       .index = group->stream->position,
                        .first = group->first};
-    group->position = group->first;
+    group->stream->position = group->first;
     group->gap = false;
     group->forgotten = false;
 }
 
-static void tell_change(struct watch_group *group, kv_change *ret)
+static void tell_change(const struct watch_group *group, struct wire_change change, kv_change *ret)
 {
-    struct wire_change change = {.index = 0};
-    const bool taken = wire_changes_take(&group->left, &change);
-    KV_ASSERT(taken); /* the codec has looked at all of them */
     *ret = (kv_change){.kind = change.kind == WIRE_CHANGE_PUT ? KV_CHANGE_PUT : KV_CHANGE_DELETED,
                        .group = group->group,
                        .index = change.index,
@@ -379,8 +374,6 @@ static void tell_change(struct watch_group *group, kv_change *ret)
                        .version_group = change.version.group.value,
                        .key = kv_bytes_of(change.key.data, change.key.size),
                        .value = kv_bytes_of(change.value.data, change.value.size)};
-    const bool last = group->left.size == 0;
-    group->position = last && group->next > change.index ? group->next : change.index + 1;
 }
 
 uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition)
@@ -392,16 +385,21 @@ uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition)
 
 static bool take(kv_watch *watch, kv_change *ret)
 {
+    struct wire_change change;
+    for (uint32_t i = 0; i < watch->group_count; i++) {
+        watch->streams[i].silent = kv_watch_silence_ms(watch, i + 1) >= WATCH_GAP_US / 1000;
+    }
+    kv_streams_advance(watch->streams, watch->group_count);
     for (uint32_t i = 0; i < watch->group_count; i++) {
         struct watch_group *group = &watch->groups[(watch->turn + i) % watch->group_count];
         if (group->gap) {
             tell_gap(group, ret);
-        } else if (group->left.size > 0) {
-            tell_change(group, ret);
+        } else if (kv_streams_take(watch->streams, watch->group_count, group->group - 1, &change)) {
+            tell_change(group, change, ret);
         } else {
             continue;
         }
-        watch->turn = group->left.size > 0 ? group->group - 1 : group->group;
+        watch->turn = group->stream->changes.size > 0 ? group->group - 1 : group->group;
         return true;
     }
     return false;
@@ -437,7 +435,7 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
 uint32_t kv_watch_positions(const kv_watch *watch, kv_watch_position *ret, uint32_t capacity)
 {
     for (uint32_t i = 0; i < watch->group_count && i < capacity; i++) {
-        ret[i] = (kv_watch_position){watch->groups[i].group, watch->groups[i].position};
+        ret[i] = (kv_watch_position){watch->groups[i].group, watch->streams[i].position};
     }
     return watch->group_count;
 }

@@ -72,8 +72,10 @@ struct node_order_mark {
 /* Who watches the changes of keys (wire/message_watch.h), and what there is for him. */
 struct node_watching {
     kv_slice prefix;
-    uint64_t from;  /* index; 0: what would be next */
-    uint32_t bytes; /* of changes, beyond which there is at most one in the answer */
+    uint64_t from;              /* index; 0: what would be next */
+    uint32_t bytes;             /* of changes, beyond which there is at most one in the answer */
+    kv_timestamp passed;        /* barriers up to it are not wanted */
+    struct kv_buffer *barriers; /* the others are appended here */
 };
 
 struct node_changes {

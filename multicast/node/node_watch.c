@@ -36,26 +36,6 @@ static struct node_watch *place_for(struct node_watches *watches, const struct n
     return watches->count == NODE_WATCHES_MAX ? NULL : &watches->parked[watches->count++];
 }
 
-void node_watch_on_request(struct node *node, const struct net_route *route, kv_group_id group,
-                           const struct wire_watch_request *request)
-{
-    struct node_watch *watch = place_for(&node->watches, route, group);
-    if (watch == NULL) {
-        answer(node, route, group,
-               &(struct wire_watch_reply){
-                   .number = request->number, .state = WIRE_WATCH_LATER, .next = request->from});
-        return;
-    }
-    watch->route = *route;
-    watch->group = group;
-    watch->number = request->number;
-    watch->from = request->from;
-    watch->bytes = request->bytes < WIRE_WATCH_BYTES_MAX ? request->bytes : WIRE_WATCH_BYTES_MAX;
-    watch->until = kv_instant_add(node->now, NODE_WATCH_HOLD_US);
-    kv_buffer_clear(&watch->prefix);
-    kv_buffer_append(&watch->prefix, request->prefix.data, request->prefix.size);
-}
-
 /* Whether a position lies behind all that the member's log could bring: it lags, or the position is of another cluster. */
 static bool is_beyond(const struct node_member *member, uint64_t from)
 {
@@ -72,6 +52,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
     struct wire_watch_reply reply = {
         .number = watch->number, .state = WIRE_WATCH_NOT_HERE, .next = watch->from};
     struct node_changes found;
+    kv_buffer_clear(&node->watches.barriers);
     *ret_more = false;
     kv_buffer_clear(&node->watches.changes);
     if (member == NULL || member->application.ops->changes == NULL) {
@@ -83,14 +64,16 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
         return reply; /* cut off, it does not know what it does not know */
     }
     const bool beyond = is_beyond(member, watch->from);
-    if (beyond && !raft_can_serve(order_raft(member->order))) {
-        return reply; /* only a leader can tell which */
+    if ((beyond || watch->from == 0) && !raft_can_serve(order_raft(member->order))) {
+        return reply; /* only a leader can tell which; and a follower's "now" may be in the past */
     }
     if (!member->application.ops->changes(
             member->application.state, member->position,
             &(struct node_watching){.prefix = kv_buffer_slice(&watch->prefix),
                                     .from = beyond ? 0 : watch->from,
-                                    .bytes = watch->bytes},
+                                    .bytes = watch->bytes,
+                                    .passed = watch->passed,
+                                    .barriers = &node->watches.barriers},
             &node->watches.changes, &found)) {
         return reply;
     }
@@ -102,7 +85,38 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
     reply.first = found.first;
     reply.next = found.next;
     reply.changes = kv_buffer_slice(&node->watches.changes);
+    reply.barriers = kv_buffer_slice(&node->watches.barriers);
     return reply;
+}
+
+void node_watch_on_request(struct node *node, const struct net_route *route, kv_group_id group,
+                           const struct wire_watch_request *request)
+{
+    struct node_watch *watch = place_for(&node->watches, route, group);
+    if (watch == NULL &&
+        request->from == 0) { /* only the leader can answer it, and needs no place */
+        struct node_watch now = {
+            .route = *route, .group = group, .number = request->number, .passed = request->passed};
+        bool more;
+        const struct wire_watch_reply reply = look(node, &now, &more);
+        answer(node, route, group, &reply);
+        return;
+    }
+    if (watch == NULL) {
+        answer(node, route, group,
+               &(struct wire_watch_reply){
+                   .number = request->number, .state = WIRE_WATCH_LATER, .next = request->from});
+        return;
+    }
+    watch->route = *route;
+    watch->group = group;
+    watch->number = request->number;
+    watch->from = request->from;
+    watch->passed = request->passed;
+    watch->bytes = request->bytes < WIRE_WATCH_BYTES_MAX ? request->bytes : WIRE_WATCH_BYTES_MAX;
+    watch->until = kv_instant_add(node->now, NODE_WATCH_HOLD_US);
+    kv_buffer_clear(&watch->prefix);
+    kv_buffer_append(&watch->prefix, request->prefix.data, request->prefix.size);
 }
 
 void node_watch_turn(struct node *node)
@@ -113,7 +127,7 @@ void node_watch_turn(struct node *node)
         bool more;
         const struct wire_watch_reply reply = look(node, watch, &more);
         const bool waits = reply.state == WIRE_WATCH_NONE && watch->from != 0 && !more &&
-                           !kv_instant_reached(watch->until, node->now);
+                           reply.barriers.size == 0 && !kv_instant_reached(watch->until, node->now);
         if (waits) {
             watch->from = reply.next; /* what it was not interested in is not looked at again */
             i++;
@@ -142,5 +156,6 @@ void node_watches_close(struct node_watches *watches)
     }
     kv_free(watches->parked);
     kv_buffer_close(&watches->changes);
+    kv_buffer_close(&watches->barriers);
     *watches = (struct node_watches){0};
 }

@@ -28,6 +28,7 @@ struct node_watch {
     kv_group_id group;
     uint64_t number, from;
     uint32_t bytes;
+    kv_timestamp passed;
     kv_instant until;
     struct kv_buffer prefix;
 };
@@ -36,7 +37,7 @@ struct node_watch {
 struct node_watches {
     struct node_watch *parked; /* NODE_WATCHES_MAX, made when the first one comes; dense */
     uint32_t count;
-    struct kv_buffer changes; /* scratch */
+    struct kv_buffer changes, barriers; /* scratch */
 };
 
 void node_watch_on_request(struct node *node, const struct net_route *route, kv_group_id group,

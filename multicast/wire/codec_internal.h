@@ -80,6 +80,8 @@ WIRE_MESSAGE_MAP(X)
 /* X(NAME, name, level, fields) Messages that have a tail in frames of this level and above. */
 #define WIRE_TAIL_MAP(X)                                                                           \
     X(WELCOME, welcome, WIRE_LEVEL_ELASTIC, 1)                                                     \
+    X(WATCH_REQUEST, watch_request, WIRE_LEVEL_TRUST, 1)                                           \
+    X(WATCH_REPLY, watch_reply, WIRE_LEVEL_TRUST, 1)                                               \
     X(DONE, done, WIRE_LEVEL_CROSS, 1)                                                             \
     X(FORGET, forget, WIRE_LEVEL_CROSS, 1)                                                         \
     X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 5)

@@ -7,6 +7,9 @@
 /* Elements of struct wire_change. */
 #define CHANGE_FIELDS 6
 
+/* Elements of struct wire_barrier. */
+#define BARRIER_FIELDS 3
+
 void wire_pack_watch_request(struct kv_buffer *packer, const struct wire_watch_request *message)
 {
     KV_ASSERT(message->prefix.size <= KV_KEY_BYTES_MAX);
@@ -22,6 +25,18 @@ void wire_read_watch_request(struct wire_reader *reader, struct wire_watch_reque
     ret->prefix = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
     ret->from = wire_read_u64(reader);
     ret->bytes = wire_read_u32(reader);
+    ret->passed = (kv_timestamp){.clock = {UINT64_MAX}};
+}
+
+void wire_pack_watch_request_tail(struct kv_buffer *packer,
+                                  const struct wire_watch_request *message)
+{
+    wire_pack_timestamp(packer, message->passed);
+}
+
+void wire_read_watch_request_tail(struct wire_reader *reader, struct wire_watch_request *ret)
+{
+    ret->passed = wire_read_timestamp(reader);
 }
 
 void wire_pack_watch_reply(struct kv_buffer *packer, const struct wire_watch_reply *message)
@@ -42,6 +57,58 @@ void wire_read_watch_reply(struct wire_reader *reader, struct wire_watch_reply *
     ret->next = wire_read_u64(reader);
     ret->changes = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
     wire_reader_require(reader, wire_changes_are_sound(ret->changes));
+    ret->barriers = (kv_slice){0};
+}
+
+void wire_pack_watch_reply_tail(struct kv_buffer *packer, const struct wire_watch_reply *message)
+{
+    wire_pack_bytes(packer, message->barriers);
+}
+
+void wire_read_watch_reply_tail(struct wire_reader *reader, struct wire_watch_reply *ret)
+{
+    struct wire_barrier barrier;
+    kv_timestamp before = {{0}, {0}};
+    ret->barriers = wire_read_bytes(reader, WIRE_WATCH_BYTES_MAX);
+    kv_slice rest = ret->barriers;
+    while (wire_barriers_take(&rest, &barrier)) {
+        wire_reader_require(reader, kv_timestamp_compare(barrier.timestamp, before) > 0 &&
+                                        !kv_group_set_has(barrier.partners, KV_GROUP_ORACLE));
+        before = barrier.timestamp;
+    }
+    wire_reader_require(reader, rest.size == 0);
+}
+
+/* Leave of a list what the reader has not read. False: the reader has failed. */
+static bool keep_rest(const struct wire_reader *reader, kv_slice *list)
+{
+    if (reader->status != STATUS_OK) {
+        return false;
+    }
+    const size_t rest = wire_reader_rest(reader);
+    *list = kv_slice_of(list->data + (list->size - rest), rest);
+    return true;
+}
+
+void wire_barriers_append(struct kv_buffer *barriers, const struct wire_barrier *barrier)
+{
+    wire_pack_array(barriers, BARRIER_FIELDS);
+    wire_pack_uint(barriers, barrier->index);
+    wire_pack_timestamp(barriers, barrier->timestamp);
+    wire_pack_uint(barriers, barrier->partners.bits);
+}
+
+bool wire_barriers_take(kv_slice *barriers, struct wire_barrier *ret)
+{
+    if (barriers->size == 0) {
+        return false;
+    }
+    struct wire_reader reader = wire_reader_of(*barriers);
+    wire_read_arity(&reader, BARRIER_FIELDS);
+    ret->index = wire_read_u64(&reader);
+    ret->timestamp = wire_read_timestamp(&reader);
+    ret->partners.bits = wire_read_u64(&reader);
+    return keep_rest(&reader, barriers);
 }
 
 void wire_changes_append(struct kv_buffer *changes, const struct wire_change *change)
@@ -71,12 +138,7 @@ bool wire_changes_take(kv_slice *changes, struct wire_change *ret)
         return false;
     }
     read_change(&reader, ret);
-    if (reader.status != STATUS_OK) {
-        return false;
-    }
-    const size_t rest = wire_reader_rest(&reader);
-    *changes = kv_slice_of(changes->data + (changes->size - rest), rest);
-    return true;
+    return keep_rest(&reader, changes);
 }
 
 bool wire_changes_are_sound(kv_slice changes)

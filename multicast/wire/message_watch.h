@@ -16,6 +16,9 @@
 /* Bytes of changes in an answer, beyond which no other change is put into it: a few frames' worth, so that others are not held up. */
 #define WIRE_WATCH_BYTES_MAX (256 * 1024)
 
+/* Barriers in an answer, beside one for each partition from before it: about 30 KiB. */
+#define WIRE_WATCH_BARRIERS_MAX 1024
+
 /* The index of the first change that a command at this position could make. */
 static inline uint64_t wire_watch_index(uint64_t position)
 {
@@ -27,6 +30,8 @@ struct wire_watch_request {
     kv_slice prefix; /* only keys that begin so; at most KV_KEY_BYTES_MAX */
     uint64_t from;   /* index; 0: what is the next one, now */
     uint32_t bytes; /* of changes that the client wants at once; the node may give fewer, but one */
+    /* From level 9 on: barriers up to this timestamp are not wanted. Before: none is. */
+    kv_timestamp passed;
 };
 
 enum wire_watch_state {
@@ -44,6 +49,8 @@ struct wire_watch_reply {
     uint64_t first;   /* what the member could give from */
     uint64_t next;    /* where to go on */
     kv_slice changes; /* wire_changes_take; at most KV_BODY_BYTES_MAX */
+    /* From level 9 on: wire_barriers_take. Those before `next`, and the last ones before `from`. */
+    kv_slice barriers;
 };
 
 enum wire_change_kind { WIRE_CHANGE_PUT = 1, WIRE_CHANGE_DELETED = 2 };
@@ -64,5 +71,23 @@ bool wire_changes_take(kv_slice *changes, struct wire_change *ret);
 
 /* Whether these bytes are a list of changes, by ascending index. */
 bool wire_changes_are_sound(kv_slice changes);
+
+/* A command that may have passed keys between this partition and others. One without partners says
+ * only that all barriers up to its timestamp lie before the answer. */
+struct wire_barrier {
+    uint64_t index; /* of the first change that the command could make */
+    kv_timestamp timestamp;
+    kv_group_set partners; /* the other partitions */
+};
+
+/* The first index after the command's changes. */
+static inline uint64_t wire_barrier_end(const struct wire_barrier *barrier)
+{
+    return barrier->index + WIRE_WATCH_PLACES;
+}
+
+/* As for changes. A list ascends by timestamp. */
+void wire_barriers_append(struct kv_buffer *barriers, const struct wire_barrier *barrier);
+bool wire_barriers_take(kv_slice *barriers, struct wire_barrier *ret);
 
 #endif

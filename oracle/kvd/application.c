@@ -19,6 +19,7 @@
 #include "partition/engine/engine.h"
 #include "partition/engine/engine_obstacle.h"
 #include "partition/command/footprint.h"
+#include "partition/kv/kv_barriers.h"
 #include "partition/kv/kv_machine.h"
 
 struct application {
@@ -28,6 +29,7 @@ struct application {
     struct kv_buffer narrowed; /* scratch for permit_judge */
     struct engine_effects effects;
     struct calls_seat seat;
+    struct kv_barriers barriers;
     struct state *checkpoints;
     enum status health;          /* OK, or the damage on disk that was met */
     struct kv_buffer remote;     /* scratch for the body of a REMOTE entry */
@@ -238,6 +240,11 @@ static void step(struct application *application, const struct node_port *port,
 static void application_deliver(void *state, const struct node_port *port, struct wire_entry *entry,
                                 kv_timestamp timestamp, uint64_t position)
 {
+    struct application *application = state;
+    kv_barriers_deliver(&application->barriers, (struct kv_barriers_place){position, timestamp},
+                        engine_cursor(application->engine),
+                        kv_barriers_partners(application->group, entry->destinations,
+                                             wire_entry_body(entry), &application->command));
     step(state, port,
          (struct engine_event){.kind = ENGINE_EVENT_DELIVER,
                                .entry = entry,
@@ -325,6 +332,11 @@ static bool application_changes(const void *state, uint64_t position,
         !engine_changes(application->engine, position, &watch, ret_bytes, &changes)) {
         return false; /* what a damaged store was told is void */
     }
+    kv_barriers_read(
+        &application->barriers,
+        (struct kv_barriers_place){position, engine_cursor(application->engine)},
+        &(struct kv_barriers_answer){watching->from, watching->passed, &changes, ret_bytes},
+        watching->barriers);
     *ret = (struct node_changes){
         .gap = changes.gap, .first = changes.first, .next = changes.next, .more = changes.more};
     return true;
@@ -573,6 +585,7 @@ static void application_destroy(void *state)
     calls_seat_close(&application->seat);
     state_close(&application->checkpoints);
     engine_effects_close(&application->effects);
+    kv_barriers_close(&application->barriers);
     kv_buffer_close(&application->remote);
     kv_buffer_close(&application->narrowed);
     kv_free(application);

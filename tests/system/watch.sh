@@ -33,8 +33,8 @@ relay() {
     done
 }
 
-# Of each key the values by version: 1, 2, 3 ... up to the one that it has. FILE of lines of a watch.
-counts_of() { sort -t $'\t' -k3,3 -k4,4n "$1" | awk -F'\t' '$5 != ++n[$3] { bad++ } END { for (k in n) { keys++; sum += n[k] } print keys + 0, sum + 0, bad + 0 }'; }
+# Of each key the values in the order in which they came: 1, 2, 3 ... up to the one that it has. FILE of lines of a watch.
+counts_of() { awk -F'\t' '$5 != ++n[$3] { bad++ } END { for (k in n) { keys++; sum += n[k] } print keys + 0, sum + 0, bad + 0 }' "$1"; }
 
 # Lines of a watch whose index is not above the one before of its partition.
 falls_in() { awk -F'[:\t]' '$2 + 0 <= last[$1] + 0 { bad++ } { last[$1] = $2 } END { print bad + 0 }' "$1"; }
@@ -81,6 +81,7 @@ same "indexes that do not ascend" 0 "$(falls_in "$work/watch")"
 same "gaps" "" "$(grep gap "$work/watch.err")"
 same "numbers that the keys have" "$adds" "$(kvctl scan --prefix n: | awk '{ sum += $2 } END { print sum }')"
 same "indexes that do not ascend in the relay" 0 "$(falls_in "$work/relay")"
+same "keys, changes, and those out of order in the relay" "$keys $adds 0" "$(counts_of "$work/relay")"
 same "gaps of the relay" "" "$(cat "$work/relay.gaps")"
 same "the relay saw the same" "" "$(diff <(sort "$work/watch") <(sort "$work/relay"))"
 same "keys that were moved" yes "$([ "$(cut -f3 "$work/watch" | sort -u | while read -r key; do grep "	$key	" "$work/watch" | cut -d: -f1 | sort -u | wc -l; done | sort -n | tail -1)" -ge 2 ] && echo yes)"
