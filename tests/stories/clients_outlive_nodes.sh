@@ -72,6 +72,7 @@ expect 0 kvctl keygen node 6
 kvd --node 6 --join "$(address_of 4)" --dir "$work/node-6" --identity "$out" 2>"$work/node-6.log" &
 started+=($!)
 expect 0 wait $replacing
+expect 0 kvctl get leased
 touch "$work/go"
 for name in idle_with_file idle_at_old_address; do await 40 said $name "OK OK OK"; done
 await 20 grep -P 'put\tpiped' "$work/watch"
