@@ -118,8 +118,12 @@ struct client_submit {
         target; /* of MOVE and BORROW; 0: the partition with most of the keys, or the lowest of those */
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
+    bool map_is_old; /* a target that the map lacks is judged by the next map, and REFUSED then */
     void *context; /* given back with the completion */
 };
+
+/* `why` of an operation that was accepted, and whose target turns out to be no partition. */
+#define CLIENT_WHY_NO_PARTITION "there is no such partition"
 
 enum client_event_kind {
     CLIENT_EVENT_SUBMIT,

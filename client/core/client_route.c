@@ -190,7 +190,7 @@ void client_route(struct client *client, struct client_operation *operation,
         return;
     }
     if (!client_is_target_known(client, operation, command)) {
-        client_fail(client, operation, CLIENT_REFUSED, "there is no such partition");
+        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_NO_PARTITION);
         return;
     }
     if (operation->choice == CLIENT_TARGET_HOME) {

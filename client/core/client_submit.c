@@ -12,6 +12,12 @@ static bool client_may_be_target(const struct client *client, kv_group_id group)
            (group.value <= client->partitions && !kv_group_set_has(client->retired, group));
 }
 
+static bool client_has_targets(const struct client *client, const struct client_submit *submit)
+{
+    return client_may_be_target(client, submit->command->target) &&
+           (submit->target.value == 0 || client_may_be_target(client, submit->target));
+}
+
 static enum client_target_choice client_choice_of(const struct client_submit *submit)
 {
     if (submit->command->op != WIRE_OP_CREATE || submit->command->target.value != 0) {
@@ -33,8 +39,7 @@ static bool client_is_submit_valid(const struct client *client, const struct cli
     if (creates && client_choice_of(submit) == CLIENT_TARGET_HOME && command->key_count != 1) {
         return false; /* their homes differ, and a command has one target */
     }
-    return client_may_be_target(client, command->target) &&
-           (submit->target.value == 0 || client_may_be_target(client, submit->target));
+    return submit->map_is_old || client_has_targets(client, submit);
 }
 
 static enum status client_ignore_submit(const struct client *client,
@@ -147,7 +152,10 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     client->counters.submitted++;
     client_wake_at(client, operation->deadline);
 
-    if (client->map_known && !kv_instant_reached(operation->deadline, client->now)) {
+    if (submit->map_is_old && !client_has_targets(client, submit)) {
+        client_wait(operation, &client->waiting_map);
+        client_refresh(client);
+    } else if (client->map_known && !kv_instant_reached(operation->deadline, client->now)) {
         client_route(client, operation, command);
     } else {
         client_wait(operation, &client->waiting_map);

@@ -94,6 +94,7 @@ void kv_discovery_on_welcome(kv_client *client)
         client->discovery.welcomes = client_welcomes(client->core);
         client->discovery.asking = false;
         client->discovery.due = kv_instant_add(kv_now(), MAP_AGE_US);
+        client->discovery.old_at = kv_instant_add(client->discovery.due, MAP_AGE_US);
     }
 }
 
@@ -101,6 +102,7 @@ void kv_discovery_on_due(kv_client *client)
 {
     if (client->sealed != NULL) {
         client->discovery.due = KV_INSTANT_NEVER; /* it follows its members by itself */
+        client->discovery.old_at = KV_INSTANT_NEVER;
         return;
     }
     if (client->discovery.asking) {

@@ -40,6 +40,7 @@ struct kv_call {
     struct kv_call *next;  /* free list */
     struct kv_call *older; /* list of all, free or not */
     bool flying, writes, of_procedure;
+    bool had_map; /* when it was submitted */
     uint64_t frames_before; /* frames_finished when it was submitted */
 };
 
@@ -73,6 +74,7 @@ struct kv_listener {
 /* When the cluster map is asked for: kv_discovery.h. */
 struct kv_discovery {
     kv_instant due;
+    kv_instant old_at; /* of the map, unless another one comes */
     bool asking;       /* no answer so far: when it is due, search */
     uint64_t welcomes; /* of the core, when the last one came */
 };

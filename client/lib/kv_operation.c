@@ -35,6 +35,7 @@ void kv_call_free(kv_client *client, struct kv_call *call)
 /* What the answer is to be told by. */
 static void kv_call_remember(kv_client *client, struct kv_call *call, const kv_op *op)
 {
+    call->had_map = client->discovery.welcomes > 0;
     call->of_procedure = op->code == KV_OP_CALL;
     call->each = op->code == KV_OP_CREATE || op->code == KV_OP_DELETE || op->code == KV_OP_MOVE;
     if (client->reordered) {
@@ -108,6 +109,7 @@ static void kv_submit_work(kv_client *client, void *context)
                    .policy = (enum client_policy)op->policy,
                    .target = {kv_is_placement(op->code) ? (uint16_t)0 : (uint16_t)op->partition},
                    .least_loaded = op->least_loaded,
+                   .map_is_old = kv_instant_reached(client->discovery.old_at, now),
                    .context = call},
     };
     const enum status status = client_step(client->core, &event, &client->effects);

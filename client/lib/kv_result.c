@@ -153,6 +153,9 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
             kv_explain_silence(client);
         }
+        if (call->had_map && strcmp(completion->why, CLIENT_WHY_NO_PARTITION) == 0) {
+            status = KV_INVALID; /* as it is at once if the map is fresh */
+        }
     }
     if (client->sealed != NULL) {
         status = kv_sealed_explain(client, status);

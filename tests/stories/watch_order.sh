@@ -29,6 +29,10 @@ follow() {
 events() { sed -n 's/^data: //p' "$work/$1"; }
 
 start --nodes 3 --partitions 2
+kvgate --http 127.0.0.1:0 >"$work/third" &
+started+=($!)
+await 20 grep http "$work/third"
+third="$(sed -n 's/^http //p' "$work/third")"
 kvgate --redis 127.0.0.1:0 --http 127.0.0.1:0 --timeout 30s >"$work/gate" &
 gate=$! started+=($!)
 await 20 grep http "$work/gate"
@@ -40,7 +44,7 @@ other="$(kvctl cluster status -o json | jq -r .gate.http)"
 
 say "after a partition is added, the gate knows it"
 write_round
-for door in "$http" "$other"; do # these clients stay in the gates' pools
+for door in "$http" "$other" "$third"; do # these clients stay in the gates' pools
     expect 0 curl --noproxy '*' -s "$door/v1/keys/k1"
 done
 expect 0 kvctl partition add --yes --timeout 120s
@@ -49,6 +53,9 @@ follow fresh
 expect 5 kvctl watch k --timeout 1s
 http="$other" follow valid -H "Last-Event-ID: $(sed -n 's/.*ends; --from //p' <<<"$err")"
 has "a position of the new partition" "id: " "$(cat "$work/valid")"
+expect 0 curl --noproxy '*' -s -H 'Content-Type: application/x-ndjson' "$third/v1/pipe" \
+    --data-binary '{"op":"create","key":"placed","value":"1","on":3}'
+has "a key on the new partition" '"status":"ok"' "$out"
 
 say "the gate's subscriber lags while keys move, and all partitions but one are retired"
 redis-cli -u "redis://$redis" subscribe news >"$work/news" 2>&1 &

@@ -67,6 +67,25 @@ static void a_search_greets_every_address_once_however_many_were_added(void **st
     bench_expect_nothing(bench);
 }
 
+static void a_target_that_an_old_map_lacks_is_judged_by_the_next_one(void **state)
+{
+    struct bench *bench = *state;
+    struct wire_command *move = bench_command(WIRE_OP_MOVE, (const char *[]){"k", NULL}, "");
+    (void)bench_begin_session(bench, 2);
+    for (uint16_t target = 3; target <= 4; target++) {
+        move->target.value = target;
+        struct client_submit submit = {.command = move};
+        assert_int_equal(bench_submit_as(bench, target, submit, 9 * SECOND), STATUS_INVALID);
+        submit.map_is_old = true;
+        assert_int_equal(bench_submit_as(bench, target, submit, 9 * SECOND), STATUS_OK);
+    }
+    bench_advance(bench, CLIENT_REFRESH_US);
+    assert_int_equal(bench_expect_send(bench).kind, WIRE_MESSAGE_HELLO);
+    bench_welcome(bench, 3, 16);
+    assert_int_equal(bench_next_request(bench, SECOND).target, 3);
+    bench_assert_completed(bench, 4, CLIENT_REFUSED);
+}
+
 static void patience_with_greetings_grows_up_to_its_limit(void **state)
 {
     struct bench *bench = *state;
@@ -637,6 +656,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(endpoints_are_greeted_in_turn_until_one_answers),
         TEST(a_search_greets_every_address_once_however_many_were_added),
+        TEST(a_target_that_an_old_map_lacks_is_judged_by_the_next_one),
         TEST(patience_with_greetings_grows_up_to_its_limit),
         TEST(operations_wait_for_the_map_and_go_to_the_leader),
         TEST(keys_are_routed_to_their_home),
