@@ -119,7 +119,7 @@ struct client_submit {
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
     bool map_is_old; /* a target that the map lacks is judged by the next map, and REFUSED then */
-    void *context; /* given back with the completion */
+    void *context;   /* given back with the completion */
 };
 
 /* `why` of an operation that was accepted, and whose target turns out to be no partition. */

@@ -40,7 +40,7 @@ struct kv_call {
     struct kv_call *next;  /* free list */
     struct kv_call *older; /* list of all, free or not */
     bool flying, writes, of_procedure;
-    bool had_map; /* when it was submitted */
+    bool had_map;           /* when it was submitted */
     uint64_t frames_before; /* frames_finished when it was submitted */
 };
 

@@ -89,4 +89,21 @@ for name in fresh valid; do
 done
 await 20 grep -x 6 "$work/news"
 same "messages" "3 4 5 6" "$(grep -x '[2-9]' "$work/news" | xargs)"
+
+say "a new subscriber gets no old message, although the gate's watch is stuck at a paused node"
+redis="$(sed -n 's/^redis //p' "$work/gate")"
+for group in 0 1 2 3; do expect 0 kvctl leader transfer $group --to 3; done
+for stuck in 1 2; do
+    expect 0 redis-cli -u "redis://$redis" publish news "ready$stuck"
+    await 30 grep -x "ready$stuck" "$work/news"
+    expect 0 kvctl cluster pause $stuck
+    expect 0 redis-cli -u "redis://$redis" publish news old
+    redis-cli -u "redis://$redis" subscribe news >"$work/late$stuck" 2>&1 &
+    started+=($!)
+    await 30 grep -x 1 "$work/late$stuck"
+    expect 0 kvctl cluster resume $stuck
+    expect 0 redis-cli -u "redis://$redis" publish news new
+    await 30 grep -x new "$work/late$stuck"
+    expect 1 grep -x old "$work/late$stuck"
+done
 done_

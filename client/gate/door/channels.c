@@ -20,9 +20,38 @@ enum { BY_NAME, BY_PATTERN };
 struct door_subscription {
     struct door_subscription *next;
     int by;
+    /* The tenant's watches may lag behind the moment of subscribing. For each of them and each
+     * partition: the index of the first change that is news, as uint64_t. */
+    struct kv_buffer since[DOOR_FEEDS];
     size_t size;
     uint8_t name[];
 };
+
+/* Where a message comes from. */
+struct origin {
+    enum door_feed_kind feed;
+    const kv_change *change;
+};
+
+static bool is_news(const struct door_subscription *subscription, struct origin origin)
+{
+    const struct kv_buffer *since = &subscription->since[origin.feed];
+    const size_t at = (origin.change->group - 1) * sizeof(uint64_t);
+    uint64_t first = 0;
+    if (at < since->size) {
+        memcpy(&first, since->data + at, sizeof first);
+    }
+    return origin.change->index >= first;
+}
+
+static void note_since(const kv_watch *watch, struct kv_buffer *ret)
+{
+    kv_watch_position positions[KV_GROUPS_MAX];
+    const uint32_t count = watch == NULL ? 0 : kv_watch_positions(watch, positions, KV_GROUPS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        kv_buffer_append(ret, &positions[i].index, sizeof(uint64_t));
+    }
+}
 
 static kv_slice name_of(const struct door_subscription *subscription)
 {
@@ -74,26 +103,28 @@ static void tell(struct door_connection *connection, const struct door_subscript
     }
 }
 
-static void deliver(struct door_tenant *tenant, kv_slice channel, kv_slice text)
+static void deliver(struct door_tenant *tenant, struct origin origin, kv_slice channel,
+                    kv_slice text)
 {
     struct door_connection *connection;
     LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
     {
         for (const struct door_subscription *at = connection->subscriptions; at != NULL;
              at = at->next) {
-            if (covers(at, channel)) {
+            if (covers(at, channel) && is_news(at, origin)) {
                 tell(connection, at, channel, text);
             }
         }
     }
 }
 
-static void notify(struct door_tenant *tenant, const char *front, kv_slice rest, kv_slice text)
+static void notify(struct door_tenant *tenant, const kv_change *change, const char *front,
+                   kv_slice rest, kv_slice text)
 {
     struct kv_buffer channel = {0};
     kv_buffer_append(&channel, front, strlen(front));
     kv_buffer_append(&channel, rest.data, rest.size);
-    deliver(tenant, kv_buffer_slice(&channel), text);
+    deliver(tenant, (struct origin){DOOR_FEED_KEYS, change}, kv_buffer_slice(&channel), text);
     kv_buffer_close(&channel);
 }
 
@@ -108,10 +139,10 @@ static void on_key(struct door_tenant *tenant, const kv_change *change)
         return;
     }
     if (strchr(events, 'K') != NULL) {
-        notify(tenant, "__keyspace@0__:", key, event);
+        notify(tenant, change, "__keyspace@0__:", key, event);
     }
     if (strchr(events, 'E') != NULL) {
-        notify(tenant, "__keyevent@0__:", event, key);
+        notify(tenant, change, "__keyevent@0__:", event, key);
     }
 }
 
@@ -133,7 +164,7 @@ static void on_change(struct door_tenant *tenant, enum door_feed_kind feed, cons
         on_key(tenant, change);
     } else {
         while (redis_message_take(&messages, &channel, &text)) {
-            deliver(tenant, channel, text);
+            deliver(tenant, (struct origin){feed, change}, channel, text);
         }
     }
 }
@@ -187,6 +218,9 @@ static void remove_at(struct door_connection *connection, struct door_subscripti
 {
     struct door_subscription *removed = *place;
     *place = removed->next;
+    for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+        kv_buffer_close(&removed->since[kind]);
+    }
     kv_free(removed);
     if (--connection->subscription_count == 0) {
         LIST_REMOVE(connection, in_subscribers);
@@ -212,7 +246,8 @@ static void confirm(struct redis_call *call, kv_slice name, uint32_t count)
     redis_integer(&call->reply, count);
 }
 
-static void subscribe(struct door_connection *connection, struct redis_call *call, kv_slice name)
+static void subscribe(struct door_connection *connection, struct redis_call *call, kv_slice name,
+                      const struct door_feed feeds[DOOR_FEEDS])
 {
     struct door_subscription **place = place_of(connection, call->command->variant, &name);
     if (*place == NULL && (name.size > REDIS_PATTERN_BYTES_MAX ||
@@ -225,6 +260,9 @@ static void subscribe(struct door_connection *connection, struct redis_call *cal
         *place = kv_alloc(sizeof **place + name.size);
         **place = (struct door_subscription){.by = call->command->variant, .size = name.size};
         memcpy((*place)->name, name.data, name.size);
+        for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+            note_since(feeds[kind].watch, &(*place)->since[kind]);
+        }
         if (connection->subscription_count++ == 0) {
             LIST_INSERT_HEAD(&connection->tenant->subscribers, connection, in_subscribers);
         }
@@ -238,6 +276,9 @@ static void finish_subscribe(struct door_errand *errand)
     struct door_connection *connection = call->context;
     struct door_tenant *tenant = connection->tenant;
     const bool failed = call->reply.bytes.size > 0;
+    for (uint32_t i = 1; i < call->count && !failed; i++) {
+        subscribe(connection, call, call->words[i], errand->feeds);
+    }
     for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
         if (errand->feeds[kind].watch != NULL && tenant->feeds[kind].watch == NULL) {
             tenant->feeds[kind] = errand->feeds[kind];
@@ -245,9 +286,6 @@ static void finish_subscribe(struct door_errand *errand)
         } else {
             close_feed(tenant, &errand->feeds[kind]);
         }
-    }
-    for (uint32_t i = 1; i < call->count && !failed; i++) {
-        subscribe(connection, call, call->words[i]);
     }
 }
 

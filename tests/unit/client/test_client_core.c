@@ -70,8 +70,8 @@ static void a_search_greets_every_address_once_however_many_were_added(void **st
 static void a_target_that_an_old_map_lacks_is_judged_by_the_next_one(void **state)
 {
     struct bench *bench = *state;
-    struct wire_command *move = bench_command(WIRE_OP_MOVE, (const char *[]){"k", NULL}, "");
     (void)bench_begin_session(bench, 2);
+    struct wire_command *move = bench_command(WIRE_OP_MOVE, (const char *[]){"k", NULL}, "");
     for (uint16_t target = 3; target <= 4; target++) {
         move->target.value = target;
         struct client_submit submit = {.command = move};
