@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* elastic_partitions: partition add, retire and even. */
-#include <string.h>
 #include <unistd.h>
 
 #include "client/kvctl/elastic.h"
-#include "multicast/base/problem.h"
+#include "client/survey/health.h"
 #include "partition/command/call.h"
 
 /* When nothing has moved for so long, locks are looked for: longer than a round of a leader over the buckets that stay. */
 #define STILL_US 2000000
 
-/* How often the nodes are asked why nothing moves; and room for an answer, which is a note. */
+/* How often the nodes are asked what holds a move back. */
 #define ASK_WHY_US 1000000
-#define WHY_BYTES  1024
 
 /* A growth with no more buckets to go is as good as done. */
 #define LAST_BUCKETS_MAX 16
@@ -106,19 +104,39 @@ static void tell_pauses(struct kvctl_elastic *elastic)
                (double)worst[0] / 1000, (double)worst[1] / 1000);
 }
 
-/* Print what holds a move back, unless that was printed last: it is in `told`. */
-static void tell_obstacle(struct kvctl_elastic *elastic, char told[WHY_BYTES])
+/* What one run of a command has said about obstacles. */
+struct told {
+    json_t *texts; /* an object, used as a set */
+    uint64_t asked_us;
+};
+
+/* Print each obstacle once. When nothing has moved since `moved_us`, whatever makes the cluster
+ * unhealthy may be one: a group without a leader, a full disk, a missing procedure file. */
+static void tell_obstacles(struct kvctl_elastic *elastic, struct told *told, uint64_t moved_us)
 {
-    const char *why = "";
+    struct health health;
+    if (kv_now_us() - told->asked_us < ASK_WHY_US) {
+        return;
+    }
     kvctl_elastic_ask(elastic);
-    for (uint32_t i = 0; i < KV_NODES_MAX && elastic->status != NULL && why[0] == '\0'; i++) {
-        why = kv_cluster_status_node_note(elastic->status, i,
-                                          problem_table[PROBLEM_MOVE_BLOCKED].note);
+    told->asked_us = kv_now_us();
+    if (elastic->status == NULL) {
+        return;
     }
-    if (why[0] != '\0' && strcmp(why, told) != 0) {
-        kvctl_note(elastic->options, "note: %s", why);
-        (void)snprintf(told, WHY_BYTES, "%s", why);
+    health_of(elastic->status, NULL, &health);
+    for (size_t i = 0; i < json_array_size(health.findings); i++) {
+        const json_t *finding = json_array_get(health.findings, i);
+        const enum problem kind = health_kind(finding);
+        const char *text = json_string_value(json_object_get(finding, "text"));
+        const bool may_block = problem_table[kind].severity == PROBLEM_UNHEALTHY &&
+                               told->asked_us - moved_us >= STILL_US;
+        if ((kind == PROBLEM_MOVE_BLOCKED || may_block) &&
+            json_object_get(told->texts, text) == NULL) {
+            kvctl_note(elastic->options, "note: %s", text);
+            (void)json_object_set_new(told->texts, text, json_true());
+        }
     }
+    health_close(&health);
 }
 
 static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
@@ -128,9 +146,9 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
     enum kvctl_exit code = KVCTL_EXIT_OK;
     uint64_t before = 0;
     uint64_t moved_us = kv_now_us();
-    uint64_t asked_us = moved_us;
-    char told[WHY_BYTES] = "";
+    struct told told = {.texts = json_object(), .asked_us = moved_us};
     while (code == KVCTL_EXIT_OK && directory->partitions + 1 < directory->wanted.group_count) {
+        tell_obstacles(elastic, &told, moved_us);
         code = kvctl_elastic_wait(elastic,
                                   "partition %u is being founded; all of its nodes have to be up",
                                   directory->partitions + 1);
@@ -143,21 +161,20 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
         if (before == 0) {
             break;
         }
-        const bool locked = kv_now_us() - moved_us >= STILL_US && held_by_locks(elastic) >= before;
-        if (locked || kv_now_us() - asked_us >= ASK_WHY_US) {
-            tell_obstacle(elastic, told);
-            asked_us = kv_now_us();
-        }
-        if (locked) {
+        if (kv_now_us() - moved_us >= STILL_US && held_by_locks(elastic) >= before) {
+            told.asked_us = 0;
+            tell_obstacles(elastic, &told, moved_us);
             kvctl_note(elastic->options,
                        "note: %u buckets and %llu placed keys stay while keys are locked ('kvctl "
                        "locks'); they go by themselves",
                        buckets, (unsigned long long)keys);
             break;
         }
+        tell_obstacles(elastic, &told, moved_us);
         code = kvctl_elastic_wait(elastic, "%u buckets and %llu placed keys to go", buckets,
                                   (unsigned long long)keys);
     }
+    json_decref(told.texts);
     return code;
 }
 
