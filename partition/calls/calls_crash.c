@@ -34,16 +34,40 @@ static kv_slice text_of(const char *text)
     return kv_slice_of(text, strlen(text));
 }
 
+static void write_line(const kv_slice *parts, size_t count)
+{
+    char line[LINE_BYTES];
+    size_t size = 0;
+    for (size_t i = 0; i < count; i++) {
+        for (size_t at = 0; at < parts[i].size && size < sizeof line - 1; at++) {
+            line[size++] = (char)(parts[i].data[at] < ' ' ? '?' : parts[i].data[at]);
+        }
+    }
+    line[size++] = '\n';
+    (void)!write(STDERR_FILENO, line, size);
+}
+
 static void report(const char *cause)
 {
+    if (calls_suspect.file == NULL) {
+        return;
+    }
     if (calls_suspect.procedure == NULL) {
+        const kv_slice parts[] = {
+            text_of("kvd: ALARM: loading the procedure file "),
+            text_of(calls_suspect.file),
+            text_of(" ended this node with "),
+            text_of(cause),
+            text_of(". Remove it from the --procedures directory, and restart the node."),
+        };
+        write_line(parts, sizeof parts / sizeof parts[0]);
         return;
     }
     const kv_slice parts[] = {
         text_of("kvd: ALARM: procedure '"),
         text_of(calls_suspect.procedure),
         text_of("' of file "),
-        text_of(calls_suspect.file == NULL ? "?" : calls_suspect.file),
+        text_of(calls_suspect.file),
         text_of(" on tag "),
         calls_suspect.tag,
         text_of(" ended this node with "),
@@ -51,15 +75,7 @@ static void report(const char *cause)
         text_of(". Restart the node. After the second time the batch is set aside: fix the "
                 "procedure, then run 'kvctl procedures skip' with the tag."),
     };
-    char line[LINE_BYTES];
-    size_t size = 0;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
-        for (size_t at = 0; at < parts[i].size && size < sizeof line - 1; at++) {
-            line[size++] = (char)(parts[i].data[at] < ' ' ? '?' : parts[i].data[at]);
-        }
-    }
-    line[size++] = '\n';
-    (void)!write(STDERR_FILENO, line, size);
+    write_line(parts, sizeof parts / sizeof parts[0]);
 }
 
 static void on_signal(int number)

@@ -11,8 +11,8 @@
 
 /* What a thread is running. All of it is borrowed while it is current. */
 struct calls_suspect {
-    const char *file;      /* NULL: not known */
-    const char *procedure; /* NULL: the thread runs none */
+    const char *file;      /* NULL: the thread runs no code of a file, or it has no name */
+    const char *procedure; /* NULL: the file is being loaded, which runs its constructors */
     kv_slice tag;
 };
 

@@ -259,10 +259,10 @@ static void begin_keeping(struct calls_host *host, bool has_batch)
     if (host->keeps || (!has_batch && host->settings.directory == NULL)) {
         return;
     }
+    calls_crash_watch();
     if (host->settings.directory != NULL) {
         calls_modules_scan(&host->modules, host->settings.directory);
     }
-    calls_crash_watch();
     host->keeps = true;
     turns_pool_run(keep, host);
 }

@@ -257,7 +257,7 @@ void calls_inside_run(struct calls_task *task)
     if (setjmp(task->out) == 0) {
         run_named(task, task->asked->asked.procedure);
     }
-    calls_suspect.procedure = NULL; /* also if it has left by longjmp */
+    calls_suspect.file = NULL; /* also if it has left by longjmp */
 }
 
 void calls_inside_forget(struct calls_task *task)

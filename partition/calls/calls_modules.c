@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "multicast/file/file_stamp.h"
+#include "partition/calls/calls_crash.h"
 
 #define SUFFIX ".so"
 
@@ -140,7 +141,9 @@ static enum status keep_copy(const struct calls_modules *modules, kv_slice bytes
         status = status == STATUS_OK ? file_sync_name(NULL, modules->own.text, text) : status;
         status = status == STATUS_OK ? file_replace(NULL, path.text, bytes, text) : status;
     }
+    calls_suspect = (struct calls_suspect){.file = file->name};
     const kv_procedure *procedure = status == STATUS_OK ? load(path.text, text) : NULL;
+    calls_suspect.file = NULL;
     if (procedure == NULL && is_new) {
         (void)file_unlink(NULL, path.text, NULL);
     }

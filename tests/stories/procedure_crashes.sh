@@ -5,6 +5,7 @@
 trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 alarms_expected=1
 ulimit -c 0
+export KV_UNRULY_LOAD="$work/fail-on-load"
 log="$KV_CLUSTER/node-1/log"
 
 start --nodes 1 --partitions 1
@@ -28,4 +29,10 @@ for way in null:SIGSEGV stack:SIGSEGV abort:SIGABRT exit:'a call of exit'; do
     start --nodes 1 --partitions 1
     use_procedures unruly
 done
+
+say "so does a file that fails as it is loaded"
+touch "$KV_UNRULY_LOAD"
+{ cat "$KV_BIN/procedures/unruly.so" && echo "another file"; } >"$work/early.so"
+mv "$work/early.so" "$KV_CLUSTER/procedures/"
+await 60 grep "loading the procedure file early ended this node with SIGABRT" "$log"
 done_

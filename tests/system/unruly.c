@@ -34,6 +34,15 @@ static void fail(kv_call *call)
     abort();
 }
 
+/* Loading this file fails if KV_UNRULY_LOAD names a file that exists. */
+__attribute__((constructor)) static void on_load(void)
+{
+    const char *trigger = getenv("KV_UNRULY_LOAD"); // NOLINT(concurrency-mt-unsafe)
+    if (trigger != NULL && access(trigger, F_OK) == 0) {
+        abort();
+    }
+}
+
 static int64_t now_ms(void)
 {
     struct timespec now;
