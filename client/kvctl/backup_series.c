@@ -357,26 +357,38 @@ static void sort_by_head(const struct series *series, struct listing *listing)
     kv_free(times);
 }
 
-/* The newest backup may be that of a store that came back empty. */
-static void tell_other_id(const struct series *series, const struct listing *listing, kv_epoch id)
+static bool read_id(const struct series *series, const struct listing *listing, uint32_t place,
+                    kv_epoch *ret)
 {
+    struct backup_head head;
+    struct backup_error error;
+    return backup_file_peek(path_of(series, listing, place).text, &head, ret, &error) == STATUS_OK;
+}
+
+/* The newest backup may be that of a store that came back empty: name the last one of each id. */
+static void tell_other_ids(const struct series *series, const struct listing *listing, kv_epoch id)
+{
+    struct kv_buffer told = {0};
+    kv_buffer_append(&told, &id, sizeof id);
     for (uint32_t end = listing->count; end > 0;) {
-        const bool numbered = whole_cb(listing->files[end - 1]);
-        const uint32_t begin = numbered ? chain_begin(listing, end - 1) : end - 1;
-        struct backup_head head;
-        struct backup_error error;
-        kv_epoch other;
-        if (backup_file_peek(path_of(series, listing, begin).text, &head, &other, &error) ==
-                STATUS_OK &&
-            other.value != id.value) {
-            kvctl_note(series->options,
-                       "note: %s is of another cluster id (%016" PRIx64
-                       "); if the store was lost since, restore that file instead",
-                       path_of(series, listing, end - 1).text, other.value);
-            return;
+        uint32_t last = end - 1;
+        kv_epoch of_last;
+        end = whole_cb(listing->files[last]) ? chain_begin(listing, last) : last;
+        if (!read_id(series, listing, end, &id) || has_id(&told, id)) {
+            continue;
         }
-        end = begin;
+        /* Version 0.2 went on with a chain when the id had changed. */
+        while (last > end &&
+               !(read_id(series, listing, last, &of_last) && of_last.value == id.value)) {
+            last--;
+        }
+        kv_buffer_append(&told, &id, sizeof id);
+        kvctl_note(series->options,
+                   "note: %s is of another cluster id (%016" PRIx64
+                   "); if the store was lost since, restore that file instead",
+                   path_of(series, listing, last).text, id.value);
     }
+    kv_buffer_close(&told);
 }
 
 static enum kvctl_exit choose_last(const struct series *series, const struct listing *listing,
@@ -391,7 +403,7 @@ static enum kvctl_exit choose_last(const struct series *series, const struct lis
     if (backup_file_check(ret->text, NULL, &head, parts, &error) == STATUS_OK &&
         backup_file_peek(ret->text, &head, &id, &error) == STATUS_OK) {
         kvctl_note(series->options, "restore: the newest backup is %s", ret->text);
-        tell_other_id(series, listing, id);
+        tell_other_ids(series, listing, id);
         return KVCTL_EXIT_OK;
     }
     while (place > 0 && !is_sound(path_of(series, listing, place - 1).text)) {
