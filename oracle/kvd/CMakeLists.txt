@@ -1,4 +1,4 @@
-kv_program(kvd main.c join.c application.c permit.c check.c learn.c restore.c salvage.c salvage_gather.c salvage_mend.c salvage_settle.c state.c state_image.c
+kv_program(kvd main.c options.c join.c application.c permit.c check.c learn.c restore.c salvage.c salvage_gather.c salvage_mend.c salvage_settle.c state.c state_image.c
   LIBS kv_failpoint kv_client kv_node kv_backup kv_machine kv_calls_host kv_oracle kv_store_lmdb PkgConfig::XXHASH)
 target_link_libraries(kvd PRIVATE kv_monitor kv_survey kv_client)
 kv_library(kv_sealed_store sealed_calls.c sealed_store.c state.c state_image.c

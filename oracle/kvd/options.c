@@ -1,0 +1,340 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* options: see the header. */
+#include "oracle/kvd/options.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "multicast/base/failpoint.h"
+#include "oracle/monitor/monitor_log.h"
+
+#define MIB    (UINT64_C(1) << 20)
+#define GIB    (UINT64_C(1) << 30)
+#define SECOND UINT64_C(1000000)
+#define DAY_S  UINT64_C(86400)
+
+/* Clocks of a cluster stay below it. */
+#define RESTORE_CLOCK_MAX      (UINT64_C(1) << 60)
+
+#define PROCEDURES_SECONDS_MAX 3600
+
+/* getopt_long answers with this plus an option's place in the table; its own answers are below. */
+#define OPTION_BASE 256
+
+struct row {
+    const char *name;
+    const char *argument; /* NULL: it takes none */
+    const char *help;
+    void (*set)(struct kvd_options *options, const struct row *row, const char *value);
+    size_t field;       /* of a text, flag or number: its offset in the options */
+    uint64_t max, unit; /* of a number: from 1 to max, and stored times unit */
+};
+
+static void print_help(FILE *to);
+
+static _Noreturn void usage_error(const char *format, const char *what)
+{
+    fputs("kvd: ", stderr);
+    fprintf(stderr, format, what);
+    fputs("\n\n", stderr);
+    print_help(stderr);
+    exit(KVD_EXIT_USAGE);
+}
+
+static uint64_t number_of(const char *text, const char *dashes, const char *name, uint64_t max)
+{
+    char *end = NULL;
+    errno = 0;
+    const uint64_t value = strtoull(text, &end, 10);
+    if (*text < '0' || *text > '9' || *end != '\0' || errno != 0 || value == 0 || value > max) {
+        fprintf(stderr, "kvd: %s%s must be a number from 1 to %" PRIu64 ", not '%s'\n", dashes,
+                name, max, text);
+        exit(KVD_EXIT_USAGE);
+    }
+    return value;
+}
+
+/* ---- What options do ---- */
+
+static void set_text(struct kvd_options *options, const struct row *row, const char *value)
+{
+    memcpy((char *)options + row->field, &value, sizeof value);
+}
+
+static void set_flag(struct kvd_options *options, const struct row *row, const char *value)
+{
+    (void)value;
+    memcpy((char *)options + row->field, &(bool){true}, sizeof(bool));
+}
+
+static void set_number(struct kvd_options *options, const struct row *row, const char *value)
+{
+    const uint64_t number = number_of(value, "--", row->name, row->max) * row->unit;
+    memcpy((char *)options + row->field, &number, sizeof number);
+}
+
+static void set_workers(struct kvd_options *options, const struct row *row, const char *value)
+{
+    options->workers_fixed = strcmp(value, "auto") != 0;
+    options->workers = options->workers_fixed && strcmp(value, "0") != 0
+                           ? (uint32_t)number_of(value, "--", row->name, KV_WORKERS_MAX)
+                           : 0;
+}
+
+static void set_patience(struct kvd_options *options, const struct row *row, const char *value)
+{
+    options->calls.seconds = (uint32_t)number_of(value, "--", row->name, PROCEDURES_SECONDS_MAX);
+}
+
+static void set_security(struct kvd_options *options, const struct row *row, const char *value)
+{
+    (void)row;
+    options->security = node_security_named(value);
+    if (options->security == NODE_SECURITY_UNSAID) {
+        usage_error("--security takes none, both or keys, not '%s'", value);
+    }
+}
+
+static void set_log_format(struct kvd_options *options, const struct row *row, const char *value)
+{
+    (void)options, (void)row;
+    if (!monitor_log_set_format(value)) {
+        usage_error("--log-format takes text, logfmt or json, not '%s'", value);
+    }
+}
+
+static void set_log_level(struct kvd_options *options, const struct row *row, const char *value)
+{
+    (void)options, (void)row;
+    if (!monitor_log_set_level(value == NULL ? "debug" : value)) {
+        usage_error("--log-level takes error, warn, info or debug, not '%s'", value);
+    }
+}
+
+static void print_and_exit(struct kvd_options *options, const struct row *row, const char *value)
+{
+    (void)options, (void)value;
+    if (strcmp(row->name, "failpoints") == 0) {
+        failpoint_list(stdout);
+    } else if (strcmp(row->name, "version") == 0) {
+        puts("kvd " KVD_VERSION);
+    } else {
+        print_help(stdout);
+    }
+    exit(EXIT_SUCCESS);
+}
+
+/* ---- The table ---- */
+
+#define TEXT(field)              set_text, offsetof(struct kvd_options, field), 0, 0
+#define FLAG(field)              set_flag, offsetof(struct kvd_options, field), 0, 0
+#define NUMBER(field, max, unit) set_number, offsetof(struct kvd_options, field), max, unit
+#define BY(function)             function, 0, 0, 0
+
+static const struct row table[] = {
+    {"config", "FILE", "the cluster file (docs/operations.md)", TEXT(config_path)},
+    {"node", "N", "which of its nodes this is", NUMBER(node, KV_NODES_MAX, 1)},
+    {"dir", "DIR", "the data directory; made if it does not exist", TEXT(directory)},
+    {"join", "HOST:PORT", "a node of the cluster, in place of --config", TEXT(join)},
+    {"dev", NULL, "a whole store; without --dir its data are removed at exit", FLAG(dev)},
+    {"listen", "HOST:PORT", "with --dev (127.0.0.1:7400) or --join: where to listen", TEXT(listen)},
+    {"partitions", "N", "with --dev: how many partitions (2)",
+     NUMBER(partitions, KV_GROUPS_MAX - 1, 1)},
+    {"log-mib-max", "N", "answer BUSY when the log holds more than N MiB (8192)",
+     NUMBER(log_bytes_max, MIB, MIB)},
+    {"state-gib-max", "N", "what the checkpoints of one group may take on disk (256)",
+     NUMBER(state_bytes, 1024, GIB)},
+    {"checkpoint-mib", "N", "write a checkpoint after N MiB of log of a group (32)",
+     NUMBER(checkpoint_bytes, 65536, MIB)},
+    {"checkpoint-seconds", "N", "and after this time, if anything has changed (60)",
+     NUMBER(checkpoint_us, DAY_S, SECOND)},
+    {"scrub-seconds", "N", "read each checkpoint through once in this time (3600)",
+     NUMBER(scrub_us, 30 * DAY_S, SECOND)},
+    {"reserve-mib", "N", "refuse writes when less than N MiB of the disk are free (256)",
+     NUMBER(reserve_bytes, MIB, MIB)},
+    {"segment-mib", "N", "size of new files of the log (64)", NUMBER(segment_bytes, 1024, MIB)},
+    {"workers", "N|auto", "threads for long commands (auto); kvctl workers changes it",
+     BY(set_workers)},
+    {"clock", "N", "with restore: start timestamps after N (Unix us); equal on all nodes",
+     NUMBER(restore_clock, RESTORE_CLOCK_MAX, 1)},
+    {"transport", "NAME", "direct (default) or zeromq; also $KV_TRANSPORT (docs/links.md)",
+     TEXT(transport_name)},
+    {"identity", "FILE", "its certificate (keys/node-N.pem beside the cluster file)",
+     TEXT(identity)},
+    {"security", "WORD", "none, both or keys; overrides the cluster file (docs/security.md)",
+     BY(set_security)},
+    {"monitor", "HOST:PORT", "status page, /metrics, /livez, /readyz (a free local port); or off",
+     TEXT(monitor.address)},
+    {"log-format", "WORD", "text (default), logfmt or json", BY(set_log_format)},
+    {"log-level", "WORD", "error, warn, info (default) or debug; kvctl log changes it",
+     BY(set_log_level)},
+    {"slow-ms", "N", "commands that take so long go into the slow log (100)",
+     NUMBER(monitor.slow_ms, MONITOR_SLOW_MS_MAX, 1)},
+    {"procedures", "DIR", "files of procedures; also $KVD_PROCEDURES (docs/procedures.md)",
+     TEXT(calls.directory)},
+    {"procedures-seconds", "N", "exit with 70 when a batch of calls runs for so long (60)",
+     BY(set_patience)},
+    {"procedures-check", NULL, "with --dev: run each batch twice, and fail it if results differ",
+     FLAG(calls.checks)},
+    {"trace", NULL, "print the decisions of the protocol cores", BY(set_log_level)},
+    {"unsafe-no-sync", NULL, "answer before data are durable; for measurements only",
+     FLAG(unsafe_no_sync)},
+    {"failpoints", NULL, "list the points for $KV_FAILPOINTS (docs/log.md)", BY(print_and_exit)},
+    {"version", NULL, "print the version", BY(print_and_exit)},
+    {"help", NULL, "print this", BY(print_and_exit)},
+};
+#define ROWS (sizeof table / sizeof table[0])
+
+/* Abbreviations that a released version took, and that later options would make ambiguous
+ * (tests/compat/abbreviations.sh). */
+static const struct {
+    const char *word, *means;
+} abbreviations[] = {
+    {"lo", "log-mib-max"}, {"log", "log-mib-max"}, {"log-", "log-mib-max"}, {"p", "partitions"},
+    {"t", "trace"},        {"tr", "trace"},        {"tra", "trace"},        {"se", "segment-mib"},
+};
+#define ABBREVIATIONS (sizeof abbreviations / sizeof abbreviations[0])
+
+static void print_help(FILE *to)
+{
+    fputs(
+        "usage: kvd --config FILE --node N --dir DIR     run node N of a cluster\n"
+        "       kvd --join HOST:PORT --node N --dir DIR  run a node that 'kvctl node add' has "
+        "named\n"
+        "       kvd --dev [--listen HOST:PORT]           run a whole store in one process\n"
+        "       kvd member DIR HOST:PORT SOCKET [KEY]    run a member for 'kvctl service'\n"
+        "       kvd check DIR                            verify the files of a stopped node\n"
+        "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
+        "                                                make the data of a node of a new cluster\n"
+        "       kvd salvage BACKUP DIR...                make a backup of what is left of a "
+        "cluster\n"
+        "\n",
+        to);
+    for (size_t i = 0; i < ROWS; i++) {
+        char form[32];
+        (void)snprintf(form, sizeof form, "%s %s", table[i].name,
+                       table[i].argument == NULL ? "" : table[i].argument);
+        fprintf(to, "  --%-21s %s\n", form, table[i].help);
+    }
+    fputs("\noptions are also taken from $KVD_OPTIONS, before those of the command line\n"
+          "$KV_LEVEL_MAX=N keeps the feature level from rising above N (docs/compatibility.md)\n"
+          "$KVD_NEW_CLUSTER=1 lets an empty node bootstrap without waiting for an older cluster\n"
+          "\n"
+          "exit status: 0 told to stop; 1 failed; 2 usage; 65 files corrupt, foreign or of another "
+          "version;\n"
+          "             69 directory or port in use; 70 a procedure did not end; 74 the disk "
+          "failed;\n"
+          "             78 cluster file or keys are wrong\n",
+          to);
+}
+
+/* ---- Reading ---- */
+
+/* `ret` has room for the rows, the abbreviations and a zero end. */
+static void make_getopt_table(struct option *ret)
+{
+    for (size_t i = 0; i < ROWS; i++) {
+        ret[i] = (struct option){table[i].name,
+                                 table[i].argument == NULL ? no_argument : required_argument, NULL,
+                                 OPTION_BASE + (int)i};
+        for (size_t a = 0; a < ABBREVIATIONS; a++) {
+            if (strcmp(abbreviations[a].means, table[i].name) == 0) {
+                ret[ROWS + a] = ret[i];
+                ret[ROWS + a].name = abbreviations[a].word;
+            }
+        }
+    }
+}
+
+/* Words of $KVD_OPTIONS in front of those of the command line. */
+static char **all_words(int argc, char **argv, int *ret_count)
+{
+    const char *text = getenv("KVD_OPTIONS");
+    static char *copy, **words; /* they stay: the options point into them */
+    copy = strdup(text == NULL ? "" : text);
+    words = calloc((size_t)argc + strlen(copy) + 1, sizeof *words);
+    if (copy == NULL || words == NULL) {
+        abort();
+    }
+    int count = 0;
+    words[count++] = argv[0];
+    for (char *word = strtok(copy, " "); word != NULL; word = strtok(NULL, " ")) {
+        words[count++] = word;
+    }
+    for (int i = 1; i < argc; i++) {
+        words[count++] = argv[i];
+    }
+    *ret_count = count;
+    return words;
+}
+
+static void check_options(const struct kvd_options *options)
+{
+    if (options->calls.checks && !options->dev) {
+        usage_error("%s", "--procedures-check goes with --dev");
+    }
+    if (options->restore_file == NULL && options->restore_clock != 0) {
+        usage_error("%s", "--clock goes with restore");
+    }
+    if (options->join != NULL) {
+        if (options->dev || options->config_path != NULL || options->restore_file != NULL ||
+            options->partitions != 0 || options->node == 0 || options->directory == NULL) {
+            usage_error("%s", "--join goes with --node and --dir, in the place of --config");
+        }
+    } else if (options->dev) {
+        if (options->restore_file != NULL) {
+            usage_error("%s", "restore needs a cluster file, not --dev");
+        }
+        if (options->config_path != NULL || options->node != 0) {
+            usage_error("%s", "--dev needs neither --config nor --node");
+        }
+    } else if (options->config_path == NULL || options->node == 0 || options->directory == NULL) {
+        usage_error("%s", "--config, --node and --dir are needed (or --dev)");
+    } else if (options->listen != NULL || options->partitions != 0) {
+        usage_error("%s", "--listen and --partitions go with --dev");
+    }
+}
+
+void kvd_options_read(int argc, char **argv, struct kvd_options *ret)
+{
+    struct option names[ROWS + ABBREVIATIONS + 1] = {{0}};
+    char **words = all_words(argc, argv, &argc);
+    int code = 0;
+    *ret = (struct kvd_options){0};
+    make_getopt_table(names);
+    while ((code = getopt_long(argc, words, "", names, NULL)) != -1) {
+        if (code < OPTION_BASE) {
+            print_help(stderr);
+            exit(KVD_EXIT_USAGE);
+        }
+        table[code - OPTION_BASE].set(ret, &table[code - OPTION_BASE], optarg);
+    }
+    if (!net_transport_named(ret->transport_name, &ret->transport)) {
+        usage_error("%s", "--transport and KV_TRANSPORT take direct or zeromq");
+    }
+    if (optind + 2 == argc && strcmp(words[optind], "check") == 0) {
+        ret->check_directory = words[optind + 1];
+        return;
+    }
+    if (optind + 2 == argc && strcmp(words[optind], "restore") == 0) {
+        ret->restore_file = words[optind + 1];
+    } else if (optind < argc) {
+        usage_error("unexpected argument '%s'", words[optind]);
+    }
+    check_options(ret);
+}
+
+uint16_t kvd_options_level_max(void)
+{
+    const char *text = getenv("KV_LEVEL_MAX");
+    if (text == NULL || text[0] == '\0') {
+        return WIRE_VERSION;
+    }
+    const uint64_t level = number_of(text, "", "KV_LEVEL_MAX", UINT16_MAX);
+    return level < WIRE_VERSION ? (uint16_t)level : WIRE_VERSION;
+}

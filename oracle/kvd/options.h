@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* options: the command line of kvd as a checked struct. One table yields the parser and the help. */
+#ifndef ORACLE_KVD_OPTIONS_H
+#define ORACLE_KVD_OPTIONS_H
+
+#include "multicast/node/node.h"
+#include "oracle/monitor/monitor.h"
+#include "partition/calls/calls_host.h"
+
+#define KVD_EXIT_USAGE 2
+
+/* Zero and NULL: not given. Texts borrow from argv and the environment. */
+struct kvd_options {
+    const char *config_path, *directory, *listen, *join, *identity, *transport_name;
+    const struct wire_directory *joins; /* what came of `join` */
+    const char *check_directory;        /* kvd check */
+    const char *restore_file;           /* kvd restore */
+    uint64_t restore_clock;
+    uint64_t node, partitions;
+    enum net_transport transport;
+    enum node_security security;
+    struct monitor_settings monitor;
+    struct calls_host_settings calls;
+    bool dev, unsafe_no_sync, workers_fixed;
+    uint32_t workers;
+    uint64_t log_bytes_max, state_bytes, checkpoint_bytes, segment_bytes, reserve_bytes;
+    uint64_t checkpoint_us, scrub_us;
+};
+
+/* Read $KVD_OPTIONS, then argv. Exits after --help, --version and --failpoints, and with
+ * KVD_EXIT_USAGE after a mistake. Sets the format and level of the log. */
+void kvd_options_read(int argc, char **argv, struct kvd_options *ret);
+
+/* The feature level to which this node lets its cluster rise: $KV_LEVEL_MAX. Exits as above. */
+uint16_t kvd_options_level_max(void);
+
+#endif
