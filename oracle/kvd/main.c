@@ -26,6 +26,7 @@
 #include "oracle/monitor/monitor.h"
 #include "oracle/monitor/monitor_log.h"
 #include "oracle/kvd/sealed_store.h"
+#include "partition/store/store_lmdb.h"
 
 /* Exit statuses, besides KV_EXIT_DISK. */
 #define EXIT_OK                0
@@ -368,6 +369,13 @@ static int run_joined(struct kvd_options *options)
 int main(int argc, char **argv)
 {
     struct kvd_options options = {0};
+    if (store_lmdb_unknown_library() != NULL) {
+        fprintf(stderr,
+                "kvd: %s may have another file format; install a release of LMDB from 0.9.24 to "
+                "0.9.69\n",
+                store_lmdb_unknown_library());
+        return EXIT_BAD_CONFIG;
+    }
     if (argc > 3 && strcmp(argv[1], "salvage") == 0) {
         return salvage_run(argv[2], argv + 3, (uint32_t)argc - 3);
     }

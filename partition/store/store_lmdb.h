@@ -142,4 +142,8 @@ KV_MUST_CHECK enum status store_lmdb_write_commit(struct store_lmdb_write **writ
                                                   uint64_t *ret_generation);
 void store_lmdb_write_abort(struct store_lmdb_write **write);
 
+/* The name of the LMDB that this process has loaded, if its file format is not known here; else
+ * NULL. Open no environment then: giving pages back to the disk could destroy data. */
+const char *store_lmdb_unknown_library(void);
+
 #endif

@@ -23,6 +23,19 @@
 /* Room that a disk must have so that it was not full a moment ago: more than LMDB writes at once. */
 #define FILE_ROOM_BYTES (INT64_C(4) * 1024 * 1024)
 
+/* The releases of 0.9 share one format of free pages. LMDB's development branches call themselves
+ * 0.9.70 and above, and change it. CMakeLists.txt has the same bounds. */
+#define LMDB_KNOWN_FROM MDB_VERINT(0, 9, 24)
+#define LMDB_KNOWN_TO   MDB_VERINT(0, 9, 69)
+
+const char *store_lmdb_unknown_library(void)
+{
+    int major = 0, minor = 0, patch = 0;
+    const char *name = mdb_version(&major, &minor, &patch);
+    const int version = MDB_VERINT(major, minor, patch);
+    return version >= LMDB_KNOWN_FROM && version <= LMDB_KNOWN_TO ? NULL : name;
+}
+
 int store_lmdb_free_pages(MDB_txn *txn, uint64_t last,
                           void (*visit)(void *context, const size_t *pages, size_t count),
                           void *context)
