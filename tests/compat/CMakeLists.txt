@@ -14,5 +14,8 @@ function(kv_compat version)
   endforeach()
 endfunction()
 
+add_test(NAME compat.abbreviations COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/abbreviations.sh)
+set_tests_properties(compat.abbreviations PROPERTIES LABELS compat ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+
 kv_compat(0.1 data programs upgrade secure recycled tags)
 kv_compat(0.2 data_0.2 upgrade_0.2)
