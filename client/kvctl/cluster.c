@@ -102,6 +102,9 @@ static void print_result(const struct kvctl_cluster *cluster, bool with_export)
     }
     if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
         kvctl_cluster_print_nodes(cluster);
+        if (cluster->page[0] != '\0') {
+            printf("status page: %s\n", cluster->page);
+        }
     }
     if (with_export) { /* quoted, so that eval takes any path */
         printf("export KV_CLUSTER='");

@@ -18,6 +18,7 @@ struct kvctl_cluster {
     const struct kvctl_options *options;
     struct kvctl_local local;
     struct node_config file;
+    char page[256];     /* the address of a status page, once the cluster serves; may be empty */
     bool created;       /* this command makes the cluster file */
     const char *backup; /* the nodes of a new cluster begin with this file; NULL: with nothing */
     struct backup_head head;  /* of it */

@@ -201,8 +201,7 @@ static bool is_settled(const kv_cluster_status *status, const struct health *hea
     return !may_rise && !health->degraded && !health->recovering;
 }
 
-static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uint32_t node,
-                     bool settled)
+static bool is_ready(struct kvctl_cluster *cluster, kv_client *client, uint32_t node, bool settled)
 {
     kv_cluster_status *status = NULL;
     bool ready = false;
@@ -222,6 +221,10 @@ static bool is_ready(const struct kvctl_cluster *cluster, kv_client *client, uin
         health_close(&health);
     }
     ready = ready && !has_stranger(cluster, status);
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status) && cluster->page[0] == '\0'; i++) {
+        snprintf(cluster->page, sizeof cluster->page, "%s",
+                 ready ? kv_cluster_status_node_note(status, i, "monitor") : "");
+    }
     kv_cluster_status_free(status);
     return ready;
 }

@@ -76,4 +76,13 @@ run kvctl node list
 step "All replicas agree: same digest in each group"
 run kvctl status
 
-step "Done"
+step "Done. This cluster is removed now; next, start your own"
+cat <<NEXT
+export PATH="$bin:\$PATH"
+kvctl cluster start          # prints the addresses of the status page and the Redis and HTTP gateway
+kvctl put greeting hello
+kvctl                        # a prompt with completion; 'kvctl --help' lists the commands
+kvctl cluster destroy
+
+docs/kvctl.md has the command line, docs/client.md the C library, docs/operations.md real machines.
+NEXT

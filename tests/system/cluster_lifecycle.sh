@@ -5,6 +5,7 @@ source "$(dirname "$0")/lib.sh"
 say "a new cluster serves within seconds"
 begin=$(date +%s%N)
 expect 0 kvctl cluster start --nodes 3 --partitions 2
+has "where to look" "status page: http://" "$out"
 took=$((($(date +%s%N) - begin) / 1000000))
 echo "  took $took ms"
 [ "$took" -lt "${KV_START_MS_MAX:-10000}" ] || complain "the start took $took ms"
