@@ -6,15 +6,20 @@ SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
-.PHONY: deb first-week calls
+.PHONY: everything check test-zeromq deb first-week calls
 .PHONY: elastic redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
 
-all: deps ## build everything into build/bin
+all: ## build the programs into build/bin, and the library
+	@cmake/install-dependencies.sh --demo
+	@cmake --preset release >/dev/null
+	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
+
+everything: deps ## also the tests, simulators and microbenchmarks
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS)
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
 deps:
 	@cmake/install-dependencies.sh
@@ -25,21 +30,27 @@ deps-checks:
 demo: all ## a real 3-node cluster: commands over partitions, a YCSB load, a node killed
 	@docs/examples/demo.sh $(BUILD)/bin
 
-test: deps-checks ## every test of the main job; ends with "N passed, N failed"
+check: deps-checks ## the quick tests: unit, protocol, tidy, and a few seeds and real clusters
+	@tests/run.sh $(BUILD) -L '^(check|unit|protocol|tidy)$$' -LE '^(slow|long)$$'
+
+test-zeromq: deps-checks ## all system tests that apply to it, with libzmq as every process's transport
+	@KV_TRANSPORT=zeromq tests/run.sh $(BUILD) -L '^(system|story)$$' -LE '^(direct|long)$$'
+
+test: deps-checks ## every test of the main job; ends with "N passed, N failed, N skipped"
 	@tests/run.sh $(BUILD)
 
-sim: all ## SEEDS=2000 fresh seeds of the simulator, ten times as many of the multicast one
+sim: everything ## SEEDS=2000 fresh seeds of the simulator, ten times as many of the multicast one
 	@$(BUILD)/bin/kvsim --seeds $(SEEDS) --first $$(date +%s) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 
 .PHONY: sim-sealed services
-sim-sealed: all ## 100,000 fresh seeds with liars, for each kind of service
+sim-sealed: everything ## 100,000 fresh seeds with liars, for each kind of service
 	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed $$kind $$(date +%s)000000 100000 || exit 1; done
 
-services: all ## services whose members may lie, beside one whose members only stop
+services: everything ## services whose members may lie, beside one whose members only stop
 	@bench/services.sh $(BUILD)/bin
 
-test-long: all ## the tests that take too long for make test
+test-long: everything ## the tests that take too long for make test
 	@cmake/install-dependencies.sh --first-week
 	@ctest --test-dir $(BUILD) --output-on-failure -L long
 
@@ -57,29 +68,29 @@ lint: deps-checks ## formatting, tidy rules, a build with clang, and clang-tidy
 format: ## format all code in place
 	@git ls-files '*.c' '*.h' | xargs clang-format -i
 
-bank: all ## BANK_SECONDS=600 of transfers while keys move and nodes die; then while nodes and partitions change
+bank: everything ## BANK_SECONDS=600 of transfers while keys move and nodes die; then while nodes and partitions change
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=$(BANK_SECONDS) bash tests/system/bank.sh
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=30 bash tests/system/elastic_bank.sh
 	@for bank in procedure service; do KV_BIN=$(abspath $(BUILD))/bin KV_BANK_SECONDS=120 bash tests/system/$${bank}_bank.sh || exit 1; done
 
-bench: all ## gets, puts and YCSB-A on 3 nodes, interleaved with version 0.1 and a bare program
+bench: everything ## gets, puts and YCSB-A on 3 nodes, interleaved with version 0.1 and a bare program
 	@bash tests/compat/build_released.sh 0.1 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
 	@bench/run.sh $(BUILD)/bin
 	@bench/cross.sh $(BUILD)/bin
 
-calls: all ## procedures in each mode: batches alone, and on 3 nodes
+calls: everything ## procedures in each mode: batches alone, and on 3 nodes
 	@bench/calls.sh $(BUILD)/bin
 
-elastic: all ## throughput while partitions come and go, a node is replaced and the planner works
+elastic: everything ## throughput while partitions come and go, a node is replaced and the planner works
 	@bench/elastic.sh $(BUILD)/bin
 
-scaling: all ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
+scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
 	@bench/scaling.sh $(BUILD)/bin
 
-redis-suite: all ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
+redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
 	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 
-compare: all ## beside etcd, ZooKeeper and Redis of Debian, in interleaved rounds (root)
+compare: everything ## beside etcd, ZooKeeper and Redis of Debian, in interleaved rounds (root)
 	@bench/compare.sh $(BUILD)/bin
 
 asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -112,7 +123,7 @@ deb: ## Debian packages in build/deb
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
 	@cmake/packaging/build.sh $(BUILD) $(BUILD)/deb
 
-first-week: all ## the manual's commands on three fresh Debian systems; lintian; completions (root)
+first-week: everything ## the manual's commands on three fresh Debian systems; lintian; completions (root)
 	@cmake/install-dependencies.sh --first-week
 	@ctest --test-dir $(BUILD) --output-on-failure -L operate -L long
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Install what building, testing and the demo need on Debian 12; does nothing, and needs no root, when all is there.
-# --programs: only what building the programs and the library needs. --checks: what all checks need, too.
+# --programs: only what building the programs and the library needs. --demo: that, the drivers of kvbench, and jq. --checks: what all checks need, too.
 # --packages: what `make deb` needs. --first-week: what `make first-week` needs.
 set -euo pipefail
 
@@ -8,12 +8,13 @@ programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsg
 libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev"
 tests="libcmocka-dev git jq libnghttp2-dev
 libhiredis-dev redis-server redis-tools python3-redis python3-zmq curl openssl"
-checks="clang clang-format clang-tidy valgrind strace iproute2 openssl"
+checks="clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl"
 packages="debhelper"
 operating="prometheus chromium adduser"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;
+--demo) wanted="$programs libhiredis-dev libnghttp2-dev jq" ;;
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
 --packages) wanted="$programs $packages" ;;
 --first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;

@@ -1,27 +1,27 @@
 #!/usr/bin/env bash
-# Build and run every test of the main job. The last line is "N passed, N failed", followed by
-# ", N skipped" if any test was skipped. Exit status 1 if any failed.
+# run.sh BUILD [CTEST OPTION...]: build everything and run the chosen tests; by default all but the long ones.
+# The last line is "N passed, N failed, N skipped". Exit status 1 if any failed.
 set -uo pipefail
 build="${1:-build}"
 jobs="$(nproc)"
+chosen=("${@:2}")
+[ "${#chosen[@]}" -gt 0 ] || chosen=(-LE '^long$')
 
 if ! { cmake --preset release && cmake --build "$build" -j "$jobs"; } >"$build.log" 2>&1; then
     tail -n 40 "$build.log"
     rm -f "$build.log"
-    echo "0 passed, 1 failed"
+    echo "0 passed, 1 failed, 0 skipped"
     exit 1
 fi
 mkdir -p "$build"
 mv "$build.log" "$build/build.log"
 
 report="$build/ctest.xml"
-ctest --test-dir "$build" -j "$jobs" --output-on-failure --output-junit "$(realpath "$build")/ctest.xml" -LE long
+ctest --test-dir "$build" -j "$jobs" --output-on-failure --output-junit "$(realpath "$build")/ctest.xml" "${chosen[@]}"
 counts="$(grep -m1 -o '<testsuite[^>]*' -z "$report" | tr -d '\0' | tr '\n\t' '  ')"
 number() { sed -n "s/.* $1=\"\([0-9]*\)\".*/\1/p" <<<"$counts"; }
 total="$(number tests)" failed="$(number failures)" skipped="$(number skipped)" disabled="$(number disabled)"
 failed="${failed:-1}" total="${total:-0}" skipped="${skipped:-0}" disabled="${disabled:-0}"
 passed=$((total - failed - skipped - disabled))
-summary="$passed passed, $failed failed"
-[ "$skipped" = 0 ] || summary+=", $skipped skipped"
-echo "$summary"
+echo "$passed passed, $failed failed, $skipped skipped"
 [ "$failed" = 0 ] && [ "$passed" -gt 0 ]
