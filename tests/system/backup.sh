@@ -23,14 +23,15 @@ bank=$!
 await 10 bank_is_open
 kvbench run -w put -n 20000 --no-load --clients 1 --seconds 14 -o json >"$work/put.json" 2>"$work/put.err" &
 put=$!
-sleep 2
 
 say "backups while they go on"
+commands() { kvctl status -o json | jq '[.groups[].members[].commands] | add'; }
+has_executed() { [ "$(commands)" -ge "$1" ]; }
 for i in 1 2 3; do
+    await 10 has_executed $(($(commands) + 1000))
     expect 0 kvctl backup "$work/backup.$i" --timeout 60s
     has "progress" "group 4 of 4: " "$err"
     has "progress" "100 %" "$err"
-    sleep 1
 done
 expect 0 kvctl backup -q -o json "$work/json" --timeout 60s
 same "a quiet one says nothing on stderr" "" "$err"
