@@ -2,7 +2,8 @@
 # backup.sh [BIN]: bytes of a full backup of 100,000 keys, and of incremental ones behind so many puts to random keys.
 set -euo pipefail
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-backup-XXXXXX")"
-export PATH="$(realpath "${1:-build/bin}"):$PATH" KV_CLUSTER="$work/cluster"
+bin="$(realpath "${1:-build/bin}")"
+export PATH="$bin:$PATH" KV_CLUSTER="$work/cluster"
 unset KV_ENDPOINTS
 trap 'kvctl cluster destroy -q; rm -rf "$work"' EXIT
 kvctl cluster start --nodes 1 >/dev/null

@@ -18,7 +18,7 @@ meanwhile() {
     "${@:2}" --timeout 800s >"$work/said" 2>&1
     local took=$((SECONDS + 1))
     sleep $((calm + 1))
-    kill -INT $! && wait $! || true
+    if kill -INT $!; then wait $! || true; fi
     jq -r "$lib .run.timeline | (.[1:$calm] | mean) as \$before | \"$1: $took s, \(\$before | round) a second before,\" +
         \" \((.[$calm:$calm + $took] | mean) / \$before | two) of that meanwhile, \((.[$calm + $took:-1] | mean) / \$before | two) after,\" +
         \" \(map(.failed) | add) failed\"" "$work/run"

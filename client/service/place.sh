@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2154 # kvctl sets the variables
 # What `kvctl service` does at a place. It sends $service, $place, $key, $base, $units, this file, and calls of its functions, to `sh -s`.
 # Each may be repeated from any point. Of a failure the operator sees the last line.
 #
@@ -25,6 +26,7 @@ root="$base/$service/$place"
 
 reach() {
     for tool in base64 flock setsid sha256sum; do command -v $tool >/dev/null || fail "$tool is missing; install coreutils and util-linux"; done
+    # shellcheck disable=SC2010,SC2143 # only whether there is any other name counts
     [ -f "$root/key" ] || [ -z "$(ls -A "$root" 2>/dev/null | grep -v '^key.new$')" ] || fail "$root has other files; give another 'dir'"
     [ -z "$units" ] || case "$root" in *[!A-Za-z0-9/._-]*) fail "a unit cannot name $root; give a plainer 'dir', or 'units: none'" ;; esac
 }
@@ -127,6 +129,7 @@ UNIT
 }
 
 # Without a unit a program holds a lock as long as it lives, so no stranger with its old pid is ever signalled.
+# shellcheck disable=SC2251 # it is the result of the function
 runs() { if [ -f "$1.unit" ]; then systemctl is-active --quiet "$(unit_of "$1")"; else ! flock -n "$1.lock" true; fi; }
 
 start() {
@@ -148,7 +151,7 @@ stop() {
             rm -f "/etc/systemd/system/$(unit_of $program)" $program.unit
         elif runs $program; then
             pid=$(cat $program.pid)
-            kill "$pid" && kill -CONT "$pid" || true
+            if kill "$pid"; then kill -CONT "$pid" || true; fi
             flock -w 10 $program.lock true || { kill -KILL "$pid"; flock -w 30 $program.lock true; } || fail "$program in $PWD does not end"
         fi
     done
@@ -185,6 +188,7 @@ tidy() {
     each retire_if_past
     touch founded
     find . -maxdepth 1 -name 'old-*' -mmin +1440 -exec rm -rf {} +
+    # shellcheck disable=SC2044 # the names are hashes
     for programs in $(find bin -mindepth 1 -maxdepth 1 -mmin +1440); do grep -qs "$programs/" member-*/kvd.sh || rm -rf "$programs"; done
 }
 

@@ -12,6 +12,7 @@ all_there() {
 homes() { kvctl where '{bank}'{1..40} -o json | jq -c '[.result[] | [.partition, .placed]] | unique'; }
 
 start --nodes 3 --partitions 3 --kvd "$KV_RELEASED/bin/kvd"
+# shellcheck disable=SC2046 # words are wanted
 expect 0 old mput $(printf '%s 10 ' "${keys[@]}")
 expect 0 old move '{bank}'{1..5} --to 2
 expect 0 old put '{bank}6' 10 --ttl 1h

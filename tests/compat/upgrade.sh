@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
+# shellcheck disable=SC2034,SC2154 # the commands of the manual read and set them
 # Nodes of the released version and of this one serve a bank together: forwards, back and forwards again, and then the level rises.
 . "$(dirname "$0")/lib.sh"
 

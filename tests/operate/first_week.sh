@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
+# shellcheck disable=SC2016,SC2154 # remote shells expand; the manual sets variables
 # An operator's first week, by the commands of docs/operations.md: install, use, scrape, alert, upgrade, back up, restore, replace a machine.
 # A host is a network namespace with a root of its own, in memory, over this machine's files; with "fresh", over a new minimal Debian.
 # All of it ends with the test's namespaces. Skipped where they cannot be had.

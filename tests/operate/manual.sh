@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2154 # lib.sh sets $work
 # Sourced behind system/lib.sh. `manual NAME` runs the block of docs/operations.md behind "<!-- run: NAME -->" as it is written there;
 # its output is in $out. The first command that fails ends the test.
 page="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../docs/operations.md")"

@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
+# shellcheck disable=SC2016 # other shells expand
 # The packages have no error by lintian; their completions complete, and their cluster files are valid.
 . "$(dirname "$0")/../system/lib.sh"
 expect 0 "$(dirname "$0")/../../cmake/packaging/build.sh" "$KV_BIN/.." "$work"

@@ -40,8 +40,12 @@ class Alerts(Case):
         restart(node, f"--monitor {self.targets[node - 1]} {options}", **environment)
 
     def test_each_alert_fires_for_its_cause(self):
-        write = lambda size=1: kvctl("put", "k", "-", input="v" * size, code=None, timeout="2s")
-        lead = lambda *to: kvctl("leader", "transfer", 1, *to, code=None, timeout="5s")
+        def write(size=1):
+            return kvctl("put", "k", "-", input="v" * size, code=None, timeout="2s")
+
+        def lead(*to):
+            return kvctl("leader", "transfer", 1, *to, code=None, timeout="5s")
+
         run("promtool", "check", "config", EXAMPLES / "prometheus.yml")
         kvctl("put", "k", "v")
         # The others may be right about the machine of the test.

@@ -53,7 +53,10 @@ class Monitor(Case):
         token = self.lock("held")
         kvctl("put", "held", 1, "--token", token)  # behind it the partition has the lock, too
         writer = self.spawn("kvctl", "pipe", "--timeout", "60s")
-        waiting = lambda: sum(group["waiting"] for group in ask("top", "--interval", "1ms")["tables"]["groups"][1:])
+
+        def waiting():
+            return sum(group["waiting"] for group in ask("top", "--interval", "1ms")["tables"]["groups"][1:])
+
         until(lambda: waiting() == 0)
         print('{"op":"incr","key":"held"}', file=writer.stdin, flush=True)
         until(lambda: waiting() > 0)
@@ -69,7 +72,10 @@ class Monitor(Case):
         for name, parse in (("json", json.loads), ("logfmt", lambda line: dict(pair.split("=", 1) for pair in shlex.split(line)))):
             kill(1)
             before = len(self.log(1))
-            records = lambda: [parse(line) for line in self.log(1)[before:].split("\n")[:-1]]
+
+            def records():
+                return [parse(line) for line in self.log(1)[before:].split("\n")[:-1]]
+
             restart(1, f"--log-format {name} --log 4096")
             kvctl("put", "k", "v")
             self.assertIn(("info", "1"), {(record["level"], str(record.get("group"))) for record in records()})
@@ -122,7 +128,10 @@ class Monitor(Case):
 
     def test_the_doctor_finds_what_was_done_to_a_node(self):
         self.start(3)
-        findings = lambda **options: "\n".join(f"{row['check']}: {row['finding']}" for row in ask("doctor", **options) if row.get("advice"))
+
+        def findings(**options):
+            return "\n".join(f"{row['check']}: {row['finding']}" for row in ask("doctor", **options) if row.get("advice"))
+
         self.assertNotRegex(findings(code=None), "clock|configuration|not sync")
         shim = Path(os.environ["KV_BIN"], "libclock_shim.so")  # there is none under sanitizers
         (self.work / "clock").write_bytes(struct.pack("q", -600))

@@ -43,8 +43,9 @@ expect 0 ask incr a
 expect 0 ask create c 3
 expect 0 ask delete b
 expect 0 ask scan
-same "the rows" "a 6 c 3" "$(echo $out)"
+same "the rows" "a 6 c 3" "$(xargs <<<"$out")"
 for refused in "put t 1 --ttl 1s" "lock a -- true" "watch" "status" "backup file"; do
+    # shellcheck disable=SC2086 # words are wanted
     ask $refused 2>err && complain "$refused is served"
     has "$refused" "a service whose members may lie" "$(cat err)"
 done

@@ -12,6 +12,7 @@ for victims in "a kvd" "b kvcounter" "c kvd" "a kvd b kvd c kvd a kvcounter b kv
     say "killed: $victims"
     load a 100 --no-load &
     history_grows
+    # shellcheck disable=SC2086 # words are wanted
     set -- $victims
     while [ $# -gt 0 ]; do halt "$1" "$2"; flock "$(home_of "$1")/kvd.lock" true; shift 2; done
     [ "$victims" != "c kvd" ] || rm -r "$(home_of c)/data/state"

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # What the tests of services share. Each runs in a network of its own with the places a to e, which are network namespaces on a bridge.
 # No process outlives it. Skipped where that cannot be had.
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -31,6 +32,7 @@ END
 
 end_service() {
     [ "$failures" = 0 ] || tail -n 12 tend.log at/vault/*/member-*/*.log
+    # shellcheck disable=SC2086 # words are wanted
     kill -KILL $tender $witness 2>/dev/null
     rm -f down-* uses-left
     kvctl service destroy vault.yaml --yes -q

@@ -27,9 +27,11 @@ expect 7 ask --cluster stranger/vault.kvs get kept
 say "all members are renewed under load; the old ones end, and lose their keys"
 watch_history
 founders=$(echo at/vault/*/member-*)
+# shellcheck disable=SC2012 # it only counts
 is_tidy() { service deploy && [ "$(ls -d at/vault/*/member-* | wc -l)" = "$count" ]; }
 await 300 service renew
 await 120 is_tidy
+# shellcheck disable=SC2086 # words are wanted
 same "founders" "" "$(ls -d $founders 2>/dev/null)"
 same "keys of old members" "" "$(find at/vault/*/old-* -name key.pem -o -name counter)"
 

@@ -24,6 +24,7 @@ await 120 service renew b
 halt c kvd
 deploy
 for workload in e "f --keys-per-command 3"; do
+    # shellcheck disable=SC2086 # words are wanted
     expect 0 kvbench run -w $workload --records 200 --no-load --clients 8 --operations 200 --timeout 60s
 done
 await 120 service renew d

@@ -34,6 +34,7 @@ for key in host user; do ssh-keygen -q -t ed25519 -N '' -f $key; done
 echo "127.0.0.1 $(cat host.pub)" >known
 "$sshd" -f /dev/null -h "$work/host" -o ListenAddress=127.0.0.1 -o StrictModes=no -o AuthorizedKeysFile="$work/user.pub"
 run="ssh -F /dev/null -i $work/user -o IdentitiesOnly=yes -o BatchMode=yes -o UserKnownHostsFile=$work/known root@127.0.0.1"
+# shellcheck disable=SC2086 # words are wanted
 await 60 $run true
 
 for kind in process crash; do

@@ -9,7 +9,7 @@ logged() { grep -q "$2" "$KV_CLUSTER/node-$1/log"; }
 run_node() { kvctl cluster restart "$1" --timeout 100ms >/dev/null 2>&1; }
 
 start --nodes 3 --partitions 1
-for i in 1 2 3 4 5; do expect 0 kvctl put k foreign; done
+for _ in 1 2 3 4 5; do expect 0 kvctl put k foreign; done
 expect 0 kvctl cluster stop
 cp -a "$(data 1)" "$work/foreign"
 expect 0 kvctl cluster destroy -q

@@ -1,3 +1,4 @@
+#!/usr/bin/env bash
 # A data directory knows what it was made for: a cluster file that says something else neither empties nor mixes up a store, and the
 # directory of somebody else is refused untouched.
 source "$(dirname "$0")/lib.sh"

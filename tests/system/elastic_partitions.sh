@@ -34,6 +34,7 @@ for i in $(seq 12); do expect 0 cmp "$work/large" <(kvctl get --raw "large$i"); 
 for i in $(seq 30); do same "a ttl travels" true "$(kvctl ttl "t$i" -o json | jq '[.. | numbers] | any(. > 3000000 and . < 3700000)')"; done
 same "keys of a session" 30 "$(kvctl scan --prefix s | wc -l)"
 expect 0 kvctl session end "$session"
+# shellcheck disable=SC2016 # the inner shell expands
 await 30 bash -c '[ -z "$(kvctl scan --prefix s)" ]'
 expect 0 put_all w 50
 await 30 watched 50

@@ -1,3 +1,4 @@
+#!/usr/bin/env bash
 # A store that has filled its disk: writes are refused with a clear reason, deletes are taken, checkpoints give their room back, and then
 # writes are taken again; the node does not end. On tmpfs, ext4, btrfs and a quota of btrfs, as far as this machine can mount them.
 source "$(dirname "$0")/lib.sh"

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Sourced in place of lib.sh: the test runs with a loopback and mounts of its own, so ports and names are its own, too. Skipped where
 # that cannot be had.
 if [ -z "${KV_OWN_NETWORK:-}" ]; then

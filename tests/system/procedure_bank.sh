@@ -7,6 +7,7 @@ export KVD_OPTIONS="--checkpoint-mib 1"
 accounts=('{bank}'{0..9}) modes=(turns verify declared auto)
 start --nodes 3 --partitions 2
 use_procedures examples
+# shellcheck disable=SC2046 # words are wanted
 expect 0 kvctl mput $(printf '%s 100 ' "${accounts[@]}")
 
 orders() {

@@ -24,7 +24,7 @@ call '{bad}' crash 2>"$work/crashed" &
 crashed=$!
 all_aside() { # as a service manager would
     for node in 1 2 3; do
-        grep -qs kvd "/proc/$(pid_of $node)/cmdline" || kvctl cluster restart $node --timeout 200ms
+        grep -qs kvd "/proc/$(pid_of "$node")/cmdline" || kvctl cluster restart "$node" --timeout 200ms
     done
     status_is '[.problems[] | select(contains("set aside"))] | length == 3'
 }

@@ -127,6 +127,7 @@ expect 0 call '{bank}' transfer 'ann bob 1'; same "behind it" 88 "$out"
 say "who may"
 expect 0 kvctl cluster secure
 for user in "teller --role writer --prefix {bank}" "ann --role writer --prefix {bank}ann" "auditor --role reader"; do
+    # shellcheck disable=SC2086 # words are wanted
     expect 0 kvctl user add $user
     expect 0 kvctl keygen user "${user%% *}"
 done

@@ -46,7 +46,7 @@ touch "$work/enough"
 for payer in "${payers[@]}"; do wait "$payer" || complain "a payer got no answer"; done
 shown="$(ask show)"
 same "sum and payments" "800 $(($(cat "$work"/paid-* | grep -c paid) + 2)) 0" "${shown% *}"
-echo "  $round kills;" $(cat "$work"/paid-* | sort | uniq -c)
+echo "  $round kills; $(sort "$work"/paid-* | uniq -c | xargs)"
 
 say "all replay their logs"
 for node in 1 2 3; do crash $node; serve $node; done

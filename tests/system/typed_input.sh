@@ -49,6 +49,7 @@ say "slips get a hint"
 expect 2 kvctl cluster; has "a family" "kvctl cluster start" "$err"
 expect 0 kvctl session --help; has "its help" "kvctl session open" "$out"
 for pair in "stauts=status" "set a 1=put" "cluster strat=cluster start" "destroy=cluster destroy"; do
+    # shellcheck disable=SC2086 # words are wanted
     expect 2 kvctl ${pair%=*}; has "$pair" "did you mean '${pair#*=}'" "$err"
 done
 expect 2 kvctl scan --perfix=a; has "an option" "did you mean --prefix" "$err"
@@ -57,6 +58,7 @@ say "a command takes the options that its help lists"
 for command in "get k" "put k 1" "put-if-absent k 1" "create c" "delete k" "cas k 1 2" "incr k" "append k 1" "mget k l" "mput k 1 l 2" "scan k l"; do
     for option in "--token 1.1" --no-wait --stale "--ttl 1h" "--session 1.1" "--policy move"; do
         kvctl help "${command%% *}" | grep -E "^ +${option% *} " >/dev/null || continue
+        # shellcheck disable=SC2086 # words are wanted
         kvctl $command $option >"$work/out" 2>&1
         [ $? != 2 ] || complain "$command $option: $(cat "$work/out")"
     done

@@ -10,10 +10,8 @@ if ! command -v clang-tidy >/dev/null; then
     exit 1
 fi
 
-# By find, not by git: a checkout may have no history.
-new_files() {
-    find bench client docs multicast oracle partition tests -name "$1" | grep -vxFf tests/tidy/released_files.txt | sort
-}
+. tests/tidy/files.sh
+new_files() { project_files "$1" | grep -vxFf tests/tidy/released_files.txt; }
 
 headers="/($(new_files '*.h' | paste -sd '|'))\$"
 if [ $# -gt 1 ]; then sources=("${@:2}"); else mapfile -t sources < <(new_files '*.c'); fi

@@ -5,13 +5,11 @@
 #      docs/invariants.md, under the heading that links to that header, and every row is still in its header.
 # usage: check_docs.sh [ROOT]
 set -euo pipefail
+. "$(dirname "$0")/files.sh"
 cd "${1:-$(dirname "$0")/../..}"
 invariants=docs/invariants.md
 status=0
 complain() { echo "check_docs: $*"; status=1; }
-
-# Files of the project, committed or about to be.
-files() { git ls-files --cached --others --exclude-standard -- "$@" | while read -r file; do [ -f "$file" ] && echo "$file"; done; }
 
 # "line target" for each link outside of code.
 links_of() {
@@ -30,11 +28,11 @@ while read -r file; do
         esac
         [ -e "$(dirname "$file")/${target%%#*}" ] || complain "$file:$line: nothing is at $target"
     done < <(links_of "$file")
-done < <(files '*.md')
+done < <(project_files '*.md')
 
 # "header number" for each invariant in the comment that begins a header.
 declared() {
-    files '*.h' | while read -r header; do
+    project_files '*.h' | while read -r header; do
         awk -v header="$header" '
             / (Invariants|Rules)\. / { on = 1 }
             on && match($0, /^ \* +((Invariants|Rules)\. +)?[A-Z][0-9]+ /) {

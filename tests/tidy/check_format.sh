@@ -6,5 +6,6 @@ if ! command -v clang-format >/dev/null; then
     echo "check_format: clang-format is not installed" >&2
     exit 1
 fi
-git ls-files '*.c' '*.h' | xargs -r clang-format --dry-run -Werror
+. tests/tidy/files.sh
+project_files '*.c' '*.h' | xargs clang-format --dry-run -Werror
 echo "check_format: ok"

@@ -3,9 +3,11 @@
 # SPDX line first.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. tests/tidy/files.sh
 status=0
 complain() { echo "check_size: $*"; status=1; }
-mapfile -t files < <(git ls-files '*.c' '*.h')
+mapfile -t files < <(project_files '*.c' '*.h')
+[ "${#files[@]}" -gt 0 ] || complain "no source files were found"
 while IFS=: read -r file lines; do
     case "$file" in
         client/lib/kv.h) [ "$lines" -le 600 ] || complain "$file has $lines lines; it has at most 600" ;;
@@ -15,7 +17,7 @@ while IFS=: read -r file lines; do
     read -r first <"$file" && [[ "$first" = *'SPDX-License-Identifier: Apache-2.0'* ]] || complain "$file: no SPDX line first"
 done < <(grep -c '' "${files[@]}" /dev/null | sed '$d')
 if grep -n -E '\b(TODO|FIXME|XXX|HACK)\b' "${files[@]}" /dev/null; then complain "unfinished marks"; fi
-mapfile -t files < <(git ls-files 'tests/*.c')
+mapfile -t files < <(project_files '*.c' | grep '^tests/')
 if grep -n -E '\b(usleep|nanosleep|sleep) *\(' "${files[@]}" /dev/null; then complain "a test waits for a condition, never for time"; fi
 [ "$status" = 0 ] && echo "check_size: ok"
 exit "$status"

@@ -50,6 +50,7 @@ run "a program with find_package" cmake --build "$work/finds/build"
 # pkg-config does not know what only programs and tests need.
 mkdir "$work/packages"
 IFS=: read -ra directories <<<"$(pkg-config --variable pc_path pkg-config)"
+# shellcheck disable=SC2044 # no such name has a space
 for file in $(find "${directories[@]}" -name '*.pc' 2>/dev/null); do
     case "$(basename "$file")" in
     cmocka.pc | jansson.pc | yaml-0.1.pc | lmdb.pc | hiredis.pc) ;;
@@ -59,7 +60,7 @@ done
 project fetches "include(FetchContent)
 FetchContent_Declare(kv SOURCE_DIR \"$source\")
 FetchContent_MakeAvailable(kv)"
-export PKG_CONFIG_PATH= PKG_CONFIG_LIBDIR="$work/packages"
+export PKG_CONFIG_PATH='' PKG_CONFIG_LIBDIR="$work/packages"
 run "FetchContent" cmake -G Ninja -S "$work/fetches" -B "$work/fetches/build"
 run "a program with FetchContent" cmake --build "$work/fetches/build" --target hello
 
