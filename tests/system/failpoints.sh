@@ -1,5 +1,5 @@
 # A node that ends at any step that makes something durable comes back with everything that was acknowledged: each failpoint that
-# kvd lists, and that a run passes, ends a node of a real cluster under load, and a new cluster while its logs are made.
+# kvd lists ends a node of a real cluster under load, and a new cluster while its logs are made.
 #
 # A life of a node is armed with all points that have not been taken yet and ends at the first one it passes, so there are as many
 # lives as points. KV_FAILPOINT_ROUNDS are words of ACTION@N, followed by :lead when the node leads all groups under load.
@@ -91,6 +91,5 @@ for round in $rounds; do
         reached="$reached $now"
     done
 done
-echo "not reached: $(comm -23 <(sort <<<"$all") <(tr ' ' '\n' <<<"$reached" | sort -u) | xargs)"
-has "the most important one" "wal.before_sync" "$reached"
+same "points that were never reached" "" "$(comm -23 <(sort <<<"$all") <(tr ' ' '\n' <<<"$reached" | sort -u) | xargs)"
 done_
