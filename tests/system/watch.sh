@@ -55,12 +55,14 @@ additions | kvctl pipe --timeout 30s >"$work/answers" 2>"$work/answers.err" &
 adding=$!
 moves >"$work/moves" &
 moving=$!
+has_added() { [ "$(wc -l <"$work/answers")" -ge "$1" ] || ! kill -0 "$adding"; }
+let_add() { await 60 has_added $(($(wc -l <"$work/answers") + adds / 8)); }
 for group in 1 2; do
-    sleep 1.5
+    let_add
     node="$(leader_of "$group")"
     echo "  node $node, which leads partition $group"
     expect 0 kvctl cluster kill "$node"
-    sleep 1
+    let_add
     expect 0 kvctl cluster restart "$node" --timeout 20s
 done
 wait "$adding"
