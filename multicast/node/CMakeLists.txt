@@ -19,6 +19,8 @@ kv_test(unit node_tuner ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_tuner.c 
 kv_test(unit node_workers ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_workers.c LIBS kv_node_workers)
 kv_test(unit node_crew ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_crew.c
   ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node)
+kv_test(unit node_reads ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_reads.c
+  ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node)
 kv_test(unit node_watch ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_watch.c
   ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node Threads::Threads)
 kv_test(unit node_witness ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_witness.c LIBS kv_node_witness)

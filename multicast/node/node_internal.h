@@ -48,6 +48,8 @@ struct node_read {
     struct node_timing timing;
     bool runs;          /* the application has it */
     kv_instant give_up; /* when it is answered BUSY */
+    kv_instant arrived;
+    struct wire_reply reply; /* with an outcome: it waits for a second confirmation, in `body` */
     kv_index
         index; /* confirmed: everything up to here must be delivered first; 0: not confirmed yet */
     uint32_t next_free;

@@ -23,6 +23,8 @@ struct node_read_answer {
     uint64_t token;
     kv_timestamp timestamp; /* of the last message that it has seen */
     kv_slice body;
+    /* The answer holds only if this member still led at that time; zero: at the read's arrival. */
+    kv_instant leads_at;
 };
 
 /* Where a slot of an application runs: its member, at this moment. Valid while the slot runs. */

@@ -5,7 +5,11 @@
  * of a turn), and answers from its state once everything up to that index is delivered: a deposed leader may have answered a
  * command that this one has committed but, because it waits for another group, not yet delivered. Deliveries of a turn are
  * handed over before its reads are looked at; a read that must wait for more is parked. The application may park it again,
- * behind a delivered message that waits for other groups. */
+ * behind a delivered message that waits for other groups.
+ *
+ * [placement.md, R4] Votes of other groups arrive outside of the log. A leader that was deposed
+ * after it confirmed a read can still execute a command on them, while it lacks an earlier write
+ * that its successor has acknowledged. An answer that may show this waits for one more round. */
 #include "multicast/node/node_internal.h"
 
 #define READS_FIRST 64
@@ -34,6 +38,7 @@ static struct node_read *slot_take(struct node_member *member, uint64_t *ret_tok
     read->used = true;
     read->runs = false;
     read->index = (kv_index){0};
+    read->reply.outcome = 0;
     return read;
 }
 
@@ -47,6 +52,20 @@ static void slot_give(struct node_member *member, struct node_read *read)
     member->read_free = (uint32_t)(read - member->reads) + 1;
 }
 
+/* Have leadership confirmed for the read in this slot. False: it is refused, and the slot free. */
+static bool confirm(struct node *node, struct node_member *member, struct node_read *read)
+{
+    const enum status status = node_step_raft(
+        node, member,
+        (struct raft_event){.kind = RAFT_EVENT_READ, .token = (uint64_t)(read - member->reads)});
+    if (status != STATUS_OK) {
+        node_answer_outcome(node, &read->route, member->group, read->id,
+                            status == STATUS_FULL ? WIRE_OUTCOME_BUSY : WIRE_OUTCOME_NOT_LEADER);
+        slot_give(member, read);
+    }
+    return status == STATUS_OK;
+}
+
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
                      const struct wire_request *request)
 {
@@ -56,16 +75,12 @@ void node_read_begin(struct node *node, struct node_member *member, const struct
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
         return;
     }
-    enum status status =
-        node_step_raft(node, member, (struct raft_event){.kind = RAFT_EVENT_READ, .token = token});
-    if (status != STATUS_OK) {
-        slot_give(member, read);
-        node_answer_outcome(node, route, member->group, request->id,
-                            status == STATUS_FULL ? WIRE_OUTCOME_BUSY : WIRE_OUTCOME_NOT_LEADER);
-        return;
-    }
     read->route = *route;
     read->id = request->id;
+    if (!confirm(node, member, read)) {
+        return;
+    }
+    read->arrived = node->now;
     read->timing = (struct node_timing){0};
     node_meter_take(node, &read->timing, request->body);
     kv_buffer_clear(&read->body);
@@ -86,23 +101,39 @@ static void end_read(struct node_member *member, struct node_read *read)
     slot_give(member, read);
 }
 
+static void send_answer(struct node *node, struct node_member *member, struct node_read *read,
+                        kv_slice body)
+{
+    struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
+    reply.as.reply = read->reply;
+    reply.as.reply.body = body;
+    node_outbox_answer(&node->outbox, &read->route, &reply);
+    member->reads_served++;
+    node_meter_answer(node, member->group, read->id, &read->timing);
+    slot_give(member, read);
+}
+
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer)
 {
     struct node_member *member = port->member;
     struct node_read *read = running_read(member, answer->token);
-    struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
-    reply.as.reply = (struct wire_reply){
+    read->reply = (struct wire_reply){
         .id = read->id,
         .outcome = WIRE_OUTCOME_ANSWERED,
         .leader = raft_leader(order_raft(member->order)),
         .timestamp = answer->timestamp,
         .index = order_delivered_index(member->order),
-        .body = answer->body,
     };
-    node_outbox_answer(&port->node->outbox, &read->route, &reply);
-    member->reads_served++;
-    node_meter_answer(port->node, member->group, read->id, &read->timing);
-    end_read(member, read);
+    member->reads_running--;
+    if (answer->leads_at.us <= read->arrived.us) {
+        send_answer(port->node, member, read, answer->body);
+        return;
+    }
+    read->runs = false;
+    read->index = (kv_index){0};
+    kv_buffer_clear(&read->body);
+    kv_buffer_append(&read->body, answer->body.data, answer->body.size);
+    (void)confirm(port->node, member, read);
 }
 
 void node_port_refuse_read(const struct node_port *port, uint64_t token)
@@ -133,6 +164,8 @@ void node_read_decided(struct node *node, struct node_member *member,
     if (!decided->ready) {
         node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_NOT_LEADER);
         slot_give(member, read);
+    } else if (read->reply.outcome != 0) {
+        send_answer(node, member, read, kv_buffer_slice(&read->body));
     } else if (order_has_delivered(member->order, decided->index)) {
         run_read(node, member, read);
     } else {
@@ -141,8 +174,7 @@ void node_read_decided(struct node *node, struct node_member *member,
     }
 }
 
-/* A read that has waited is answered by a leader only: a follower may execute a command on votes
- * that it was sent, and still lack an earlier write that the new leader has acknowledged. */
+/* A read that waits is given up when the member stops leading: its client finds the new leader. */
 static bool leads(const struct node_member *member)
 {
     return raft_role(order_raft(member->order)) == RAFT_LEADER;

@@ -32,6 +32,7 @@ struct application {
     struct kv_barriers barriers;
     struct state *checkpoints;
     enum status health;          /* OK, or the damage on disk that was met */
+    kv_instant voted_at;         /* when a vote last arrived outside of the log */
     struct kv_buffer remote;     /* scratch for the body of a REMOTE entry */
     struct wire_command command; /* scratch for the check of a body */
 };
@@ -156,11 +157,13 @@ static void carry_out(struct application *application, const struct node_port *p
         }
     }
     for (uint32_t i = 0; i < effects->read_count; i++) {
-        node_port_answer_read(port, &(struct node_read_answer){
-                                        .token = effects->reads[i].token,
-                                        .timestamp = effects->reads[i].timestamp,
-                                        .body = effects->reads[i].answer,
-                                    });
+        node_port_answer_read(
+            port, &(struct node_read_answer){
+                      .token = effects->reads[i].token,
+                      .timestamp = effects->reads[i].timestamp,
+                      .body = effects->reads[i].answer,
+                      .leads_at = effects->reads[i].wide ? application->voted_at : (kv_instant){0},
+                  });
     }
     for (uint32_t i = 0; i < effects->send_count; i++) {
         node_port_send(port, &effects->sends[i].message, effects->sends[i].everyone);
@@ -272,6 +275,10 @@ static void application_forecast(void *state, const struct node_port *port,
 static void application_message(void *state, const struct node_port *port,
                                 const struct wire_message *message)
 {
+    struct application *application = state;
+    if (message->kind == WIRE_MESSAGE_SIGNAL || message->kind == WIRE_MESSAGE_FORECAST) {
+        application->voted_at = port->now;
+    }
     step(state, port, (struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = message});
 }
 

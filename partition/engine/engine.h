@@ -123,6 +123,7 @@ struct engine_read_answer {
     uint64_t token;
     kv_timestamp timestamp; /* of the last message that it has seen */
     kv_slice answer;        /* encoded wire_answer */
+    bool wide;              /* it shows several variables [placement.md, R4] */
 };
 
 /* A computation for whoever has time. Each one comes back by WORKED, once, or the engine is destroyed and it is dropped. */
