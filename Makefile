@@ -48,7 +48,7 @@ sim-sealed: everything ## 100,000 fresh seeds with liars, for each kind of servi
 	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed $$kind $$(date +%s)000000 100000 || exit 1; done
 
 services: everything ## services whose members may lie, beside one whose members only stop
-	@bench/services.sh $(BUILD)/bin
+	@bench/scripts/services.sh $(BUILD)/bin
 
 test-long: everything ## the tests that take too long for make test
 	@cmake/install-dependencies.sh --first-week
@@ -75,23 +75,23 @@ bank: everything ## BANK_SECONDS=600 of transfers while keys move and nodes die;
 
 bench: everything ## gets, puts and YCSB-A on 3 nodes, interleaved with version 0.1 and a bare program
 	@bash tests/compat/build_released.sh 0.1 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
-	@bench/run.sh $(BUILD)/bin
-	@bench/cross.sh $(BUILD)/bin
+	@bench/scripts/run.sh $(BUILD)/bin
+	@bench/scripts/cross.sh $(BUILD)/bin
 
 calls: everything ## procedures in each mode: batches alone, and on 3 nodes
-	@bench/calls.sh $(BUILD)/bin
+	@bench/scripts/calls.sh $(BUILD)/bin
 
 elastic: everything ## throughput while partitions come and go, a node is replaced and the planner works
-	@bench/elastic.sh $(BUILD)/bin
+	@bench/scripts/elastic.sh $(BUILD)/bin
 
 scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
-	@bench/scaling.sh $(BUILD)/bin
+	@bench/scripts/scaling.sh $(BUILD)/bin
 
 redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
 	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 
 compare: everything ## beside etcd, ZooKeeper and Redis of Debian, in interleaved rounds (root)
-	@bench/compare.sh $(BUILD)/bin
+	@bench/scripts/compare.sh $(BUILD)/bin
 
 asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanitizer
 	@cmake --preset asan-ubsan >/dev/null

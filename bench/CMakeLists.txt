@@ -1,74 +1,74 @@
 # Generators, measures and reports: no client, no thread.
 kv_library(kv_bench_model
-  acknowledged.c
-  arrivals.c
-  faults.c
-  generator_exponential.c
-  generator_hash.c
-  generator_hotspot.c
-  generator_latest.c
-  generator_scrambled.c
-  generator_zipfian.c
-  histogram.c
-  host.c
-  keys.c
-  option_table.c
-  options.c
-  page.c
-  parse.c
-  plot.c
-  report_json.c
-  report_plain.c
-  search.c
-  series.c
-  timeline.c
-  workload.c
+  load/acknowledged.c
+  load/arrivals.c
+  load/faults.c
+  load/generator_exponential.c
+  load/generator_hash.c
+  load/generator_hotspot.c
+  load/generator_latest.c
+  load/generator_scrambled.c
+  load/generator_zipfian.c
+  load/histogram.c
+  report/host.c
+  load/keys.c
+  load/option_table.c
+  load/options.c
+  report/page.c
+  load/parse.c
+  report/plot.c
+  report/report_json.c
+  report/report_plain.c
+  load/search.c
+  load/series.c
+  load/timeline.c
+  load/workload.c
   LIBS kv_base PkgConfig::JANSSON m)
 target_compile_definitions(kv_bench_model PUBLIC BENCH_VERSION="${PROJECT_VERSION}")
 
 # A checker of histories, for the bank and for the simulator.
-kv_library(kv_strict_order strict_order.c LIBS kv_base)
+kv_library(kv_strict_order apps/strict_order.c LIBS kv_base)
 
 # The bank: its ledger and what is read from it.
-kv_library(kv_bank_model bank_ledger.c bank_options.c bank_report.c LIBS kv_strict_order kv_bench_model)
+kv_library(kv_bank_model apps/bank_ledger.c apps/bank_options.c apps/bank_report.c LIBS kv_strict_order kv_bench_model)
 
 # What the counter and chirper check.
-kv_library(kv_service_model chirper_graph.c chirper_timeline.c counter_check.c service_options.c service_report.c
+kv_library(kv_service_model apps/chirper_graph.c apps/chirper_timeline.c apps/counter_check.c apps/service_options.c apps/service_report.c
   LIBS kv_bench_model)
 
 # The loop itself, on client/lib/kv.h: linked with kv_client in kvbench, with a scripted client in its tests.
 kv_library(kv_bench_loop
-  faults_run.c
-  driver_kv.c
-  run.c
-  usage.c
-  value.c
-  worker.c
+  load/faults_run.c
+  drivers/driver_kv.c
+  load/run.c
+  load/usage.c
+  load/value.c
+  load/worker.c
   LIBS kv_bench_model Threads::Threads)
 
 # Other systems, if their client libraries are there.
 pkg_check_modules(HIREDIS IMPORTED_TARGET hiredis)
 find_library(KV_ZOOKEEPER_LIBRARY zookeeper_st)
 find_path(KV_ZOOKEEPER_INCLUDE zookeeper/zookeeper.h)
-kv_library(kv_bench_drivers drivers.c LIBS kv_bench_loop)
+kv_library(kv_bench_drivers drivers/drivers.c LIBS kv_bench_loop)
 if(HIREDIS_FOUND)
-  target_sources(kv_bench_drivers PRIVATE driver_redis.c)
+  target_sources(kv_bench_drivers PRIVATE drivers/driver_redis.c)
   target_compile_definitions(kv_bench_drivers PRIVATE KV_BENCH_REDIS)
   target_link_libraries(kv_bench_drivers PUBLIC PkgConfig::HIREDIS)
 endif()
 pkg_check_modules(NGHTTP2 IMPORTED_TARGET libnghttp2)
 if(NGHTTP2_FOUND)
-  target_sources(kv_bench_drivers PRIVATE driver_etcd.c protobuf.c)
+  target_sources(kv_bench_drivers PRIVATE drivers/driver_etcd.c drivers/protobuf.c)
   target_compile_definitions(kv_bench_drivers PRIVATE KV_BENCH_ETCD)
   target_link_libraries(kv_bench_drivers PUBLIC PkgConfig::NGHTTP2)
 endif()
 if(KV_ZOOKEEPER_LIBRARY AND KV_ZOOKEEPER_INCLUDE)
-  target_sources(kv_bench_drivers PRIVATE driver_zookeeper.c)
+  target_sources(kv_bench_drivers PRIVATE drivers/driver_zookeeper.c)
   target_compile_definitions(kv_bench_drivers PRIVATE KV_BENCH_ZOOKEEPER)
   target_link_libraries(kv_bench_drivers PUBLIC ${KV_ZOOKEEPER_LIBRARY})
 endif()
 
-kv_program(kvbench main.c bank.c chirper.c counter.c service_run.c LIBS kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
+kv_program(kvbench main.c apps/bank.c apps/chirper.c apps/counter.c apps/service_run.c LIBS kv_service_model kv_bank_model kv_bench_drivers kv_bench_loop kv_endpoints kv_client)
 install(TARGETS kvbench RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit/bench)
@@ -84,18 +84,18 @@ kv_test(unit bench_options ${tests}/test_bench_options.c LIBS kv_bench_model)
 kv_test(unit bench_run ${tests}/test_bench_run.c ${tests}/scripted_client.c LIBS kv_bench_loop)
 kv_test(unit bench_loop ${tests}/test_bench_loop.c ${tests}/scripted_client.c LIBS kv_bench_loop)
 
-kv_program(kvbare bare.c)
+kv_program(kvbare micro/bare.c)
 
 # The cores and codecs of a put or a get, for counting instructions (budget.sh).
-kv_program(kvbudget budget.c LIBS kv_client_core kv_node kv_machine)
-kv_program(kvworkers workers.c ${PROJECT_SOURCE_DIR}/tests/unit/engine/mill.c LIBS kv_engine kv_node_workers)
+kv_program(kvbudget micro/budget.c LIBS kv_client_core kv_node kv_machine)
+kv_program(kvworkers micro/workers.c LIBS kv_support kv_engine kv_node_workers)
 if(KV_TESTS AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND NOT KV_SANITIZE)
   # The figures of BUDGET.md are of the release build.
-  add_test(NAME unit.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/budget.sh ${PROJECT_BINARY_DIR}/bin --check)
+  add_test(NAME unit.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripts/budget.sh ${PROJECT_BINARY_DIR}/bin --check)
   set_tests_properties(unit.budget PROPERTIES LABELS unit TIMEOUT 300)
-  add_test(NAME system.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/budget_calls.sh ${PROJECT_BINARY_DIR}/bin --check)
+  add_test(NAME system.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripts/budget_calls.sh ${PROJECT_BINARY_DIR}/bin --check)
   set_tests_properties(system.budget PROPERTIES LABELS system TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()
 
-kv_program(kvcalls calls.c calls_store.c calls_work.c LIBS kv_calls_host kv_client)
-kv_procedures(work calls_work.c)
+kv_program(kvcalls micro/calls.c micro/calls_store.c micro/calls_work.c LIBS kv_calls_host kv_client)
+kv_procedures(work micro/calls_work.c)

@@ -6,11 +6,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "bench/bank.h"
-#include "bench/driver.h"
-#include "bench/page.h"
-#include "bench/report.h"
-#include "bench/service.h"
+#include "bench/apps/bank.h"
+#include "bench/load/driver.h"
+#include "bench/report/page.h"
+#include "bench/report/report.h"
+#include "bench/apps/service.h"
 #include "client/endpoints/endpoints.h"
 
 /* The clients of all threads look for their key where the cluster was found. */

@@ -1,21 +1,2 @@
-kv_core(kv_oracle oracle_machine.c oracle_read.c oracle_places.c oracle_tags.c oracle_vote.c oracle_pins.c oracle_sessions.c oracle_save.c oracle_leases.c
-  oracle_directory.c oracle_drive.c oracle_planner.c
-  oracle_users.c
-  LIBS kv_store kv_placement kv_engine)
-
-kv_test(unit oracle ${PROJECT_SOURCE_DIR}/tests/unit/oracle/test_oracle.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/engine/fixture.c ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_checkpoint.c LIBS kv_oracle kv_machine)
-kv_test(unit oracle_planner ${PROJECT_SOURCE_DIR}/tests/unit/oracle/test_planner.c LIBS kv_oracle)
-kv_test(unit oracle_outdated ${PROJECT_SOURCE_DIR}/tests/unit/oracle/test_outdated.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/engine/fixture.c LIBS kv_oracle kv_machine)
-kv_fuzzer(engine_load ${PROJECT_SOURCE_DIR}/tests/fuzz/fuzz_engine_load.c LIBS kv_oracle kv_machine)
-if(KV_FUZZ)
-  kv_program(make_engine_corpus ${PROJECT_SOURCE_DIR}/tests/fuzz/make_engine_corpus.c
-    ${PROJECT_SOURCE_DIR}/tests/unit/engine/fixture.c LIBS kv_oracle kv_machine)
-endif()
-
-add_subdirectory(monitor)
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/kvd/CMakeLists.txt)
-  add_subdirectory(kvd)
-endif()
+add_subdirectory(core)
+add_subdirectory(kvd)

@@ -1,3 +1,4 @@
+add_subdirectory(backup)
 add_subdirectory(command)
 add_subdirectory(store)
 add_subdirectory(engine)

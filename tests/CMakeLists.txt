@@ -1,3 +1,4 @@
+add_subdirectory(support)
 add_subdirectory(reference)
 add_subdirectory(sim)
 add_subdirectory(protocol)

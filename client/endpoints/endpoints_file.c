@@ -8,7 +8,7 @@
 
 #include "client/endpoints/endpoints_internal.h"
 #include "multicast/base/assert.h"
-#include "multicast/node/node_config.h"
+#include "multicast/config/node_config.h"
 
 #define FILE_NAME "cluster.yaml"
 

@@ -12,7 +12,7 @@
 #include "client/endpoints/endpoints_internal.h"
 #include "client/lib/service_card.h"
 #include "multicast/file/file.h"
-#include "multicast/node/node_config.h"
+#include "multicast/config/node_config.h"
 
 /* The command line of a node has three paths. */
 #define COMMAND_LINE_BYTES_MAX (4 * FILE_PATH_BYTES)

@@ -3,8 +3,10 @@ find_library(KV_EV_LIBRARY ev REQUIRED)
 
 # The protocol and its commands: no I/O, no clock, no client.
 kv_library(gate_redis
-  redis/call.c redis/collections.c redis/hashes.c redis/keys.c redis/lcs.c redis/lists.c redis/messages.c redis/pattern.c redis/reply.c
-  redis/request.c redis/sets.c redis/sorted.c redis/strings.c redis/value.c redis/view.c
+  redis/commands/call.c redis/commands/collections.c redis/commands/hashes.c redis/commands/keys.c redis/commands/lcs.c
+  redis/commands/lists.c redis/commands/messages.c redis/commands/pattern.c redis/commands/reply.c
+  redis/commands/request.c redis/commands/sets.c redis/commands/sorted.c redis/commands/strings.c redis/commands/value.c
+  redis/commands/view.c
   LIBS kv_base kv_wire m)
 
 # The program serves its own description.
@@ -14,9 +16,10 @@ string(REGEX REPLACE "(..)" "0x\\1," openapi "${openapi}")
 file(GENERATE OUTPUT openapi.inc CONTENT "${openapi}\n")
 
 kv_library(gate_doors
-  account.c address.c tls.c zeromq.c
-  batch/bundle.c batch/direct.c batch/queue.c batch/round.c batch/task.c
-  door/channels.c door/connection.c door/door.c door/errands.c door/greeting.c door/keyspace.c door/procedures.c door/server.c door/session.c
+  access/account.c access/address.c access/tls.c zeromq/zeromq.c
+  redis/batch/bundle.c redis/batch/direct.c redis/batch/queue.c redis/batch/round.c redis/batch/task.c
+  redis/server/channels.c redis/server/connection.c redis/server/door.c redis/server/errands.c redis/server/greeting.c
+  redis/server/keyspace.c redis/server/procedures.c redis/server/server.c redis/server/session.c
   http/http.c http/http_exchange.c http/http_keys.c http/http_lines.c
   LIBS gate_redis kvctl_commands kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
   PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)

@@ -2,12 +2,19 @@ pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 
 # All of kvctl but main, so that the tests can link it with a client of their own.
 kv_library(kvctl_commands
-  backup.c cluster.c cluster_file.c cluster_wait.c commands.c data.c encoding.c exit_code.c held.c lock.c locked.c health.c help.c operation.c
-  operation_answer.c operation_txn.c options.c pipe.c placement.c process.c progress.c report.c request.c request_report.c restore.c salvage.c session.c status.c
-  target.c txn.c txn_command.c txn_text.c watch.c workers.c
-  backup_commands.c backup_series.c completion.c doctor.c inspect.c records.c trace.c upgrade.c
-  change.c cluster_gate.c demo.c prompt.c cluster_remove.c flight.c elastic.c elastic_nodes.c elastic_partitions.c elastic_rebalance.c guess.c input.c range.c shown.c
-  cluster_secure.c health_keys.c keygen.c users.c
+  commands.c completion.c help.c prompt.c
+  admin/elastic.c admin/elastic_nodes.c admin/elastic_partitions.c admin/elastic_rebalance.c admin/placement.c
+  admin/procedures.c admin/procedures_new.c admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
+  backup/backup.c backup/backup_commands.c backup/backup_series.c backup/restore.c backup/salvage.c
+  cli/guess.c cli/locked.c cli/options.c cli/progress.c cli/report.c cli/target.c
+  data/data.c data/held.c data/lock.c data/pipe.c data/range.c data/request.c data/request_report.c data/session.c
+  data/trace.c data/txn_command.c data/watch.c
+  health/doctor.c health/health.c health/health_calls.c health/health_keys.c health/inspect.c health/records.c
+  health/upgrade.c
+  local/cluster.c local/cluster_file.c local/cluster_gate.c local/cluster_remove.c local/cluster_secure.c
+  local/cluster_wait.c local/demo.c local/keygen.c local/process.c
+  ../format/change.c ../format/encoding.c ../format/exit_code.c ../format/flight.c ../format/input.c ../format/operation.c ../format/operation_answer.c ../format/operation_txn.c ../format/shown.c ../format/txn.c
+  ../format/txn_text.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
 target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
@@ -18,9 +25,10 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${procedure_heade
 file(READ ${procedure_header} header_bytes HEX)
 string(REGEX REPLACE ".." "0x\\0," header_bytes "${header_bytes}")
 file(GENERATE OUTPUT kv_procedure.inc CONTENT "${header_bytes}\n")
-target_sources(kvctl_commands PRIVATE health_calls.c procedures.c procedures_new.c procedures_tags.c)
-set_source_files_properties(procedures_new.c PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR})
+set_source_files_properties(admin/procedures_new.c PROPERTIES INCLUDE_DIRECTORIES ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(kvctl_commands PUBLIC kv_turns PkgConfig::XXHASH)
+
+add_subdirectory(service)
 
 kv_program(kvctl main.c LIBS kvctl_commands kv_scout kv_survey kv_client)
 install(TARGETS kvctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -6,15 +6,15 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/kvctl/backup.h"
-#include "client/kvctl/command.h"
-#include "client/kvctl/elastic.h"
-#include "client/kvctl/inspect.h"
-#include "client/kvctl/report.h"
-#include "client/kvctl/txn.h"
-#include "client/service/service_commands.h"
+#include "client/kvctl/backup/backup.h"
+#include "client/kvctl/cli/command.h"
+#include "client/kvctl/admin/elastic.h"
+#include "client/kvctl/health/inspect.h"
+#include "client/kvctl/cli/report.h"
+#include "client/format/txn.h"
+#include "client/kvctl/service/service_commands.h"
 #include "multicast/base/limits.h"
-#include "client/kvctl/security.h"
+#include "client/kvctl/local/security.h"
 
 #define CLIENT                                                                                     \
     (KVCTL_BIT(ENDPOINTS) | KVCTL_BIT(CLUSTER) | KVCTL_BIT(IDENTITY) | KVCTL_BIT(TIMEOUT))

@@ -2,7 +2,7 @@
 /* completion: scripts for zsh and fish, from the tables of commands and options. Each command is offered the options that it knows. */
 #include <string.h>
 
-#include "client/kvctl/command.h"
+#include "client/kvctl/cli/command.h"
 
 static const char *choices_of(int option)
 {

@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/kvctl/command.h"
-#include "client/kvctl/report.h"
+#include "client/kvctl/cli/command.h"
+#include "client/kvctl/cli/report.h"
 #include "multicast/base/limits.h"
-#include "client/kvctl/guess.h"
+#include "client/kvctl/cli/guess.h"
 
 /* Where the program's version comes from: the build gives it. */
 #ifndef KVCTL_VERSION

@@ -10,11 +10,11 @@
 #include <string.h>
 
 #include "client/endpoints/scout.h"
-#include "client/kvctl/command.h"
-#include "client/kvctl/operation.h"
-#include "client/kvctl/process.h"
-#include "client/kvctl/shown.h"
-#include "client/kvctl/target.h"
+#include "client/kvctl/cli/command.h"
+#include "client/format/operation.h"
+#include "client/kvctl/local/process.h"
+#include "client/format/shown.h"
+#include "client/kvctl/cli/target.h"
 #include "client/lib/service_card.h"
 
 #define HISTORY_LINES_MAX 1000

@@ -4,8 +4,8 @@
 #include <time.h>
 
 #include "client/lib/kv_internal.h"
-#include "multicast/counter/counter_sodium.h"
-#include "multicast/sealed/sealed_packet.h"
+#include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/bft/sealed/sealed_packet.h"
 
 /* Those of the card, and as many that lists have named; the oldest of these makes room. */
 #define SLOTS_MAX (2 * SERVICE_ADDRESSES_MAX)

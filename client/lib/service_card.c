@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "multicast/counter/counter_sodium.h"
+#include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/net/keys.h"
 
 /* Twice the longest card. */

@@ -7,7 +7,7 @@
 
 #include <limits.h>
 
-#include "multicast/sealed/sealed_list.h"
+#include "multicast/bft/sealed/sealed_list.h"
 
 /* Two for each place. */
 #define SERVICE_ADDRESSES_MAX 32

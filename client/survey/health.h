@@ -13,7 +13,7 @@
 
 #include "client/lib/kv.h"
 #include "multicast/base/problem.h"
-#include "multicast/node/node_config.h"
+#include "multicast/config/node_config.h"
 
 struct health_group {
     uint32_t leader;    /* node, 0: none */

@@ -30,7 +30,7 @@ struct survey {
 kv_status survey_open(struct survey *survey, kv_client *client, uint64_t timeout_ms);
 void survey_close(struct survey *survey);
 
-/* Ask all nodes, or one, a question of oracle/monitor/monitor.h, which is freed. Statuses of kv_inspect. */
+/* Ask all nodes, or one, a question of oracle/kvd/monitor/monitor.h, which is freed. Statuses of kv_inspect. */
 kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, json_t *question);
 
 /* Take a new survey in the place of *last, and make the view of the time between the two. *ret is set for KV_OK only.

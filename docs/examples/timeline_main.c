@@ -14,7 +14,7 @@
 
 #include "docs/examples/timeline.h"
 #include "multicast/multicast.h"
-#include "oracle/kvd/application.h"
+#include "oracle/kvd/replica/application.h"
 
 #define TIMEOUT_MS 10000
 

@@ -2,7 +2,7 @@
 /* file_io: the file operations that the log relies on, as a table, so that tests can fail any of
  * them and cut the power.
  *
- * There are two implementations: file_io_system() and tests/unit/file/file_io_fault.c (in memory). All
+ * There are two implementations: file_io_system() and tests/support/file_io_fault.c (in memory). All
  * operations block, are called by one thread, and return 0 or a positive result, or -errno. Nothing
  * here retries: EINTR and short transfers are passed on, and file.c decides. Paths are
  * complete; a handle is any number >= 0. */

@@ -14,7 +14,7 @@
 #include <unistd.h>
 #include <time.h>
 
-#include "multicast/node/node_identity.h"
+#include "multicast/node/membership/node_identity.h"
 #include "multicast/node/node_internal.h"
 #include "multicast/wire/codec.h"
 

@@ -19,10 +19,10 @@
 
 #include "multicast/base/trace.h"
 #include "multicast/net/net.h"
-#include "multicast/node/node_config.h"
-#include "multicast/node/node_permit.h"
+#include "multicast/config/node_config.h"
+#include "multicast/node/auth/node_permit.h"
 #include "multicast/node/node_port.h"
-#include "multicast/node/node_workers.h"
+#include "multicast/workers/node_workers.h"
 #include "multicast/order/order.h"
 
 /* Exit status of a process whose disk failed (log.h, Failure). */

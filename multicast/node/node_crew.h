@@ -9,8 +9,8 @@
 
 #include "multicast/base/ids.h"
 #include "multicast/net/net.h"
-#include "multicast/node/node_tuner.h"
-#include "multicast/node/node_workers.h"
+#include "multicast/workers/node_tuner.h"
+#include "multicast/workers/node_workers.h"
 #include "multicast/wire/message_operator.h"
 
 struct node;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_observer: what a node shows to the program that runs it, for metrics, logs and traces (oracle/monitor).
+/* node_observer: what a node shows to the program that runs it, for metrics, logs and traces (oracle/kvd/monitor).
  *
  * Nothing that is observed reaches a log or a state. A node without an observer reads no clock for it.
  *
@@ -10,7 +10,7 @@
 
 #include "multicast/base/problem.h"
 #include "multicast/net/net.h"
-#include "multicast/node/node_config.h"
+#include "multicast/config/node_config.h"
 #include "multicast/wire/message.h"
 
 struct node;

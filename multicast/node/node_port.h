@@ -3,7 +3,7 @@
 #ifndef MULTICAST_NODE_NODE_PORT_H
 #define MULTICAST_NODE_NODE_PORT_H
 
-#include "multicast/node/node_workers.h"
+#include "multicast/workers/node_workers.h"
 #include "multicast/order/order.h"
 
 struct wire_directory;

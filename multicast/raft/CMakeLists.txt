@@ -5,10 +5,9 @@ kv_core(kv_raft raft.c raft_config.c raft_effects.c raft_election.c raft_invaria
   raft_transfer.c raft_wanted.c LIBS kv_wire)
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit/raft)
-set(cluster ${tests}/raft_cluster.c ${tests}/raft_cluster_check.c)
 kv_test(unit raft_log ${tests}/test_raft_log.c LIBS kv_raft)
 foreach(test election append replicate read config snapshot roll_call hostile random)
-  kv_test(unit raft_${test} ${tests}/test_raft_${test}.c ${cluster} LIBS kv_raft)
+  kv_test(unit raft_${test} ${tests}/test_raft_${test}.c LIBS kv_support kv_raft)
 endforeach()
-kv_test(protocol raft_traces ${PROJECT_SOURCE_DIR}/tests/protocol/test_raft_traces.c ${cluster}
-  LIBS kv_raft)
+kv_test(protocol raft_traces ${PROJECT_SOURCE_DIR}/tests/protocol/test_raft_traces.c
+  LIBS kv_support kv_raft)

@@ -6,15 +6,11 @@ kv_core(kv_wire
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit/wire)
 kv_test(unit wire_reader ${tests}/test_reader.c LIBS kv_wire)
-kv_test(unit wire_entry_codec ${tests}/test_entry_codec.c
-  ${tests}/wire_random.c ${tests}/wire_equal.c ${tests}/wire_forge.c LIBS kv_wire)
-kv_test(unit wire_frame ${tests}/test_frame.c
-  ${tests}/wire_random.c ${tests}/wire_equal.c ${tests}/wire_forge.c LIBS kv_wire)
-kv_test(unit wire_messages ${tests}/test_messages.c
-  ${tests}/wire_random.c ${tests}/wire_equal.c ${tests}/wire_forge.c LIBS kv_wire)
-kv_test(unit wire_message_limits ${tests}/test_message_limits.c
-  ${tests}/wire_random.c ${tests}/wire_equal.c ${tests}/wire_forge.c LIBS kv_wire)
+kv_test(unit wire_entry_codec ${tests}/test_entry_codec.c LIBS kv_support kv_wire)
+kv_test(unit wire_frame ${tests}/test_frame.c LIBS kv_support kv_wire)
+kv_test(unit wire_messages ${tests}/test_messages.c LIBS kv_support kv_wire)
+kv_test(unit wire_message_limits ${tests}/test_message_limits.c LIBS kv_support kv_wire)
 
 set(fuzz ${PROJECT_SOURCE_DIR}/tests/fuzz)
-kv_fuzzer(frame ${fuzz}/fuzz_frame.c ${tests}/wire_forge.c LIBS kv_wire)
+kv_fuzzer(frame ${fuzz}/fuzz_frame.c LIBS kv_support kv_wire)
 kv_fuzzer(entry ${fuzz}/fuzz_entry.c LIBS kv_wire)

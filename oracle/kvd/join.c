@@ -6,7 +6,7 @@
 
 #include "client/lib/kv_directory.h"
 #include "multicast/net/names.h"
-#include "multicast/node/node_directory.h"
+#include "multicast/node/membership/node_directory.h"
 #include "multicast/wire/codec.h"
 
 /* The node that is asked may hear of `kvctl node add` a moment later: so often, with this pause. */

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "multicast/base/failpoint.h"
-#include "oracle/monitor/monitor_log.h"
+#include "oracle/kvd/monitor/monitor_log.h"
 
 #define MIB    (UINT64_C(1) << 20)
 #define GIB    (UINT64_C(1) << 30)

@@ -4,7 +4,7 @@
 #define ORACLE_KVD_OPTIONS_H
 
 #include "multicast/node/node.h"
-#include "oracle/monitor/monitor.h"
+#include "oracle/kvd/monitor/monitor.h"
 #include "partition/calls/calls_host.h"
 
 #define KVD_EXIT_USAGE 2

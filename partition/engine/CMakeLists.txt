@@ -3,13 +3,9 @@ kv_core(kv_engine engine.c engine_effects.c engine_session.c engine_record.c eng
   engine_batch.c engine_tag.c engine_verify.c engine_errand.c engine_fence.c engine_lock.c engine_obstacle.c engine_release.c engine_check.c LIBS kv_command kv_store)
 
 set(engine_tests ${PROJECT_SOURCE_DIR}/tests/unit/engine)
-set(memory_base ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_checkpoint.c)
 foreach(test exactly_once sessions model state)
-  kv_test(unit engine_${test} ${engine_tests}/test_${test}.c ${engine_tests}/fixture.c
-    ${engine_tests}/model.c ${memory_base} LIBS kv_machine kv_engine)
+  kv_test(unit engine_${test} ${engine_tests}/test_${test}.c
+    ${engine_tests}/model.c LIBS kv_support kv_machine kv_engine)
 endforeach()
-kv_test(unit engine_workers ${engine_tests}/test_workers.c ${engine_tests}/mill.c ${engine_tests}/mill_cluster.c
-  ${engine_tests}/fixture.c LIBS kv_machine kv_engine kv_node_workers)
-kv_test(unit engine_timeline ${engine_tests}/test_timeline.c ${PROJECT_SOURCE_DIR}/docs/examples/timeline.c
-  ${engine_tests}/mill.c ${engine_tests}/mill_cluster.c LIBS kv_engine kv_node_workers)
+kv_test(unit engine_workers ${engine_tests}/test_workers.c ${engine_tests}/mill_cluster.c LIBS kv_support kv_machine kv_engine kv_node_workers)
+kv_test(unit engine_timeline ${engine_tests}/test_timeline.c ${PROJECT_SOURCE_DIR}/docs/examples/timeline.c ${engine_tests}/mill_cluster.c LIBS kv_support kv_engine kv_node_workers)

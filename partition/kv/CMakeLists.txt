@@ -2,10 +2,8 @@ kv_core(kv_machine kv_machine.c kv_alone.c kv_read.c kv_step.c kv_branch.c kv_vo
   kv_barriers.c kv_calls.c kv_tags.c kv_drive.c kv_handover.c kv_left.c kv_lists.c kv_bonds.c kv_changes.c kv_expire.c kv_lives.c kv_moved.c kv_number.c kv_save.c LIBS kv_calls kv_store kv_placement kv_engine)
 
 set(kv_tests ${PROJECT_SOURCE_DIR}/tests/unit/kv)
-set(memory_base ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_checkpoint.c)
 foreach(test number operations kv_model)
-  kv_test(unit kv_${test} ${kv_tests}/test_${test}.c ${kv_tests}/script.c ${memory_base} LIBS kv_machine)
+  kv_test(unit kv_${test} ${kv_tests}/test_${test}.c ${kv_tests}/script.c LIBS kv_support kv_machine)
 endforeach()
 kv_test(unit kv_changes ${kv_tests}/test_changes.c LIBS kv_machine)
 

@@ -9,8 +9,8 @@ kv_library(kv_store_lmdb store_lmdb.c store_lmdb_file.c store_lmdb_head.c store_
 
 set(store_tests ${PROJECT_SOURCE_DIR}/tests/unit/store)
 kv_test(unit store_map ${store_tests}/test_map.c LIBS kv_map)
-kv_test(unit store ${store_tests}/test_store.c ${store_tests}/memory_base.c LIBS kv_store)
-kv_test(unit store_lmdb ${store_tests}/test_store_lmdb.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)
-kv_test(unit store_lmdb_crash ${store_tests}/test_store_lmdb_crash.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)
-kv_test(unit store_lmdb_damage ${store_tests}/test_store_lmdb_damage.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)
-kv_test(unit store_trickle ${store_tests}/test_store_trickle.c ${store_tests}/lmdb_fixture.c LIBS kv_store_lmdb)
+kv_test(unit store ${store_tests}/test_store.c LIBS kv_support kv_store)
+kv_test(unit store_lmdb ${store_tests}/test_store_lmdb.c LIBS kv_support kv_store_lmdb)
+kv_test(unit store_lmdb_crash ${store_tests}/test_store_lmdb_crash.c LIBS kv_support kv_store_lmdb)
+kv_test(unit store_lmdb_damage ${store_tests}/test_store_lmdb_damage.c LIBS kv_support kv_store_lmdb)
+kv_test(unit store_trickle ${store_tests}/test_store_trickle.c LIBS kv_support kv_store_lmdb)

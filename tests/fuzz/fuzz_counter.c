@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whatever records come over its socket, a counter answers each, and its last only rises. Each record has its size in front. */
 #include "multicast/base/assert.h"
-#include "multicast/counter/counter_file.h"
-#include "tests/unit/file/file_io_fault.h"
+#include "multicast/bft/counter/counter_file.h"
+#include "tests/support/file_io_fault.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

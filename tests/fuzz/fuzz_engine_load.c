@@ -7,7 +7,7 @@
 #include <endian.h>
 #include <string.h>
 
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/engine/engine_internal.h"
 #include "partition/kv/kv_machine.h"
 

@@ -8,7 +8,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/wire/codec.h"
-#include "tests/unit/wire/wire_forge.h"
+#include "tests/support/wire_forge.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

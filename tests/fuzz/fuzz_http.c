@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Any bytes as what libmicrohttpd hands on: a path or parameter, a Host, a Last-Event-ID, a body. */
-#include "client/gate/address.h"
+#include "client/gate/access/address.h"
 #include "client/gate/http/http_internal.h"
-#include "client/kvctl/change.h"
-#include "client/kvctl/input.h"
+#include "client/format/change.h"
+#include "client/format/input.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -13,7 +13,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 #include "multicast/log/log_format.h"
-#include "tests/unit/file/file_io_fault.h"
+#include "tests/support/file_io_fault.h"
 
 #define FUZZ_SEGMENT_BYTES (16u * 1024)
 #define FUZZ_EDITS_MAX     32

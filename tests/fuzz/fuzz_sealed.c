@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A frame of a sealed service has one form, and trips no assertion of a member or client, even if every signature in it is true. */
 #include "multicast/base/assert.h"
-#include "multicast/counter/counter_sodium.h"
-#include "multicast/sealed/sealed.h"
-#include "multicast/sealed/sealed_packet.h"
+#include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/bft/sealed/sealed.h"
+#include "multicast/bft/sealed/sealed_packet.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whatever command a client signs, a sealed store answers it at once and leaves nothing waiting [rule 1]. */
 #include "multicast/base/assert.h"
-#include "oracle/kvd/sealed_store_internal.h"
+#include "oracle/kvd/bft/sealed_store_internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
  * with a key; and what it borrows is inside of what it owns. */
 #include <stdint.h>
 
-#include "client/kvctl/txn.h"
+#include "client/format/txn.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* fuzz_zmtp: any bytes behind any part of a handshake mean the same, wherever the reads end. */
 #include "multicast/base/assert.h"
-#include "tests/unit/net/zmtp_story.h"
+#include "tests/support/zmtp_story.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

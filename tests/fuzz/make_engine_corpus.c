@@ -6,9 +6,9 @@
 #include <stdlib.h>
 
 #include "multicast/base/assert.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
-#include "tests/unit/engine/fixture.h"
+#include "tests/support/fixture.h"
 
 #define SESSIONS_MAX   16
 #define PARTITIONS     1

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "multicast/base/assert.h"
-#include "tests/unit/command/command_random.h"
+#include "tests/support/command_random.h"
 
 /* Seeds are small: a fuzzer makes them longer by itself. */
 #define SEED_BYTES_MAX 300

@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/raft/raft_cluster.h"
+#include "tests/support/raft_cluster.h"
 
 static struct cluster cluster;
 

@@ -2,7 +2,10 @@ kv_library(kv_reference reference.c reference_steps.c reference_sessions.c refer
 
 # The engines of a whole cluster against it.
 set(together ${PROJECT_SOURCE_DIR}/tests/unit/engine)
+if(KV_TESTS)
+  kv_library(kv_together ${together}/commands.c ${together}/together.c ${together}/together_check.c ${together}/together_watch.c
+    LIBS kv_oracle kv_machine kv_reference PkgConfig::CMOCKA)
+endif()
 foreach(test together schedules unruly cut locks cut_locks lives ends overtaking release obstacles)
-  kv_test(unit engine_${test} ${together}/test_${test}.c ${together}/commands.c ${together}/together.c
-    ${together}/together_check.c ${together}/together_watch.c LIBS kv_oracle kv_machine kv_reference)
+  kv_test(unit engine_${test} ${together}/test_${test}.c LIBS kv_together)
 endforeach()

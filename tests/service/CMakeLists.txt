@@ -1,8 +1,7 @@
-set(disk ${PROJECT_SOURCE_DIR}/tests/unit/file/file_io_fault.c)
-kv_test(unit counter test_counter.c ${disk} LIBS kv_counter_process)
+kv_test(unit counter test_counter.c LIBS kv_support kv_counter_process)
 kv_test(unit sealed_store test_sealed_store.c LIBS kv_sealed_store)
 
-kv_fuzzer(counter ../fuzz/fuzz_counter.c ${disk} LIBS kv_counter_process)
+kv_fuzzer(counter ../fuzz/fuzz_counter.c LIBS kv_support kv_counter_process)
 kv_fuzzer(sealed ../fuzz/fuzz_sealed.c LIBS kv_sealed kv_counter_sodium)
 kv_fuzzer(sealed_call ../fuzz/fuzz_sealed_call.c LIBS kv_sealed_store)
 

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "multicast/net/link.h"
-#include "oracle/kvd/sealed_store_internal.h"
+#include "oracle/kvd/bft/sealed_store_internal.h"
 
 bool __real_link_send(struct link *link, enum net_lane lane, kv_slice frame);
 bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame);

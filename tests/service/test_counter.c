@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "multicast/counter/counter_file.h"
-#include "multicast/counter/counter_sodium.h"
-#include "tests/unit/file/file_io_fault.h"
+#include "multicast/bft/counter/counter_file.h"
+#include "multicast/bft/counter/counter_sodium.h"
+#include "tests/support/file_io_fault.h"
 
 #define PATH         "/d/state"
 #define TERM(number) (seal_first_term(1) + (number))

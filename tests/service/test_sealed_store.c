@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "multicast/counter/counter_sodium.h"
-#include "multicast/member/member_internal.h"
-#include "oracle/kvd/sealed_store_internal.h"
+#include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/bft/member/member_internal.h"
+#include "oracle/kvd/bft/sealed_store_internal.h"
 
 static const seal_digest ann = {{1}}, bob = {{2}};
 static struct wire_command command;

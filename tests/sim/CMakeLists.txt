@@ -1,7 +1,7 @@
 set(sim_sources sim_report.c sim_queue.c sim_packet.c sim_net.c sim_disk.c sim_parameters.c history.c model.c
   check_raft.c check_order.c check_digest.c check_wgl.c check_linear.c check_once.c check_replay.c check_cut.c check_locks.c check_leases.c check_lives.c
   sim_node.c sim_member.c sim_snapshot.c sim_serve.c sim_calls.c sim_elastic.c sim_execute.c sim_jobs.c sim_layers.c sim_slow.c sim_client.c sim_life.c sim_lock.c sim_workload.c sim_faults.c
-  sim_run.c ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_base.c ${PROJECT_SOURCE_DIR}/tests/unit/store/memory_checkpoint.c)
+  sim_run.c)
 
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
   OUTPUT_VARIABLE sim_commit OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET RESULT_VARIABLE sim_no_commit)
@@ -10,10 +10,10 @@ if(sim_no_commit)
 endif()
 set_source_files_properties(kvsim_main.c PROPERTIES COMPILE_DEFINITIONS "KVSIM_COMMIT=\"${sim_commit}\"")
 
-kv_library(kv_sim ${sim_sources} LIBS kv_calls_host kv_order kv_engine kv_machine kv_oracle kv_client_core kv_reference kv_strict_order kv_wire)
+kv_library(kv_sim ${sim_sources} LIBS kv_support kv_calls_host kv_order kv_engine kv_machine kv_oracle kv_client_core kv_reference kv_strict_order kv_wire)
 kv_program(kvsim kvsim_main.c LIBS kv_sim)
 
-# kvsim-mutants: the simulator on the cores' own sources, except for copies of those in which a bug is planted.
+# kvsim-mutants: the simulator with copies of the sources in which a bug is planted. The linker takes the rest from the libraries.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS mutants/mutants.cmake)
 file(STRINGS mutants/mutants.cmake planted_lines REGEX "^mutate\\(")
 set(mutated_sources)
@@ -23,7 +23,6 @@ foreach(core kv_wire kv_command kv_raft kv_order kv_engine kv_placement kv_calls
   file(RELATIVE_PATH core_path ${PROJECT_SOURCE_DIR} ${core_directory})
   foreach(source ${core_sources})
     if(NOT "mutate(${core_path}/${source}" IN_LIST planted_lines)
-      list(APPEND mutated_sources ${core_directory}/${source})
       continue()
     endif()
     set(copy ${CMAKE_CURRENT_BINARY_DIR}/mutants/${source})
@@ -34,8 +33,7 @@ foreach(core kv_wire kv_command kv_raft kv_order kv_engine kv_placement kv_calls
     list(APPEND mutated_sources ${copy})
   endforeach()
 endforeach()
-kv_program(kvsim-mutants kvsim_main.c ${sim_sources} ${mutated_sources}
-  LIBS kv_calls_host kv_store kv_reference kv_strict_order kv_client_core kv_oracle kv_machine kv_wire)
+kv_program(kvsim-mutants kvsim_main.c ${mutated_sources} LIBS kv_sim)
 target_compile_definitions(kvsim-mutants PRIVATE KVSIM_CORE_MUTANTS)
 
 if(KV_TESTS)

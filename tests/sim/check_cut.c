@@ -3,7 +3,7 @@
 #include "tests/sim/check_cut.h"
 
 #include "multicast/base/assert.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/reference/reference_places.h"
 

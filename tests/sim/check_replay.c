@@ -8,7 +8,7 @@
 
 #include "multicast/base/assert.h"
 #include "partition/command/footprint.h"
-#include "bench/strict_order.h"
+#include "bench/apps/strict_order.h"
 
 #define FAIL(...) sim_report_fail(report, "replay", __VA_ARGS__)
 

@@ -5,7 +5,7 @@
  * node's copy follows at random, so leaders work by copies of different ages. In the end all that he wanted last must have come true. */
 #include <string.h>
 
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/command/footprint.h"
 #include "tests/sim/sim.h"
 

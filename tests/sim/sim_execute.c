@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sim_execute: the engine at its member: what is delivered goes in, what it wants is carried out. The same as a real node's
- * application (oracle/kvd/application.c, multicast/node/node_port.c). */
+ * application (oracle/kvd/replica/application.c, multicast/node/node_port.c). */
 #include <inttypes.h>
 #include <string.h>
 
 #include "multicast/base/assert.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_slow.h"

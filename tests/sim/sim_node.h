@@ -11,7 +11,7 @@
 #include "partition/engine/engine.h"
 #include "tests/sim/sim_disk.h"
 #include "tests/sim/sim_packet.h"
-#include "tests/unit/store/memory_checkpoint.h"
+#include "tests/support/memory_checkpoint.h"
 
 struct sim;
 

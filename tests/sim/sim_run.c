@@ -7,7 +7,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "multicast/base/assert.h"
 #include "tests/reference/reference_places.h"
 #include "tests/sim/check_lives.h"

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/gate/tls.h"
-#include "client/gate/address.h"
+#include "client/gate/access/tls.h"
+#include "client/gate/access/address.h"
 #include "client/gate/http/http_internal.h"
 #include "multicast/base/limits.h"
 

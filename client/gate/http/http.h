@@ -3,7 +3,7 @@
 #ifndef CLIENT_GATE_HTTP_HTTP_H
 #define CLIENT_GATE_HTTP_HTTP_H
 
-#include "client/gate/gate.h"
+#include "client/gate/access/gate.h"
 
 struct http;
 

@@ -7,9 +7,9 @@
 
 #include <microhttpd.h>
 
-#include "client/gate/account.h"
+#include "client/gate/access/account.h"
 #include "client/gate/http/http.h"
-#include "client/kvctl/flight.h"
+#include "client/format/flight.h"
 
 struct http_request {
     struct http *http;

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "client/gate/http/http_internal.h"
-#include "client/kvctl/change.h"
-#include "client/kvctl/input.h"
+#include "client/format/change.h"
+#include "client/format/input.h"
 
 /* Of one pipe: their answers are held until the reader takes them. No line begins while so many bytes of them are. */
 #define PIPE_OUTSTANDING_MAX 64

@@ -393,12 +393,12 @@ mutate(partition/placement/placement_footprint.c
     if (command->policy == WIRE_POLICY_BORROW) {")
 
 # pins_ignored
-mutate(oracle/oracle_vote.c
+mutate(oracle/core/oracle_vote.c
   "        } else if (!execution && oracle_is_pinned(machine, command->keys[i])) {"
   "        } else if (!execution && !PLANTED(PINS_IGNORED) && oracle_is_pinned(machine, command->keys[i])) {")
 
 # exec_goes_home
-mutate(oracle/oracle_pins.c
+mutate(oracle/core/oracle_pins.c
   "        const kv_group_id owner = command->op == WIRE_OP_CREATE"
   "        const kv_group_id owner = command->op == WIRE_OP_CREATE || PLANTED(EXEC_GOES_HOME)")
 
@@ -414,7 +414,7 @@ mutate(partition/engine/engine_lock.c
     if (engine->gate.closed) {")
 
 # lock_renewal_ignored [locks.md, T4, T5]
-mutate(oracle/oracle_leases.c
+mutate(oracle/core/oracle_leases.c
   "        lease->renewals++;"
   "        if (PLANTED(LOCK_RENEWAL_IGNORED)) {
             leases->digest += lease_hash(lease);
@@ -423,10 +423,10 @@ mutate(oracle/oracle_leases.c
         lease->renewals++;")
 
 # lock_renewals_add_up, lock_unlock_waits [locks.md, T4, T8]
-mutate(oracle/oracle_leases.c
+mutate(oracle/core/oracle_leases.c
   "    lease->left = (uint64_t)asked->ttl_ms * 1000;"
   "    lease->left = (PLANTED(LOCK_RENEWALS_ADD_UP) ? lease->left : 0) + (uint64_t)asked->ttl_ms * 1000;")
-mutate(oracle/oracle_leases.c
+mutate(oracle/core/oracle_leases.c
   "        lease->unlocked = true;
         lease_end(leases, lease);"
   "        lease->unlocked = true;
@@ -587,7 +587,7 @@ mutate(partition/placement/placement_footprint.c
   "ret->count -= PLANTED(ELASTIC_COPY_UNORDERED), ret->elastic.receipt =")
 
 # elastic_entry_stays
-mutate(oracle/oracle_directory.c
+mutate(oracle/core/oracle_directory.c
   "if (key.size > 0"
   "if (!PLANTED(ELASTIC_ENTRY_STAYS) && key.size > 0")
 
@@ -667,7 +667,7 @@ mutate(partition/kv/kv_tags.c
   "while (!PLANTED(CALLS_TAGS_UNASKED) && !machine->homes.tags &&")
 
 # calls_key_leaves
-mutate(oracle/oracle_tags.c
+mutate(oracle/core/oracle_tags.c
   "return wire_has_tag(command->keys[i])"
   "return !PLANTED(CALLS_KEY_LEAVES) && wire_has_tag(command->keys[i])")
 

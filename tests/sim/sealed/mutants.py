@@ -57,7 +57,7 @@ BUGS = [
 
 compiler, directory, word = sys.argv[1], Path(sys.argv[2]), "".join(sys.argv[3:])
 root = Path(__file__).resolve().parents[3]
-patterns = ["multicast/sealed/*.c", "multicast/counter/coder.c", "multicast/counter/counter.c", "tests/sim/sealed/*.c",
+patterns = ["multicast/bft/sealed/*.c", "multicast/bft/counter/coder.c", "multicast/bft/counter/counter.c", "tests/sim/sealed/*.c",
             "multicast/base/assert.c", "multicast/base/bytes.c", "multicast/base/prng.c"]
 sources = {path.name: path.read_text() for pattern in patterns for path in root.glob(pattern)}
 

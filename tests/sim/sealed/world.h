@@ -10,8 +10,8 @@
 #define KV_SEALED_WORLD_H
 
 #include "multicast/base/prng.h"
-#include "multicast/sealed/sealed.h"
-#include "multicast/sealed/sealed_packet.h"
+#include "multicast/bft/sealed/sealed.h"
+#include "multicast/bft/sealed/sealed_packet.h"
 
 #define WORLD_CHANGES_MAX 3
 #define WORLD_ACTORS_MAX  (SEALED_MEMBERS_MAX + WORLD_CHANGES_MAX)

@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "multicast/backup/backup_chain.h"
-#include "multicast/backup/backup_file.h"
+#include "partition/backup/backup_chain.h"
+#include "partition/backup/backup_file.h"
 
 #define IMAGE_BYTES ((size_t)200 * 1000)
 

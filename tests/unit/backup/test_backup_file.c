@@ -12,7 +12,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "multicast/backup/backup_file.h"
+#include "partition/backup/backup_file.h"
 #include "multicast/base/bytes.h"
 #include "tests/unit/file/fail_each.h"
 

@@ -3,8 +3,8 @@
 #ifndef KV_TEST_SMALL_RUN_H
 #define KV_TEST_SMALL_RUN_H
 
-#include "bench/driver.h"
-#include "bench/options.h"
+#include "bench/load/driver.h"
+#include "bench/load/options.h"
 
 static inline struct bench_settings small_run(void)
 {

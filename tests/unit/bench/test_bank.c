@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "bench/bank.h"
+#include "bench/apps/bank.h"
 
 #define ACCOUNTS 3
 

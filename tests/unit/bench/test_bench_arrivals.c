@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "bench/arrivals.h"
-#include "bench/histogram.h"
-#include "bench/timeline.h"
+#include "bench/load/arrivals.h"
+#include "bench/load/histogram.h"
+#include "bench/load/timeline.h"
 
 static uint64_t take(struct bench_arrivals *arrivals)
 {

@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "bench/acknowledged.h"
-#include "bench/workload.h"
+#include "bench/load/acknowledged.h"
+#include "bench/load/workload.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 

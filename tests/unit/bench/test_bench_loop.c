@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "bench/worker.h"
+#include "bench/load/worker.h"
 #include "multicast/base/bytes.h"
 #include "tests/unit/bench/scripted_client.h"
 #include "tests/unit/bench/small_run.h"

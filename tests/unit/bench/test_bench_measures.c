@@ -11,7 +11,7 @@
 #include <cmocka.h>
 #include <jansson.h>
 
-#include "bench/report.h"
+#include "bench/report/report.h"
 #include "multicast/base/bytes.h"
 #include "multicast/base/prng.h"
 

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "bench/options.h"
+#include "bench/load/options.h"
 
 #define WORDS_MAX 24
 

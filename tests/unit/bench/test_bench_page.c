@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "bench/page.h"
-#include "bench/plot.h"
+#include "bench/report/page.h"
+#include "bench/report/plot.h"
 #include "multicast/base/bytes.h"
 
 #define RUN                                                                                        \

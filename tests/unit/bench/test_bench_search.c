@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "bench/search.h"
+#include "bench/load/search.h"
 
 /* Search on a system that keeps the bound up to `most`; every `stall`th trial fails whatever its rate is (0: none). */
 static void search_for(struct bench_search *search, double first, double most, uint32_t stall)

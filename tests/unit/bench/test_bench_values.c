@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "bench/value.h"
-#include "bench/workload.h"
+#include "bench/load/value.h"
+#include "bench/load/workload.h"
 #include "multicast/base/bytes.h"
 
 #define HASH UINT64_C(0x1122334455667788)

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "bench/chirper_graph.h"
-#include "bench/chirper_timeline.h"
-#include "bench/counter_check.h"
-#include "bench/service.h"
+#include "bench/apps/chirper_graph.h"
+#include "bench/apps/chirper_timeline.h"
+#include "bench/apps/counter_check.h"
+#include "bench/apps/service.h"
 
 static void counts_in_any_order_are_fine_if_each_has_its_own_sum(void **state)
 {

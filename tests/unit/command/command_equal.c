@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* command_equal: compares commands and answers field by field, written out so that a field the codec forgets shows. */
-#include "tests/unit/command/command_random.h"
+#include "tests/support/command_random.h"
 
 #define SAME(field)           (a->field == b->field)
 #define SAME_TIMESTAMP(field) (kv_timestamp_compare(a->field, b->field) == 0)

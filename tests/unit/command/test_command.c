@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/wire/wire_forge.h"
-#include "tests/unit/command/command_random.h"
+#include "tests/support/wire_forge.h"
+#include "tests/support/command_random.h"
 
 /* XXH3-64 modulo KV_BUCKETS: "a" from the published value 0xe6c632b61e964e1f, the other from the
  * library itself. */

@@ -10,7 +10,7 @@
 
 #include "multicast/base/prng.h"
 #include "partition/command/footprint.h"
-#include "tests/unit/command/command_random.h"
+#include "tests/support/command_random.h"
 
 #define PARTITIONS 4
 

@@ -6,7 +6,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/wire/entry.h"
-#include "tests/unit/engine/mill.h"
+#include "tests/support/mill.h"
 
 /* So few cells that commands meet, so many that some do not. */
 #define CELLS        48

@@ -9,7 +9,7 @@
 #define KV_TESTS_ENGINE_MILL_CLUSTER_H
 
 #include "multicast/base/prng.h"
-#include "multicast/node/node_workers.h"
+#include "multicast/workers/node_workers.h"
 #include "partition/engine/engine.h"
 
 #define MILL_PARTITIONS 3

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "multicast/base/assert.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/reference/reference_places.h"
 #include "tests/unit/engine/commands.h"

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/unit/engine/commands.h"
 

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "multicast/base/prng.h"
-#include "tests/unit/engine/fixture.h"
+#include "tests/support/fixture.h"
 #include "tests/unit/engine/model.h"
 
 #define RUNS  150

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/unit/engine/fixture.h"
+#include "tests/support/fixture.h"
 
 #define SESSIONS_MAX 3
 

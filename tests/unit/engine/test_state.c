@@ -12,8 +12,8 @@
 #include "multicast/base/prng.h"
 #include "partition/engine/engine_internal.h"
 #include "partition/kv/kv_machine.h"
-#include "tests/unit/engine/fixture.h"
-#include "tests/unit/store/memory_checkpoint.h"
+#include "tests/support/fixture.h"
+#include "tests/support/memory_checkpoint.h"
 
 #define SESSIONS_MAX 4
 #define FLIPS        20000

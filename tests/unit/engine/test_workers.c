@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/engine/fixture.h"
-#include "tests/unit/engine/mill.h"
+#include "tests/support/fixture.h"
+#include "tests/support/mill.h"
 #include "tests/unit/engine/mill_cluster.h"
 
 #define SCRIPTS        16

@@ -8,7 +8,7 @@
 
 #include "multicast/base/assert.h"
 #include "partition/command/footprint.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
 
 #define GROW(array, count, capacity)                                                               \

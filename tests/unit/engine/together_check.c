@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "multicast/base/assert.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_machine.h"
 #include "tests/reference/reference_places.h"
 #include "tests/unit/engine/together.h"
 #include "tests/unit/engine/together_watch.h"

@@ -18,7 +18,7 @@
 #include "multicast/file/file.h"
 #include "multicast/file/file_writer.h"
 #include "tests/unit/file/fail_each.h"
-#include "tests/unit/file/file_io_fault.h"
+#include "tests/support/file_io_fault.h"
 
 #define OLD "what was there before"
 #define NEW "what is there from now on, and a little longer"

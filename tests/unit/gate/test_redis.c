@@ -8,8 +8,8 @@
 #include <fnmatch.h>
 #include <string.h>
 
-#include "client/gate/redis/call.h"
-#include "client/gate/redis/pattern.h"
+#include "client/gate/redis/commands/call.h"
+#include "client/gate/redis/commands/pattern.h"
 
 /* Words end with '|', requests with ';'. */
 static void assert_read(const char *text, const char *wanted)

@@ -16,7 +16,7 @@
 #include "partition/engine/state_bytes.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/unit/kv/script.h"
-#include "tests/unit/store/memory_checkpoint.h"
+#include "tests/support/memory_checkpoint.h"
 
 #define KEYS     300
 #define RUNS     20

@@ -15,8 +15,8 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/cluster_file.h"
-#include "client/kvctl/process.h"
+#include "client/kvctl/local/cluster_file.h"
+#include "client/kvctl/local/process.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 #include "multicast/file/file.h"

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/command.h"
+#include "client/kvctl/cli/command.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/encoding.h"
+#include "client/format/encoding.h"
 #include "multicast/base/prng.h"
 
 static struct kv_buffer encoded(enum kvctl_encoding encoding, const void *data, size_t size)

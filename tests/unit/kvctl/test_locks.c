@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/report.h"
+#include "client/kvctl/cli/report.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/operation.h"
+#include "client/format/operation.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/prng.h"
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/command.h"
-#include "client/kvctl/options.h"
+#include "client/kvctl/cli/command.h"
+#include "client/kvctl/cli/options.h"
 
 static struct kvctl_options options;
 static char error[256];

@@ -13,8 +13,8 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/command.h"
-#include "client/kvctl/operation.h"
+#include "client/kvctl/cli/command.h"
+#include "client/format/operation.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 

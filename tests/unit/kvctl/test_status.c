@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/health.h"
+#include "client/kvctl/health/health.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/txn.h"
+#include "client/format/txn.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/prng.h"
 

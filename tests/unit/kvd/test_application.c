@@ -9,9 +9,9 @@
 
 #include "multicast/base/assert.h"
 #include "partition/command/command.h"
-#include "oracle/kvd/application.h"
+#include "oracle/kvd/replica/application.h"
 #include "partition/kv/kv_machine.h"
-#include "tests/unit/store/memory_base.h"
+#include "tests/support/memory_base.h"
 
 /* The machine that the application is given, whose rows the test can reach. */
 static struct machine given;

@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "oracle/kvd/check.h"
+#include "oracle/kvd/offline/check.h"
 #include "partition/store/store_lmdb.h"
 
 #define ROWS 500

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "multicast/base/prng.h"
-#include "oracle/kvd/state_image.h"
+#include "oracle/kvd/replica/state_image.h"
 #include "tests/unit/file/fail_each.h"
 
 #define ROWS 500

@@ -8,7 +8,7 @@
 #define KV_TESTS_LOG_FIXTURE_H
 
 #include "multicast/log/log.h"
-#include "tests/unit/file/file_io_fault.h"
+#include "tests/support/file_io_fault.h"
 
 /* Records of one test. */
 #define FIXTURE_RECORDS_MAX 4096

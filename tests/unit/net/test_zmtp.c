@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/net/zmtp_story.h"
+#include "tests/support/zmtp_story.h"
 
 #define BYTES(text) kv_slice_of(text, sizeof(text) - 1)
 

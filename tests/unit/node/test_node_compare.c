@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "multicast/base/prng.h"
-#include "multicast/node/node_compare.h"
+#include "multicast/node/membership/node_compare.h"
 
 static struct wire_compare said(uint64_t position, uint64_t digest)
 {

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_config.h"
+#include "multicast/config/node_config.h"
 
 static struct node_config config;
 static struct node_config_error config_error;

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "multicast/file/file.h"
-#include "multicast/node/node_identity.h"
+#include "multicast/node/membership/node_identity.h"
 
 static char directory[64];
 static struct node_error error;

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_records.h"
+#include "multicast/node/storage/node_records.h"
 #include "multicast/node/node_waiters.h"
 
 static struct kv_buffer scratch;

@@ -8,9 +8,9 @@
 #include <cmocka.h>
 
 #include "multicast/base/prng.h"
-#include "multicast/node/node_checkpoint.h"
-#include "multicast/node/node_retention.h"
-#include "multicast/node/node_stagger.h"
+#include "multicast/node/storage/node_checkpoint.h"
+#include "multicast/node/storage/node_retention.h"
+#include "multicast/node/storage/node_stagger.h"
 
 #define RUNS    300
 #define RECORDS 200

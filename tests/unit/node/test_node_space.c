@@ -9,7 +9,7 @@
 #include <errno.h>
 
 #include "multicast/file/file.h"
-#include "multicast/node/node_space.h"
+#include "multicast/node/storage/node_space.h"
 
 static void space_is_low_below_the_reserve_and_enough_an_eighth_above_it(void **state)
 {

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "multicast/base/prng.h"
-#include "multicast/node/node_staging.h"
+#include "multicast/node/storage/node_staging.h"
 
 #define RUNS        400
 #define RECORDS_MAX 200

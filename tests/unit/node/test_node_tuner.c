@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "multicast/base/prng.h"
-#include "multicast/node/node_tuner.h"
+#include "multicast/workers/node_tuner.h"
 #include "multicast/base/limits.h"
 
 #define PERIOD_NS (UINT64_C(1000) * NODE_TUNER_PERIOD_US)

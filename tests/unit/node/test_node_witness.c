@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "multicast/node/node_witness.h"
+#include "multicast/node/membership/node_witness.h"
 
 static const wire_tag TAG = {7};
 

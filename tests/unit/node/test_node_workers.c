@@ -13,7 +13,7 @@
 
 #include "multicast/base/bytes.h"
 #include "multicast/base/prng.h"
-#include "multicast/node/node_workers.h"
+#include "multicast/workers/node_workers.h"
 
 #define JOBS 20000
 

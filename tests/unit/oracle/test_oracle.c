@@ -9,11 +9,11 @@
 
 #include "multicast/base/prng.h"
 #include "partition/command/footprint.h"
-#include "oracle/oracle_leases.h"
-#include "oracle/oracle_machine.h"
+#include "oracle/core/oracle_leases.h"
+#include "oracle/core/oracle_machine.h"
 #include "partition/engine/state_bytes.h"
-#include "tests/unit/engine/fixture.h"
-#include "tests/unit/store/memory_checkpoint.h"
+#include "tests/support/fixture.h"
+#include "tests/support/memory_checkpoint.h"
 
 #define PARTITIONS   5
 #define SESSIONS_MAX 3

@@ -6,9 +6,9 @@
 
 #include <cmocka.h>
 
-#include "oracle/oracle_internal.h"
+#include "oracle/core/oracle_internal.h"
 #include "partition/kv/kv_internal.h"
-#include "tests/unit/engine/fixture.h"
+#include "tests/support/fixture.h"
 
 /* [B1] The stub at the new home would stay. */
 static void a_former_home_removes_no_key_by_itself(void **state)

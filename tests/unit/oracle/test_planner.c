@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "multicast/base/prng.h"
-#include "oracle/oracle_planner.h"
+#include "oracle/core/oracle_planner.h"
 
 enum { PARTITIONS = 8, SHOP = 20, KEYS = 200 * SHOP, ROUNDS = 40, SEEN = 8000, ROUND_US = 5000000 };
 

@@ -20,7 +20,7 @@
 #include <cmocka.h>
 
 #include "multicast/base/assert.h"
-#include "tests/unit/raft/raft_cluster.h"
+#include "tests/support/raft_cluster.h"
 
 #define RANDOM_RUNS        5000
 #define RANDOM_ACTIONS     120

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/raft/raft_cluster.h"
+#include "tests/support/raft_cluster.h"
 
 #define MANUAL UINT64_MAX
 

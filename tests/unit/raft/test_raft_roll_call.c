@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/raft/raft_cluster.h"
+#include "tests/support/raft_cluster.h"
 
 /* Longer than any readmission: calls come at least once in an election timeout. */
 #define A_WHILE_US (20 * (uint64_t)CLUSTER_ELECTION_US)

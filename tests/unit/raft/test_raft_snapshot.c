@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/raft/raft_cluster.h"
+#include "tests/support/raft_cluster.h"
 
 #define PIECES ((CLUSTER_SNAPSHOT_SIZE + CLUSTER_CHUNK_SIZE - 1) / CLUSTER_CHUNK_SIZE)
 

@@ -13,7 +13,7 @@
 #include "tests/sim/check_once.h"
 #include "tests/sim/check_raft.h"
 #include "tests/sim/check_replay.h"
-#include "bench/strict_order.h"
+#include "bench/apps/strict_order.h"
 
 static const kv_group_id group = {1};
 

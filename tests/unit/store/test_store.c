@@ -12,7 +12,7 @@
 
 #include "multicast/base/limits.h"
 #include "multicast/base/prng.h"
-#include "tests/unit/store/memory_base.h"
+#include "tests/support/memory_base.h"
 
 #define KEYS            200
 #define STEPS           3000

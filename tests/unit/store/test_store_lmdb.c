@@ -18,7 +18,7 @@
 #include <xxhash.h>
 
 #include "partition/store/store_lmdb_internal.h"
-#include "tests/unit/store/lmdb_fixture.h"
+#include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES (UINT64_C(1) << 30)
 #define KEYS      400

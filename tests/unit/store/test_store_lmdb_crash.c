@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "multicast/base/failpoint.h"
-#include "tests/unit/store/lmdb_fixture.h"
+#include "tests/support/lmdb_fixture.h"
 
 /* Deaths at random moments. */
 #define CRASH_KILLS 60

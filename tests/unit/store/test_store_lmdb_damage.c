@@ -18,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/unit/store/lmdb_fixture.h"
+#include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES (UINT64_C(1) << 26)
 #define KEYS      1500

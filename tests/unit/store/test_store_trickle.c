@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 #include <sys/stat.h>
 
-#include "tests/unit/store/lmdb_fixture.h"
+#include "tests/support/lmdb_fixture.h"
 
 #define MAP_BYTES  (UINT64_C(1) << 30)
 #define BLOB_BYTES ((size_t)64 << 20)

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/wire/wire_forge.h"
-#include "tests/unit/wire/wire_random.h"
+#include "tests/support/wire_forge.h"
+#include "tests/support/wire_random.h"
 
 static struct wire_random source;
 static struct kv_buffer bytes;

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/wire/wire_forge.h"
-#include "tests/unit/wire/wire_random.h"
+#include "tests/support/wire_forge.h"
+#include "tests/support/wire_random.h"
 
 static const kv_cluster_id CLUSTER = {UINT64_C(0x1122334455667788)};
 

@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "multicast/wire/packer.h"
-#include "tests/unit/wire/wire_forge.h"
-#include "tests/unit/wire/wire_random.h"
+#include "tests/support/wire_forge.h"
+#include "tests/support/wire_random.h"
 
 /* The body of one message under construction, and what reading it gives. */
 static struct kv_buffer body;

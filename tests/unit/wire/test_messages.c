@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "tests/unit/wire/wire_forge.h"
-#include "tests/unit/wire/wire_random.h"
+#include "tests/support/wire_forge.h"
+#include "tests/support/wire_random.h"
 
 /* Random structs of each kind. */
 #define ROUND_TRIPS 400

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* calls_work: the procedure of kvcalls. It moves money between its rows, and takes its time while it holds them; the clock decides nothing else. */
+#include <sys/prctl.h>
+#include <time.h>
+
+#include "bench/micro/calls.h"
+#include "partition/calls/kv_procedure.h"
+
+static int64_t used_us(void)
+{
+    struct timespec used;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (int64_t)used.tv_sec * 1000000 + used.tv_nsec / 1000;
+}
+
+static void take_time(const struct calls_order *order)
+{
+    if (order->sleeps) {
+        (void)prctl(PR_SET_TIMERSLACK, 1);
+        nanosleep(&(struct timespec){.tv_nsec = 1000L * order->us}, NULL);
+        return;
+    }
+    for (const int64_t end = used_us() + order->us; used_us() < end;) {
+        for (volatile int spin = 0; spin < 500; spin++) { /* between two system calls */
+        }
+    }
+}
+
+static void work(kv_call *call)
+{
+    struct calls_order order;
+    int64_t money[CALLS_ROWS_MAX] = {0};
+    if (kv_call_argument(call).size != sizeof order) {
+        kv_call_refuse(call, "no order");
+    }
+    memcpy(&order, kv_call_argument(call).data, sizeof order);
+    if (order.looks) {
+        (void)kv_call_look(call, "all");
+    }
+    for (int i = 0; i < order.taken && i < CALLS_ROWS_MAX; i++) {
+        money[i] = kv_text_number(kv_call_get(call, order.rows[i]));
+    }
+    if (order.us > 0) {
+        take_time(&order);
+    }
+    for (int i = 0; i < order.taken && i < CALLS_ROWS_MAX; i++) {
+        kv_call_put(call, order.rows[i], kv_call_decimal(call, money[i] + (i % 2 == 0 ? -1 : 1)));
+    }
+}
+
+KV_PROCEDURES({"work", work});

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* change: see the header. */
+#include "client/format/change.h"
+
+#include <stdio.h>
+
+bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count)
+{
+    *ret_count = 0;
+    while (*text != '\0') {
+        char group[24], index[24];
+        int size = 0;
+        uint64_t numbers[2];
+        if (*ret_count == KV_GROUPS_MAX ||
+            sscanf(text, "%23[0-9]:%23[0-9]%n", group, index, &size) != 2 ||
+            !kvctl_number_parse(group, KV_GROUPS_MAX - 1, &numbers[0]) || numbers[0] == 0 ||
+            !kvctl_number_parse(index, UINT64_MAX, &numbers[1])) {
+            return false;
+        }
+        ret[(*ret_count)++] = (kv_watch_position){(uint32_t)numbers[0], numbers[1]};
+        text += size;
+        if (*text == ',' && text[1] != '\0') {
+            text++;
+        } else if (*text != '\0') {
+            return false;
+        }
+    }
+    return *ret_count > 0;
+}
+
+json_t *kvctl_event_json(const char *event)
+{
+    json_t *json = json_object();
+    json_object_set_new(json, "schema", json_integer(KVCTL_JSON_SCHEMA));
+    json_object_set_new(json, "event", json_string(event));
+    return json;
+}
+
+json_t *kvctl_positions_json(const kv_watch *watch)
+{
+    kv_watch_position positions[KV_GROUPS_MAX];
+    struct kv_buffer text = {0};
+    const uint32_t count = kv_watch_positions(watch, positions, KV_GROUPS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        char position[64];
+        const int size = snprintf(position, sizeof position, "%s%u:%llu", i == 0 ? "" : ",",
+                                  positions[i].group, (unsigned long long)positions[i].index);
+        kv_buffer_append(&text, position, (size_t)size);
+    }
+    kv_buffer_append(&text, "", 1);
+    json_t *json = json_string((const char *)text.data);
+    kv_buffer_close(&text);
+    return json;
+}
+
+json_t *kvctl_change_json(enum kvctl_encoding encoding, const kv_change *change)
+{
+    const bool gap = change->kind == KV_CHANGE_GAP;
+    json_t *json = kvctl_event_json(gap                             ? "gap"
+                                    : change->kind == KV_CHANGE_PUT ? "put"
+                                                                    : "deleted");
+    json_object_set_new(json, "group", json_integer(change->group));
+    json_object_set_new(json, "index", json_integer((json_int_t)change->index));
+    if (gap) {
+        json_object_set_new(json, "first", json_integer((json_int_t)change->first));
+    } else {
+        json_object_set_new(json, "key", kvctl_bytes_json(encoding, change->key));
+        json_object_set_new(json, "version", json_integer((json_int_t)change->version));
+        json_object_set_new(json, "version_group", json_integer(change->version_group));
+    }
+    if (change->kind == KV_CHANGE_PUT) {
+        json_object_set_new(json, "value", kvctl_bytes_json(encoding, change->value));
+    }
+    return json;
+}

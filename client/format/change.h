@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* change: what a watch tells, as text and JSON, the same for kvctl watch and the doors of kvgate. The caller frees what he gets. */
+#ifndef CLIENT_KVCTL_CHANGE_H
+#define CLIENT_KVCTL_CHANGE_H
+
+#include "client/kvctl/cli/report.h"
+#include "multicast/base/limits.h"
+
+/* "1:10,2:20" as up to KV_GROUPS_MAX positions. False: it has another form. */
+bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count);
+
+/* Where a watch goes on, as such a string. */
+json_t *kvctl_positions_json(const kv_watch *watch);
+
+json_t *kvctl_event_json(const char *event);
+json_t *kvctl_change_json(enum kvctl_encoding encoding, const kv_change *change);
+
+#endif

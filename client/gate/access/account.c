@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* account: HTTP brings the password with each request, and checking one takes 0.1 s and 64 MiB. So one is checked at a time, and a good
+ * one is known again by a keyed hash. Idle clients are a stack, so that the one with living connections is used again. */
+#include "client/gate/access/account.h"
+
+#include <pthread.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client/endpoints/scout.h"
+#include "multicast/base/assert.h"
+
+/* Each has connections and a session at the nodes; a burst beyond it pays for new ones. */
+#define IDLE_CLIENTS_MAX 64
+
+enum kind { KIND_OWN, KIND_KEYLESS, KIND_USER };
+
+struct proof {
+    uint8_t bytes[crypto_generichash_BYTES];
+};
+
+struct gate_account {
+    struct gate_account *next;
+    const struct gate *gate;
+    enum kind kind;
+    struct proof proof;
+    bool admin;
+    atomic_bool ended;
+    pthread_mutex_t mutex; /* of what follows */
+    kv_client *model;      /* the one that has logged in */
+    kv_client *idle[IDLE_CLIENTS_MAX];
+    uint32_t idle_count;
+};
+
+/* One for each password that a user has had and used: only admins make it grow. */
+struct gate_accounts {
+    _Atomic(struct gate_account *) first;
+    pthread_mutex_t checking; /* and adding */
+    uint8_t secret[crypto_generichash_KEYBYTES];
+    struct kv_scout *scout; /* tells new and idle clients where the nodes are now */
+};
+
+static kv_client_options options_of(const struct gate_account *account)
+{
+    const struct gate *gate = account->gate;
+    return (kv_client_options){.struct_size = sizeof(kv_client_options),
+                               .timeout_ms = gate->timeout_ms,
+                               .cluster_name = gate->cluster,
+                               .identity = gate->identity,
+                               .cluster_path = gate->cluster_path,
+                               .keyless = account->kind == KIND_KEYLESS,
+                               .login_of = account->model};
+}
+
+static struct gate_account *add(const struct gate *gate, const struct gate_account *like)
+{
+    struct gate_account *account = kv_alloc(sizeof *account);
+    *account = *like;
+    account->gate = gate;
+    account->next = gate->accounts->first;
+    pthread_mutex_init(&account->mutex, NULL);
+    gate->accounts->first = account;
+    return account;
+}
+
+static void end(struct gate_account *account)
+{
+    pthread_mutex_lock(&account->mutex);
+    account->ended = true;
+    kv_client_close(&account->model);
+    while (account->idle_count > 0) {
+        kv_client_close(&account->idle[--account->idle_count]);
+    }
+    pthread_mutex_unlock(&account->mutex);
+}
+
+void gate_accounts_open(struct gate *gate, bool open)
+{
+    const int ready = sodium_init();
+    kv_client *client;
+    KV_ASSERT(ready >= 0); /* a machine without randomness */
+    gate->accounts = kv_alloc_zero(1, sizeof *gate->accounts);
+    pthread_mutex_init(&gate->accounts->checking, NULL);
+    crypto_generichash_keygen(gate->accounts->secret);
+    gate->own = add(gate, &(struct gate_account){.kind = KIND_OWN});
+    if (gate_account_take(gate->own, &client) == KV_OK && kv_client_key_ends(client) == 0 && open) {
+        gate->anonymous = add(gate, &(struct gate_account){.kind = KIND_KEYLESS, .admin = true});
+    }
+    kv_client_close(&client);
+    const kv_client_options options = options_of(gate->own);
+    gate->accounts->scout = kv_scout_new(gate->endpoints, &options);
+}
+
+void gate_accounts_close(struct gate *gate)
+{
+    kv_scout_destroy(&gate->accounts->scout);
+    for (struct gate_account *account = gate->accounts->first, *next; account != NULL;
+         account = next) {
+        next = account->next;
+        end(account);
+        kv_free(account);
+    }
+    kv_free(gate->accounts);
+    gate->accounts = NULL;
+}
+
+bool gate_account_is_valid(const struct gate_account *account)
+{
+    return account != NULL && !account->ended;
+}
+
+bool gate_account_check(struct gate_account *account, const kv_client *client)
+{
+    if (client != NULL && kv_client_is_turned_away(client) && account->kind != KIND_OWN) {
+        end(account);
+    }
+    return gate_account_is_valid(account);
+}
+
+bool gate_account_is_admin(const struct gate_account *account)
+{
+    return gate_account_is_valid(account) && account->admin;
+}
+
+/* ---- Clients ---- */
+
+static kv_status open_client(const struct gate_account *account, kv_client **ret)
+{
+    const kv_client_options options = options_of(account);
+    return kv_client_open(account->gate->endpoints, &options, ret);
+}
+
+kv_status gate_account_take(struct gate_account *account, kv_client **ret)
+{
+    *ret = NULL;
+    if (account == NULL) {
+        return KV_REFUSED;
+    }
+    pthread_mutex_lock(&account->mutex);
+    kv_client *idle = *ret = account->idle_count > 0 ? account->idle[--account->idle_count] : NULL;
+    const kv_status status = idle != NULL     ? KV_OK
+                             : account->ended ? KV_REFUSED
+                                              : open_client(account, ret);
+    pthread_mutex_unlock(&account->mutex);
+    if (idle != NULL) {
+        (void)kv_client_run(idle,
+                            0); /* or it would send into connections that have ended meanwhile */
+    }
+    if (status == KV_OK) {
+        kv_scout_guide(account->gate->accounts->scout, *ret);
+    }
+    return status;
+}
+
+void gate_account_give(struct gate_account *account, kv_client **client)
+{
+    if (*client != NULL && gate_account_check(account, *client) &&
+        !kv_client_is_out_of_memory(*client)) {
+        pthread_mutex_lock(&account->mutex);
+        if (!account->ended && account->idle_count < IDLE_CLIENTS_MAX) {
+            account->idle[account->idle_count++] = *client;
+            *client = NULL;
+        }
+        pthread_mutex_unlock(&account->mutex);
+    }
+    kv_client_close(client);
+}
+
+/* ---- Logins ---- */
+
+static struct proof proof_of(const struct gate_accounts *accounts, const char *name,
+                             const char *password)
+{
+    crypto_generichash_state state;
+    struct proof proof;
+    crypto_generichash_init(&state, accounts->secret, sizeof accounts->secret, sizeof proof.bytes);
+    crypto_generichash_update(&state, (const uint8_t *)name, strlen(name) + 1);
+    if (password != NULL) {
+        crypto_generichash_update(&state, (const uint8_t *)password, strlen(password) + 1);
+    }
+    crypto_generichash_final(&state, proof.bytes, sizeof proof.bytes);
+    return proof;
+}
+
+static struct gate_account *find(const struct gate_accounts *accounts, const struct proof *proof)
+{
+    struct gate_account *account = accounts->first;
+    while (account != NULL && (account->kind != KIND_USER || account->ended ||
+                               sodium_memcmp(&account->proof, proof, sizeof *proof) != 0)) {
+        account = account->next;
+    }
+    return account;
+}
+
+struct role {
+    const char *name;
+    bool admin;
+};
+
+static void find_role(void *context, const kv_user *user)
+{
+    struct role *role = context;
+    role->admin =
+        role->admin || (strcmp(user->name, role->name) == 0 && strcmp(user->role, "admin") == 0);
+}
+
+/* Fill in the model and the role. */
+static kv_status check_password(const struct gate *gate, const char *name, const char *password,
+                                struct gate_account *ret)
+{
+    struct role role = {.name = name};
+    kv_status status = gate_account_take(gate->own, &ret->model);
+    status = status != KV_OK ? status : kv_user_list(ret->model, find_role, &role);
+    if (status == KV_REFUSED) { /* not the user's fault */
+        fprintf(stderr, "kvgate: logins need an admin's key: %s\n", kv_client_error(ret->model));
+        status = KV_UNAVAILABLE;
+    }
+    status = status != KV_OK ? status : kv_client_login(ret->model, name, password);
+    if (status != KV_OK) {
+        gate_account_give(gate->own, &ret->model);
+    }
+    ret->admin = role.admin;
+    return status;
+}
+
+kv_status gate_login(const struct gate *gate, const char *name, const char *password,
+                     struct gate_account **ret)
+{
+    struct gate_accounts *accounts = gate->accounts;
+    struct gate_account account = {.kind = KIND_USER, .proof = proof_of(accounts, name, password)};
+    const int64_t end_us = gate_unix_us() + 1000 * (int64_t)gate->timeout_ms;
+    kv_status status = KV_OK;
+    if ((*ret = find(accounts, &account.proof)) != NULL) {
+        return KV_OK;
+    }
+    if (pthread_mutex_timedlock(&accounts->checking,
+                                &(struct timespec){end_us / 1000000, end_us % 1000000 * 1000}) !=
+        0) {
+        return KV_BUSY;
+    }
+    if ((*ret = find(accounts, &account.proof)) == NULL &&
+        (status = check_password(gate, name, password, &account)) == KV_OK) {
+        *ret = add(gate, &account);
+    }
+    pthread_mutex_unlock(&accounts->checking);
+    return status;
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* account: who somebody is, for all doors, and the clients of the store that work in his name.
+ *
+ * The gate decides nothing about keys: the nodes hold each client to its user. Clients of those without a name have no key, so a cluster
+ * that is closed, or is closed later, refuses them whatever the gate believes.
+ *
+ * Any thread. Accounts last until gate_accounts_close. */
+#ifndef CLIENT_GATE_ACCOUNT_H
+#define CLIENT_GATE_ACCOUNT_H
+
+#include "client/gate/access/gate.h"
+
+/* Set gate->accounts and gate->own; and gate->anonymous, if `open` and the gate has no key, which is for closed clusters. */
+void gate_accounts_open(struct gate *gate, bool open);
+
+/* When all clients are back. */
+void gate_accounts_close(struct gate *gate);
+
+/* Blocks, unless name and password (NULL: it is not checked) have been good before and their account is valid still.
+ * KV_REFUSED: they are wrong. KV_BUSY: others' passwords were checked for the whole timeout. Failures of the store. */
+kv_status gate_login(const struct gate *gate, const char *name, const char *password,
+                     struct gate_account **ret);
+
+/* False for NULL, and once the cluster has turned one of its clients away: the user was removed, or has another password. */
+bool gate_account_is_valid(const struct gate_account *account);
+
+/* The same, by what this client of it has heard. */
+bool gate_account_check(struct gate_account *account, const kv_client *client);
+
+/* As it was at the login; on an open cluster everybody is one. */
+bool gate_account_is_admin(const struct gate_account *account);
+
+/* A client for the caller alone, until he gives it back without a watch or anything in flight. Never waits. KV_REFUSED: the account is
+ * not valid. Statuses of kv_client_open. */
+kv_status gate_account_take(struct gate_account *account, kv_client **ret);
+
+/* NULL inside is fine; sets it to NULL. */
+void gate_account_give(struct gate_account *account, kv_client **client);
+
+#endif

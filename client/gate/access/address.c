@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* address: see the header. */
+#include "client/gate/access/address.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <netdb.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Returns the port, "" if there is none; NULL: it is no address. */
+static const char *split(const char *address, char host[GATE_ADDRESS_BYTES])
+{
+    const bool brackets = address[0] == '[';
+    const size_t size = strcspn(address + brackets, brackets ? "]" : ":");
+    const char *rest = address + brackets + size;
+    if (size >= GATE_ADDRESS_BYTES || (brackets && *rest++ != ']') ||
+        (*rest != '\0' && *rest++ != ':')) {
+        return NULL;
+    }
+    snprintf(host, GATE_ADDRESS_BYTES, "%.*s", (int)size, address + brackets);
+    return rest[strspn(rest, "0123456789")] == '\0' && strtoul(rest, NULL, 10) <= UINT16_MAX ? rest
+                                                                                             : NULL;
+}
+
+bool gate_is_loopback(const char *address)
+{
+    char host[GATE_ADDRESS_BYTES];
+    struct in_addr four;
+    struct in6_addr six;
+    return split(address, host) != NULL &&
+           (strcasecmp(host, "localhost") == 0 ||
+            (inet_pton(AF_INET, host, &four) == 1 &&
+             ntohl(four.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET) ||
+            (inet_pton(AF_INET6, host, &six) == 1 && IN6_IS_ADDR_LOOPBACK(&six)));
+}
+
+int gate_listen(const char *address, bool anywhere, const char **ret_error)
+{
+    char host[GATE_ADDRESS_BYTES];
+    struct addrinfo *found;
+    const char *port = split(address, host);
+    if (port == NULL || *port == '\0') {
+        *ret_error = "an address is HOST:PORT, as in 127.0.0.1:6379";
+        return -1;
+    }
+    if (!anywhere && !gate_is_loopback(address)) {
+        *ret_error = "beyond loopback a door needs --tls-cert and --tls-key, and is neither "
+                     "--zeromq nor with --anonymous";
+        return -1;
+    }
+    const int failure = getaddrinfo(strcasecmp(host, "localhost") == 0 ? "127.0.0.1" : host, port,
+                                    &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found);
+    if (failure != 0) {
+        *ret_error = gai_strerror(failure);
+        return -1;
+    }
+    const int listener = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    const bool listens =
+        listener >= 0 &&
+        setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) == 0 &&
+        bind(listener, found->ai_addr, found->ai_addrlen) == 0 && listen(listener, SOMAXCONN) == 0;
+    *ret_error = strerrordesc_np(errno);
+    if (!listens && listener >= 0) {
+        close(listener);
+    }
+    freeaddrinfo(found);
+    return listens ? listener : -1;
+}
+
+void gate_address_of(int socket, bool peer, char ret[GATE_ADDRESS_BYTES])
+{
+    struct sockaddr_storage address = {0};
+    socklen_t size = sizeof address;
+    char host[GATE_ADDRESS_BYTES / 2], port[sizeof "65535"];
+    if ((peer ? getpeername : getsockname)(socket, (struct sockaddr *)&address, &size) != 0 ||
+        getnameinfo((struct sockaddr *)&address, size, host, sizeof host, port, sizeof port,
+                    NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
+        snprintf(ret, GATE_ADDRESS_BYTES, "?");
+    } else {
+        snprintf(ret, GATE_ADDRESS_BYTES, address.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,
+                 port);
+    }
+}

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* bundle: direct tasks as one MGET, or one TXN. [gate.md, R14]
+ *
+ * Strangers share it, so it never waits long for a lock on one of its keys; and if a step cannot be done, none was. Then its tasks are
+ * computed, and each waits, or fails, for itself. */
+#include "client/gate/redis/batch/batch.h"
+#include "client/gate/redis/batch/direct.h"
+
+/* A read cannot be told not to wait for a lock without going through the log: it is given up after this time instead. */
+#define SHARED_READ_US 250000
+
+static bool is_shared_read(const struct gate_batch *batch)
+{
+    return !batch->writes && batch->task_count > 1;
+}
+
+/* False: it has too many keys for a round, and has come back alone. */
+static bool has_other_way(const struct gate_batch *batch)
+{
+    const struct gate_task *task = TAILQ_FIRST(&batch->tasks);
+    return !task->alone || task->key_count <= GATE_ROUND_KEYS_MAX;
+}
+
+static void reply(struct gate_batch *batch, const kv_result *result)
+{
+    uint32_t row = 0;
+    struct gate_task *task;
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        size_t bytes = 0;
+        for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
+            gate_direct_reply(call, result, row, &batch->queue->view);
+            row += gate_direct_steps(call, /* ret */ NULL);
+            bytes += call->reply.bytes.size;
+            if (bytes > REDIS_REPLY_BYTES_MAX && call->command->way == REDIS_WAY_READ) {
+                kv_buffer_close(&call->reply.bytes);
+                redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
+            }
+        }
+    }
+    gate_batch_finish(batch);
+}
+
+/* A key that is asked for many times has come once, but is copied into each reply. */
+static bool is_too_large(const kv_result *result)
+{
+    size_t bytes = 0;
+    for (uint32_t row = 0; row < kv_result_count(result); row++) {
+        bytes += kv_result_value(result, row).size;
+    }
+    return bytes > REDIS_REPLY_BYTES_MAX;
+}
+
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct gate_batch *batch = context;
+    const int64_t end_ms = batch->writes ? 0 : kv_result_number(result);
+    const bool overdue = end_ms != 0 && end_ms <= gate_unix_us() / 1000; /* R18 */
+    const bool unusual =
+        overdue || status == KV_LOCKED || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW ||
+        (is_shared_read(batch) && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT));
+    if (unusual && has_other_way(batch)) {
+        gate_batch_compute(batch);
+    } else if (status != KV_OK) {
+        gate_batch_fail(batch, status, batch->writes);
+    } else if (!batch->writes && is_too_large(result)) {
+        gate_batch_split(batch, REDIS_REPLY_TOO_LARGE);
+    } else {
+        reply(batch, result);
+    }
+}
+
+void gate_bundle_begin(struct gate_batch *batch)
+{
+    struct gate_queue *queue = batch->queue;
+    const struct gate_task *task;
+    uint32_t count = 0;
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+            count += gate_direct_steps(call, queue->steps + count);
+        }
+    }
+    kv_op op = {.code = KV_OP_TXN,
+                .steps = queue->steps,
+                .step_count = count,
+                .no_wait = has_other_way(batch)};
+    if (!batch->writes) {
+        for (uint32_t i = 0; i < count; i++) {
+            queue->keys[i] = queue->steps[i].key;
+        }
+        op = (kv_op){.code = KV_OP_MGET,
+                     .keys = queue->keys,
+                     .count = count,
+                     .deadline_us = is_shared_read(batch) ? kv_now_us() + SHARED_READ_US : 0};
+    }
+    gate_batch_submit(batch, &op, on_done);
+}

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* direct: see the header. */
+#include "client/gate/redis/batch/direct.h"
+
+/* A longer time, in seconds or ms, is left to the check for overflow. */
+#define DIRECT_TIME_MAX (INT64_C(1) << 40)
+
+static uint32_t each_key(const struct redis_call *call, kv_step_code code, kv_step *ret)
+{
+    const uint32_t count = redis_key_count(call);
+    for (uint32_t i = 0; i < count && ret != NULL; i++) {
+        ret[i] = (kv_step){.code = code, .key = gate_bytes(redis_key(call, i))};
+    }
+    return count;
+}
+
+static uint32_t put_pairs(const struct redis_call *call, kv_step *ret)
+{
+    for (uint32_t i = 1; i < call->count; i += 2) {
+        if (i + 1 == call->count || redis_is_reserved(call->words[i + 1])) {
+            return 0;
+        }
+        if (ret != NULL) {
+            ret[i / 2] =
+                kv_step_of(KV_STEP_PUT, gate_bytes(call->words[i]), gate_bytes(call->words[i + 1]));
+        }
+    }
+    return call->count / 2;
+}
+
+/* SETEX key time value, or SET key value EX time; and the same in ms. */
+static uint32_t put_timed(const struct redis_call *call, kv_step *ret)
+{
+    const bool named = call->command->variant != 0;
+    const bool seconds =
+        named ? call->command->variant == REDIS_SECONDS : redis_word_is(call, 3, "ex");
+    const kv_slice value = call->words[named ? 3 : 2];
+    int64_t time;
+    if (!(named || (call->count == 5 && (seconds || redis_word_is(call, 3, "px")))) ||
+        redis_is_reserved(value) || !redis_integer_parse(call->words[named ? 2 : 4], &time) ||
+        time <= 0 || time > DIRECT_TIME_MAX) {
+        return 0;
+    }
+    if (ret != NULL) {
+        ret[0] = kv_step_of(KV_STEP_PUT, gate_bytes(call->words[1]), gate_bytes(value));
+        ret[1] = kv_step_number(KV_STEP_LAST, ret[0].key, seconds ? 1000 * time : time);
+    }
+    return 2;
+}
+
+static uint32_t add(const struct redis_call *call, kv_step *ret)
+{
+    int64_t by = 1;
+    if (call->count == 3 && (!redis_integer_parse(call->words[2], &by) || by == INT64_MIN)) {
+        return 0;
+    }
+    if (ret != NULL) {
+        *ret =
+            kv_step_number(KV_STEP_INCR, gate_bytes(call->words[1]), by * call->command->variant);
+    }
+    return 1;
+}
+
+uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret)
+{
+    switch (call->command->way) {
+    case REDIS_WAY_READ:
+        return each_key(call, KV_STEP_GET, ret);
+    case REDIS_WAY_DELETE:
+        return each_key(call, KV_STEP_DELETE, ret);
+    case REDIS_WAY_PUT:
+        return call->count == 3 || call->command->keys == REDIS_KEYS_PAIRS ? put_pairs(call, ret)
+                                                                           : put_timed(call, ret);
+    case REDIS_WAY_ADD:
+        return add(call, ret);
+    case REDIS_WAY_INSPECT:
+    case REDIS_WAY_CHANGE:
+    case REDIS_WAY_SESSION:
+    case REDIS_WAY_CONTROL:
+    case REDIS_WAY_ERRAND:
+        break;
+    }
+    return 0;
+}
+
+struct redis_entry *gate_view_add(struct redis_view *view, kv_slice key, const kv_result *result,
+                                  uint32_t row)
+{
+    const kv_slice value = gate_slice(kv_result_value(result, row));
+    return redis_view_add(view, key, kv_result_present(result, row) ? &value : NULL);
+}
+
+void gate_direct_reply(struct redis_call *call, const kv_result *result, uint32_t row,
+                       struct redis_view *view)
+{
+    int64_t number = 0;
+    switch (call->command->way) {
+    case REDIS_WAY_READ:
+        for (uint32_t i = 0; i < redis_key_count(call); i++) {
+            (void)gate_view_add(view, redis_key(call, i), result, row + i);
+        }
+        call->view = view;
+        call->command->run(call);
+        redis_view_clear(view);
+        return;
+    case REDIS_WAY_DELETE:
+        for (uint32_t i = 0; i < redis_key_count(call); i++) {
+            number += kv_result_present(result, row + i);
+        }
+        redis_integer(&call->reply, number);
+        return;
+    case REDIS_WAY_PUT:
+        redis_status(&call->reply, "OK");
+        return;
+    case REDIS_WAY_ADD:
+        (void)redis_integer_parse(gate_slice(kv_result_value(result, row)), &number);
+        redis_integer(&call->reply, number);
+        return;
+    case REDIS_WAY_INSPECT:
+    case REDIS_WAY_CHANGE:
+    case REDIS_WAY_SESSION:
+    case REDIS_WAY_CONTROL:
+    case REDIS_WAY_ERRAND:
+        return;
+    }
+}

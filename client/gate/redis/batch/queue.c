@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* queue: a pass goes over the waiting tasks in order and puts each into a batch, unless one of its keys is claimed by a batch that it
+ * cannot join, or by a task that was passed over. Keys are known by 64-bit hashes: two that collide only wait for each other. */
+#include <xxhash.h>
+
+#define HASH_FUNCTION(key, size, hash) ((hash) = (unsigned)*(const uint64_t *)(key))
+#include <uthash.h>
+
+#include "client/gate/redis/batch/batch.h"
+
+/* Under way: a client takes 1024 operations, and the rest is for giving locks back. */
+#define BATCHES_MAX 768
+
+/* Of a batch, unless its first task has more: a part of a millisecond at the node, and few to repeat if it fails. */
+#define BATCH_TASKS_MAX 256
+#define BATCH_BYTES_MAX (512 * 1024)
+
+struct gate_claim {
+    UT_hash_handle hh;
+    uint64_t hash;
+    uint32_t references;
+    uint64_t passed_over; /* the last pass in which a task with this key was */
+    struct gate_batch *batch;
+};
+
+/* The batches of one pass; bundles by lane, and by whether their tasks have claims. */
+struct pass {
+    struct gate_batch *first;
+    struct gate_batch *bundles[KV_GROUPS_MAX][2];
+};
+
+struct gate_queue *gate_queue_new(kv_client *client, uint64_t timeout_ms,
+                                  void (*done)(struct gate_task *task))
+{
+    struct gate_queue *queue = kv_alloc_zero(1, sizeof *queue);
+    queue->client = client;
+    queue->timeout_ms = timeout_ms;
+    queue->done = done;
+    TAILQ_INIT(&queue->waiting);
+    kv_prng_init(&queue->view.chance, kv_now_us());
+    return queue;
+}
+
+void gate_queue_destroy(struct gate_queue **queue)
+{
+    if (*queue == NULL) {
+        return;
+    }
+    kv_client *client = (*queue)->client;
+    (*queue)->client = NULL;
+    kv_client_close(&client);
+    (*queue)->news = true;
+    gate_queue_dispatch(*queue);
+    redis_view_close(&(*queue)->view);
+    kv_free(*queue);
+    *queue = NULL;
+}
+
+/* ---- Claims ---- */
+
+struct visit {
+    struct gate_queue *queue;
+    struct gate_task *task;
+    uint32_t count;
+};
+
+static void claim_key(void *context, kv_slice key)
+{
+    struct visit *visit = context;
+    const uint64_t hash = XXH3_64bits(key.data, key.size);
+    struct gate_claim *claim;
+    HASH_FIND(hh, visit->queue->claims, &hash, sizeof hash, claim);
+    if (claim == NULL) {
+        claim = kv_alloc(sizeof *claim);
+        *claim = (struct gate_claim){.hash = hash};
+        HASH_ADD(hh, visit->queue->claims, hash, sizeof hash, claim);
+    }
+    claim->references++;
+    visit->task->claims[visit->count++] = claim;
+}
+
+static void ensure_claims(struct gate_queue *queue, struct gate_task *task)
+{
+    if (task->claims == NULL) {
+        task->claims = kv_alloc(task->key_count * sizeof(struct gate_claim *));
+        gate_task_each_key(task, claim_key, &(struct visit){queue, task, 0});
+    }
+}
+
+static uint32_t claim_count(const struct gate_task *task)
+{
+    return task->claims == NULL ? 0 : task->key_count;
+}
+
+static void give_claims(const struct gate_task *task, struct gate_batch *batch)
+{
+    for (uint32_t i = 0; i < claim_count(task); i++) {
+        task->claims[i]->batch = batch;
+    }
+}
+
+static void end_task(struct gate_queue *queue, struct gate_task *task)
+{
+    for (uint32_t i = 0; i < claim_count(task) && queue->claims != NULL; i++) {
+        struct gate_claim *claim = task->claims[i];
+        if (--claim->references == 0) {
+            HASH_DELETE(hh, queue->claims, claim);
+            kv_free(claim);
+        }
+    }
+    kv_free(task->claims);
+    task->claims = NULL;
+    queue->done(task);
+}
+
+/* ---- Into batches ---- */
+
+static void find_lane(void *context, kv_slice key)
+{
+    struct visit *visit = context;
+    const uint32_t partition = kv_client_partition_of(visit->queue->client, gate_bytes(key));
+    visit->task->lane = visit->count++ == 0 || visit->task->lane == partition ? partition : 0;
+}
+
+void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
+{
+    task->deadline_us = kv_now_us() + 1000 * queue->timeout_ms;
+    gate_task_each_key(task, find_lane, &(struct visit){queue, task, 0});
+    if (!task->unordered) {
+        ensure_claims(queue, task);
+    }
+    TAILQ_INSERT_TAIL(&queue->waiting, task, in_queue);
+    queue->news = true;
+}
+
+static uint32_t weight_in(const struct gate_batch *batch, const struct gate_task *task)
+{
+    return batch->direct ? task->step_count : task->key_count;
+}
+
+static bool can_join(const struct gate_batch *batch, const struct gate_task *task)
+{
+    return batch != NULL && batch->open && !task->alone && (task->direct || !batch->direct) &&
+           batch->task_count < BATCH_TASKS_MAX && batch->bytes + task->bytes <= BATCH_BYTES_MAX &&
+           batch->weight + weight_in(batch, task) <=
+               (batch->direct ? KV_TXN_STEPS_MAX : GATE_ROUND_KEYS_MAX);
+}
+
+/* NULL: the task has to wait. */
+static struct gate_batch *batch_for(struct gate_queue *queue, struct pass *pass,
+                                    const struct gate_task *task)
+{
+    struct gate_batch *batch = NULL, **bundle = &pass->bundles[task->lane][task->claims != NULL];
+    for (uint32_t i = 0; i < claim_count(task); i++) {
+        const struct gate_claim *claim = task->claims[i];
+        if (claim->passed_over == queue->pass ||
+            (claim->batch != NULL && batch != NULL && claim->batch != batch)) {
+            return NULL;
+        }
+        batch = claim->batch != NULL ? claim->batch : batch;
+    }
+    if (batch != NULL) {
+        return can_join(batch, task) ? batch : NULL;
+    }
+    if (can_join(*bundle, task)) {
+        return *bundle;
+    }
+    if (queue->batch_count == BATCHES_MAX) {
+        return NULL;
+    }
+    batch = kv_alloc(sizeof *batch);
+    *batch = (struct gate_batch){
+        .queue = queue, .next = pass->first, .open = !task->alone, .direct = task->direct};
+    TAILQ_INIT(&batch->tasks);
+    queue->batch_count++;
+    pass->first = batch;
+    *bundle = batch->direct && batch->open ? batch : *bundle;
+    return batch;
+}
+
+static void place(struct gate_queue *queue, struct pass *pass, struct gate_task *task)
+{
+    struct gate_batch *batch = batch_for(queue, pass, task);
+    if (batch == NULL) {
+        for (uint32_t i = 0; i < claim_count(task); i++) {
+            task->claims[i]->passed_over = queue->pass;
+        }
+        return;
+    }
+    TAILQ_REMOVE(&queue->waiting, task, in_queue);
+    TAILQ_INSERT_TAIL(&batch->tasks, task, in_queue);
+    give_claims(task, batch);
+    batch->task_count++;
+    batch->weight += weight_in(batch, task);
+    batch->bytes += task->bytes;
+    batch->writes = batch->writes || task->writes;
+}
+
+void gate_queue_dispatch(struct gate_queue *queue)
+{
+    if (!queue->news) {
+        return;
+    }
+    struct pass pass = {0};
+    const uint64_t now_us = kv_now_us();
+    queue->news = false;
+    queue->pass++;
+    for (struct gate_task *task = TAILQ_FIRST(&queue->waiting), *next; task != NULL; task = next) {
+        next = TAILQ_NEXT(task, in_queue);
+        if (now_us < task->deadline_us && queue->client != NULL) {
+            place(queue, &pass, task);
+            continue;
+        }
+        TAILQ_REMOVE(&queue->waiting, task, in_queue);
+        redis_error(&task->instead, "TRYAGAIN not executed: its turn did not come in time");
+        end_task(queue, task);
+    }
+    while (pass.first != NULL) {
+        struct gate_batch *batch = pass.first;
+        pass.first = batch->next;
+        batch->open = false;
+        (batch->direct ? gate_bundle_begin : gate_round_begin)(batch);
+    }
+}
+
+bool gate_queue_has_news(const struct gate_queue *queue)
+{
+    return queue->news;
+}
+
+/* ---- Out of batches ---- */
+
+void gate_batch_submit(struct gate_batch *batch, const kv_op *op, kv_done done)
+{
+    kv_client *client = batch->queue->client;
+    const kv_status status = client == NULL ? KV_CLOSED : kv_submit(client, op, done, batch);
+    if (status != KV_OK) {
+        done(batch, status, NULL);
+    }
+}
+
+void gate_batch_finish(struct gate_batch *batch)
+{
+    struct gate_queue *queue = batch->queue;
+    for (struct gate_task *task = TAILQ_FIRST(&batch->tasks), *next; task != NULL; task = next) {
+        next = TAILQ_NEXT(task, in_queue);
+        give_claims(task, NULL);
+        end_task(queue, task);
+    }
+    if (batch->lock.clock != 0) { /* if this fails, it ends by its ttl */
+        (void)kv_submit(queue->client, &(kv_op){.code = KV_OP_UNLOCK, .token = batch->lock}, NULL,
+                        NULL);
+    }
+    queue->batch_count--;
+    queue->news = !TAILQ_EMPTY(&queue->waiting);
+    redis_view_close(&batch->view);
+    kv_result_free(batch->read);
+    kv_free(batch->keys);
+    kv_free(batch);
+}
+
+/* In front of all that wait, which came later. */
+static void put_back(struct gate_batch *batch, bool computes)
+{
+    struct gate_queue *queue = batch->queue;
+    struct gate_task *task;
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        const bool fits = computes && task->key_count <= GATE_ROUND_KEYS_MAX;
+        gate_task_forget(task);
+        give_claims(task, NULL);
+        ensure_claims(queue, task);
+        task->direct = task->direct && !fits;
+        task->alone = task->alone || !fits;
+    }
+    TAILQ_CONCAT(&batch->tasks, &queue->waiting, in_queue);
+    TAILQ_CONCAT(&queue->waiting, &batch->tasks, in_queue);
+    gate_batch_finish(batch);
+}
+
+void gate_batch_compute(struct gate_batch *batch)
+{
+    put_back(batch, /* computes */ true);
+}
+
+void gate_batch_split(struct gate_batch *batch, const char *error)
+{
+    if (batch->task_count > 1) {
+        put_back(batch, /* computes */ false);
+        return;
+    }
+    gate_task_forget(TAILQ_FIRST(&batch->tasks));
+    redis_error(&TAILQ_FIRST(&batch->tasks)->instead, "%s", error);
+    gate_batch_finish(batch);
+}
+
+void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
+{
+    const kv_client *client = batch->queue->client;
+    struct gate_task *task;
+    if (batch->task_count > 1 && (status == KV_TOO_LARGE || status == KV_REFUSED)) {
+        put_back(batch, /* computes */ false);
+        return;
+    }
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        gate_task_forget(task);
+        gate_reply_failure(&task->instead, status, client, wrote && task->writes);
+    }
+    gate_batch_finish(batch);
+}

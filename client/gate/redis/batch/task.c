@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* task: see the header. */
+#include "client/gate/redis/batch/task.h"
+
+#include <string.h>
+
+#include "client/gate/redis/batch/direct.h"
+
+void gate_task_survey(struct gate_task *task)
+{
+    task->direct = task->watched == NULL;
+    task->bytes = sizeof *task;
+    for (const struct gate_watched *watched = task->watched; watched != NULL;
+         watched = watched->next) {
+        task->key_count++;
+        task->bytes += sizeof *watched + watched->key.size;
+    }
+    for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        const uint32_t keys = call->command == NULL ? 0 : redis_key_count(call);
+        task->bytes += call->bytes;
+        if (keys > 0) {
+            const uint32_t steps = gate_direct_steps(call, /* ret */ NULL);
+            task->key_count += keys;
+            task->step_count += steps;
+            task->direct = task->direct && steps > 0 && task->step_count <= KV_TXN_STEPS_MAX;
+            task->writes = task->writes || redis_command_writes(call->command);
+        }
+    }
+}
+
+void gate_task_destroy(struct gate_task **task)
+{
+    if (*task == NULL) {
+        return;
+    }
+    redis_call_destroy(&(*task)->calls);
+    gate_watched_destroy(&(*task)->watched);
+    kv_buffer_close(&(*task)->instead.bytes);
+    kv_free(*task);
+    *task = NULL;
+}
+
+void gate_task_each_key(const struct gate_task *task, void (*visit)(void *context, kv_slice key),
+                        void *context)
+{
+    for (const struct gate_watched *watched = task->watched; watched != NULL;
+         watched = watched->next) {
+        visit(context, watched->key);
+    }
+    for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        for (uint32_t i = 0; i < redis_key_count(call); i++) {
+            visit(context, redis_key(call, i));
+        }
+    }
+}
+
+void gate_task_forget(struct gate_task *task)
+{
+    kv_buffer_clear(&task->instead.bytes);
+    for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        kv_buffer_close(&call->reply.bytes);
+    }
+}
+
+size_t gate_task_reply_bytes(const struct gate_task *task)
+{
+    size_t bytes = task->instead.bytes.size;
+    for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        bytes += call->reply.bytes.size;
+    }
+    return bytes;
+}
+
+void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_client *client,
+                        bool wrote)
+{
+    const char *why = client == NULL ? kv_status_text(status) : kv_client_error(client);
+    if (wrote && kv_status_in_doubt(status)) {
+        redis_error(reply, "INDOUBT may have been executed, or may yet be: %s", why);
+    } else if (status == KV_REFUSED && (client == NULL || kv_client_is_turned_away(client))) {
+        redis_error(reply, GATE_NO_AUTH);
+    } else if (status == KV_REFUSED) {
+        redis_error(reply, "NOPERM %s", why);
+    } else if (status == KV_TOO_LARGE || status == KV_INVALID) {
+        redis_error(reply, "ERR %s: %s", kv_status_text(status), why);
+    } else if (status == KV_NOT_A_NUMBER || status == KV_OVERFLOW) {
+        redis_error(reply, "ERR %s; nothing was changed", kv_status_text(status));
+    } else {
+        redis_error(reply, "TRYAGAIN not executed: %s", status > 0 ? kv_status_text(status) : why);
+    }
+}
+
+void gate_watched_add(struct gate_watched **list, kv_slice key, kv_slice version)
+{
+    struct gate_watched *watched = kv_alloc(sizeof *watched + key.size + version.size);
+    *watched = (struct gate_watched){
+        *list, {watched->bytes, key.size}, {watched->bytes + key.size, version.size}};
+    memcpy(watched->bytes, key.data, key.size);
+    if (version.size > 0) {
+        memcpy(watched->bytes + key.size, version.data, version.size);
+    }
+    *list = watched;
+}
+
+void gate_watched_destroy(struct gate_watched **list)
+{
+    while (*list != NULL) {
+        struct gate_watched *first = *list;
+        *list = first->next;
+        kv_free(first);
+    }
+}

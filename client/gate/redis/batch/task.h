@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* task: what takes effect at one moment: a command, or those between MULTI and EXEC. One thread at a time. */
+#ifndef CLIENT_GATE_BATCH_TASK_H
+#define CLIENT_GATE_BATCH_TASK_H
+
+#include <sys/queue.h>
+
+#include "client/gate/access/gate.h"
+#include "client/gate/redis/commands/call.h"
+
+/* Different keys of commands that are computed: each may need a guard and two steps. */
+#define GATE_ROUND_KEYS_MAX (KV_TXN_STEPS_MAX / 3)
+
+#define GATE_NO_AUTH        "NOAUTH Authentication required."
+
+/* A key as WATCH has seen it. */
+struct gate_watched {
+    struct gate_watched *next;
+    kv_slice key, version;
+    uint8_t bytes[];
+};
+
+struct gate_task {
+    /* Its owner's. The task owns calls and watched keys. */
+    STAILQ_ENTRY(gate_task) in_owner;
+    void *owner;
+    size_t counted_bytes;
+    bool done;
+    struct redis_call *calls;
+    struct gate_watched *watched;
+    bool transaction;
+    bool unordered;             /* it only reads, and need not see what is queued before it */
+    struct redis_reply instead; /* if not empty, the replies of its calls do not count */
+
+    /* By gate_task_survey. */
+    bool writes;
+    bool direct;                    /* it is steps of the store (direct.h) */
+    uint32_t key_count, step_count; /* a key counts as often as it is named */
+    size_t bytes;
+
+    /* The queue's. */
+    TAILQ_ENTRY(gate_task) in_queue;
+    bool alone;                 /* it shares no batch */
+    uint32_t lane;              /* the partition of all its keys; 0: several, or not known */
+    uint64_t deadline_us;       /* for beginning */
+    struct gate_claim **claims; /* key_count; NULL: none */
+};
+
+TAILQ_HEAD(gate_tasks, gate_task);
+
+void gate_task_survey(struct gate_task *task);
+void gate_task_destroy(struct gate_task **task);
+
+/* Call `visit` with each key, the watched ones included. */
+void gate_task_each_key(const struct gate_task *task, void (*visit)(void *context, kv_slice key),
+                        void *context);
+
+/* Forget all replies: it runs again, or gets another answer. */
+void gate_task_forget(struct gate_task *task);
+size_t gate_task_reply_bytes(const struct gate_task *task);
+
+/* The error for a status of the store; the client, which may be NULL, says why. `wrote`: of an operation that changes something. */
+void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_client *client,
+                        bool wrote);
+
+/* Put a copy in front of a list; free a list. */
+void gate_watched_add(struct gate_watched **list, kv_slice key, kv_slice version);
+void gate_watched_destroy(struct gate_watched **list);
+
+#endif

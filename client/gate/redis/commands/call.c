@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* call: words, keys and numbers, with the errors that Redis gives for them. */
+#include "client/gate/redis/commands/call.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "multicast/base/assert.h"
+
+/* The largest long double has 4933 digits. */
+#define FLOAT_BYTES_MAX (5 * 1024)
+
+const struct redis_command *const redis_tables[] = {
+    redis_string_commands, redis_key_commands,     redis_hash_commands,
+    redis_set_commands,    redis_sorted_commands,  redis_list_commands,
+    redis_lcs_commands,    redis_message_commands, NULL};
+
+struct redis_call *redis_call_new(const struct redis_reader *reader)
+{
+    const uint32_t *sizes = (const uint32_t *)reader->sizes.data;
+    const size_t count = reader->sizes.size / sizeof *sizes;
+    const size_t bytes =
+        sizeof(struct redis_call) + count * (sizeof(kv_slice) + 1) + reader->bytes.size;
+    struct redis_call *call = kv_alloc(bytes);
+    uint8_t *to = (uint8_t *)&call->words[count];
+    *call = (struct redis_call){.bytes = bytes, .count = (uint32_t)count};
+    for (size_t i = 0, from = 0; i < count; from += sizes[i++]) {
+        call->words[i] = kv_slice_of(to, sizes[i]);
+        to = sizes[i] == 0 ? to : mempcpy(to, reader->bytes.data + from, sizes[i]);
+        *to++ = '\0';
+    }
+    return call;
+}
+
+void redis_call_destroy(struct redis_call **call)
+{
+    while (*call != NULL) {
+        struct redis_call *first = *call;
+        *call = first->next;
+        kv_buffer_close(&first->reply.bytes);
+        kv_free(first);
+    }
+}
+
+uint32_t redis_key_count(const struct redis_call *call)
+{
+    switch (call->command->keys) {
+    case REDIS_KEYS_NONE:
+        break;
+    case REDIS_KEYS_ONE:
+    case REDIS_KEYS_SECOND:
+    case REDIS_KEYS_MESSAGES:
+        return 1;
+    case REDIS_KEYS_TWO:
+        return 2;
+    case REDIS_KEYS_ALL:
+        return call->count - 1;
+    case REDIS_KEYS_PAIRS:
+        return call->count / 2;
+    }
+    return 0;
+}
+
+kv_slice redis_key(const struct redis_call *call, uint32_t i)
+{
+    const enum redis_keys keys = call->command->keys;
+    return keys == REDIS_KEYS_MESSAGES ? REDIS_OWN_KEY("messages")
+                                       : call->words[keys == REDIS_KEYS_SECOND  ? 2
+                                                     : keys == REDIS_KEYS_PAIRS ? 1 + 2 * i
+                                                                                : 1 + i];
+}
+
+bool redis_is_own_key(kv_slice key)
+{
+    const kv_slice own = REDIS_OWN_KEY("");
+    return key.size >= own.size && memcmp(key.data, own.data, own.size) == 0;
+}
+
+bool redis_command_writes(const struct redis_command *command)
+{
+    return command->way >= REDIS_WAY_CHANGE && command->way <= REDIS_WAY_ADD;
+}
+
+bool redis_word_is(const struct redis_call *call, uint32_t i, const char *word)
+{
+    return i < call->count && call->words[i].size == strlen(word) &&
+           strcasecmp(redis_word(call, i), word) == 0;
+}
+
+bool redis_wrong_arity(struct redis_call *call)
+{
+    return redis_error(&call->reply, "ERR wrong number of arguments for '%s' command",
+                       call->command->name);
+}
+
+bool redis_unknown_subcommand(struct redis_call *call)
+{
+    return redis_error(&call->reply,
+                       "ERR unknown subcommand or wrong number of arguments for '%.128s'",
+                       redis_word(call, 1));
+}
+
+bool redis_call_is_valid(struct redis_call *call)
+{
+    const int arity = call->command->arity, count = (int)call->count;
+    if (arity > 0 ? count != arity : count < -arity) {
+        return redis_wrong_arity(call);
+    }
+    for (uint32_t i = 0; i < redis_key_count(call) && call->command->keys != REDIS_KEYS_MESSAGES;
+         i++) {
+        const kv_slice key = redis_key(call, i);
+        if (key.size == 0 || key.size > KV_KEY_BYTES_MAX) {
+            return redis_error(&call->reply, "ERR a key has 1 to %d bytes", KV_KEY_BYTES_MAX);
+        }
+        if (redis_is_own_key(key)) {
+            return redis_error(&call->reply,
+                               "ERR keys that begin with \\x00kvgate\\x00 are reserved");
+        }
+    }
+    return true;
+}
+
+struct redis_entry *redis_entry(struct redis_call *call, uint32_t i)
+{
+    struct redis_entry *entry = redis_view_find(call->view, call->words[i]);
+    KV_ASSERT(entry != NULL);
+    return entry;
+}
+
+struct redis_entry *redis_typed(struct redis_call *call, uint32_t i, enum redis_kind kind)
+{
+    struct redis_entry *entry = redis_entry(call, i);
+    if (redis_entry_exists(entry) && entry->value.kind != kind) {
+        redis_error(&call->reply,
+                    "WRONGTYPE Operation against a key holding the wrong kind of value");
+        return NULL;
+    }
+    if (redis_entry_exists(entry) && kind != REDIS_STRING && !redis_value_open(&entry->value)) {
+        redis_error(&call->reply, "ERR this %s is broken: its bytes were changed by another way",
+                    redis_kind_name(kind));
+        return NULL;
+    }
+    return entry;
+}
+
+bool redis_integer_at(struct redis_call *call, uint32_t i, int64_t *ret)
+{
+    *ret = 0;
+    return redis_integer_parse(call->words[i], ret) || redis_error(&call->reply, REDIS_NO_INTEGER);
+}
+
+bool redis_end_at(struct redis_call *call, uint32_t i, int form, bool positive, int64_t *ret_ms)
+{
+    int64_t time;
+    if (!redis_integer_at(call, i, &time)) {
+        return false;
+    }
+    if ((positive && time <= 0) ||
+        __builtin_mul_overflow(time, (form & REDIS_SECONDS) != 0 ? 1000 : 1, &time) ||
+        __builtin_add_overflow(time, (form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms, ret_ms)) {
+        return redis_error(&call->reply, "ERR invalid expire time in '%s' command",
+                           call->command->name);
+    }
+    return true;
+}
+
+bool redis_add_integer(struct redis_call *call, const kv_slice *text, int64_t by, const char *wrong,
+                       kv_slice *ret)
+{
+    char digits[sizeof "-9223372036854775808"];
+    int64_t sum = 0;
+    if (text != NULL && !redis_integer_parse(*text, &sum)) {
+        return redis_error(&call->reply, "%s", wrong);
+    }
+    if (__builtin_add_overflow(sum, by, &sum)) {
+        return redis_error(&call->reply, REDIS_OVERFLOW);
+    }
+    snprintf(digits, sizeof digits, "%" PRId64, sum);
+    *ret = redis_view_keep(call->view, kv_slice_of_text(digits));
+    redis_integer(&call->reply, sum);
+    return true;
+}
+
+static bool float_parse(kv_slice text, long double *ret)
+{
+    char digits[FLOAT_BYTES_MAX], *end;
+    if (text.size == 0 || text.size >= sizeof digits || isspace(text.data[0])) {
+        return false;
+    }
+    *(char *)mempcpy(digits, text.data, text.size) = '\0';
+    errno = 0;
+    *ret = strtold(digits, &end);
+    return end == digits + text.size && !isnan(*ret) &&
+           !(errno == ERANGE && (isinf(*ret) || *ret == 0));
+}
+
+bool redis_float_at(struct redis_call *call, uint32_t i, long double *ret)
+{
+    *ret = 0;
+    return float_parse(call->words[i], ret) || redis_error(&call->reply, REDIS_NO_FLOAT);
+}
+
+bool redis_add_float(struct redis_call *call, const kv_slice *text, long double by,
+                     const char *wrong, kv_slice *ret)
+{
+    char digits[FLOAT_BYTES_MAX];
+    long double number = 0;
+    if (text != NULL && !float_parse(*text, &number)) {
+        return redis_error(&call->reply, "%s", wrong);
+    }
+    if (!isfinite(number + by)) {
+        return redis_error(&call->reply, "ERR increment would produce NaN or Infinity");
+    }
+    size_t size = (size_t)snprintf(digits, sizeof digits, "%.17Lf", number + by);
+    while (digits[size - 1] == '0') {
+        size--;
+    }
+    digits[size - (digits[size - 1] == '.')] = '\0';
+    *ret = redis_view_keep(call->view, kv_slice_of_text(strcmp(digits, "-0") == 0 ? "0" : digits));
+    redis_bulk(&call->reply, *ret);
+    return true;
+}

@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* call: a command of Redis with its words, and what commands share.
+ *
+ * A command on keys is a function of its words and a view that has those keys. It gives one reply, and changes nothing if that is an
+ * error. [gate.md, R7] Pure; one thread at a time. */
+#ifndef CLIENT_GATE_REDIS_CALL_H
+#define CLIENT_GATE_REDIS_CALL_H
+
+#include "client/gate/redis/commands/reply.h"
+#include "client/gate/redis/commands/request.h"
+#include "client/gate/redis/commands/view.h"
+
+/* Keys that begin with this are the gate's own. [gate.md, R4] */
+#define REDIS_OWN_PREFIX    "\0kvgate\0"
+#define REDIS_OWN_KEY(name) kv_slice_of(REDIS_OWN_PREFIX name, sizeof(REDIS_OWN_PREFIX name) - 1)
+
+/* What a command needs. */
+enum redis_way {
+    REDIS_WAY_READ,    /* the values of its keys */
+    REDIS_WAY_INSPECT, /* their ends or versions, too */
+    REDIS_WAY_CHANGE,  /* and may change them */
+    REDIS_WAY_PUT,     /* as CHANGE, but its usual forms are steps of the store (direct.h) */
+    REDIS_WAY_DELETE,
+    REDIS_WAY_ADD,
+    REDIS_WAY_SESSION, /* the connection, and no keys */
+    REDIS_WAY_CONTROL, /* the same, and is never queued by MULTI */
+    REDIS_WAY_ERRAND   /* a client of its own, on which it blocks */
+};
+
+/* Which of its words are keys. */
+enum redis_keys {
+    REDIS_KEYS_NONE,
+    REDIS_KEYS_ONE,
+    REDIS_KEYS_TWO,
+    REDIS_KEYS_ALL,
+    REDIS_KEYS_PAIRS,
+    REDIS_KEYS_SECOND,  /* behind a subcommand */
+    REDIS_KEYS_MESSAGES /* none; it has the key through which messages are published */
+};
+
+/* How a time is given: bits. */
+enum { REDIS_SECONDS = 1, REDIS_MILLISECONDS = 2, REDIS_UNIX = 4 };
+
+struct redis_call;
+
+/* Tables of them end with one without a name. */
+struct redis_command {
+    const char *name; /* lower case */
+    int arity;        /* words, the name included; negative: at least so many */
+    enum redis_keys keys;
+    enum redis_way way;
+    void (*run)(struct redis_call *call);
+    int variant; /* tells commands with the same function apart */
+};
+
+extern const struct redis_command redis_string_commands[], redis_key_commands[],
+    redis_hash_commands[], redis_set_commands[], redis_sorted_commands[], redis_list_commands[],
+    redis_lcs_commands[], redis_message_commands[];
+
+/* All of these tables, and NULL. */
+extern const struct redis_command *const redis_tables[];
+
+struct redis_call {
+    struct redis_call *next;             /* in a transaction */
+    const struct redis_command *command; /* NULL: it has its reply already */
+    struct redis_view *view;             /* while it runs */
+    void *context;                       /* of ways without a view */
+    struct redis_reply reply;
+    size_t bytes; /* of memory, without the reply */
+    uint32_t count;
+    kv_slice words[]; /* each has a NUL behind it */
+};
+
+/* With a copy of the request that a reader holds. */
+struct redis_call *redis_call_new(const struct redis_reader *reader);
+
+/* And those behind it. */
+void redis_call_destroy(struct redis_call **call);
+
+uint32_t redis_key_count(const struct redis_call *call);
+kv_slice redis_key(const struct redis_call *call, uint32_t i);
+bool redis_is_own_key(kv_slice key);
+bool redis_command_writes(const struct redis_command *command);
+
+static inline const char *redis_word(const struct redis_call *call, uint32_t i)
+{
+    return (const char *)call->words[i].data;
+}
+
+/* Whether there is a word i, and it is this one in any case. */
+bool redis_word_is(const struct redis_call *call, uint32_t i, const char *word);
+
+/* The entry of the key in word i. */
+struct redis_entry *redis_entry(struct redis_call *call, uint32_t i);
+
+/* ---- False or NULL: the call has its error. ---- */
+
+/* Whether it has the number of words and the keys that its command can run with. */
+bool redis_call_is_valid(struct redis_call *call);
+bool redis_wrong_arity(struct redis_call *call);
+bool redis_unknown_subcommand(struct redis_call *call);
+
+/* The entry of word i, absent or of this kind, and opened. */
+struct redis_entry *redis_typed(struct redis_call *call, uint32_t i, enum redis_kind kind);
+
+bool redis_integer_at(struct redis_call *call, uint32_t i, int64_t *ret);
+bool redis_float_at(struct redis_call *call, uint32_t i, long double *ret);
+
+/* How many to pop: word 2, or 1. */
+bool redis_pop_count(struct redis_call *call, size_t *ret);
+
+/* Word i as Unix time in ms; `form`: how it is given. */
+bool redis_end_at(struct redis_call *call, uint32_t i, int form, bool positive, int64_t *ret_ms);
+
+/* Reply with a sum, whose text the view keeps; `text` NULL counts as 0. `wrong`: the error if it is no number. */
+bool redis_add_integer(struct redis_call *call, const kv_slice *text, int64_t by, const char *wrong,
+                       kv_slice *ret);
+bool redis_add_float(struct redis_call *call, const kv_slice *text, long double by,
+                     const char *wrong, kv_slice *ret);
+
+/* The words of SCAN and its kin, from the cursor in word i on. */
+struct redis_scan {
+    uint64_t cursor;
+    int64_t count;
+    kv_slice pattern;
+    const char *type; /* NULL: any */
+};
+bool redis_scan_at(struct redis_call *call, uint32_t i, struct redis_scan *ret);
+
+/* ---- For all collections; the variant is their kind. ---- */
+
+void redis_run_count(struct redis_call *call);
+void redis_run_has(struct redis_call *call);
+void redis_run_remove(struct redis_call *call);
+void redis_run_scan(struct redis_call *call);
+
+/* The part of `size` items from `first` to `last`, which count from the end if negative. */
+struct redis_span {
+    size_t at, count;
+};
+struct redis_span redis_span_of(int64_t first, int64_t last, size_t size);
+
+/* ---- Messages ---- */
+
+/* Take a message off the value that PUBLISH has left in REDIS_OWN_KEY("messages"). False: there is none. */
+bool redis_message_take(kv_slice *messages, kv_slice *ret_channel, kv_slice *ret_text);
+
+#endif

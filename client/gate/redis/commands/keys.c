@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* keys: commands for keys of any type, and for their ends. */
+#include "client/gate/redis/commands/call.h"
+
+/* EXISTS, and DEL. */
+static void run_count(struct redis_call *call)
+{
+    int64_t count = 0;
+    for (uint32_t i = 1; i < call->count; i++) {
+        struct redis_entry *entry = redis_entry(call, i);
+        count += redis_entry_exists(entry);
+        if (call->command->way == REDIS_WAY_DELETE) {
+            redis_entry_remove(entry);
+        }
+    }
+    redis_integer(&call->reply, count);
+}
+
+static void run_type(struct redis_call *call)
+{
+    redis_status(&call->reply, redis_kind_name(redis_entry(call, 1)->value.kind));
+}
+
+/* MEMORY USAGE: the bytes of key and value. */
+static void run_memory(struct redis_call *call)
+{
+    struct redis_entry *entry = redis_entry(call, 2);
+    if (!redis_word_is(call, 1, "usage")) {
+        redis_unknown_subcommand(call);
+    } else if (!redis_entry_exists(entry)) {
+        redis_null(&call->reply);
+    } else {
+        redis_integer(&call->reply,
+                      (int64_t)(entry->key.size + redis_value_seal(&entry->value).size));
+    }
+}
+
+/* No value is shared, and each is its bytes. */
+static void run_object(struct redis_call *call)
+{
+    const bool counts = redis_word_is(call, 1, "refcount");
+    if (!counts && !redis_word_is(call, 1, "encoding")) {
+        redis_unknown_subcommand(call);
+    } else if (!redis_entry_exists(redis_entry(call, 2))) {
+        redis_null(&call->reply);
+    } else if (counts) {
+        redis_integer(&call->reply, 1);
+    } else {
+        redis_text(&call->reply, "raw");
+    }
+}
+
+static void copy(struct redis_entry *from, struct redis_entry *to)
+{
+    redis_entry_set(to, redis_value_seal(&from->value));
+    (void)redis_value_grow(&to->value, 0);
+    to->value.kind = from->value.kind;
+    to->life = from->life == REDIS_LIFE_KEPT ? REDIS_LIFE_ENDS : from->life;
+    to->end_ms = from->end_ms;
+}
+
+enum { ALWAYS, IF_ABSENT };
+
+static void run_rename(struct redis_call *call)
+{
+    struct redis_entry *from = redis_entry(call, 1), *to = redis_entry(call, 2);
+    const bool asks = call->command->variant == IF_ABSENT;
+    const bool moves = from != to && !(asks && redis_entry_exists(to));
+    if (!redis_entry_exists(from)) {
+        redis_error(&call->reply, "ERR no such key");
+        return;
+    }
+    if (moves) {
+        copy(from, to);
+        redis_entry_remove(from);
+    }
+    if (asks) {
+        redis_integer(&call->reply, moves);
+    } else {
+        redis_status(&call->reply, "OK");
+    }
+}
+
+static bool read_copy_options(struct redis_call *call, bool *ret_replaces)
+{
+    for (uint32_t i = 3; i < call->count; i++) {
+        int64_t database;
+        if (redis_word_is(call, i, "replace")) {
+            *ret_replaces = true;
+        } else if (!redis_word_is(call, i, "db") || i + 1 == call->count) {
+            return redis_error(&call->reply, REDIS_SYNTAX);
+        } else if (!redis_integer_at(call, ++i, &database)) {
+            return false;
+        } else if (database != 0) {
+            return redis_error(&call->reply, "ERR DB index is out of range");
+        }
+    }
+    return !kv_slice_equal(call->words[1], call->words[2]) ||
+           redis_error(&call->reply, "ERR source and destination objects are the same");
+}
+
+static void run_copy(struct redis_call *call)
+{
+    struct redis_entry *from = redis_entry(call, 1), *to = redis_entry(call, 2);
+    bool replaces = false;
+    if (!read_copy_options(call, &replaces)) {
+        return;
+    }
+    const bool copies = redis_entry_exists(from) && (replaces || !redis_entry_exists(to));
+    if (copies) {
+        copy(from, to);
+    }
+    redis_integer(&call->reply, copies);
+}
+
+/* ---- Ends; the variant is the form of the time. ---- */
+
+enum { NX = 1, XX = 2, GT = 4, LT = 8 };
+
+static bool read_conditions(struct redis_call *call, int *ret)
+{
+    for (uint32_t i = 3; i < call->count; i++) {
+        const int bit = redis_word_is(call, i, "nx")   ? NX
+                        : redis_word_is(call, i, "xx") ? XX
+                        : redis_word_is(call, i, "gt") ? GT
+                        : redis_word_is(call, i, "lt") ? LT
+                                                       : 0;
+        if (bit == 0) {
+            return redis_error(&call->reply, "ERR Unsupported option %.128s", redis_word(call, i));
+        }
+        *ret |= bit;
+    }
+    if ((*ret & NX) != 0 && *ret != NX) {
+        return redis_error(&call->reply,
+                           "ERR NX and XX, GT or LT options at the same time are not compatible");
+    }
+    return (*ret & (GT | LT)) != (GT | LT) ||
+           redis_error(&call->reply, "ERR GT and LT options at the same time are not compatible");
+}
+
+static void run_expire(struct redis_call *call)
+{
+    struct redis_entry *entry = redis_entry(call, 1);
+    const int form = call->command->variant;
+    int wanted = 0;
+    int64_t end_ms;
+    if (!read_conditions(call, &wanted) ||
+        !redis_end_at(call, 2, form, /* positive */ false, &end_ms)) {
+        return;
+    }
+    const int holding = entry->end_ms == 0 ? NX | LT
+                                           : XX | (end_ms > entry->end_ms ? GT : 0) |
+                                                 (end_ms < entry->end_ms ? LT : 0);
+    const bool sets = redis_entry_exists(entry) && (wanted & ~holding) == 0;
+    if (sets) {
+        redis_entry_expire(call->view, entry,
+                           (form & REDIS_UNIX) != 0 ? REDIS_LIFE_ENDS : REDIS_LIFE_LASTS, end_ms);
+    }
+    redis_integer(&call->reply, sets);
+}
+
+static void run_ttl(struct redis_call *call)
+{
+    const struct redis_entry *entry = redis_entry(call, 1);
+    const int form = call->command->variant;
+    int64_t time = entry->end_ms - ((form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms);
+    time = time < 0 ? 0 : (form & REDIS_SECONDS) != 0 ? time / 1000 + (time % 1000 >= 500) : time;
+    redis_integer(&call->reply, !redis_entry_exists(entry) ? -2 : entry->end_ms == 0 ? -1 : time);
+}
+
+static void run_persist(struct redis_call *call)
+{
+    struct redis_entry *entry = redis_entry(call, 1);
+    redis_integer(&call->reply, entry->end_ms != 0);
+    if (entry->end_ms != 0) {
+        redis_entry_persist(entry);
+    }
+}
+
+const struct redis_command redis_key_commands[] = {
+    {"del", -2, REDIS_KEYS_ALL, REDIS_WAY_DELETE, run_count, 0},
+    {"unlink", -2, REDIS_KEYS_ALL, REDIS_WAY_DELETE, run_count, 0},
+    {"exists", -2, REDIS_KEYS_ALL, REDIS_WAY_READ, run_count, 0},
+    {"touch", -2, REDIS_KEYS_ALL, REDIS_WAY_READ, run_count, 0},
+    {"type", 2, REDIS_KEYS_ONE, REDIS_WAY_READ, run_type, 0},
+    {"memory", -3, REDIS_KEYS_SECOND, REDIS_WAY_READ, run_memory, 0},
+    {"object", 3, REDIS_KEYS_SECOND, REDIS_WAY_READ, run_object, 0},
+    {"rename", 3, REDIS_KEYS_TWO, REDIS_WAY_CHANGE, run_rename, ALWAYS},
+    {"renamenx", 3, REDIS_KEYS_TWO, REDIS_WAY_CHANGE, run_rename, IF_ABSENT},
+    {"copy", -3, REDIS_KEYS_TWO, REDIS_WAY_CHANGE, run_copy, 0},
+    {"expire", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_expire, REDIS_SECONDS},
+    {"pexpire", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_expire, REDIS_MILLISECONDS},
+    {"expireat", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_expire, REDIS_SECONDS | REDIS_UNIX},
+    {"pexpireat", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_expire,
+     REDIS_MILLISECONDS | REDIS_UNIX},
+    {"ttl", 2, REDIS_KEYS_ONE, REDIS_WAY_INSPECT, run_ttl, REDIS_SECONDS},
+    {"pttl", 2, REDIS_KEYS_ONE, REDIS_WAY_INSPECT, run_ttl, REDIS_MILLISECONDS},
+    {"expiretime", 2, REDIS_KEYS_ONE, REDIS_WAY_INSPECT, run_ttl, REDIS_SECONDS | REDIS_UNIX},
+    {"pexpiretime", 2, REDIS_KEYS_ONE, REDIS_WAY_INSPECT, run_ttl, REDIS_MILLISECONDS | REDIS_UNIX},
+    {"persist", 2, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_persist, 0},
+    {0},
+};

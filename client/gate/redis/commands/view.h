@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* view: a copy of the few keys that some commands name, on which they run, and what has become of them. [gate.md, R7]
+ *
+ * Pure: time and chance are fields. One thread at a time. It borrows keys, stored bytes and the words of commands until it is cleared. */
+#ifndef CLIENT_GATE_REDIS_VIEW_H
+#define CLIENT_GATE_REDIS_VIEW_H
+
+#include "client/gate/redis/commands/value.h"
+#include "multicast/base/prng.h"
+
+/* What becomes of the time at which a key goes. */
+enum redis_life {
+    REDIS_LIFE_KEPT, /* also a ttl or session of the store's own, which Redis' commands do not see */
+    REDIS_LIFE_ENDS, /* at end_ms; 0: never */
+    REDIS_LIFE_LASTS /* end_ms - now_ms, from when the store has it: the gate's clock does not count */
+};
+
+struct redis_entry {
+    kv_slice key;
+    kv_slice version; /* as it was read; empty: there was no such key */
+    struct redis_value value;
+    bool changed; /* the value */
+    enum redis_life life;
+    int64_t end_ms; /* Unix time; 0: none */
+};
+
+/* Zero is an empty one. */
+struct redis_view {
+    struct redis_entry *entries;
+    uint32_t count, capacity;
+    uint32_t found; /* last: commands mostly ask in order */
+    int64_t now_ms; /* Unix time */
+    struct kv_prng chance;
+    struct redis_copy *copies;
+};
+
+/* Add a key; `stored` NULL: it is absent. Entries are valid until the next one is added. */
+struct redis_entry *redis_view_add(struct redis_view *view, kv_slice key, const kv_slice *stored);
+
+/* NULL: it was not added. */
+struct redis_entry *redis_view_find(struct redis_view *view, kv_slice key);
+
+/* A copy that lasts until the view is cleared. */
+kv_slice redis_view_keep(struct redis_view *view, kv_slice bytes);
+
+/* NULL, or the error that says why what has changed cannot be stored. Seals those values. */
+const char *redis_view_seal(struct redis_view *view);
+
+void redis_view_clear(struct redis_view *view);
+void redis_view_close(struct redis_view *view);
+
+static inline bool redis_entry_exists(const struct redis_entry *entry)
+{
+    return entry->value.kind != REDIS_NONE;
+}
+
+static inline bool redis_entry_is_touched(const struct redis_entry *entry)
+{
+    return entry->changed || entry->life != REDIS_LIFE_KEPT;
+}
+
+/* It becomes this string, borrowed, and lives as long as before. */
+void redis_entry_set(struct redis_entry *entry, kv_slice string);
+void redis_entry_remove(struct redis_entry *entry);
+
+/* Its items have changed: it is of this kind now, or gone if it has none. */
+void redis_entry_changed(struct redis_entry *entry, enum redis_kind kind);
+
+/* It gets this end, or goes if that has passed; it loses its end. */
+void redis_entry_expire(const struct redis_view *view, struct redis_entry *entry,
+                        enum redis_life life, int64_t end_ms);
+void redis_entry_persist(struct redis_entry *entry);
+
+#endif

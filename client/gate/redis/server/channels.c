@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* channels: subscriptions. While a tenant has subscribers it watches the key of messages (redis/messages.c), and for keyspace
+ * notifications all keys. Who would miss something is closed, since the protocol has no word for a gap. */
+#include <string.h>
+
+#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/commands/pattern.h"
+
+/* Of one connection; each message is compared with all of them. */
+#define SUBSCRIPTIONS_MAX 1024
+
+/* Unsent to a subscriber, as in Redis. */
+#define BEHIND_BYTES_MAX (32 * 1024 * 1024)
+
+/* Of one watch in one turn. */
+#define CHANGES_MAX 256
+
+enum { BY_NAME, BY_PATTERN };
+
+struct door_subscription {
+    struct door_subscription *next;
+    int by;
+    /* The tenant's watches may lag behind the moment of subscribing. For each of them and each
+     * partition: the index of the first change that is news, as uint64_t. */
+    struct kv_buffer since[DOOR_FEEDS];
+    size_t size;
+    uint8_t name[];
+};
+
+/* Where a message comes from. */
+struct origin {
+    enum door_feed_kind feed;
+    const kv_change *change;
+};
+
+static bool is_news(const struct door_subscription *subscription, struct origin origin)
+{
+    const struct kv_buffer *since = &subscription->since[origin.feed];
+    const size_t at = (origin.change->group - 1) * sizeof(uint64_t);
+    uint64_t first = 0;
+    if (at < since->size) {
+        memcpy(&first, since->data + at, sizeof first);
+    }
+    return origin.change->index >= first;
+}
+
+static void note_since(const kv_watch *watch, struct kv_buffer *ret)
+{
+    kv_watch_position positions[KV_GROUPS_MAX];
+    const uint32_t count = watch == NULL ? 0 : kv_watch_positions(watch, positions, KV_GROUPS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        kv_buffer_append(ret, &positions[i].index, sizeof(uint64_t));
+    }
+}
+
+static kv_slice name_of(const struct door_subscription *subscription)
+{
+    return kv_slice_of(subscription->name, subscription->size);
+}
+
+static bool covers(const struct door_subscription *subscription, kv_slice channel)
+{
+    return (subscription->by == BY_NAME ? kv_slice_equal
+                                        : redis_pattern_matches)(name_of(subscription), channel);
+}
+
+/* ---- Messages ---- */
+
+int64_t door_channels_count(const struct door *door, kv_slice channel)
+{
+    const struct door_tenant *tenant;
+    const struct door_connection *connection;
+    int64_t count = 0;
+    LIST_FOREACH(tenant, &door->tenants, in_door)
+    {
+        LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+        {
+            for (const struct door_subscription *at = connection->subscriptions; at != NULL;
+                 at = at->next) {
+                count += covers(at, channel);
+            }
+        }
+    }
+    return count;
+}
+
+static void tell(struct door_connection *connection, const struct door_subscription *subscription,
+                 kv_slice channel, kv_slice text)
+{
+    struct redis_reply message = {.resp3 = connection->resp3};
+    redis_push(&message, subscription->by == BY_NAME ? 3 : 4);
+    redis_text(&message, subscription->by == BY_NAME ? "message" : "pmessage");
+    if (subscription->by == BY_PATTERN) {
+        redis_bulk(&message, name_of(subscription));
+    }
+    redis_bulk(&message, channel);
+    redis_bulk(&message, text);
+    door_connection_send(connection, &message);
+    kv_buffer_close(&message.bytes);
+    door_touch(connection);
+    if (connection->output.size - connection->output_sent > BEHIND_BYTES_MAX) {
+        door_connection_drop(connection);
+    }
+}
+
+static void deliver(struct door_tenant *tenant, struct origin origin, kv_slice channel,
+                    kv_slice text)
+{
+    struct door_connection *connection;
+    LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+    {
+        for (const struct door_subscription *at = connection->subscriptions; at != NULL;
+             at = at->next) {
+            if (covers(at, channel) && is_news(at, origin)) {
+                tell(connection, at, channel, text);
+            }
+        }
+    }
+}
+
+static void notify(struct door_tenant *tenant, const kv_change *change, const char *front,
+                   kv_slice rest, kv_slice text)
+{
+    struct kv_buffer channel = {0};
+    kv_buffer_append(&channel, front, strlen(front));
+    kv_buffer_append(&channel, rest.data, rest.size);
+    deliver(tenant, (struct origin){DOOR_FEED_KEYS, change}, kv_buffer_slice(&channel), text);
+    kv_buffer_close(&channel);
+}
+
+/* A watch knows what a key has become, not by which command. */
+static void on_key(struct door_tenant *tenant, const kv_change *change)
+{
+    const char *events = tenant->door->events;
+    const kv_slice key = gate_slice(change->key),
+                   event = kv_slice_of_text(change->kind == KV_CHANGE_PUT ? "set" : "del");
+    if (redis_is_own_key(key) ||
+        strpbrk(events, change->kind == KV_CHANGE_PUT ? "A$lshz" : "Agx") == NULL) {
+        return;
+    }
+    if (strchr(events, 'K') != NULL) {
+        notify(tenant, change, "__keyspace@0__:", key, event);
+    }
+    if (strchr(events, 'E') != NULL) {
+        notify(tenant, change, "__keyevent@0__:", event, key);
+    }
+}
+
+static void drop_subscribers(struct door_tenant *tenant)
+{
+    struct door_connection *connection;
+    LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+    {
+        door_connection_drop(connection);
+    }
+}
+
+static void on_change(struct door_tenant *tenant, enum door_feed_kind feed, const kv_change *change)
+{
+    kv_slice messages = gate_slice(change->value), channel, text;
+    if (change->kind == KV_CHANGE_GAP) {
+        drop_subscribers(tenant);
+    } else if (feed == DOOR_FEED_KEYS) {
+        on_key(tenant, change);
+    } else {
+        while (redis_message_take(&messages, &channel, &text)) {
+            deliver(tenant, (struct origin){feed, change}, channel, text);
+        }
+    }
+}
+
+static void close_feed(struct door_tenant *tenant, struct door_feed *feed)
+{
+    door_link_stop(tenant->door, &feed->link);
+    kv_watch_close(&feed->watch);
+    gate_account_give(tenant->account, &feed->link.client);
+}
+
+void door_channels_turn(struct door_tenant *tenant)
+{
+    for (enum door_feed_kind kind = 0; kind < DOOR_FEEDS; kind++) {
+        struct door_feed *feed = &tenant->feeds[kind];
+        kv_change change;
+        uint32_t count = 0;
+        if (feed->watch != NULL && LIST_EMPTY(&tenant->subscribers)) {
+            close_feed(tenant, feed);
+        }
+        if (feed->watch == NULL) {
+            continue;
+        }
+        for (; count < CHANGES_MAX && kv_watch_next(feed->watch, 0, &change); count++) {
+            on_change(tenant, kind, &change);
+        }
+        if (!gate_account_check(tenant->account, feed->link.client) ||
+            kv_client_is_out_of_memory(feed->link.client) ||
+            kv_client_is_orphaned(feed->link.client)) {
+            drop_subscribers(tenant);
+        }
+        door_link_arm(tenant->door, &feed->link, count == CHANGES_MAX ? 0 : GATE_LOOK_MS);
+    }
+}
+
+/* ---- Subscriptions ---- */
+
+/* Where it is in the list, or the end of that; name NULL: any. */
+static struct door_subscription **place_of(struct door_connection *connection, int by,
+                                           const kv_slice *name)
+{
+    struct door_subscription **place = &connection->subscriptions;
+    while (*place != NULL &&
+           ((*place)->by != by || (name != NULL && !kv_slice_equal(name_of(*place), *name)))) {
+        place = &(*place)->next;
+    }
+    return place;
+}
+
+static void remove_at(struct door_connection *connection, struct door_subscription **place)
+{
+    struct door_subscription *removed = *place;
+    *place = removed->next;
+    for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+        kv_buffer_close(&removed->since[kind]);
+    }
+    kv_free(removed);
+    if (--connection->subscription_count == 0) {
+        LIST_REMOVE(connection, in_subscribers);
+    }
+}
+
+void door_channels_leave(struct door_connection *connection)
+{
+    while (connection->subscriptions != NULL) {
+        remove_at(connection, &connection->subscriptions);
+    }
+}
+
+static void confirm(struct redis_call *call, kv_slice name, uint32_t count)
+{
+    redis_push(&call->reply, 3);
+    redis_text(&call->reply, call->command->name);
+    if (name.data == NULL) {
+        redis_null(&call->reply);
+    } else {
+        redis_bulk(&call->reply, name);
+    }
+    redis_integer(&call->reply, count);
+}
+
+static void subscribe(struct door_connection *connection, struct redis_call *call, kv_slice name,
+                      const struct door_feed feeds[DOOR_FEEDS])
+{
+    struct door_subscription **place = place_of(connection, call->command->variant, &name);
+    if (*place == NULL && (name.size > REDIS_PATTERN_BYTES_MAX ||
+                           connection->subscription_count == SUBSCRIPTIONS_MAX)) {
+        redis_error(&call->reply, "ERR at most %d subscriptions of %d bytes each",
+                    SUBSCRIPTIONS_MAX, REDIS_PATTERN_BYTES_MAX);
+        return;
+    }
+    if (*place == NULL) {
+        *place = kv_alloc(sizeof **place + name.size);
+        **place = (struct door_subscription){.by = call->command->variant, .size = name.size};
+        memcpy((*place)->name, name.data, name.size);
+        for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+            note_since(feeds[kind].watch, &(*place)->since[kind]);
+        }
+        if (connection->subscription_count++ == 0) {
+            LIST_INSERT_HEAD(&connection->tenant->subscribers, connection, in_subscribers);
+        }
+    }
+    confirm(call, name, connection->subscription_count);
+}
+
+static void finish_subscribe(struct door_errand *errand)
+{
+    struct redis_call *call = errand->task->calls;
+    struct door_connection *connection = call->context;
+    struct door_tenant *tenant = connection->tenant;
+    const bool failed = call->reply.bytes.size > 0;
+    for (uint32_t i = 1; i < call->count && !failed; i++) {
+        subscribe(connection, call, call->words[i], errand->feeds);
+    }
+    for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+        if (errand->feeds[kind].watch != NULL && tenant->feeds[kind].watch == NULL) {
+            tenant->feeds[kind] = errand->feeds[kind];
+            door_link_start(tenant->door, &tenant->feeds[kind].link);
+        } else {
+            close_feed(tenant, &errand->feeds[kind]);
+        }
+    }
+}
+
+/* Opens watches in any case: those that the tenant has now may be closed by the time this is back. */
+static void run_subscribe(struct redis_call *call)
+{
+    struct door_errand *errand = call->context;
+    const kv_slice prefixes[DOOR_FEEDS] = {[DOOR_FEED_MESSAGES] = REDIS_OWN_KEY("messages")};
+    bool wanted[DOOR_FEEDS] = {[DOOR_FEED_KEYS] = errand->notifies};
+    for (uint32_t i = 1; i < call->count; i++) {
+        wanted[strncmp(redis_word(call, i), "__key", strlen("__key")) == 0 ? DOOR_FEED_KEYS
+                                                                           : DOOR_FEED_MESSAGES] =
+            true;
+    }
+    errand->finish = finish_subscribe;
+    for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+        struct door_feed *feed = &errand->feeds[kind];
+        if (!wanted[kind]) {
+            continue;
+        }
+        kv_status status = gate_account_take(errand->account, &feed->link.client);
+        status = status != KV_OK ? status
+                                 : kv_watch_open(feed->link.client, gate_bytes(prefixes[kind]),
+                                                 NULL, 0, errand->gate->timeout_ms, &feed->watch);
+        if (status != KV_OK) {
+            gate_reply_failure(&call->reply, status, feed->link.client,
+                               /* wrote */ false);
+            return;
+        }
+    }
+}
+
+static void run_unsubscribe(struct redis_call *call)
+{
+    struct door_connection *connection = call->context;
+    struct door_subscription **place;
+    for (uint32_t i = 1; i < call->count; i++) {
+        place = place_of(connection, call->command->variant, &call->words[i]);
+        if (*place != NULL) {
+            remove_at(connection, place);
+        }
+        confirm(call, call->words[i], connection->subscription_count);
+    }
+    while (call->count == 1 &&
+           *(place = place_of(connection, call->command->variant, /* name */ NULL)) != NULL) {
+        confirm(call, name_of(*place), connection->subscription_count - 1);
+        remove_at(connection, place);
+    }
+    if (call->reply.bytes.size == 0) {
+        confirm(call, (kv_slice){0}, connection->subscription_count);
+    }
+}
+
+const struct redis_command door_channel_commands[] = {
+    {"subscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_subscribe, BY_NAME},
+    {"psubscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_subscribe, BY_PATTERN},
+    {"unsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, BY_NAME},
+    {"punsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, BY_PATTERN},
+    {0},
+};

@@ -1,0 +1,243 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* connection: bytes in and out. [gate.md, R15]
+ *
+ * Many clients write a whole pipeline before they read its first reply, so input is still taken, up to a bound, while no command can
+ * begin. An idle connection has no buffers. */
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/commands/pattern.h"
+
+/* Of one connection in one turn. */
+#define READ_BYTES (64 * 1024)
+
+/* With so much unsent no command begins; then up to so much is read ahead. */
+#define OUTPUT_BYTES_MAX (1024 * 1024)
+#define INPUT_BYTES_MAX  (32 * 1024 * 1024)
+
+/* Who takes no byte of his replies for so long is closed. */
+#define STALLED_S 60
+
+/* What somebody who has to log in, and has not, may cost: time to type a password, and what is read behind his AUTH. */
+#define NAMELESS_S         60
+#define NAMELESS_BYTES_MAX (8 * READ_BYTES)
+
+static size_t unsent(const struct door_connection *connection)
+{
+    return connection->output.size - connection->output_sent;
+}
+
+/* Forget the first *used bytes of a buffer, if that is worth moving the rest. */
+static void compact(struct kv_buffer *buffer, size_t *used)
+{
+    if (*used < buffer->size - *used) {
+        return;
+    }
+    buffer->size -= *used;
+    if (buffer->size == 0) {
+        kv_buffer_close(buffer);
+    } else {
+        memmove(buffer->data, buffer->data + *used, buffer->size);
+    }
+    *used = 0;
+}
+
+static void count_memory(struct door_connection *connection)
+{
+    const size_t memory = connection->stream.socket < 0
+                              ? 0
+                              : connection->input.capacity + connection->output.capacity +
+                                    redis_reader_memory(&connection->reader) +
+                                    connection->task_bytes + connection->queued_bytes +
+                                    connection->watched_count * KV_KEY_BYTES_MAX +
+                                    connection->subscription_count * REDIS_PATTERN_BYTES_MAX;
+    connection->door->memory += memory - connection->memory;
+    connection->memory = memory;
+}
+
+void door_connection_drop(struct door_connection *connection)
+{
+    if (connection->stream.socket < 0) {
+        return;
+    }
+    ev_io_stop(connection->door->loop, &connection->io);
+    ev_timer_stop(connection->door->loop, &connection->stalled);
+    ev_timer_stop(connection->door->loop, &connection->nameless);
+    gate_stream_close(&connection->stream);
+    kv_buffer_close(&connection->output);
+    connection->output_sent = 0;
+    count_memory(connection);
+    door_touch(connection);
+}
+
+void door_connection_send(struct door_connection *connection, const struct redis_reply *reply)
+{
+    if (connection->stream.socket >= 0) {
+        kv_buffer_append(&connection->output, reply->bytes.data, reply->bytes.size);
+    }
+}
+
+static void receive(struct door_connection *connection)
+{
+    uint8_t bytes[READ_BYTES];
+    const ssize_t size = gate_stream_receive(&connection->stream, bytes, sizeof bytes);
+    if (size > 0) {
+        kv_buffer_append(&connection->input, bytes, (size_t)size);
+    } else if (size == 0) {
+        connection->ending = true;
+    } else if (errno != EAGAIN && errno != EINTR) {
+        door_connection_drop(connection);
+    }
+}
+
+static void transmit(struct door_connection *connection)
+{
+    struct ev_loop *loop = connection->door->loop;
+    if (unsent(connection) == 0) {
+        return;
+    }
+    const ssize_t size = gate_stream_send(
+        &connection->stream, connection->output.data + connection->output_sent, unsent(connection));
+    if (size < 0 && errno != EAGAIN && errno != EINTR) {
+        door_connection_drop(connection);
+        return;
+    }
+    connection->output_sent += size > 0 ? (size_t)size : 0;
+    compact(&connection->output, &connection->output_sent);
+    if (unsent(connection) == 0) {
+        ev_timer_stop(loop, &connection->stalled);
+    } else if (size > 0 || !ev_is_active(&connection->stalled)) {
+        ev_timer_again(loop, &connection->stalled);
+    }
+}
+
+static void io_cb(struct ev_loop *loop, ev_io *io, int events)
+{
+    (void)loop;
+    if ((events & EV_READ) != 0 || ((struct door_connection *)io->data)->stream.shaking) {
+        receive(io->data);
+    }
+    door_touch(io->data);
+}
+
+static void stalled_cb(struct ev_loop *loop, ev_timer *stalled, int events)
+{
+    (void)loop, (void)events;
+    door_connection_drop(stalled->data);
+}
+
+static bool is_nameless(const struct door_connection *connection)
+{
+    return !gate_account_is_valid(connection->tenant->account);
+}
+
+static void nameless_cb(struct ev_loop *loop, ev_timer *nameless, int events)
+{
+    (void)loop, (void)events;
+    if (is_nameless(nameless->data)) {
+        door_connection_drop(nameless->data);
+    }
+}
+
+void door_connection_open(struct door *door, int socket)
+{
+    struct gate_stream stream;
+    if (!gate_stream_open(&stream, socket, door->gate->tls)) {
+        return;
+    }
+    struct door_connection *connection = kv_alloc(sizeof *connection);
+    *connection = (struct door_connection){.door = door,
+                                           .tenant = door_tenant_of(door, door->gate->anonymous),
+                                           .stream = stream,
+                                           .id = ++door->accepted,
+                                           .opened_at = ev_now(door->loop)};
+    STAILQ_INIT(&connection->tasks);
+    LIST_INSERT_HEAD(&door->connections, connection, in_door);
+    door->connection_count++;
+    (void)setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    (void)setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
+    ev_io_init(&connection->io, io_cb, socket, EV_READ);
+    ev_timer_init(&connection->stalled, stalled_cb, 0, STALLED_S);
+    ev_timer_init(&connection->nameless, nameless_cb, NAMELESS_S, 0);
+    ev_timer_start(door->loop, &connection->nameless);
+    connection->io.data = connection->nameless.data = connection->stalled.data = connection;
+    ev_io_start(door->loop, &connection->io);
+}
+
+static void free_connection(struct door_connection *connection)
+{
+    door_channels_leave(connection);
+    door_session_discard(connection);
+    gate_task_destroy(&connection->held);
+    redis_reader_close(&connection->reader);
+    kv_buffer_close(&connection->input);
+    kv_buffer_close(&connection->name);
+    LIST_REMOVE(connection, in_door);
+    connection->door->connection_count--;
+    kv_free(connection);
+}
+
+static bool can_take_request(const struct door_connection *connection)
+{
+    return connection->stream.socket >= 0 && connection->input_taken < connection->input.size &&
+           unsent(connection) < OUTPUT_BYTES_MAX && door_session_has_room(connection);
+}
+
+static void take_requests(struct door_connection *connection)
+{
+    struct kv_buffer *input = &connection->input;
+    while (can_take_request(connection)) {
+        kv_slice rest = {input->data + connection->input_taken,
+                         input->size - connection->input_taken};
+        const enum redis_read read = redis_read(&connection->reader, &rest);
+        connection->input_taken = input->size - rest.size;
+        if (read != REDIS_READ_MORE) {
+            door_session_on_request(connection, read);
+            redis_reader_clear(&connection->reader);
+        }
+    }
+    compact(input, &connection->input_taken);
+    if (redis_reader_is_idle(&connection->reader)) {
+        redis_reader_close(&connection->reader);
+    }
+}
+
+static void await(struct door_connection *connection)
+{
+    const size_t ahead_max = unsent(connection) > 0 ? INPUT_BYTES_MAX : READ_BYTES;
+    const bool reads =
+        !connection->ending && connection->input.size - connection->input_taken < ahead_max;
+    const int events =
+        (reads ? EV_READ : 0) |
+        (unsent(connection) > 0 || gate_stream_wants_room(&connection->stream) ? EV_WRITE : 0);
+    if (events != (connection->io.events & (EV_READ | EV_WRITE))) {
+        ev_io_stop(connection->door->loop, &connection->io);
+        ev_io_modify(&connection->io, events);
+        ev_io_start(connection->door->loop, &connection->io);
+    }
+}
+
+void door_connection_turn(struct door_connection *connection)
+{
+    door_session_advance(connection);
+    take_requests(connection);
+    transmit(connection);
+    count_memory(connection);
+    if (connection->memory > NAMELESS_BYTES_MAX && is_nameless(connection)) {
+        door_connection_drop(connection);
+    }
+    if (can_take_request(connection)) {
+        door_touch(connection);
+    } else if (connection->ending && connection->task_count == 0 && unsent(connection) == 0) {
+        door_connection_drop(connection);
+    }
+    if (connection->stream.socket >= 0) {
+        await(connection);
+    } else if (connection->task_count == 0 && !connection->touched) {
+        free_connection(connection);
+    }
+}

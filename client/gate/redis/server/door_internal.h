@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* door_internal: what the files of the door share.
+ *
+ *   door.c        accepts, and makes the turn before the loop waits: connections, then queues
+ *   connection.c  bytes in and out, and their bounds
+ *   session.c     which command may begin; MULTI and WATCH; replies in order
+ *   greeting.c    commands about the connection;  server.c  about the gate
+ *   errands.c     threads for commands that block;  keyspace.c  those about all keys;  channels.c  subscriptions
+ *
+ * Callbacks only note that a connection has news (door_touch); it is looked at, and freed, in the turn. */
+#ifndef CLIENT_GATE_DOOR_DOOR_INTERNAL_H
+#define CLIENT_GATE_DOOR_DOOR_INTERNAL_H
+
+#include <pthread.h>
+
+#include "client/gate/access/account.h"
+#include "client/gate/redis/batch/queue.h"
+#include "client/gate/redis/server/door.h"
+#include "client/gate/access/tls.h"
+
+/* The version of Redis whose commands these are; clients choose theirs by it. */
+#define DOOR_REDIS_VERSION "7.0.15"
+
+/* A client that the loop runs. */
+struct door_link {
+    kv_client *client; /* NULL: none */
+    ev_io readable;
+    ev_timer due;
+};
+
+enum door_feed_kind { DOOR_FEED_MESSAGES, DOOR_FEED_KEYS, DOOR_FEEDS };
+
+/* What the connections of one account share. */
+struct door_tenant {
+    LIST_ENTRY(door_tenant) in_door;
+    struct door *door;
+    struct gate_account *account; /* NULL: of those who have yet to log in */
+    struct door_link link;
+    struct gate_queue *queue;
+    uint32_t waiting_calls; /* procedures.c */
+
+    LIST_HEAD(, door_connection) subscribers;
+    struct door_feed {
+        struct door_link link;
+        kv_watch *watch;
+    } feeds[DOOR_FEEDS];
+};
+
+/* A command on a thread of errands.c, which may use the fields up to `finish`; its call's context. */
+struct door_errand {
+    const struct gate *gate;
+    struct gate_account *account;
+    kv_client *client;                  /* of the account, if it takes one; it is given back */
+    struct gate_account *login;         /* that AUTH has found */
+    bool notifies;                      /* keyspace notifications are on */
+    struct door_feed feeds[DOOR_FEEDS]; /* opened for the tenant */
+    void (*finish)(struct door_errand *errand); /* then on the loop's thread; may be NULL */
+    struct gate_task *task;
+    STAILQ_ENTRY(door_errand) in_line;
+};
+
+struct door_connection {
+    LIST_ENTRY(door_connection) in_door, in_subscribers;
+    STAILQ_ENTRY(door_connection) in_touched;
+    struct door *door;
+    struct door_tenant *tenant;
+    struct gate_stream stream; /* when that is closed, it stays until its tasks are done */
+    ev_io io;
+    ev_timer stalled, nameless;
+    bool touched;
+    bool ending; /* nothing more is read; it closes when all is answered */
+    struct kv_buffer input, output;
+    size_t input_taken, output_sent;
+    size_t memory; /* as the door has counted it */
+    struct redis_reader reader;
+
+    /* session.c */
+    STAILQ_HEAD(, gate_task) tasks; /* begun, in the order of their replies */
+    struct gate_task *held;         /* the next one, which has to wait for those */
+    uint32_t task_count, unordered_count, reading_count;
+    size_t task_bytes;
+    bool blocked; /* by the last task */
+    bool in_multi, multi_failed;
+    struct redis_call *queued, **queued_end;
+    size_t queued_bytes;
+    struct gate_watched *watched;
+    uint32_t watched_count;
+    bool watch_failed;
+
+    int64_t id;
+    ev_tstamp opened_at;
+    bool resp3;
+    struct kv_buffer name;
+    struct door_subscription *subscriptions;
+    uint32_t subscription_count;
+};
+
+/* Places for commands by name: a power of two, and half of them stay free. */
+#define DOOR_COMMAND_SLOTS 512
+
+/* Of notify-keyspace-events: Redis has 15 letters. */
+#define DOOR_EVENTS_BYTES 16
+
+struct door {
+    struct gate *gate;
+    struct ev_loop *loop;
+    ev_io listener;
+    ev_timer listener_pause;
+    ev_prepare turn;
+    ev_idle again;
+    LIST_HEAD(, door_connection) connections;
+    STAILQ_HEAD(door_touched, door_connection) touched;
+    LIST_HEAD(, door_tenant) tenants;
+    struct door_errands *errands;
+    const struct redis_command *commands[DOOR_COMMAND_SLOTS];
+    uint32_t command_count, connection_count, connections_max;
+    size_t memory; /* of all connections */
+    int64_t accepted, processed;
+    ev_tstamp opened_at;
+    int64_t maxmemory; /* CONFIG SET */
+    char events[DOOR_EVENTS_BYTES];
+};
+
+extern const struct redis_command door_session_commands[], door_greeting_commands[],
+    door_server_commands[], door_keyspace_commands[], door_channel_commands[],
+    door_procedure_commands[];
+
+/* ---- door.c ---- */
+
+void door_touch(struct door_connection *connection);
+
+/* NULL: there is none of that name, in any case. */
+const struct redis_command *door_command_find(const struct door *door, kv_slice name);
+
+struct door_tenant *door_tenant_of(struct door *door, struct gate_account *account);
+
+/* See that it has a client. False: the task is done, with its error. */
+bool door_tenant_connect(struct door_tenant *tenant, struct gate_task *task);
+/* Give a task with keys to the tenant's queue. */
+void door_tenant_add(struct door_tenant *tenant, struct gate_task *task);
+
+/* Have the loop run link->client; wake it for the client's next deadline, or after `most_ms` if that is not negative. */
+void door_link_start(struct door *door, struct door_link *link);
+void door_link_arm(struct door *door, struct door_link *link, int most_ms);
+void door_link_stop(struct door *door, struct door_link *link);
+
+/* ---- connection.c ---- */
+
+void door_connection_open(struct door *door, int socket);
+
+/* Do what its news allow. It may be gone afterwards. */
+void door_connection_turn(struct door_connection *connection);
+
+/* Close it now, whatever it has not been told. */
+void door_connection_drop(struct door_connection *connection);
+
+/* Append to its output. */
+void door_connection_send(struct door_connection *connection, const struct redis_reply *reply);
+
+/* ---- session.c ---- */
+
+/* Whether it takes another request; take what the reader has just finished. */
+bool door_session_has_room(const struct door_connection *connection);
+void door_session_on_request(struct door_connection *connection, enum redis_read read);
+
+/* Send the replies that are next and ready, and begin what has waited for them. */
+void door_session_advance(struct door_connection *connection);
+void door_session_on_done(struct gate_task *task);
+
+/* Leave MULTI, and watch nothing. */
+void door_session_discard(struct door_connection *connection);
+
+/* ---- errands.c ---- */
+
+struct door_errands *door_errands_new(struct door *door);
+void door_errands_add(struct door_errands *errands, struct gate_task *task);
+
+/* Waits for those that run; all tasks are done then. */
+void door_errands_destroy(struct door_errands **errands);
+
+/* ---- channels.c ---- */
+
+/* Pass on what the tenant's watches have seen; close them when nobody listens. */
+void door_channels_turn(struct door_tenant *tenant);
+void door_channels_leave(struct door_connection *connection);
+
+/* Subscriptions at this gate that a message on the channel would reach. */
+int64_t door_channels_count(const struct door *door, kv_slice channel);
+
+#endif

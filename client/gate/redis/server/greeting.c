@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* greeting: what clients say when they connect, and ask about their connection. */
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client/gate/access/address.h"
+#include "client/gate/redis/server/door_internal.h"
+
+/* Of a connection: it stands in a line of CLIENT LIST. */
+#define NAME_BYTES_MAX 256
+#define LINE_BYTES_MAX (NAME_BYTES_MAX + GATE_ADDRESS_BYTES + 256)
+
+static void run_ping(struct redis_call *call)
+{
+    const struct door_connection *connection = call->context;
+    if (call->count > 2) {
+        redis_wrong_arity(call);
+    } else if (connection->subscription_count > 0 && !connection->resp3) {
+        redis_array(&call->reply, 2);
+        redis_text(&call->reply, "pong");
+        redis_bulk(&call->reply, call->count == 2 ? call->words[1] : (kv_slice){0});
+    } else if (call->count == 2) {
+        redis_bulk(&call->reply, call->words[1]);
+    } else {
+        redis_status(&call->reply, "PONG");
+    }
+}
+
+static void run_select(struct redis_call *call)
+{
+    int64_t database;
+    if (redis_integer_at(call, 1, &database) &&
+        (database == 0 || redis_error(&call->reply, "ERR DB index is out of range"))) {
+        redis_status(&call->reply, "OK");
+    }
+}
+
+/* False: the call has its error. */
+static bool set_name(struct redis_call *call, kv_slice name)
+{
+    struct door_connection *connection = call->context;
+    for (size_t i = 0; i < name.size; i++) {
+        if (!isgraph(name.data[i])) {
+            return redis_error(
+                &call->reply,
+                "ERR Client names cannot contain spaces, newlines or special characters.");
+        }
+    }
+    if (name.size > NAME_BYTES_MAX) {
+        return redis_error(&call->reply, "ERR a client's name has at most %d bytes",
+                           NAME_BYTES_MAX);
+    }
+    kv_buffer_close(&connection->name);
+    kv_buffer_append(&connection->name, name.data, name.size);
+    return true;
+}
+
+/* ---- AUTH and HELLO: errands, since a password takes time ---- */
+
+/* An account that is known from before may have ended without anybody noticing: the nodes say so at any question. */
+static bool has_ended(struct gate_account *account)
+{
+    kv_client *client;
+    if (gate_account_take(account, &client) == KV_OK) {
+        (void)kv_execute(client, &(kv_op){.code = KV_OP_SESSIONS, .limit = 1}, NULL);
+    }
+    gate_account_give(account, &client);
+    return !gate_account_is_valid(account);
+}
+
+/* False: the call has its error. */
+static bool log_in(struct redis_call *call, kv_slice name, kv_slice password)
+{
+    struct door_errand *errand = call->context;
+    const struct gate *gate = errand->gate;
+    const char *user = (const char *)name.data, *secret = (const char *)password.data;
+    if (strcmp(user, "default") == 0 && gate_account_is_valid(gate->anonymous) &&
+        !has_ended(gate->anonymous)) {
+        errand->login = gate->anonymous; /* as Redis' user without a password, who takes any */
+        return true;
+    }
+    kv_status status = strlen(user) == name.size && strlen(secret) == password.size
+                           ? gate_login(gate, user, secret, &errand->login)
+                           : KV_REFUSED;
+    status = status == KV_OK && has_ended(errand->login)
+                 ? gate_login(gate, user, secret, &errand->login)
+                 : status;
+    if (status == KV_REFUSED) {
+        redis_error(&call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
+    } else if (status != KV_OK) {
+        gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ false);
+    }
+    return status == KV_OK;
+}
+
+static void finish_login(struct door_errand *errand)
+{
+    struct door_connection *connection = errand->task->owner;
+    if (errand->login != NULL && errand->login != connection->tenant->account) {
+        door_channels_leave(connection);
+        connection->tenant = door_tenant_of(connection->door, errand->login);
+    }
+}
+
+static void run_auth(struct redis_call *call)
+{
+    struct door_errand *errand = call->context;
+    if (call->count > 3) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+    } else if (call->count == 2 && gate_account_is_valid(errand->gate->anonymous) &&
+               !has_ended(errand->gate->anonymous)) {
+        redis_error(&call->reply, "ERR AUTH <password> called without any password configured for "
+                                  "the default user. Are you sure your configuration is correct?");
+    } else if (log_in(call, call->count == 3 ? call->words[1] : kv_slice_of_text("default"),
+                      call->words[call->count - 1])) {
+        errand->finish = finish_login;
+        redis_status(&call->reply, "OK");
+    }
+}
+
+/* Zero: not given. */
+struct hello {
+    int64_t version;
+    uint32_t user_at, name_at;
+};
+
+static bool read_hello(struct redis_call *call, struct hello *ret)
+{
+    *ret = (struct hello){0};
+    if (call->count > 1 && !redis_integer_parse(call->words[1], &ret->version)) {
+        return redis_error(&call->reply, "ERR Protocol version is not an integer or out of range");
+    }
+    if (call->count > 1 && ret->version != 2 && ret->version != 3) {
+        return redis_error(&call->reply, "NOPROTO unsupported protocol version");
+    }
+    for (uint32_t i = 2; i < call->count; i++) {
+        if (redis_word_is(call, i, "auth") && i + 2 < call->count) {
+            ret->user_at = i + 1;
+            i += 2;
+        } else if (redis_word_is(call, i, "setname") && i + 1 < call->count) {
+            ret->name_at = ++i;
+        } else {
+            return redis_error(&call->reply, "ERR Syntax error in HELLO option '%.128s'",
+                               redis_word(call, i));
+        }
+    }
+    return true;
+}
+
+static void add_fact(struct redis_reply *reply, const char *name, const char *text)
+{
+    redis_text(reply, name);
+    redis_text(reply, text);
+}
+
+static void greet(struct redis_call *call, const struct hello *hello)
+{
+    struct door_connection *connection = call->context;
+    struct redis_reply *reply = &call->reply;
+    if (hello->name_at != 0 && !set_name(call, call->words[hello->name_at])) {
+        return;
+    }
+    reply->resp3 = connection->resp3 =
+        hello->version == 0 ? connection->resp3 : hello->version == 3;
+    redis_map(reply, 7);
+    add_fact(reply, "server", "redis");
+    add_fact(reply, "version", DOOR_REDIS_VERSION);
+    redis_text(reply, "proto");
+    redis_integer(reply, reply->resp3 ? 3 : 2);
+    redis_text(reply, "id");
+    redis_integer(reply, connection->id);
+    add_fact(reply, "mode", "standalone");
+    add_fact(reply, "role", "master");
+    redis_text(reply, "modules");
+    redis_array(reply, 0);
+}
+
+static void finish_hello(struct door_errand *errand)
+{
+    struct redis_call *call = errand->task->calls;
+    const struct door_connection *connection = call->context;
+    struct hello hello;
+    finish_login(errand);
+    if (!gate_account_is_valid(connection->tenant->account)) {
+        redis_error(&call->reply, "NOAUTH HELLO must be called with the client already "
+                                  "authenticated, or with AUTH <user> <pass>");
+    } else if (read_hello(call, &hello)) {
+        greet(call, &hello);
+    }
+}
+
+static void run_hello(struct redis_call *call)
+{
+    struct hello hello;
+    if (read_hello(call, &hello) &&
+        (hello.user_at == 0 ||
+         log_in(call, call->words[hello.user_at], call->words[hello.user_at + 1]))) {
+        ((struct door_errand *)call->context)->finish = finish_hello;
+    }
+}
+
+/* ---- CLIENT ---- */
+
+static void describe(const struct door_connection *connection, struct kv_buffer *text)
+{
+    char line[LINE_BYTES_MAX], peer[GATE_ADDRESS_BYTES];
+    gate_address_of(connection->stream.socket, /* peer */ true, peer);
+    const int size =
+        snprintf(line, sizeof line,
+                 "id=%" PRId64
+                 " addr=%s fd=%d name=%.*s age=%.0f flags=%s db=0 sub=%u tot-mem=%zu resp=%d\n",
+                 connection->id, peer, connection->stream.socket, (int)connection->name.size,
+                 connection->name.size == 0 ? "" : (const char *)connection->name.data,
+                 ev_now(connection->door->loop) - connection->opened_at,
+                 connection->in_multi                 ? "x"
+                 : connection->subscription_count > 0 ? "P"
+                                                      : "N",
+                 connection->subscription_count, sizeof *connection + connection->memory,
+                 connection->resp3 ? 3 : 2);
+    kv_buffer_append(text, line, (size_t)size);
+}
+
+static void list_clients(struct redis_call *call, bool all)
+{
+    const struct door_connection *own = call->context, *other;
+    struct kv_buffer text = {0};
+    LIST_FOREACH(other, &own->door->connections, in_door)
+    {
+        if (other == own || (all && other->tenant == own->tenant && other->stream.socket >= 0)) {
+            describe(other, &text);
+        }
+    }
+    redis_bulk(&call->reply, kv_buffer_slice(&text));
+    kv_buffer_close(&text);
+}
+
+static bool is_subcommand(const struct redis_call *call, const char *name, uint32_t count)
+{
+    return call->count == count && redis_word_is(call, 1, name);
+}
+
+static void run_client(struct redis_call *call)
+{
+    const struct door_connection *connection = call->context;
+    if (is_subcommand(call, "id", 2)) {
+        redis_integer(&call->reply, connection->id);
+    } else if (is_subcommand(call, "getname", 2) && connection->name.size == 0) {
+        redis_null(&call->reply);
+    } else if (is_subcommand(call, "getname", 2)) {
+        redis_bulk(&call->reply, kv_buffer_slice(&connection->name));
+    } else if (is_subcommand(call, "setname", 3)) {
+        if (set_name(call, call->words[2])) {
+            redis_status(&call->reply, "OK");
+        }
+    } else if (is_subcommand(call, "list", 2) || is_subcommand(call, "info", 2)) {
+        list_clients(call, redis_word_is(call, 1, "list"));
+    } else if (is_subcommand(call, "setinfo", 4) || is_subcommand(call, "no-touch", 3)) {
+        redis_status(&call->reply, "OK"); /* for statistics that there are not */
+    } else {
+        redis_unknown_subcommand(call);
+    }
+}
+
+const struct redis_command door_greeting_commands[] = {
+    {"ping", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
+    {"echo", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
+    {"select", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_select, 0},
+    {"auth", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_auth, 0},
+    {"hello", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_hello, 0},
+    {"client", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_client, 0},
+    {0},
+};

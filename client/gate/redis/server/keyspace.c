@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE and FLUSHALL, page by page, as errands. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/commands/pattern.h"
+#include "client/format/operation.h"
+
+/* A cursor is a number that JavaScript can hold, under which the store has the place. Each costs a write, so pages are not small.
+ * [gate.md, R5] */
+#define CURSOR_MAX       (UINT64_C(1) << 53)
+#define CURSOR_LAST_MS   3600000
+#define CURSOR_KEY_BYTES 48
+#define PAGE_KEYS_MIN    100
+
+struct walk {
+    struct redis_call *call;
+    struct door_errand *errand;
+    kv_op_code code;
+    uint32_t limit;
+    struct kv_buffer from, to;
+    kv_result *page;
+    bool more, failed; /* failed: the call has its error */
+};
+
+/* Over the keys with a prefix. */
+static struct walk walk_of(struct redis_call *call, kv_slice prefix)
+{
+    struct walk walk = {.call = call,
+                        .errand = call->context,
+                        .code = KV_OP_KEYS,
+                        .more = prefix.size <= KV_KEY_BYTES_MAX};
+    kv_buffer_append(&walk.from, prefix.data, prefix.size);
+    kvctl_prefix_end(gate_bytes(prefix), &walk.to);
+    return walk;
+}
+
+static void walk_close(struct walk *walk)
+{
+    kv_buffer_close(&walk->from);
+    kv_buffer_close(&walk->to);
+    kv_result_free(walk->page);
+}
+
+static bool succeeds(struct walk *walk, kv_status status)
+{
+    if (status != KV_OK) {
+        gate_reply_failure(&walk->call->reply, status, walk->errand->client,
+                           /* wrote */ false);
+        walk->failed = true;
+    }
+    return status == KV_OK;
+}
+
+static kv_status execute(struct door_errand *errand, const kv_op *op, kv_result **ret)
+{
+    const kv_status status = errand->gate->stopping ? KV_CLOSED
+                             : errand->client != NULL
+                                 ? KV_OK
+                                 : gate_account_take(errand->account, &errand->client);
+    return status != KV_OK ? status : kv_execute(errand->client, op, ret);
+}
+
+static bool next_page(struct walk *walk)
+{
+    const kv_op op = {.code = walk->code,
+                      .from = {walk->from.data, walk->from.size},
+                      .to = {walk->to.data, walk->to.size},
+                      .limit = walk->limit};
+    if (!walk->more || walk->failed) {
+        return false;
+    }
+    kv_result_free(walk->page);
+    walk->page = NULL;
+    if (!succeeds(walk, execute(walk->errand, &op, &walk->page))) {
+        return false;
+    }
+    walk->more =
+        kv_result_more(walk->page) &&
+        kvctl_key_after(kv_result_key(walk->page, kv_result_count(walk->page) - 1), &walk->from);
+    return true;
+}
+
+static kv_slice key_at(const struct walk *walk, uint32_t row)
+{
+    return gate_slice(kv_result_key(walk->page, row));
+}
+
+/* Append the keys of the page that are wanted; returns how many. */
+static size_t add_matches(const struct walk *walk, const struct redis_scan *wanted,
+                          struct redis_reply *found)
+{
+    size_t count = 0;
+    for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
+        const kv_slice key = key_at(walk, row),
+                       value = gate_slice(kv_result_value(walk->page, row));
+        if (!redis_is_own_key(key) && redis_pattern_matches(wanted->pattern, key) &&
+            (wanted->type == NULL ||
+             strcasecmp(wanted->type, redis_kind_name(redis_kind_of(value))) == 0)) {
+            redis_bulk(found, key);
+            count++;
+        }
+    }
+    return count;
+}
+
+static void run_keys(struct redis_call *call)
+{
+    const struct redis_scan wanted = {.pattern = call->words[1]};
+    struct walk walk = walk_of(call, redis_pattern_prefix(wanted.pattern));
+    struct redis_reply found = {0};
+    size_t count = 0;
+    while (!redis_reply_is_too_large(&found) && next_page(&walk)) {
+        count += add_matches(&walk, &wanted, &found);
+    }
+    if (redis_reply_is_too_large(&found)) {
+        redis_error(&call->reply, REDIS_REPLY_TOO_LARGE "; use SCAN");
+    } else if (!walk.failed) {
+        redis_array(&call->reply, count);
+        redis_elements(&call->reply, &found);
+    }
+    kv_buffer_close(&found.bytes);
+    walk_close(&walk);
+}
+
+/* ---- SCAN ---- */
+
+static kv_bytes cursor_key(uint64_t cursor, char bytes[CURSOR_KEY_BYTES])
+{
+    const kv_slice front = REDIS_OWN_KEY("cursor\0");
+    const int digits = snprintf(mempcpy(bytes, front.data, front.size),
+                                CURSOR_KEY_BYTES - front.size, "%" PRIu64, cursor);
+    return kv_bytes_of(bytes, front.size + (size_t)digits);
+}
+
+/* In the gate's own name: a reader has cursors, too. */
+static kv_status execute_on_cursor(const struct gate *gate, const kv_op *op, kv_result **ret)
+{
+    struct door_errand own = {.gate = gate, .account = gate->own};
+    const kv_status status = execute(&own, op, ret);
+    gate_account_give(own.account, &own.client);
+    return status;
+}
+
+static void load_cursor(struct walk *walk, uint64_t cursor)
+{
+    char key[CURSOR_KEY_BYTES];
+    const kv_status status =
+        execute_on_cursor(walk->errand->gate,
+                          &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &walk->page);
+    const kv_bytes from = kv_result_value(walk->page, 0);
+    if (status == KV_NOT_FOUND) {
+        redis_error(&walk->call->reply, "ERR invalid cursor: one lasts for an hour");
+        walk->failed = true;
+    } else if (succeeds(walk, status)) {
+        kv_buffer_clear(&walk->from);
+        kv_buffer_append(&walk->from, from.data, from.size);
+    }
+}
+
+static uint64_t save_cursor(struct walk *walk)
+{
+    char bytes[CURSOR_KEY_BYTES];
+    uint64_t cursor;
+    arc4random_buf(&cursor, sizeof cursor);
+    cursor = 1 + cursor % (CURSOR_MAX - 1);
+    const kv_bytes key = cursor_key(cursor, bytes);
+    const kv_step steps[] = {
+        kv_step_of(KV_STEP_PUT_IF_ABSENT, key, kv_bytes_of(walk->from.data, walk->from.size)),
+        kv_step_number(KV_STEP_LAST, key, CURSOR_LAST_MS)};
+    (void)succeeds(walk, execute_on_cursor(
+                             walk->errand->gate,
+                             &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL));
+    return cursor;
+}
+
+static void run_scan(struct redis_call *call)
+{
+    struct redis_scan scan;
+    struct redis_reply found = {0};
+    if (!redis_scan_at(call, 1, &scan)) {
+        return;
+    }
+    struct walk walk = walk_of(call, redis_pattern_prefix(scan.pattern));
+    walk.code = scan.type == NULL ? KV_OP_KEYS : KV_OP_SCAN;
+    walk.limit = scan.count < PAGE_KEYS_MIN      ? PAGE_KEYS_MIN
+                 : scan.count > KV_SCAN_ROWS_MAX ? KV_SCAN_ROWS_MAX
+                                                 : (uint32_t)scan.count;
+    if (scan.cursor != 0) {
+        load_cursor(&walk, scan.cursor);
+    }
+    const bool has_page = next_page(&walk);
+    if (has_page &&
+        redis_is_own_key(kv_buffer_slice(
+            &walk.from))) { /* or each scan would make cursors for those of all before */
+        kv_buffer_clear(&walk.from);
+        kvctl_prefix_end(gate_bytes(REDIS_OWN_KEY("")), &walk.from);
+    }
+    const uint64_t cursor = has_page && walk.more ? save_cursor(&walk) : 0;
+    if (!walk.failed) {
+        redis_array(&call->reply, 2);
+        redis_decimal(&call->reply, (int64_t)cursor);
+        redis_array(&call->reply, has_page ? add_matches(&walk, &scan, &found) : 0);
+        redis_elements(&call->reply, &found);
+    }
+    walk_close(&walk);
+}
+
+/* ---- All keys ---- */
+
+/* One of the first page that has any: the store cannot seek by rank. */
+static void run_randomkey(struct redis_call *call)
+{
+    struct walk walk = walk_of(call, (kv_slice){0});
+    kv_slice key = {0};
+    uint32_t seen = 0;
+    while (seen == 0 && next_page(&walk)) {
+        for (uint32_t row = 0; row < kv_result_count(walk.page); row++) {
+            if (!redis_is_own_key(key_at(&walk, row)) && arc4random_uniform(++seen) == 0) {
+                key = key_at(&walk, row);
+            }
+        }
+    }
+    if (seen > 0) {
+        redis_bulk(&call->reply, key);
+    } else if (!walk.failed) {
+        redis_null(&call->reply);
+    }
+    walk_close(&walk);
+}
+
+/* Of the rest of a walk: the gate's own keys, or the others. */
+static int64_t count_keys(struct walk *walk, bool own)
+{
+    int64_t count = 0;
+    while (next_page(walk)) {
+        for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
+            count += redis_is_own_key(key_at(walk, row)) == own;
+        }
+    }
+    return count;
+}
+
+static void run_dbsize(struct redis_call *call)
+{
+    struct walk walk = walk_of(call, REDIS_OWN_KEY(""));
+    const int64_t own = count_keys(&walk, /* own */ true);
+    int64_t count = kv_result_number(walk.page) - own;
+    if (count <= 0 && !walk.failed) { /* a user with prefixes is not told the store's number */
+        walk_close(&walk);
+        walk = walk_of(call, (kv_slice){0});
+        count = count_keys(&walk, /* own */ false);
+    }
+    if (!walk.failed) {
+        redis_integer(&call->reply, count);
+    }
+    walk_close(&walk);
+}
+
+static void run_flush(struct redis_call *call)
+{
+    kv_step steps[KV_SCAN_ROWS_MAX];
+    bool begun = false;
+    if (call->count > 2 ||
+        (call->count == 2 && !redis_word_is(call, 1, "sync") && !redis_word_is(call, 1, "async"))) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return;
+    }
+    struct walk walk = walk_of(call, (kv_slice){0});
+    while (next_page(&walk)) {
+        kv_op op = {.code = KV_OP_TXN, .steps = steps};
+        for (uint32_t row = 0; row < kv_result_count(walk.page); row++) {
+            steps[op.step_count] =
+                (kv_step){.code = KV_STEP_DELETE, .key = kv_result_key(walk.page, row)};
+            op.step_count += !redis_is_own_key(key_at(&walk, row));
+        }
+        if (op.step_count > 0) {
+            const kv_status status = kv_execute(walk.errand->client, &op, NULL);
+            begun = succeeds(&walk, status) || kv_status_in_doubt(status) || begun;
+        }
+    }
+    if (!walk.failed) {
+        redis_status(&call->reply, "OK");
+    } else if (begun) {
+        kv_buffer_clear(&call->reply.bytes);
+        redis_error(&call->reply, "INDOUBT some keys may be gone and others not: %s",
+                    kv_client_error(walk.errand->client));
+    }
+    walk_close(&walk);
+}
+
+const struct redis_command door_keyspace_commands[] = {
+    {"keys", 2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_keys, 0},
+    {"scan", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_scan, 0},
+    {"randomkey", 1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_randomkey, 0},
+    {"dbsize", 1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_dbsize, 0},
+    {"flushall", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, 0},
+    {"flushdb", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, 0},
+    {0},
+};

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* procedures: KV.CALL tag procedure [argument [WAIT ms] [KEYS name ...]]. It holds up its connection as an errand does, but takes no
+ * thread: those who wait must not keep out those who would signal. */
+#include "client/gate/redis/server/door_internal.h"
+
+/* Of the operations of an account's client: what its batches leave. */
+#define WAITING_MAX 200
+
+enum { TAG = 1, PROCEDURE, ARGUMENT, OPTIONS };
+
+static struct door_tenant *tenant_of(const struct gate_task *task)
+{
+    return ((const struct door_connection *)task->owner)->tenant;
+}
+
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct gate_task *task = context;
+    struct redis_reply *reply = &task->calls->reply;
+    const kv_bytes text = kv_result_value(result, 0);
+    tenant_of(task)->waiting_calls -= redis_word_is(task->calls, OPTIONS, "wait");
+    if (status == KV_OK) {
+        redis_bulk(reply, gate_slice(text));
+    } else if (status == KV_TIMED_OUT) {
+        redis_null(reply); /* as BLPOP */
+    } else if (status == KV_DECLINED) {
+        redis_error(reply, "DECLINED %.*s", (int)text.size,
+                    text.size == 0 ? "" : (const char *)text.data);
+    } else if (status == KV_UNSUPPORTED || status == KV_FAILED) {
+        redis_error(reply, "ERR %s", kv_status_text(status));
+    } else {
+        gate_reply_failure(reply, status,
+                           status == KV_BUSY || status == KV_CLOSED ? NULL
+                                                                    : tenant_of(task)->link.client,
+                           /* wrote */ true);
+    }
+    door_session_on_done(task);
+}
+
+static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_COMMAND_KEYS_MAX])
+{
+    uint32_t at = OPTIONS;
+    if (redis_word_is(call, at, "wait") && at + 1 < call->count) {
+        if (!redis_integer_at(call, at + 1, &op->number)) {
+            return false;
+        }
+        at += 2;
+    }
+    if (redis_word_is(call, at, "keys")) {
+        for (at++; at < call->count && op->count < KV_COMMAND_KEYS_MAX; at++) {
+            names[op->count++] = gate_bytes(call->words[at]);
+        }
+    }
+    return at >= call->count || redis_error(&call->reply, REDIS_SYNTAX);
+}
+
+/* Its context is its task. */
+static void run_call(struct redis_call *call)
+{
+    struct gate_task *task = call->context;
+    struct door_tenant *tenant = tenant_of(task);
+    kv_bytes names[KV_COMMAND_KEYS_MAX];
+    kv_op op = {.code = KV_OP_CALL,
+                .key = gate_bytes(call->words[TAG]),
+                .expect = gate_bytes(call->words[PROCEDURE]),
+                .value = call->count > ARGUMENT ? gate_bytes(call->words[ARGUMENT]) : (kv_bytes){0},
+                .keys = names};
+    call->context = task->owner;
+    if (!read_options(call, &op, names)) {
+        door_session_on_done(task);
+    } else if (door_tenant_connect(tenant, task)) {
+        tenant->waiting_calls += redis_word_is(call, OPTIONS, "wait");
+        const kv_status status = tenant->waiting_calls > WAITING_MAX
+                                     ? KV_BUSY
+                                     : kv_submit(tenant->link.client, &op, on_done, task);
+        if (status != KV_OK) {
+            on_done(task, status, NULL);
+        }
+    }
+}
+
+const struct redis_command door_procedure_commands[] = {
+    {"kv.call", -ARGUMENT, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_call, 0},
+    {0},
+};

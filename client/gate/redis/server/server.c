@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* server: INFO, CONFIG, COMMAND and the like, as far as clients and tools ask for them. All of it is about this gate alone. */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/commands/pattern.h"
+
+#define SECTION_BYTES_MAX 512
+#define NUMBER_BYTES_MAX  24
+
+static void run_time(struct redis_call *call)
+{
+    const int64_t now_us = gate_unix_us();
+    redis_array(&call->reply, 2);
+    redis_decimal(&call->reply, now_us / 1000000);
+    redis_decimal(&call->reply, now_us % 1000000);
+}
+
+/* FUNCTION FLUSH and SCRIPT FLUSH: there are none. */
+static void run_flush_code(struct redis_call *call)
+{
+    if (redis_word_is(call, 1, "flush")) {
+        redis_status(&call->reply, "OK");
+    } else {
+        redis_error(&call->reply, "ERR kvgate has no scripts and functions");
+    }
+}
+
+/* ---- INFO ---- */
+
+__attribute__((format(printf, 4, 5))) static void add_section(const struct redis_call *call,
+                                                              struct kv_buffer *text,
+                                                              const char *name, const char *format,
+                                                              ...)
+{
+    char section[SECTION_BYTES_MAX];
+    bool wanted = call->count == 1;
+    for (uint32_t i = 1; i < call->count; i++) {
+        wanted = wanted || redis_word_is(call, i, name) || redis_word_is(call, i, "all") ||
+                 redis_word_is(call, i, "default") || redis_word_is(call, i, "everything");
+    }
+    const size_t head =
+        (size_t)snprintf(section, sizeof section, "%s# %s\r\n", text->size > 0 ? "\r\n" : "", name);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(section + head, sizeof section - head, format, arguments);
+    va_end(arguments);
+    kv_buffer_append(text, section, wanted ? strlen(section) : 0);
+}
+
+static void run_info(struct redis_call *call)
+{
+    const struct door *door = ((const struct door_connection *)call->context)->door;
+    struct kv_buffer text = {0};
+    add_section(call, &text, "Server",
+                "redis_version:%s\r\nredis_mode:standalone\r\nkvgate_version:%s\r\n"
+                "arch_bits:%zu\r\nprocess_id:%d\r\nuptime_in_seconds:%.0f\r\n",
+                DOOR_REDIS_VERSION, GATE_VERSION, 8 * sizeof(void *), (int)getpid(),
+                ev_now(door->loop) - door->opened_at);
+    add_section(call, &text, "Clients",
+                "connected_clients:%u\r\nmaxclients:%u\r\nblocked_clients:0\r\n",
+                door->connection_count, door->connections_max);
+    add_section(call, &text, "Memory",
+                "used_memory:%zu\r\nmaxmemory:%" PRId64 "\r\nmaxmemory_policy:noeviction\r\n",
+                door->memory + door->connection_count * sizeof(struct door_connection),
+                door->maxmemory);
+    add_section(call, &text, "Persistence",
+                "loading:0\r\nrdb_bgsave_in_progress:0\r\naof_enabled:1\r\n"
+                "aof_rewrite_in_progress:0\r\n");
+    add_section(call, &text, "Stats",
+                "total_connections_received:%" PRId64 "\r\ntotal_commands_processed:%" PRId64
+                "\r\n",
+                door->accepted, door->processed);
+    add_section(call, &text, "Replication", "role:master\r\nconnected_slaves:0\r\n");
+    add_section(call, &text, "Cluster", "cluster_enabled:0\r\n");
+    redis_bulk(&call->reply, kv_buffer_slice(&text));
+    kv_buffer_close(&text);
+}
+
+/* ---- CONFIG ---- */
+
+/* What describes the store, and can only be set to what it is. NULL: any value, since it is about encodings that there are not. */
+static const char *const fixed[][2] = {
+    {"appendonly", "yes"},
+    {"appendfsync", "always"},
+    {"save", ""},
+    {"databases", "1"},
+    {"timeout", "0"},
+    {"cluster-enabled", "no"},
+    {"maxmemory-policy", "noeviction"},
+    {"proto-max-bulk-len", "1048576"},
+    {"hash-max-ziplist-entries", NULL},
+    {"hash-max-listpack-entries", NULL},
+    {"zset-max-ziplist-entries", NULL},
+    {"zset-max-listpack-entries", NULL},
+};
+
+static bool add_parameter(const struct redis_call *call, struct redis_reply *found,
+                          const char *name, const char *value)
+{
+    for (uint32_t i = 2; i < call->count; i++) {
+        if (redis_word_is(call, i, name) ||
+            redis_pattern_matches(call->words[i], kv_slice_of_text(name))) {
+            redis_text(found, name);
+            redis_text(found, value == NULL ? "0" : value);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void get_parameters(const struct door *door, struct redis_call *call)
+{
+    struct redis_reply found = {0};
+    char number[NUMBER_BYTES_MAX];
+    snprintf(number, sizeof number, "%" PRId64, door->maxmemory);
+    size_t count = add_parameter(call, &found, "maxmemory", number);
+    count += add_parameter(call, &found, "notify-keyspace-events", door->events);
+    for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
+        count += add_parameter(call, &found, fixed[i][0], fixed[i][1]);
+    }
+    redis_map(&call->reply, count);
+    redis_elements(&call->reply, &found);
+}
+
+static bool set_parameter(struct door *door, const struct redis_call *call)
+{
+    const kv_slice value = call->words[3];
+    if (redis_word_is(call, 2, "maxmemory")) { /* a real limit would be believed, and not kept */
+        return (redis_word_is(call, 3, "0") || redis_word_is(call, 3, "1")) &&
+               redis_integer_parse(value, &door->maxmemory);
+    }
+    if (redis_word_is(call, 2, "notify-keyspace-events") && value.size < sizeof door->events &&
+        strspn(redis_word(call, 3), "KEAg$lshzxetmdn") == value.size) {
+        memcpy(door->events, value.data, value.size + 1);
+        return true;
+    }
+    for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
+        if (redis_word_is(call, 2, fixed[i][0])) {
+            return fixed[i][1] == NULL || redis_word_is(call, 3, fixed[i][1]);
+        }
+    }
+    return false;
+}
+
+static void run_config(struct redis_call *call)
+{
+    const struct door_connection *connection = call->context;
+    struct door *door = connection->door;
+    if (redis_word_is(call, 1, "get") && call->count > 2) {
+        get_parameters(door, call);
+    } else if (!redis_word_is(call, 1, "set") || call->count != 4) {
+        redis_unknown_subcommand(call);
+    } else if (!gate_account_is_admin(connection->tenant->account)) {
+        redis_error(&call->reply, "NOPERM CONFIG SET is for admins");
+    } else if (set_parameter(door, call)) {
+        redis_status(&call->reply, "OK");
+    } else {
+        redis_error(&call->reply, "ERR CONFIG SET failed: kvgate cannot set '%.128s' to that",
+                    redis_word(call, 2));
+    }
+}
+
+/* ---- COMMAND ---- */
+
+static void describe(struct redis_reply *reply, const struct redis_command *command)
+{
+    /* The first key, the last one, and the step between. */
+    static const int places[][3] = {
+        [REDIS_KEYS_ONE] = {1, 1, 1},    [REDIS_KEYS_TWO] = {1, 2, 1},
+        [REDIS_KEYS_ALL] = {1, -1, 1},   [REDIS_KEYS_PAIRS] = {1, -1, 2},
+        [REDIS_KEYS_SECOND] = {2, 2, 1}, [REDIS_KEYS_MESSAGES] = {0, 0, 0}};
+    enum { FIELDS = 10, EMPTY_FIELDS = 4 }; /* categories, tips, key specifications, subcommands */
+    if (command == NULL) {
+        redis_null(reply);
+        return;
+    }
+    redis_array(reply, FIELDS);
+    redis_text(reply, command->name);
+    redis_integer(reply, command->arity);
+    redis_unordered(reply, command->keys != REDIS_KEYS_NONE);
+    if (command->keys != REDIS_KEYS_NONE) {
+        redis_status(reply, redis_command_writes(command) ? "write" : "readonly");
+    }
+    for (int i = 0; i < 3; i++) {
+        redis_integer(reply, places[command->keys][i]);
+    }
+    for (int i = 0; i < EMPTY_FIELDS; i++) {
+        redis_unordered(reply, 0);
+    }
+}
+
+/* Without DOCS, redis-cli uses the help that it has itself. */
+static void run_command(struct redis_call *call)
+{
+    const struct door *door = ((const struct door_connection *)call->context)->door;
+    const bool names = redis_word_is(call, 1, "list"), infos = redis_word_is(call, 1, "info");
+    if (redis_word_is(call, 1, "count")) {
+        redis_integer(&call->reply, door->command_count);
+    } else if (infos && call->count > 2) {
+        redis_array(&call->reply, call->count - 2);
+        for (uint32_t i = 2; i < call->count; i++) {
+            describe(&call->reply, door_command_find(door, call->words[i]));
+        }
+    } else if (call->count == 1 || infos || (names && call->count == 2)) {
+        redis_array(&call->reply, door->command_count);
+        for (uint32_t slot = 0; slot < DOOR_COMMAND_SLOTS; slot++) {
+            if (door->commands[slot] != NULL && names) {
+                redis_text(&call->reply, door->commands[slot]->name);
+            } else if (door->commands[slot] != NULL) {
+                describe(&call->reply, door->commands[slot]);
+            }
+        }
+    } else {
+        redis_unknown_subcommand(call);
+    }
+}
+
+const struct redis_command door_server_commands[] = {
+    {"time", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_time, 0},
+    {"info", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_info, 0},
+    {"config", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_config, 0},
+    {"command", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_command, 0},
+    {"function", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_flush_code, 0},
+    {"script", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_flush_code, 0},
+    {0},
+};

@@ -1,0 +1,389 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* session: the commands of one connection. [gate.md, R10, R11, R13]
+ *
+ * 1. Each request becomes a task; they begin in order, and are answered in order.
+ * 2. The queue keeps the order of those that share a key. Reads pass it by while nothing else of the connection is under way, so a write
+ *    waits for such reads.
+ * 3. What is about the connection, or about all keys, waits for all before it, and all behind it wait. */
+#include <stdio.h>
+#include <string.h>
+
+#include "client/gate/redis/server/door_internal.h"
+
+/* Unanswered on one connection: enough to fill bundles. Of those whose replies may have a whole value, fewer. */
+#define TASKS_MAX         1024
+#define READING_TASKS_MAX 64
+#define TASK_BYTES_MAX    KV_BODY_BYTES_MAX
+
+/* Memory of the commands between MULTI and EXEC: what the store takes at once, and as much for keeping them. */
+#define QUEUED_BYTES_MAX (2 * KV_BODY_BYTES_MAX)
+
+/* Of the arguments that the error for an unknown command quotes, as in Redis. */
+#define QUOTED_BYTES_MAX 128
+
+#define OUT_OF_MEMORY    "OOM command not allowed when used memory > 'maxmemory'."
+
+static void unwatch(struct door_connection *connection)
+{
+    gate_watched_destroy(&connection->watched);
+    connection->watched_count = 0;
+    connection->watch_failed = false;
+}
+
+void door_session_discard(struct door_connection *connection)
+{
+    unwatch(connection);
+    redis_call_destroy(&connection->queued);
+    connection->queued_bytes = 0;
+    connection->in_multi = connection->multi_failed = false;
+}
+
+static void end_input(struct door_connection *connection)
+{
+    connection->ending = true;
+    connection->input_taken = connection->input.size;
+}
+
+/* Any limit counts as reached: the gate holds no data that it could measure. */
+static bool is_refused_for_memory(const struct door_connection *connection,
+                                  const struct redis_call *call)
+{
+    return connection->door->maxmemory != 0 && redis_command_writes(call->command) &&
+           call->command->way != REDIS_WAY_DELETE;
+}
+
+/* ---- Its own commands ---- */
+
+static void run_multi(struct redis_call *call)
+{
+    struct door_connection *connection = call->context;
+    if (connection->in_multi) {
+        redis_error(&call->reply, "ERR MULTI calls can not be nested");
+        return;
+    }
+    connection->in_multi = true;
+    connection->queued_end = &connection->queued;
+    redis_status(&call->reply, "OK");
+}
+
+/* The task of EXEC becomes that of the queued commands. */
+static void run_exec(struct redis_call *call)
+{
+    struct door_connection *connection = call->context;
+    struct gate_task *task = connection->held;
+    const struct redis_call *refused = connection->queued;
+    while (refused != NULL && !is_refused_for_memory(connection, refused)) {
+        refused = refused->next;
+    }
+    if (!connection->in_multi) {
+        redis_error(&call->reply, "ERR EXEC without MULTI");
+        return;
+    }
+    if (connection->multi_failed) {
+        redis_error(&call->reply, "EXECABORT Transaction discarded because of previous errors.");
+    } else if (refused != NULL) {
+        redis_error(&call->reply, "EXECABORT Transaction discarded because of: " OUT_OF_MEMORY);
+    } else if (connection->watch_failed) {
+        redis_null_array(&call->reply);
+    } else {
+        task->transaction = true;
+        task->calls = connection->queued;
+        task->watched = connection->watched;
+        connection->queued = NULL;
+        connection->watched = NULL;
+    }
+    door_session_discard(connection);
+}
+
+static void run_discard(struct redis_call *call)
+{
+    struct door_connection *connection = call->context;
+    if (!connection->in_multi) {
+        redis_error(&call->reply, "ERR DISCARD without MULTI");
+        return;
+    }
+    door_session_discard(connection);
+    redis_status(&call->reply, "OK");
+}
+
+/* Runs once, in a round of its own. */
+static void run_watch(struct redis_call *call)
+{
+    struct door_connection *connection = call->context;
+    for (uint32_t i = 1; i < call->count; i++) {
+        const struct gate_watched *known = connection->watched;
+        while (known != NULL && !kv_slice_equal(known->key, call->words[i])) {
+            known = known->next;
+        }
+        if (known == NULL && connection->watched_count <=
+                                 GATE_ROUND_KEYS_MAX) { /* one more makes EXEC name the limit */
+            gate_watched_add(&connection->watched, call->words[i], redis_entry(call, i)->version);
+            connection->watched_count++;
+        }
+    }
+    redis_status(&call->reply, "OK");
+}
+
+static void run_unwatch(struct redis_call *call)
+{
+    unwatch(call->context);
+    redis_status(&call->reply, "OK");
+}
+
+static void run_reset(struct redis_call *call)
+{
+    struct door_connection *connection = call->context;
+    door_session_discard(connection);
+    door_channels_leave(connection);
+    kv_buffer_close(&connection->name);
+    connection->resp3 = false;
+    connection->tenant = door_tenant_of(connection->door, connection->door->gate->anonymous);
+    redis_status(&call->reply, "RESET");
+}
+
+static void run_quit(struct redis_call *call)
+{
+    end_input(call->context);
+    redis_status(&call->reply, "OK");
+}
+
+const struct redis_command door_session_commands[] = {
+    {"multi", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_multi, 0},
+    {"exec", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_exec, 0},
+    {"discard", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_discard, 0},
+    {"watch", -2, REDIS_KEYS_ALL, REDIS_WAY_INSPECT, run_watch, 0},
+    {"unwatch", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unwatch, 0},
+    {"reset", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_reset, 0},
+    {"quit", -1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_quit, 0},
+    {0},
+};
+
+/* ---- From a request to a task ---- */
+
+static bool refuse_unknown(struct redis_call *call)
+{
+    char quoted[2 * QUOTED_BYTES_MAX] = "";
+    int size = 0;
+    for (uint32_t i = 1; i < call->count && size < QUOTED_BYTES_MAX; i++) {
+        size += snprintf(quoted + size, sizeof quoted - (size_t)size, "'%.*s' ",
+                         QUOTED_BYTES_MAX - size, redis_word(call, i));
+    }
+    return redis_error(&call->reply, "ERR unknown command '%.*s', with args beginning with: %s",
+                       QUOTED_BYTES_MAX, redis_word(call, 0), quoted);
+}
+
+static bool is_for_subscribers(const struct redis_command *command)
+{
+    return strstr(command->name, "subscribe") != NULL || strcmp(command->name, "ping") == 0 ||
+           command->run == run_quit || command->run == run_reset;
+}
+
+static bool is_for_strangers(const struct redis_command *command)
+{
+    return strcmp(command->name, "auth") == 0 || strcmp(command->name, "hello") == 0 ||
+           command->run == run_quit || command->run == run_reset;
+}
+
+/* False: the call has its error. */
+static bool is_allowed(const struct door_connection *connection, struct redis_call *call)
+{
+    const struct redis_command *command = call->command;
+    if (command == NULL) {
+        return refuse_unknown(call);
+    }
+    if (!redis_call_is_valid(call)) {
+        return false;
+    }
+    if (!gate_account_is_valid(connection->tenant->account) && !is_for_strangers(command)) {
+        return redis_error(&call->reply, GATE_NO_AUTH);
+    }
+    if (connection->subscription_count > 0 && !connection->resp3 && !is_for_subscribers(command)) {
+        return redis_error(&call->reply,
+                           "ERR Can't execute '%s': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / "
+                           "QUIT / RESET are allowed in this context",
+                           command->name);
+    }
+    if (connection->in_multi && command->way == REDIS_WAY_ERRAND) {
+        return redis_error(&call->reply, "ERR Command not allowed inside a transaction");
+    }
+    if (connection->in_multi && command->way != REDIS_WAY_CONTROL &&
+        connection->queued_bytes + call->bytes > QUEUED_BYTES_MAX) {
+        return redis_error(&call->reply, "ERR the transaction exceeds its limit of 4 MiB");
+    }
+    return !is_refused_for_memory(connection, call) || redis_error(&call->reply, OUT_OF_MEMORY);
+}
+
+static void take_call(struct door_connection *connection, struct gate_task *task,
+                      struct redis_call *call)
+{
+    call->command = door_command_find(connection->door, call->words[0]);
+    call->context = connection;
+    call->reply.resp3 = connection->resp3;
+    task->calls = call;
+    if (call->command == NULL &&
+        (redis_word_is(call, 0, "post") || redis_word_is(call, 0, "host:"))) {
+        end_input(
+            connection); /* a page makes a browser speak HTTP here: the lines of its body would be commands */
+    } else if (!is_allowed(connection, call)) {
+        connection->multi_failed = connection->in_multi;
+        call->command = NULL;
+    } else if (call->command->way == REDIS_WAY_CONTROL) {
+        call->command->run(call);
+        if (task->transaction) {
+            redis_call_destroy(&call);
+        }
+    } else if (connection->in_multi && call->command->run == run_watch) {
+        redis_error(&call->reply, "ERR WATCH inside MULTI is not allowed");
+        call->command = NULL;
+    } else if (connection->in_multi) {
+        task->calls = NULL;
+        *connection->queued_end = call;
+        connection->queued_end = &call->next;
+        connection->queued_bytes += call->bytes;
+        redis_status(&task->instead, "QUEUED");
+    }
+}
+
+bool door_session_has_room(const struct door_connection *connection)
+{
+    return connection->held == NULL && !connection->blocked && connection->task_count < TASKS_MAX &&
+           connection->reading_count < READING_TASKS_MAX && connection->task_bytes < TASK_BYTES_MAX;
+}
+
+void door_session_on_request(struct door_connection *connection, enum redis_read read)
+{
+    struct gate_task *task = kv_alloc(sizeof *task);
+    *task = (struct gate_task){.owner = connection, .instead.resp3 = connection->resp3};
+    connection->held = task;
+    connection->door->processed++;
+    if (read == REDIS_READ_REQUEST) {
+        take_call(connection, task, redis_call_new(&connection->reader));
+    } else if (read == REDIS_READ_TOO_LARGE) {
+        redis_error(&task->instead,
+                    "ERR an argument has at most 1 MiB, and a command 4 MiB in %d arguments",
+                    REDIS_REQUEST_WORDS_MAX);
+        connection->multi_failed = connection->in_multi;
+    } else {
+        redis_error(&task->instead, "ERR Protocol error: %s", connection->reader.error);
+        end_input(connection);
+    }
+    gate_task_survey(task);
+    task->counted_bytes = task->bytes;
+    connection->task_bytes += task->bytes;
+    door_session_advance(connection);
+}
+
+/* ---- From a task to its reply ---- */
+
+/* Whether one of its commands has a way from `first` to `last`. */
+static bool has_way(const struct gate_task *task, enum redis_way first, enum redis_way last)
+{
+    for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        if (call->command != NULL && call->command->way >= first && call->command->way <= last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_reading(const struct gate_task *task)
+{
+    return has_way(task, REDIS_WAY_READ, REDIS_WAY_CHANGE);
+}
+
+static bool is_watch(const struct gate_task *task)
+{
+    return task->calls != NULL && task->calls->command != NULL &&
+           task->calls->command->run == run_watch;
+}
+
+static void maybe_begin(struct door_connection *connection)
+{
+    struct gate_task *task = connection->held;
+    if (task == NULL || connection->stream.socket < 0) {
+        return;
+    }
+    const bool errand = has_way(task, REDIS_WAY_ERRAND, REDIS_WAY_ERRAND);
+    if ((errand && connection->task_count > 0) ||
+        (task->writes && connection->unordered_count > 0)) {
+        return;
+    }
+    task->alone = is_watch(task);
+    task->unordered = task->key_count > 0 && task->direct && !task->writes &&
+                      connection->unordered_count == connection->task_count;
+    connection->held = NULL;
+    connection->blocked =
+        errand || task->alone || has_way(task, REDIS_WAY_SESSION, REDIS_WAY_SESSION);
+    connection->task_count++;
+    connection->unordered_count += task->unordered;
+    connection->reading_count += is_reading(task);
+    STAILQ_INSERT_TAIL(&connection->tasks, task, in_owner);
+    if (errand && task->calls->command == door_procedure_commands) {
+        task->calls->context = task;
+        task->calls->command->run(task->calls);
+    } else if (errand) {
+        door_errands_add(connection->door->errands, task);
+    } else if (task->key_count > 0) {
+        door_tenant_add(connection->tenant, task);
+    } else {
+        task->done = true;
+    }
+}
+
+void door_session_on_done(struct gate_task *task)
+{
+    struct door_connection *connection = task->owner;
+    const size_t bytes = gate_task_reply_bytes(task);
+    task->done = true;
+    task->counted_bytes += bytes;
+    connection->task_bytes += bytes;
+    door_touch(connection);
+}
+
+/* Commands about the connection run only now: behind all before them, and in a transaction only if that has succeeded. */
+static void answer(struct door_connection *connection, struct gate_task *task)
+{
+    size_t count = 0, bytes = 0;
+    if (task->instead.bytes.size > 0) {
+        connection->watch_failed =
+            connection->watch_failed || is_watch(task); /* an EXEC may be on its way already */
+        door_connection_send(connection, &task->instead);
+        return;
+    }
+    if (task->transaction) {
+        for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+            count++;
+        }
+        redis_array(&task->instead, count);
+        door_connection_send(connection, &task->instead);
+    }
+    for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        const bool runs = call->command != NULL && call->command->way == REDIS_WAY_SESSION;
+        if (runs && bytes > REDIS_REPLY_BYTES_MAX) {
+            redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
+        } else if (runs) {
+            call->command->run(call);
+        } else if (call->command != NULL && call->command->keys == REDIS_KEYS_MESSAGES) {
+            redis_integer(&call->reply, door_channels_count(connection->door, call->words[1]));
+        }
+        bytes += call->reply.bytes.size;
+        door_connection_send(connection, &call->reply);
+    }
+}
+
+void door_session_advance(struct door_connection *connection)
+{
+    struct gate_task *task;
+    maybe_begin(connection);
+    while ((task = STAILQ_FIRST(&connection->tasks)) != NULL && task->done) {
+        STAILQ_REMOVE_HEAD(&connection->tasks, in_owner);
+        answer(connection, task);
+        connection->task_count--;
+        connection->unordered_count -= task->unordered;
+        connection->reading_count -= is_reading(task);
+        connection->task_bytes -= task->counted_bytes;
+        connection->blocked = connection->blocked && connection->task_count > 0;
+        gate_task_destroy(&task);
+        maybe_begin(connection);
+    }
+}

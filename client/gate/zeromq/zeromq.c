@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* zeromq: the last frame of a message is the request; the frames before it come back in front of the answer, as REQ and brokers expect.
+ *
+ * A watch has a client of its own, and takes the next change only when the last one could be sent. Answers cannot wait like that: those
+ * to a peer that has ANSWERS_MAX unread are lost, as ROUTER has it. */
+#include "client/gate/zeromq/zeromq.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+#include <zmq.h>
+
+#include "client/gate/access/account.h"
+#include "client/gate/access/address.h"
+#include "client/format/change.h"
+#include "client/format/flight.h"
+
+/* In flight for all peers; and taken in one turn, as changes of one watch are. */
+#define OUTSTANDING_MAX 512
+
+/* What libzmq holds for one peer, in messages: room for a DEALER that sends some thousands before it reads. */
+#define REQUESTS_MAX 64
+#define ANSWERS_MAX  10000
+
+/* Of all answers that libzmq holds; beyond it a large one is replaced by an error. */
+#define HELD_BYTES_MAX  (256 * 1024 * 1024)
+#define SMALL_BYTES_MAX 1024
+
+/* In front of a request: a few brokers' identities. */
+#define ENVELOPE_FRAMES_MAX      8
+#define ENVELOPE_FRAME_BYTES_MAX 255
+
+/* Each is a client of the store. A quiet one says where it is, by which a watcher that has gone is noticed. */
+#define WATCHES_MAX    256
+#define WATCH_QUIET_US 5000000
+
+struct envelope {
+    struct zeromq_door *door;
+    uint32_t count;
+    uint8_t sizes[ENVELOPE_FRAMES_MAX];
+    uint8_t frames[ENVELOPE_FRAMES_MAX][ENVELOPE_FRAME_BYTES_MAX];
+};
+
+struct watcher {
+    struct envelope to;
+    json_t *id;
+    json_t *unsent;
+    uint64_t told_us;
+    kv_client *client;
+    kv_watch *watch;
+};
+
+struct zeromq_door {
+    struct gate *gate;
+    void *context, *socket;
+    kv_client *client;
+    pthread_t thread;
+    bool runs;
+    atomic_size_t held_bytes;
+    uint32_t watcher_count;
+    struct watcher *watchers[WATCHES_MAX];
+};
+
+/* On a thread of libzmq. */
+static void sent_cb(void *text, void *door)
+{
+    ((struct zeromq_door *)door)->held_bytes -= strlen(text);
+    free(text);
+}
+
+/* 0; EAGAIN: the peer has too many unread; ENOBUFS: all have; anything else: it has gone. */
+static int send_json(const struct envelope *to, const json_t *json)
+{
+    struct zeromq_door *door = to->door;
+    zmq_msg_t message;
+    char *text = json_dumps(json, JSON_COMPACT);
+    const size_t size = text == NULL ? 0 : strlen(text);
+    if (text == NULL || (size > SMALL_BYTES_MAX && door->held_bytes + size > HELD_BYTES_MAX) ||
+        zmq_msg_init_data(&message, text, size, sent_cb, door) != 0) {
+        free(text);
+        return ENOBUFS;
+    }
+    door->held_bytes += size;
+    bool sent = true;
+    for (uint32_t i = 0; i < to->count && sent; i++) {
+        sent = zmq_send(door->socket, to->frames[i], to->sizes[i], ZMQ_SNDMORE | ZMQ_DONTWAIT) >= 0;
+    }
+    const int failure = sent && zmq_msg_send(&message, door->socket, ZMQ_DONTWAIT) >= 0 ? 0 : errno;
+    zmq_msg_close(&message);
+    return failure;
+}
+
+/* Frees the answer. */
+static void answer(const struct envelope *to, json_t *json)
+{
+    if (send_json(to, json) == ENOBUFS) {
+        json_t *instead =
+            json_pack("{sO ss ss ss}", "id", json_object_get(json, "id"), "status", "in_doubt",
+                      "error", "BUSY", "text", "the answer was dropped: too many are unread");
+        (void)send_json(to, instead);
+        json_decref(instead);
+    }
+    json_decref(json);
+}
+
+static void on_landed(void *to, kv_status status, bool in_doubt, json_t *json)
+{
+    (void)status, (void)in_doubt;
+    answer(to, json);
+    kv_free(to);
+}
+
+/* ---- Watches ---- */
+
+static void remove_watcher(struct zeromq_door *door, uint32_t i)
+{
+    struct watcher *watcher = door->watchers[i];
+    door->watchers[i] = door->watchers[--door->watcher_count];
+    kv_watch_close(&watcher->watch);
+    gate_account_give(door->gate->anonymous, &watcher->client);
+    json_decref(watcher->id);
+    json_decref(watcher->unsent);
+    kv_free(watcher);
+}
+
+/* A string or {"hex": ...}; none is the empty one. */
+static bool read_prefix(const json_t *prefix, struct kv_buffer *ret)
+{
+    const json_t *text = json_is_object(prefix) ? json_object_get(prefix, "hex") : prefix;
+    const char *error;
+    return prefix == NULL ||
+           (json_is_string(text) &&
+            kvctl_decode(text == prefix ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
+                         kv_bytes_of(json_string_value(text), json_string_length(text)), ret,
+                         &error));
+}
+
+static kv_status watch(const struct envelope *from, const struct kvctl_operation *operation,
+                       json_t *json)
+{
+    struct zeromq_door *door = from->door;
+    const json_t *last = json_object_get(operation->request, "from");
+    kv_watch_position positions[KV_GROUPS_MAX];
+    struct kv_buffer prefix = {0};
+    uint32_t count = 0;
+    if (door->watcher_count == WATCHES_MAX) {
+        return KV_BUSY;
+    }
+    struct watcher *watcher = door->watchers[door->watcher_count++] = kv_alloc(sizeof *watcher);
+    *watcher =
+        (struct watcher){.to = *from, .id = json_incref(operation->id), .told_us = kv_now_us()};
+    const bool valid =
+        read_prefix(json_object_get(operation->request, "prefix"), &prefix) &&
+        (last == NULL || (json_is_string(last) &&
+                          kvctl_positions_parse(json_string_value(last), positions, &count)));
+    kv_status status =
+        valid ? gate_account_take(door->gate->anonymous, &watcher->client) : KV_INVALID;
+    status = status != KV_OK
+                 ? status
+                 : kv_watch_open(watcher->client, kv_bytes_of(prefix.data, prefix.size), positions,
+                                 count, door->gate->timeout_ms, &watcher->watch);
+    if (status == KV_OK) {
+        json_object_set_new(json, "positions", kvctl_positions_json(watcher->watch));
+    } else {
+        remove_watcher(door, door->watcher_count - 1);
+    }
+    kv_buffer_close(&prefix);
+    return status;
+}
+
+static kv_status unwatch(const struct envelope *from, const json_t *id)
+{
+    for (uint32_t i = 0; i < from->door->watcher_count; i++) {
+        const struct watcher *watcher = from->door->watchers[i];
+        if (json_equal(watcher->id, id) &&
+            memcmp(watcher->to.frames, from->frames, sizeof from->frames) == 0) {
+            remove_watcher(from->door, i);
+            return KV_OK;
+        }
+    }
+    return KV_NOT_FOUND;
+}
+
+/* The answer to what is no operation of a pipe. */
+static json_t *on_other(const struct envelope *from, const struct kvctl_operation *operation)
+{
+    const char *op = json_string_value(json_object_get(operation->request, "op"));
+    if (op == NULL || (strcmp(op, "watch") != 0 && strcmp(op, "unwatch") != 0)) {
+        return kvctl_flight_refusal(operation);
+    }
+    json_t *json = json_pack("{sO ss ss}", "id", operation->id, "op", op, "status", "ok");
+    const kv_status status =
+        strcmp(op, "watch") == 0 ? watch(from, operation, json) : unwatch(from, operation->id);
+    if (status != KV_OK) {
+        json_object_update_new(json,
+                               json_pack("{ss ss ss}", "status", "failed", "error",
+                                         kv_status_name(status), "text", kv_status_text(status)));
+    }
+    return json;
+}
+
+/* NULL: there is nothing to tell. */
+static json_t *next_event(struct watcher *watcher)
+{
+    kv_change change;
+    const bool changed = kv_watch_next(watcher->watch, 0, &change);
+    if (!changed && kv_now_us() - watcher->told_us < WATCH_QUIET_US) {
+        return NULL;
+    }
+    json_t *event =
+        changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : kvctl_event_json("quiet");
+    json_object_set(event, "id", watcher->id);
+    json_object_set_new(event, "positions", kvctl_positions_json(watcher->watch));
+    watcher->told_us = kv_now_us();
+    return event;
+}
+
+/* Returns whether it has more at once. It may be removed. */
+static bool turn_watcher(struct zeromq_door *door, uint32_t i)
+{
+    struct watcher *watcher = door->watchers[i];
+    for (uint32_t count = 0; count < OUTSTANDING_MAX; count++) {
+        watcher->unsent = watcher->unsent != NULL ? watcher->unsent : next_event(watcher);
+        const int failure =
+            watcher->unsent == NULL ? EAGAIN : send_json(&watcher->to, watcher->unsent);
+        if (failure != 0) {
+            if ((failure != EAGAIN && failure != ENOBUFS) ||
+                kv_client_is_turned_away(watcher->client) ||
+                kv_client_is_orphaned(watcher->client)) {
+                remove_watcher(door, i);
+            }
+            return false;
+        }
+        json_decref(watcher->unsent);
+        watcher->unsent = NULL;
+    }
+    return true;
+}
+
+/* ---- Requests ---- */
+
+static void on_request(const struct envelope *from, kv_slice line)
+{
+    kv_client *client = from->door->client;
+    struct kvctl_operation operation = {0};
+    if (kvctl_operation_parse(&operation, (const char *)line.data, line.size)) {
+        struct envelope *to = kv_alloc(sizeof *to);
+        *to = *from;
+        while (!kvctl_flight_start(client, &operation, on_landed, to)) {
+            (void)kv_client_run(client, -1);
+        }
+    } else {
+        answer(from, on_other(from, &operation));
+    }
+    kvctl_operation_close(&operation);
+}
+
+/* False: there is no message. One whose envelope is beyond the limits cannot be answered. */
+static bool receive(struct zeromq_door *door)
+{
+    struct envelope from = {.door = door};
+    zmq_msg_t frame;
+    bool fits = true;
+    int size;
+    zmq_msg_init(&frame);
+    while ((size = zmq_msg_recv(&frame, door->socket, ZMQ_DONTWAIT)) >= 0 && zmq_msg_more(&frame)) {
+        fits = fits && from.count < ENVELOPE_FRAMES_MAX && size <= ENVELOPE_FRAME_BYTES_MAX;
+        if (fits) {
+            memcpy(from.frames[from.count], zmq_msg_data(&frame), (size_t)size);
+            from.sizes[from.count++] = (uint8_t)size;
+        }
+    }
+    if (size >= 0 && fits) {
+        on_request(&from, kvctl_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)));
+    }
+    zmq_msg_close(&frame);
+    return size >= 0;
+}
+
+static zmq_pollitem_t item_of(kv_client *client, int *wait_ms)
+{
+    const int ms = kv_client_timeout_ms(client);
+    *wait_ms = ms >= 0 && ms < *wait_ms ? ms : *wait_ms;
+    return (zmq_pollitem_t){.fd = kv_client_fd(client), .events = ZMQ_POLLIN};
+}
+
+static void *run_thread(void *context)
+{
+    struct zeromq_door *door = context;
+    while (!door->gate->stopping) {
+        zmq_pollitem_t items[WATCHES_MAX + 2];
+        int count = 0, wait_ms = GATE_LOOK_MS;
+        for (uint32_t taken = kv_client_outstanding(door->client);
+             taken < OUTSTANDING_MAX && receive(door);) {
+            taken++;
+        }
+        (void)kv_client_run(door->client, 0);
+        for (uint32_t i = door->watcher_count; i-- > 0;) {
+            wait_ms = turn_watcher(door, i) ? 0 : wait_ms;
+        }
+        for (uint32_t i = 0; i < door->watcher_count; i++) {
+            if (door->watchers[i]->unsent == NULL) {
+                items[count++] = item_of(door->watchers[i]->client, &wait_ms);
+            }
+        }
+        items[count++] = item_of(door->client, &wait_ms);
+        if (kv_client_outstanding(door->client) < OUTSTANDING_MAX) {
+            items[count++] = (zmq_pollitem_t){.socket = door->socket, .events = ZMQ_POLLIN};
+        }
+        (void)zmq_poll(items, count, wait_ms);
+    }
+    return NULL;
+}
+
+static bool bind_socket(struct zeromq_door *door, int listener)
+{
+    const int options[][2] = {{ZMQ_USE_FD, listener},    {ZMQ_ROUTER_MANDATORY, 1},
+                              {ZMQ_LINGER, 0},           {ZMQ_RCVHWM, REQUESTS_MAX},
+                              {ZMQ_SNDHWM, ANSWERS_MAX}, {ZMQ_IPV6, 1}};
+    const int64_t most = KVCTL_LINE_BYTES_MAX;
+    char address[sizeof "tcp://" + GATE_ADDRESS_BYTES] = "tcp://";
+    door->context = zmq_ctx_new();
+    door->socket = zmq_socket(door->context, ZMQ_ROUTER);
+    /* With a domain libzmq refuses ZMTP before 3.0, for which it would take the bytes that a page makes a browser send. */
+    bool good = zmq_setsockopt(door->socket, ZMQ_ZAP_DOMAIN, "kvgate", strlen("kvgate")) == 0 &&
+                zmq_setsockopt(door->socket, ZMQ_MAXMSGSIZE, &most, sizeof most) == 0;
+    for (size_t i = 0; i < sizeof options / sizeof options[0] && good; i++) {
+        good = zmq_setsockopt(door->socket, options[i][0], &options[i][1], sizeof(int)) == 0;
+    }
+    gate_address_of(listener, /* peer */ false, address + strlen(address));
+    return good && zmq_bind(door->socket, address) == 0;
+}
+
+struct zeromq_door *zeromq_door_new(struct gate *gate, int listener)
+{
+    struct zeromq_door *door = kv_alloc_zero(1, sizeof *door);
+    door->gate = gate;
+    door->runs = bind_socket(door, listener) &&
+                 gate_account_take(gate->anonymous, &door->client) == KV_OK &&
+                 pthread_create(&door->thread, NULL, run_thread, door) == 0;
+    if (!door->runs) {
+        zeromq_door_destroy(&door);
+    }
+    return door;
+}
+
+void zeromq_door_destroy(struct zeromq_door **door)
+{
+    struct zeromq_door *closed = *door;
+    if (closed == NULL) {
+        return;
+    }
+    if (closed->runs) {
+        pthread_join(closed->thread, NULL);
+    }
+    while (closed->watcher_count > 0) {
+        remove_watcher(closed, 0);
+    }
+    kv_client_close(&closed->client);
+    zmq_close(closed->socket);
+    zmq_ctx_term(closed->context);
+    kv_free(closed);
+    *door = NULL;
+}

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* elastic: the commands that change a running cluster (docs/operations.md).
+ *
+ * Each changes what the directory wants, and then only watches. So it may be interrupted at any time, and the same command goes on watching.
+ * A function that returns an exit code has reported its failure. */
+#ifndef CLIENT_KVCTL_ELASTIC_H
+#define CLIENT_KVCTL_ELASTIC_H
+
+#include "client/kvctl/cli/command.h"
+#include "client/kvctl/cli/report.h"
+#include "client/kvctl/cli/target.h"
+#include "client/lib/kv_directory.h"
+
+/* X(NAME, name) */
+#define KVCTL_ELASTIC_MAP(X)                                                                       \
+    X(NODE_ADD, node_add)                                                                          \
+    X(NODE_REMOVE, node_remove)                                                                    \
+    X(NODE_EVEN, node_even)                                                                        \
+    X(NODE_LIST, node_list)                                                                        \
+    X(ADD_NODE, cluster_add_node)                                                                  \
+    X(EXPORT, cluster_export)                                                                      \
+    X(PARTITION_ADD, partition_add)                                                                \
+    X(PARTITION_RETIRE, partition_retire)                                                          \
+    X(PROCEDURES_TAGS, procedures_tags)                                                            \
+    X(PROCEDURES_USE, procedures_use)                                                              \
+    X(PROCEDURES_DROP, procedures_drop)                                                            \
+    X(PROCEDURES_LIST, procedures_list)                                                            \
+    X(PROCEDURES_MODE, procedures_mode)                                                            \
+    X(PROCEDURES_SKIP, procedures_skip)                                                            \
+    X(REBALANCE, rebalance)
+
+/* The `detail` of a command. */
+enum kvctl_elastic_act {
+#define X(NAME, name) KVCTL_ELASTIC_##NAME,
+    KVCTL_ELASTIC_MAP(X)
+#undef X
+};
+
+struct kvctl_elastic {
+    const struct kvctl_command *command;
+    const struct kvctl_options *options;
+    struct kvctl_arguments arguments;
+    kv_client *client;
+    struct wire_directory directory; /* the newest of each part that any node has told */
+    kv_cluster_status *status;       /* of the last kvctl_elastic_ask; may be NULL */
+    uint32_t subject;                /* the node, partition or setting that the command names */
+    kv_node_id added;
+    bool resumes;                           /* the watching of an earlier `partition add` */
+    kv_node_id stays;                       /* whose replacement is cancelled */
+    char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* of a node to add */
+    uint64_t began_us, told_us;
+};
+
+enum kvctl_exit kvctl_run_elastic(const struct kvctl_command *command,
+                                  const struct kvctl_options *options);
+
+#define X(NAME, name) enum kvctl_exit kvctl_##name(struct kvctl_elastic *elastic);
+KVCTL_ELASTIC_MAP(X)
+#undef X
+
+/* Let `edit` change what is wanted, or leave it; again, if somebody else has changed it meanwhile. */
+typedef enum kvctl_exit (*kvctl_edit)(struct kvctl_elastic *elastic, struct wire_wanted *wanted);
+enum kvctl_exit kvctl_elastic_change(struct kvctl_elastic *elastic, kvctl_edit edit);
+
+/* Say how far it is, wait a moment, and look at the directory again. Fails when interrupted, or when --timeout is over. */
+enum kvctl_exit kvctl_elastic_wait(struct kvctl_elastic *elastic, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Ask the nodes how they are; whether one has answered that. */
+void kvctl_elastic_ask(struct kvctl_elastic *elastic);
+bool kvctl_elastic_is_up(const struct kvctl_elastic *elastic, kv_node_id node);
+
+/* The numbers of a note, of the node at this place in the status. False: it has not so many. */
+bool kvctl_elastic_note(const struct kvctl_elastic *elastic, uint32_t place, const char *name,
+                        uint64_t *ret, uint32_t count);
+
+/* An argument as a number from 1. */
+enum kvctl_exit kvctl_elastic_number(const struct kvctl_elastic *elastic, const char *word,
+                                     uint32_t max, uint32_t *ret);
+
+/* The result: `json`, which is freed, or a line. */
+void kvctl_elastic_result(const struct kvctl_elastic *elastic, json_t *json, const char *format,
+                          ...) __attribute__((format(printf, 3, 4)));
+
+/* Add the nodes that have the fewest members to a group, until it has `size`. False: there are too few. */
+bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
+                      uint32_t group, uint32_t size);
+
+/* Add or retire partitions of the local cluster in `path` until --partitions serve, and watch. Prints no result. */
+enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,
+                                        const struct kvctl_options *options, const char *path);
+
+/* "serving", "draining" or "resting". */
+const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group);
+
+/* procedures.c: the name of a file in use that a node, which has answered, does not have. NULL: none. */
+const char *kvctl_procedures_lacked(const struct kvctl_elastic *elastic, kv_node_id node);
+/* procedures_tags.c: have tags count, unless they do. */
+enum kvctl_exit kvctl_tags_ensure(struct kvctl_elastic *elastic);
+/* procedures_new.c */
+enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
+                                         const struct kvctl_options *options);
+
+#endif

@@ -1,0 +1,384 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* elastic_partitions: partition add, retire and even. */
+#include <unistd.h>
+
+#include "client/kvctl/admin/elastic.h"
+#include "client/survey/health.h"
+#include "partition/command/call.h"
+
+/* When nothing has moved for so long, locks are looked for: longer than a round of a leader over the buckets that stay. */
+#define STILL_US 2000000
+
+/* How often the nodes are asked what holds a move back. */
+#define ASK_WHY_US 1000000
+
+/* A growth with no more buckets to go is as good as done. */
+#define LAST_BUCKETS_MAX 16
+
+const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group)
+{
+    if (!kv_group_set_has(directory->wanted.retired, group)) {
+        return "serving";
+    }
+    return wire_homes_count(&directory->homes, group) > 0 ? "draining" : "resting";
+}
+
+static uint32_t buckets_to_move(const struct wire_directory *directory, kv_group_set from)
+{
+    uint32_t count = 0;
+    for (uint32_t b = 0; b < KV_BUCKETS; b++) {
+        count += directory->homes.of[b] != directory->wanted.homes.of[b] &&
+                 kv_group_set_has(from, (kv_group_id){directory->homes.of[b]});
+    }
+    return count;
+}
+
+/* NULL: no answer. */
+static kv_result *ask(struct kvctl_elastic *elastic, const kv_op *op)
+{
+    kv_result *result = NULL;
+    if (elastic->client != NULL) { /* else it was interrupted */
+        (void)kvctl_execute(&elastic->client, op, &result);
+    }
+    return result;
+}
+
+/* Keys that were placed on a partition that is retired; 1 if the oracle does not tell. */
+static uint64_t strays(struct kvctl_elastic *elastic)
+{
+    kv_result *result = ask(elastic, &(kv_op){.code = KV_OP_PARTITIONS});
+    uint64_t sum = kv_result_count(result) == 0;
+    for (uint16_t p = 1; p <= kv_result_count(result) && p < KV_GROUPS_MAX; p++) {
+        const kv_bytes value = kv_result_value(result, p - 1u);
+        char text[24];
+        uint64_t count = 0;
+        (void)snprintf(text, sizeof text, "%.*s", (int)value.size, (const char *)value.data);
+        if (kv_group_set_has(elastic->directory.wanted.retired, (kv_group_id){p}) &&
+            kvctl_number_parse(text, UINT64_MAX, &count)) {
+            sum += count;
+        }
+    }
+    kv_result_free(result);
+    return sum;
+}
+
+/* Buckets and placed keys that are to move and have a lock. */
+static uint64_t held_by_locks(struct kvctl_elastic *elastic)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    bool seen[KV_BUCKETS] = {false};
+    kv_result *result = ask(elastic, &(kv_op){.code = KV_OP_LOCKS, .limit = KV_SCAN_ROWS_MAX});
+    uint64_t held = 0;
+    for (uint32_t i = 0; i < kv_result_count(result); i++) {
+        const kv_bytes key = kv_result_key(result, i);
+        const uint32_t b = wire_bucket_in(&directory->homes, kv_slice_of(key.data, key.size));
+        kv_result *where = ask(elastic, &(kv_op){.code = KV_OP_WHERE, .key = key});
+        const uint32_t owner = kv_result_place(where, 0).partition;
+        kv_result_free(where);
+        held += !seen[b] && directory->homes.of[b] != directory->wanted.homes.of[b];
+        held += owner != directory->homes.of[b] &&
+                kv_group_set_has(directory->wanted.retired, (kv_group_id){(uint16_t)owner});
+        seen[b] = true;
+    }
+    kv_result_free(result);
+    return held;
+}
+
+/* The worst that any leader tells. */
+static void tell_pauses(struct kvctl_elastic *elastic)
+{
+    uint64_t worst[2] = {0};
+    kvctl_elastic_ask(elastic);
+    for (uint32_t p = 1; p <= elastic->directory.partitions; p++) {
+        char name[sizeof "pause.4294967295"];
+        uint64_t told[2];
+        (void)snprintf(name, sizeof name, "pause.%u", p);
+        for (uint32_t i = 0; i < KV_NODES_MAX; i++) {
+            if (kvctl_elastic_note(elastic, i, name, told, 2)) {
+                worst[0] = told[0] > worst[0] ? told[0] : worst[0];
+                worst[1] = told[1] > worst[1] ? told[1] : worst[1];
+            }
+        }
+    }
+    kvctl_note(elastic->options, "pause of a bucket: median %.1f ms, longest %.1f ms",
+               (double)worst[0] / 1000, (double)worst[1] / 1000);
+}
+
+/* What one run of a command has said about obstacles. */
+struct told {
+    json_t *texts; /* an object, used as a set */
+    uint64_t asked_us;
+};
+
+/* Print each obstacle once. When nothing has moved since `moved_us`, whatever makes the cluster
+ * unhealthy may be one: a group without a leader, a full disk, a missing procedure file. */
+static void tell_obstacles(struct kvctl_elastic *elastic, struct told *told, uint64_t moved_us)
+{
+    struct health health;
+    if (kv_now_us() - told->asked_us < ASK_WHY_US) {
+        return;
+    }
+    kvctl_elastic_ask(elastic);
+    told->asked_us = kv_now_us();
+    if (elastic->status == NULL) {
+        return;
+    }
+    health_of(elastic->status, NULL, &health);
+    for (size_t i = 0; i < json_array_size(health.findings); i++) {
+        const json_t *finding = json_array_get(health.findings, i);
+        const enum problem kind = health_kind(finding);
+        const char *text = json_string_value(json_object_get(finding, "text"));
+        const bool may_block = problem_table[kind].severity == PROBLEM_UNHEALTHY &&
+                               told->asked_us - moved_us >= STILL_US;
+        if ((kind == PROBLEM_MOVE_BLOCKED || may_block) &&
+            json_object_get(told->texts, text) == NULL) {
+            kvctl_note(elastic->options, "note: %s", text);
+            (void)json_object_set_new(told->texts, text, json_true());
+        }
+    }
+    health_close(&health);
+}
+
+static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    const kv_group_set all = {UINT64_MAX};
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    uint64_t before = 0;
+    uint64_t moved_us = kv_now_us();
+    struct told told = {.texts = json_object(), .asked_us = moved_us};
+    while (code == KVCTL_EXIT_OK && directory->partitions + 1 < directory->wanted.group_count) {
+        tell_obstacles(elastic, &told, moved_us);
+        code = kvctl_elastic_wait(elastic,
+                                  "partition %u is being founded; all of its nodes have to be up",
+                                  directory->partitions + 1);
+    }
+    while (code == KVCTL_EXIT_OK) {
+        const uint32_t buckets = buckets_to_move(directory, all);
+        const uint64_t keys = directory->wanted.retired.bits == 0 ? 0 : strays(elastic);
+        moved_us = buckets + keys != before ? kv_now_us() : moved_us;
+        before = buckets + keys;
+        if (before == 0) {
+            break;
+        }
+        if (kv_now_us() - moved_us >= STILL_US && held_by_locks(elastic) >= before) {
+            told.asked_us = 0;
+            tell_obstacles(elastic, &told, moved_us);
+            kvctl_note(elastic->options,
+                       "note: %u buckets and %llu placed keys stay while keys are locked ('kvctl "
+                       "locks'); they go by themselves",
+                       buckets, (unsigned long long)keys);
+            break;
+        }
+        tell_obstacles(elastic, &told, moved_us);
+        code = kvctl_elastic_wait(elastic, "%u buckets and %llu placed keys to go", buckets,
+                                  (unsigned long long)keys);
+    }
+    json_decref(told.texts);
+    return code;
+}
+
+static enum kvctl_exit change_and_watch(struct kvctl_elastic *elastic, kvctl_edit edit)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    const uint64_t moves = directory->moves;
+    enum kvctl_exit code = kvctl_elastic_change(elastic, edit);
+    code = code == KVCTL_EXIT_OK ? watch_buckets(elastic) : code;
+    if (code == KVCTL_EXIT_OK && directory->moves > moves) {
+        tell_pauses(elastic);
+    }
+    for (kv_group_id group = {1}; code == KVCTL_EXIT_OK && group.value <= directory->partitions;
+         group.value++) {
+        const uint32_t buckets = wire_homes_count(&directory->homes, group);
+        const char *state = kvctl_partition_state(directory, group);
+        kvctl_elastic_result(
+            elastic,
+            json_pack("{si ss si}", "partition", group.value, "state", state, "buckets", buckets),
+            "partition %u: %s, %u buckets", (unsigned)group.value, state, buckets);
+    }
+    return code;
+}
+
+/* ---- partition add ---- */
+
+/* A person is asked; a script has been told. */
+static enum kvctl_exit confirm(const struct kvctl_options *options)
+{
+    char answer[16] = "";
+    if (isatty(STDIN_FILENO) != 1 || kvctl_given(options, KVCTL_BIT(YES))) {
+        return KVCTL_EXIT_OK;
+    }
+    (void)fputs("Go on? [y/N] ", stderr);
+    return fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y')
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "partition add: nothing was changed");
+}
+
+static enum kvctl_exit found_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    const uint32_t group = wanted->group_count;
+    const uint32_t size = wanted->voters[group - 1].count;
+    if (group == KV_GROUPS_MAX) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_LIMIT,
+                          "partition add: a cluster has %d partitions at most", KV_GROUPS_MAX - 1);
+    }
+    wanted->group_count++;
+    bool up = kvctl_fill_group(elastic, wanted, group, size);
+    for (uint32_t i = 0; up && i < size; i++) {
+        up = kvctl_elastic_is_up(elastic, wanted->voters[group].members[i].node);
+    }
+    wanted->founders[group] = wanted->voters[group];
+    return up ? KVCTL_EXIT_OK
+              : kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                           "partition add: a new partition needs %u nodes that are up; 'kvctl node "
+                           "list' shows which are not",
+                           size);
+}
+
+static enum kvctl_exit add_one(const struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    if (wanted->retired.bits == 0) {
+        return found_group(elastic, wanted);
+    }
+    (void)kv_group_set_take(&wanted->retired);
+    return KVCTL_EXIT_OK;
+}
+
+/* Whether this command resumes the watching of an earlier one. That has ended when only locks held
+ * buckets back; so few are left then, and those whose locks have just gone follow in a moment. */
+static bool is_growing(struct kvctl_elastic *elastic)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    const kv_group_set serving = {~directory->wanted.retired.bits};
+    const uint64_t end_us = kv_now_us() + UINT64_C(2) * STILL_US;
+    for (uint32_t left; (left = buckets_to_move(directory, serving)) > 0;) {
+        if (left <= held_by_locks(elastic)) {
+            break;
+        }
+        if (left > LAST_BUCKETS_MAX || kv_now_us() >= end_us ||
+            kvctl_elastic_wait(elastic, "%u buckets to go", left) != KVCTL_EXIT_OK) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    const struct wire_directory *directory = &elastic->directory;
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    if (elastic->resumes || directory->partitions + 1 < wanted->group_count) {
+        kvctl_note(elastic->options,
+                   "note: the cluster is growing already; this adds nothing, and watches");
+        return code;
+    }
+    for (uint32_t i = 0; i < elastic->subject && code == KVCTL_EXIT_OK; i++) {
+        code = add_one(elastic, wanted);
+    }
+    if (code == KVCTL_EXIT_OK && directory->partitions == directory->founded &&
+        wanted->group_count > directory->wanted.group_count) {
+        kvctl_note(elastic->options, "note: programs with the libkv of version 0.1 cannot follow, "
+                                     "and are refused from the first new partition on");
+        code = confirm(elastic->options);
+    }
+    wire_wanted_even(wanted);
+    return code;
+}
+
+enum kvctl_exit kvctl_partition_add(struct kvctl_elastic *elastic)
+{
+    const char *count = elastic->arguments.count > 0 ? elastic->arguments.words[0] : "1";
+    const enum kvctl_exit code =
+        kvctl_elastic_number(elastic, count, KV_GROUPS_MAX - 1, &elastic->subject);
+    elastic->resumes = code == KVCTL_EXIT_OK && is_growing(elastic);
+    return code == KVCTL_EXIT_OK ? change_and_watch(elastic, edit_add) : code;
+}
+
+/* ---- partition retire, even ---- */
+
+static enum kvctl_exit edit_retire(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    for (uint32_t i = 0; i < elastic->arguments.count; i++) {
+        const enum kvctl_exit code = kvctl_elastic_number(
+            elastic, elastic->arguments.words[i], wanted->group_count - 1, &elastic->subject);
+        if (code != KVCTL_EXIT_OK) {
+            return code;
+        }
+        wanted->retired.bits |= UINT64_C(1) << elastic->subject;
+    }
+    if ((uint32_t)kv_group_set_count(wanted->retired) + 1 >= wanted->group_count) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "partition retire: one partition has to stay");
+    }
+    wire_wanted_even(wanted);
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_partition_retire(struct kvctl_elastic *elastic)
+{
+    return change_and_watch(elastic, edit_retire);
+}
+
+/* ---- restore --partitions ---- */
+
+/* For the feature level of a backup of version 0.1 to rise: so often, with this pause. */
+#define LEVEL_LOOKS_MAX 300
+#define LEVEL_LOOK_MS   100
+
+static uint32_t serving(const struct wire_wanted *wanted)
+{
+    return wanted->group_count - 1 - (uint32_t)kv_group_set_count(wanted->retired);
+}
+
+static enum kvctl_exit edit_resize(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    while (serving(wanted) < elastic->subject && code == KVCTL_EXIT_OK) {
+        code = add_one(elastic, wanted);
+    }
+    for (uint32_t group = wanted->group_count - 1; serving(wanted) > elastic->subject; group--) {
+        wanted->retired.bits |= UINT64_C(1) << group;
+    }
+    wire_wanted_even(wanted);
+    return code;
+}
+
+static enum kvctl_exit resize(struct kvctl_elastic *elastic)
+{
+    kv_status status = kv_directory_get(elastic->client, &elastic->directory);
+    kvctl_elastic_ask(elastic);
+    if (status == KV_OK ? serving(&elastic->directory.wanted) == elastic->subject
+                        : elastic->status != NULL &&
+                              kv_cluster_status_partitions(elastic->status) == elastic->subject) {
+        return KVCTL_EXIT_OK;
+    }
+    for (uint32_t looks = 0; status == KV_REFUSED && looks < LEVEL_LOOKS_MAX; looks++) {
+        kvctl_pause(LEVEL_LOOK_MS);
+        status = kv_directory_get(elastic->client, &elastic->directory);
+    }
+    if (status != KV_OK) {
+        return kvctl_fail_status(elastic->options, elastic->client, status,
+                                 "restore: the cluster runs, but --partitions");
+    }
+    const enum kvctl_exit code = kvctl_elastic_change(elastic, edit_resize);
+    return code == KVCTL_EXIT_OK ? watch_buckets(elastic) : code;
+}
+
+enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,
+                                        const struct kvctl_options *options, const char *path)
+{
+    struct kvctl_elastic *elastic = kv_alloc_zero(1, sizeof *elastic);
+    struct kvctl_target target;
+    elastic->command = command;
+    elastic->options = options;
+    elastic->subject = options->partitions;
+    elastic->began_us = elastic->told_us = kv_now_us();
+    enum kvctl_exit code = kvctl_target_of_path(options, path, &target);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect(options, &target, &elastic->client) : code;
+    code = code == KVCTL_EXIT_OK ? resize(elastic) : code;
+    kvctl_target_close(&target);
+    kv_cluster_status_free(elastic->status);
+    kv_client_close(&elastic->client);
+    kv_free(elastic);
+    return code;
+}

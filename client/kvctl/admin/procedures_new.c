@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* procedures_new: a first file of procedures, and the header beside it, so that nothing has to be installed. */
+#include <errno.h>
+#include <string.h>
+
+#include "client/kvctl/local/cluster.h"
+#include "client/kvctl/admin/elastic.h"
+
+static const char header[] = {
+#include "kv_procedure.inc"
+    0};
+
+#define EXAMPLE                                                                                    \
+    "/* What a procedure can do, and what it may not: kv_procedure.h. */\n"                        \
+    "#include \"kv_procedure.h\"\n"                                                                \
+    "\n"                                                                                           \
+    "/* Adds the argument to the row \"sum\", which never goes below 0. */\n"                      \
+    "static void add(kv_call *call)\n"                                                             \
+    "{\n"                                                                                          \
+    "    const int64_t before = kv_text_number(kv_call_get(call, \"sum\"));\n"                     \
+    "    int64_t sum;\n"                                                                           \
+    "    if (__builtin_add_overflow(before, kv_text_number(kv_call_argument(call)), &sum) || sum " \
+    "< 0) {\n"                                                                                     \
+    "        kv_call_refuse(call, \"the sum would be out of range\");\n"                           \
+    "    }\n"                                                                                      \
+    "    kv_call_put(call, \"sum\", kv_call_decimal(call, sum));\n"                                \
+    "    kv_call_answer(call, kv_call_decimal(call, sum));\n"                                      \
+    "}\n"                                                                                          \
+    "\n"                                                                                           \
+    "KV_PROCEDURES({\"%s\", add});\n"
+
+/* 0, or an errno. Nothing is overwritten. */
+static int write_new(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "wx");
+    if (file == NULL) {
+        return errno;
+    }
+    const bool written = fputs(text, file) >= 0;
+    return fclose(file) == 0 && written ? 0 : errno;
+}
+
+enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
+                                         const struct kvctl_options *options)
+{
+    const char *name = kvctl_arguments_of(command, options).words[0];
+    const size_t size =
+        strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-");
+    char source[WIRE_NAME_BYTES_MAX + sizeof ".c"];
+    char text[sizeof EXAMPLE + WIRE_NAME_BYTES_MAX];
+    if (size == 0 || size > WIRE_NAME_BYTES_MAX || name[size] != '\0' || name[0] == '-') {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "procedures new: a name has 1 to %d letters, digits, '_' and '-'",
+                          WIRE_NAME_BYTES_MAX);
+    }
+    snprintf(source, sizeof source, "%s.c", name);
+    snprintf(text, sizeof text, EXAMPLE, name);
+    const char *path = "kv_procedure.h";
+    int failure = write_new(path, header);
+    if (failure == 0 || failure == EEXIST) {
+        path = source;
+        failure = write_new(path, text);
+    }
+    if (failure != 0) {
+        return kvctl_fail(options, failure == EEXIST ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_FAILURE,
+                          "procedures new: %s: %s", path, strerror(failure));
+    }
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{ss}", "file", source));
+    } else {
+        kvctl_note(options, "%s is written; these commands try it on the local cluster:", source);
+        printf("cc -O2 -shared -fPIC -o %s.so %s\n"
+               "install -D -t \"${KV_CLUSTER:-kv-cluster}/procedures\" %s.so\n"
+               "kvctl procedures use %s\n"
+               "kvctl call '{demo}' %s 5\n",
+               name, source, name, name, name);
+    }
+    return kvctl_flush(options, KVCTL_EXIT_OK);
+}

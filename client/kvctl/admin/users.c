@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* users: user add, remove, rotate and list; audit. */
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client/format/input.h"
+#include "client/kvctl/local/security.h"
+#include "client/kvctl/cli/target.h"
+
+/* Of what stdin has for a password: more is a wrong file. */
+#define PASSWORD_BYTES_MAX 1024
+
+/* For the nodes to say that they are there. */
+#define STATUS_TIMEOUT_MS 1000
+
+/* Never from the command line, which all can see. *ret borrows from *text. */
+static enum kvctl_exit read_password(const struct kvctl_options *options, struct kv_buffer *text,
+                                     const char **ret)
+{
+    if (isatty(STDIN_FILENO) == 1) {
+        const char *typed = getpass("password: ");
+        kv_buffer_append(text, typed, typed == NULL ? 0 : strlen(typed));
+    } else {
+        kv_buffer_reserve(text, PASSWORD_BYTES_MAX + 1);
+        text->size = fread(text->data, 1, PASSWORD_BYTES_MAX + 1, stdin);
+    }
+    bool sound = text->size <= PASSWORD_BYTES_MAX && kvctl_input_whole(text) == NULL;
+    kv_buffer_append(text, "", 1);
+    char *line = (char *)text->data + kvctl_input_mark((const char *)text->data, text->size);
+    char *end = line + strcspn(line, "\r\n");
+    sound = sound && end + strspn(end, "\r\n") == (char *)text->data + text->size - 1;
+    *end = '\0';
+    *ret = line;
+    return sound ? KVCTL_EXIT_OK
+                 : kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "--password reads one line of text from stdin, of %d bytes at most",
+                              PASSWORD_BYTES_MAX);
+}
+
+static kv_status add(kv_client *client, const struct kvctl_options *options, const char *name,
+                     const char *password)
+{
+    kv_bytes prefixes[KVCTL_PREFIXES_MAX];
+    for (uint32_t i = 0; i < options->prefix_count; i++) {
+        prefixes[i] = kv_bytes_of(options->prefixes[i], strlen(options->prefixes[i]));
+    }
+    return kv_user_set(client,
+                       &(kv_user){.name = name,
+                                  .role = options->role,
+                                  .prefixes = prefixes,
+                                  .prefix_count = options->prefix_count},
+                       password);
+}
+
+enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
+                               const struct kvctl_options *options)
+{
+    const char *name = kvctl_arguments_of(command, options).words[0];
+    struct kv_buffer text = {0};
+    const char *password = NULL;
+    kv_client *client = NULL;
+    enum kvctl_exit code = kvctl_given(options, KVCTL_BIT(PASSWORD))
+                               ? read_password(options, &text, &password)
+                               : KVCTL_EXIT_OK;
+    code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &client) : code;
+    if (code == KVCTL_EXIT_OK) {
+        const kv_status status =
+            command->detail == KVCTL_USER_ADD      ? add(client, options, name, password)
+            : command->detail == KVCTL_USER_REMOVE ? kv_user_remove(client, name)
+                                                   : kv_user_rotate(client, name, password);
+        code = status == KV_OK ? code : kvctl_fail_status(options, client, status, command->name);
+    }
+    if (code == KVCTL_EXIT_OK && options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout,
+                         json_pack("{ssssss}", "op", command->name, "status", "ok", "user", name));
+    } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_BIT(QUIET))) {
+        puts("OK");
+        if (command->detail != KVCTL_USER_REMOVE) {
+            kvctl_note(options, "note: 'kvctl keygen user %s' makes its key", name);
+        }
+        if (kv_client_key_ends(client) == 0) {
+            kvctl_note(options,
+                       "note: the cluster is open to all; 'kvctl cluster secure' closes it");
+        }
+    }
+    kv_client_close(&client);
+    kv_buffer_close(&text);
+    return kvctl_flush(options, code);
+}
+
+/* Objects as JSON, or as a table of these four fields. Takes `rows`. */
+enum { COLUMNS = 4 };
+static void print_rows(const struct kvctl_options *options, const char *name, json_t *rows,
+                       const char *const fields[COLUMNS][2])
+{
+    struct kvctl_table table = {.columns = COLUMNS};
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{so}", name, rows));
+        return;
+    }
+    for (size_t i = 0; i < COLUMNS; i++) {
+        kvctl_table_add(&table, "%s", fields[i][1]);
+    }
+    for (size_t i = 0; i < json_array_size(rows) * COLUMNS; i++) {
+        const json_t *cell =
+            json_object_get(json_array_get(rows, i / COLUMNS), fields[i % COLUMNS][0]);
+        char *dumped = json_dumps(cell, JSON_ENCODE_ANY);
+        kvctl_table_add(&table, "%s",
+                        json_is_string(cell) ? json_string_value(cell)
+                        : dumped == NULL     ? "?"
+                                             : dumped);
+        kv_free(dumped);
+    }
+    kvctl_table_print(&table, stdout);
+    json_decref(rows);
+}
+
+static void on_user(void *rows, const kv_user *user)
+{
+    json_t *prefixes = json_array();
+    for (uint32_t i = 0; i < user->prefix_count; i++) {
+        json_array_append_new(prefixes, kvctl_bytes_json(KVCTL_ENCODING_UTF8, user->prefixes[i]));
+    }
+    json_array_append_new(rows, json_pack("{sssssbso}", "name", user->name, "role", user->role,
+                                          "password", user->has_password, "prefixes", prefixes));
+}
+
+enum kvctl_exit kvctl_run_user_list(const struct kvctl_command *command,
+                                    const struct kvctl_options *options)
+{
+    static const char *const fields[COLUMNS][2] = {
+        {"name", "NAME"}, {"role", "ROLE"}, {"password", "PASSWORD"}, {"prefixes", "PREFIXES"}};
+    kv_client *client = NULL;
+    json_t *rows = json_array();
+    enum kvctl_exit code = kvctl_connect_any(options, &client);
+    const kv_status status = code == KVCTL_EXIT_OK ? kv_user_list(client, on_user, rows) : KV_OK;
+    code = status == KV_OK ? code : kvctl_fail_status(options, client, status, command->name);
+    if (code == KVCTL_EXIT_OK) {
+        print_rows(options, "users", json_incref(rows), fields);
+    }
+    json_decref(rows);
+    kv_client_close(&client);
+    return kvctl_flush(options, code);
+}
+
+struct audit {
+    json_t *rows; /* by time */
+    size_t at;    /* behind the last one of this node */
+    uint32_t node;
+};
+
+static void on_deed(void *context, uint64_t time_us, const char *user, const char *what)
+{
+    struct audit *audit = context;
+    const time_t seconds = (time_t)(time_us / 1000000);
+    struct tm calendar = {0};
+    char time[sizeof "1000000-01-01T00:00:00Z"];
+    (void)gmtime_r(&seconds, &calendar);
+    strftime(time, sizeof time, "%FT%TZ", &calendar);
+    while (audit->at < json_array_size(audit->rows) &&
+           json_integer_value(json_object_get(json_array_get(audit->rows, audit->at), "time_us")) <=
+               (json_int_t)time_us) {
+        audit->at++;
+    }
+    json_array_insert_new(audit->rows, audit->at,
+                          json_pack("{sssIsissss}", "time", time, "time_us", (json_int_t)time_us,
+                                    "node", (int)audit->node, "user", user, "what", what));
+}
+
+enum kvctl_exit kvctl_run_audit(const struct kvctl_command *command,
+                                const struct kvctl_options *options)
+{
+    static const char *const fields[COLUMNS][2] = {
+        {"time", "TIME"}, {"node", "NODE"}, {"user", "USER"}, {"what", "WHAT"}};
+    kv_client *client = NULL;
+    kv_cluster_status *nodes = NULL;
+    enum kvctl_exit code = kvctl_connect_any(options, &client);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    json_t *rows = json_array();
+    kv_status status =
+        kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &nodes);
+    for (uint32_t i = 0; status == KV_OK && i < kv_cluster_status_nodes(nodes); i++) {
+        const kv_node_status node = kv_cluster_status_node(nodes, i);
+        if (node.reachable) {
+            status = kv_audit(client, node.node, on_deed,
+                              &(struct audit){.rows = rows, .node = node.node});
+        } else {
+            code = kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
+                              "audit: node %u does not answer; its part is missing", node.node);
+        }
+    }
+    if (status == KV_OK) {
+        print_rows(options, "audit", json_incref(rows), fields);
+    } else {
+        code = kvctl_fail_status(options, client, status, command->name);
+    }
+    json_decref(rows);
+    kv_cluster_status_free(nodes);
+    kv_client_close(&client);
+    return kvctl_flush(options, code);
+}

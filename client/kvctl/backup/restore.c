@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* restore: a new local cluster whose nodes begin with the file of a backup. kvd makes each node's data (kvd restore), then it is a
+ * cluster start like any other. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client/kvctl/backup/backup.h"
+#include "client/kvctl/local/cluster.h"
+#include "client/kvctl/local/cluster_file.h"
+#include "client/kvctl/admin/elastic.h"
+#include "client/kvctl/cli/progress.h"
+#include "partition/backup/backup_chain.h"
+
+/* Bytes that are copied from a pipe at once. */
+#define SPOOL_BYTES 65536
+
+/* The file to restore. A pipe is copied first, because the check and each node read all of it. */
+struct source {
+    struct file_path path;
+    const char *pipe; /* what to call it; NULL: `path` is no copy */
+};
+
+/* The checking of the file, as it is told. */
+struct checking {
+    struct kvctl_progress progress;
+    uint64_t total;
+};
+
+static void tell(void *context, uint64_t done, uint64_t total)
+{
+    struct checking *checking = context;
+    checking->total = total;
+    kvctl_progress_tell(&checking->progress, "check", done, total);
+}
+
+/* False: errno says why. */
+static bool copy_all(int from, FILE *to)
+{
+    char piece[SPOOL_BYTES];
+    ssize_t size = 1;
+    while (size != 0 && !kvctl_interrupted()) {
+        size = read(from, piece, sizeof piece);
+        if (size < 0 ? errno != EINTR : fwrite(piece, 1, (size_t)size, to) != (size_t)size) {
+            return false;
+        }
+    }
+    return fflush(to) == 0;
+}
+
+static enum kvctl_exit spool(const struct kvctl_options *options, int from, const char *name,
+                             struct source *ret)
+{
+    const char *directory = getenv("TMPDIR");
+    directory = directory == NULL || directory[0] == '\0' ? "/var/tmp" : directory;
+    if (isatty(from) == 1) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "restore: %s is a terminal; redirect it",
+                          name);
+    }
+    snprintf(ret->path.text, sizeof ret->path.text, "%s/kvctl-restore-XXXXXX", directory);
+    const int handle = mkostemp(ret->path.text, O_CLOEXEC);
+    FILE *copy = handle < 0 ? NULL : fdopen(handle, "w");
+    const bool copied = copy != NULL && copy_all(from, copy);
+    const int failure = errno;
+    ret->pipe = handle < 0 ? NULL : name;
+    if (copy != NULL) {
+        fclose(copy);
+    }
+    if (kvctl_interrupted()) {
+        return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "restore: interrupted");
+    }
+    if (!copied) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "restore: cannot copy %s into %s: %s; TMPDIR chooses that directory",
+                          name, directory, strerror(failure));
+    }
+    return !backup_is_increment(ret->path.text)
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                            "restore: %s is an incremental backup; save it beside the files it was "
+                            "made since, and name it",
+                            name);
+}
+
+static enum kvctl_exit find_source(const struct kvctl_options *options, const char *word,
+                                   struct source *ret)
+{
+    struct stat about = {0};
+    if (strcmp(word, "-") == 0) {
+        return spool(options, STDIN_FILENO, "standard input", ret);
+    }
+    (void)stat(word, &about); /* the check says what is wrong with it */
+    if (S_ISDIR(about.st_mode)) {
+        return kvctl_backup_newest(options, word, &ret->path);
+    }
+    int handle = S_ISFIFO(about.st_mode) ? open(word, O_RDONLY | O_CLOEXEC) : -1;
+    snprintf(ret->path.text, sizeof ret->path.text, "%s", word);
+    const enum kvctl_exit code = handle < 0 ? KVCTL_EXIT_OK : spool(options, handle, word, ret);
+    file_close(NULL, &handle);
+    return code;
+}
+
+static enum kvctl_exit check_file(struct kvctl_cluster *cluster, const char *pipe)
+{
+    struct checking checking;
+    struct backup_part parts[KV_GROUPS_MAX];
+    struct backup_error error = {{0}};
+    const struct backup_progress progress_of = {.tell = tell, .context = &checking};
+    const struct kvctl_options *options = cluster->options;
+    kvctl_progress_begin(&checking.progress, options, "restore");
+    if (backup_file_check(cluster->backup, &progress_of, &cluster->head, parts, &error) !=
+        STATUS_OK) {
+        const size_t size = strlen(cluster->backup);
+        const bool renamed = pipe != NULL && strncmp(error.text, cluster->backup, size) == 0;
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "restore: %s%s", renamed ? pipe : "",
+                          error.text + (renamed ? size : 0));
+    }
+    cluster->backup_bytes = checking.total;
+    kvctl_progress_tell(&checking.progress, "check", checking.total, checking.total);
+    return KVCTL_EXIT_OK;
+}
+
+/* Nothing is in the directory but what kvctl itself has just put there. */
+static enum kvctl_exit check_directory(struct kvctl_cluster *cluster)
+{
+    const char *path = cluster->local.directory;
+    return file_is_empty(path) != 0
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(cluster->options, KVCTL_EXIT_USAGE,
+                            "restore: %s is not empty; give another --dir", path);
+}
+
+enum kvctl_exit kvctl_cluster_fill(struct kvctl_cluster *cluster)
+{
+    struct kvctl_progress progress;
+    struct timespec now;
+    char error[2048], part[32];
+    clock_gettime(CLOCK_REALTIME, &now);
+    const uint64_t clock = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    const uint32_t count = cluster->file.node_count;
+    kvctl_progress_begin(&progress, cluster->options, "restore");
+    for (uint32_t i = 0; i < count; i++) {
+        const uint32_t node = cluster->file.nodes[i].node.value;
+        if (kvctl_interrupted()) {
+            return kvctl_fail(cluster->options, KVCTL_EXIT_INTERRUPTED, "restore: interrupted");
+        }
+        if (!kvctl_process_restore(&cluster->local, node, cluster->backup, clock, error,
+                                   sizeof(error))) {
+            return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "restore: %s", error);
+        }
+        snprintf(part, sizeof(part), "node %u of %u", i + 1, count);
+        kvctl_progress_tell(&progress, part, cluster->backup_bytes, cluster->backup_bytes);
+    }
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
+                                  const struct kvctl_options *options)
+{
+    struct kvctl_cluster *cluster = kvctl_cluster_new(command, options);
+    struct source source = {.pipe = NULL};
+    kvctl_catch_signals();
+    enum kvctl_exit code =
+        find_source(options, kvctl_arguments_of(command, options).words[0], &source);
+    char *absolute = realpath(source.path.text, NULL); /* kvd has other directories */
+    cluster->backup = absolute == NULL ? source.path.text : absolute;
+    code = code == KVCTL_EXIT_OK ? check_file(cluster, source.pipe) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_cluster_open(cluster, false) : code;
+    code = code == KVCTL_EXIT_OK ? check_directory(cluster) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_cluster_start(cluster) : code;
+    if (source.pipe != NULL) {
+        (void)unlink(source.path.text);
+    }
+    if (code == KVCTL_EXIT_OK && options->partitions != 0) {
+        code = kvctl_partitions_resize(command, options, cluster->local.directory);
+    }
+    free(absolute);
+    kvctl_cluster_close(cluster);
+    return kvctl_flush(options, code);
+}

@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "client/kvctl/cli/locked.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/kvctl/cli/target.h"
+
+/* Between two looks at a lock, and how long an answer about locks is waited for. */
+#define LOOK_MS     20
+#define LOOK_MS_MAX 200
+#define QUESTION_MS 1000
+
+/* Rather than begin a write so shortly before its deadline that it could be in doubt: it is not executed. */
+#define WRITE_MS_LEAST 50
+
+/* Holders that were seen one behind the other: then the operation stands in line as well. */
+#define HOLDERS_MAX 3
+
+static char locked_text[256];
+
+const char *kvctl_locked_text(void)
+{
+    return locked_text;
+}
+
+bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
+                       char *fields[KVCTL_LOCK_FIELDS])
+{
+    char *rest = NULL;
+    snprintf(text, KVCTL_LOCK_TEXT_BYTES, "%.*s", (int)value.size,
+             value.size == 0 ? "" : (const char *)value.data);
+    fields[0] = strtok_r(text, " ", &rest);
+    for (int i = 1; i < KVCTL_LOCK_FIELDS; i++) {
+        fields[i] = strtok_r(NULL, " ", &rest);
+    }
+    return fields[KVCTL_LOCK_FIELDS - 1] != NULL;
+}
+
+/* ---- Which operations wait for locks ---- */
+
+/* KV_OP_LOCK is no write here: who waits for a lock wants to stand in line. Of several keys that are each on their own some may be done
+ * when another one is locked, so that cannot be sent again. */
+static bool is_write_on_keys(const kv_op *op)
+{
+    switch (op->code) {
+    case KV_OP_PUT:
+    case KV_OP_PUT_IF_ABSENT:
+    case KV_OP_CAS:
+    case KV_OP_INCR:
+    case KV_OP_APPEND:
+    case KV_OP_MPUT:
+    case KV_OP_TXN:
+        return true;
+    case KV_OP_DELETE:
+    case KV_OP_CREATE:
+    case KV_OP_MOVE:
+        return op->count <= 1;
+    case KV_OP_GET:
+    case KV_OP_TTL:
+    case KV_OP_MGET:
+    case KV_OP_SCAN:
+    case KV_OP_WHERE:
+    case KV_OP_PARTITIONS:
+    case KV_OP_HISTORY:
+    case KV_OP_MARK:
+    case KV_OP_LOCK:
+    case KV_OP_UNLOCK:
+    case KV_OP_KEEPALIVE:
+    case KV_OP_LOCKS:
+    case KV_OP_SESSION:
+    case KV_OP_SESSIONS:
+    case KV_OP_KEYS:
+    case KV_OP_CALL:
+    case KV_OP_CLIENT_END:
+        return false;
+    }
+    return false;
+}
+
+static bool is_read_on_keys(const kv_op *op)
+{
+    return op->code == KV_OP_GET || op->code == KV_OP_MGET || op->code == KV_OP_SCAN ||
+           (op->code == KV_OP_LOCK && op->shared);
+}
+
+static int compare(kv_bytes a, kv_bytes b)
+{
+    const size_t least = a.size < b.size ? a.size : b.size;
+    const int order = least == 0 ? 0 : memcmp(a.data, b.data, least);
+    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+static bool steps_have(const kv_step *steps, uint32_t count, kv_bytes key)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (compare(steps[i].key, key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool concerns(const kv_op *op, kv_bytes key)
+{
+    if (op->code == KV_OP_SCAN) {
+        return compare(op->from, key) <= 0 && (op->to.size == 0 || compare(key, op->to) < 0);
+    }
+    for (uint32_t i = 0; i < op->count; i++) {
+        if (compare(op->keys[i], key) == 0) {
+            return true;
+        }
+    }
+    return (op->count == 0 && op->key.size > 0 && compare(op->key, key) == 0) ||
+           steps_have(op->guards, op->guard_count, key) ||
+           steps_have(op->steps, op->step_count, key) ||
+           steps_have(op->otherwise, op->otherwise_count, key);
+}
+
+/* ---- Who holds the keys ---- */
+
+/* Whether a lock stands in the way of an operation, as far as the oracle knows; whose is in `holder`, and what to say of it in
+ * locked_text. */
+static bool find_holder(kvctl_execute_once execute, kv_client **client, const kv_op *op,
+                        kv_token *holder)
+{
+    const kv_op question = {.code = KV_OP_LOCKS, .deadline_us = kv_now_us() + QUESTION_MS * 1000};
+    kv_result *locks = NULL;
+    bool found = false;
+    if (*client == NULL || execute(client, &question, &locks) != KV_OK) {
+        kv_result_free(locks);
+        return false;
+    }
+    for (uint32_t i = 0; i < kv_result_count(locks) && !found; i++) {
+        char text[KVCTL_LOCK_TEXT_BYTES];
+        char *fields[KVCTL_LOCK_FIELDS];
+        const kv_bytes key = kv_result_key(locks, i);
+        found = kvctl_lock_fields(kv_result_value(locks, i), text, fields) &&
+                strcmp(fields[0], "held") == 0 && concerns(op, key) &&
+                !(is_read_on_keys(op) && strcmp(fields[1], "read") == 0) &&
+                kvctl_token_parse(fields[2], holder);
+        if (found) {
+            struct kv_buffer escaped = {0};
+            kvctl_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
+            snprintf(locked_text, sizeof(locked_text),
+                     "'%.*s' is locked since %.1f s (by %.40s); not executed",
+                     (int)(escaped.size < 100 ? escaped.size : 100), (const char *)escaped.data,
+                     strtod(fields[4], NULL) / 1000.0, fields[2]);
+            kv_buffer_close(&escaped);
+        }
+    }
+    kv_result_free(locks);
+    return found;
+}
+
+/* ---- Waiting ---- */
+
+static kv_status write_behind_locks(kvctl_execute_once execute, kv_client **client, kv_op *op,
+                                    kv_result **ret)
+{
+    kv_token seen = {0, 0};
+    uint32_t holders = 0;
+    for (uint64_t pause_ms = LOOK_MS;;
+         pause_ms = pause_ms < LOOK_MS_MAX ? 2 * pause_ms : pause_ms) {
+        op->no_wait = holders < HOLDERS_MAX;
+        const kv_status status = execute(client, op, ret);
+        if (status != KV_LOCKED) {
+            return status;
+        }
+        kv_token holder = seen;
+        const bool found = find_holder(execute, client, op, &holder);
+        holders += found && (holder.clock != seen.clock || holder.group != seen.group);
+        seen = holder;
+        if (kv_now_us() + (pause_ms + WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
+            return KV_LOCKED;
+        }
+        kv_result_free(*ret);
+        *ret = NULL;
+        kvctl_pause(pause_ms);
+        if (*client == NULL || kvctl_interrupted()) {
+            return KV_CLOSED;
+        }
+    }
+}
+
+kv_status kvctl_execute_behind_locks(kvctl_execute_once execute, kv_client **client,
+                                     const kv_op *op, uint64_t timeout_ms, kv_result **ret)
+{
+    const bool outside = op->token.clock == 0 && !op->no_wait;
+    locked_text[0] = '\0';
+    if (outside && is_write_on_keys(op)) {
+        kv_op again = *op;
+        again.deadline_us =
+            op->deadline_us != 0 ? op->deadline_us : kv_now_us() + timeout_ms * 1000;
+        return write_behind_locks(execute, client, &again, ret);
+    }
+    kv_status status = execute(client, op, ret);
+    kv_token holder;
+    const bool late = status == KV_UNAVAILABLE || (status == KV_IN_DOUBT && op->code == KV_OP_LOCK);
+    const bool waits = outside && (is_read_on_keys(op) || op->code == KV_OP_LOCK);
+    if ((late && waits) || status == KV_LOCKED) {
+        status = find_holder(execute, client, op, &holder) ? KV_LOCKED : status;
+    }
+    return status;
+}

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "client/kvctl/data/held.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "client/kvctl/data/request.h"
+#include "client/kvctl/cli/target.h"
+
+/* How often it is looked whether the command has ended; short, since others wait. */
+#define CHILD_LOOK_MS 20
+
+/* How long a command that was told that its lock is lost has to end. */
+#define CHILD_GRACE_US (5 * 1000 * 1000)
+
+/* What a shell says of a command that cannot be run. */
+#define EXIT_NOT_RUN 127
+#define EXIT_SIGNAL  128
+
+/* Signals that are meant for the command. */
+static const int passed_on[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+#define PASSED_ON (sizeof(passed_on) / sizeof(passed_on[0]))
+
+static volatile sig_atomic_t arrived[PASSED_ON];
+
+static void on_signal(int number, siginfo_t *info, void *context)
+{
+    (void)context;
+    for (size_t i = 0; i < PASSED_ON; i++) {
+        /* What comes from the terminal has come to the command as well. */
+        if (passed_on[i] == number && info->si_code != SI_KERNEL) {
+            arrived[i] = 1;
+        }
+    }
+}
+
+static void pass_signals_on(pid_t child)
+{
+    for (size_t i = 0; i < PASSED_ON; i++) {
+        if (arrived[i] != 0) {
+            arrived[i] = 0;
+            (void)kill(child, passed_on[i]);
+        }
+    }
+}
+
+void kvctl_token_text(kv_token token, char text[KVCTL_TOKEN_BYTES_MAX])
+{
+    snprintf(text, KVCTL_TOKEN_BYTES_MAX, "%" PRIu64 ".%u", token.clock,
+             (unsigned)token.group % 1000);
+}
+
+/* In the child: become the command, with signals as if kvctl were not there, except that it ends when kvctl dies. */
+static void become(const char *const *words, const char *variable, const char *text, pid_t parent,
+                   const sigset_t *mask)
+{
+    for (size_t i = 0; i < PASSED_ON; i++) {
+        struct sigaction action;
+        if (sigaction(passed_on[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN) {
+            (void)signal(passed_on[i], SIG_DFL);
+        }
+    }
+    kvctl_restore_sigpipe();
+    (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (getppid() != parent) {
+        _exit(EXIT_NOT_RUN); /* it has died before that */
+    }
+    (void)sigprocmask(SIG_SETMASK, mask, NULL);
+    (void)setenv(variable, text, 1);
+    (void)execvp(words[0], (char *const *)words);
+    fprintf(stderr, "kvctl: %s: %s\n", words[0], strerror(errno));
+    _exit(EXIT_NOT_RUN);
+}
+
+/* Start the command. No signal is lost on the way: what comes meanwhile waits. */
+static pid_t start(const char *const *words, const char *variable, const char *text)
+{
+    sigset_t all, before;
+    struct sigaction action = {.sa_flags = SA_SIGINFO};
+    sigfillset(&all);
+    (void)sigprocmask(SIG_BLOCK, &all, &before);
+    action.sa_sigaction = on_signal;
+    sigemptyset(&action.sa_mask);
+    for (size_t i = 0; i < PASSED_ON; i++) {
+        struct sigaction present;
+        if (sigaction(passed_on[i], NULL, &present) == 0 && present.sa_handler != SIG_IGN) {
+            (void)sigaction(passed_on[i], &action, NULL); /* nohup has SIGHUP ignored */
+        }
+    }
+    fflush(NULL);
+    const pid_t parent = getpid();
+    const pid_t child = fork();
+    if (child == 0) {
+        become(words, variable, text, parent, &before);
+    }
+    (void)sigprocmask(SIG_SETMASK, &before, NULL);
+    return child;
+}
+
+/* Tell the command, once, that it has lost what it runs under; later kill it. */
+static void end_child(const struct kvctl_options *options, pid_t child, const char *name,
+                      uint64_t *told_us)
+{
+    const uint64_t now_us = kv_now_us();
+    if (*told_us == 0) {
+        *told_us = now_us;
+        (void)kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                         "%s: lost; what is done with its token has no effect any more, and the "
+                         "command is told to end",
+                         name);
+        (void)kill(child, SIGTERM);
+        (void)kill(child, SIGCONT);
+    } else if (now_us - *told_us >= CHILD_GRACE_US) {
+        (void)kill(child, SIGKILL);
+    }
+}
+
+int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struct kvctl_kind kind,
+                   kv_token token, const char *const *words, bool *ret_lost)
+{
+    char text[KVCTL_TOKEN_BYTES_MAX];
+    kvctl_token_text(token, text);
+    const pid_t child = start(words, kind.variable, text);
+    int status = 0;
+    bool unsure = false;
+    uint64_t told_us = 0;
+    while (child > 0 && waitpid(child, &status, WNOHANG) == 0) {
+        (void)kv_client_run(client, CHILD_LOOK_MS);
+        pass_signals_on(child);
+        if (kv_lock_has_ended(client, token)) {
+            end_child(options, child, kind.name, &told_us);
+        } else if (!unsure && kv_lock_is_lost(client, token)) {
+            unsure = true;
+            kvctl_note(options,
+                       "%s: the cluster has not answered for its ttl; it may be lost, and the "
+                       "command goes on until that is known",
+                       kind.name);
+        }
+    }
+    *ret_lost = told_us != 0;
+    if (child < 0) {
+        kvctl_note(options, "%s: no process could be made: %s", kind.name, strerror(errno));
+        return EXIT_NOT_RUN;
+    }
+    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL + WTERMSIG(status);
+}
+
+enum kvctl_exit kvctl_print_token(const struct kvctl_options *options, struct kvctl_kind kind,
+                                  kv_token token)
+{
+    char text[KVCTL_TOKEN_BYTES_MAX];
+    kvctl_token_text(token, text);
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        json_t *json = json_object();
+        json_object_set_new(json, "op", json_string(kind.name));
+        json_object_set_new(json, "status", json_string("ok"));
+        json_object_set_new(json, "token", json_string(text));
+        kvctl_print_json(stdout, json);
+    } else {
+        printf("%s\n", text);
+    }
+    return kvctl_flush(options, KVCTL_EXIT_OK);
+}
+
+void kvctl_print_rows(const struct kvctl_options *options, struct kvctl_table *table, json_t *list)
+{
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_table_clear(table);
+        kvctl_print_json(stdout, list);
+    } else {
+        kvctl_table_print(table, stdout);
+        json_decref(list);
+    }
+}
+
+enum kvctl_exit kvctl_ask(const struct kvctl_options *options, const kv_op *op, const char *name,
+                          void (*print)(const struct kvctl_options *options,
+                                        const kv_result *result))
+{
+    kv_client *client = NULL;
+    kv_result *result = NULL;
+    enum kvctl_exit code = kvctl_connect_any(options, &client);
+    if (code == KVCTL_EXIT_OK) {
+        const kv_status status = kvctl_execute(&client, op, &result);
+        if (status == KV_OK) {
+            print(options, result);
+            if (kv_result_more(result)) {
+                kvctl_note(options,
+                           "%s: there are more than these %u; the oracle tells up to --limit, and "
+                           "%d at most",
+                           name, kv_result_count(result), KV_SCAN_ROWS_MAX);
+            }
+            code = kvctl_flush(options, KVCTL_EXIT_OK);
+        } else {
+            code = kvctl_fail_status(options, client, status, name);
+        }
+    }
+    kv_result_free(result);
+    kv_client_close(&client);
+    return code;
+}

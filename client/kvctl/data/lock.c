@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* lock: 'kvctl lock' holds keys while a command runs; 'kvctl unlock' and 'kvctl locks'. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/kvctl/data/held.h"
+#include "client/kvctl/cli/locked.h"
+#include "client/kvctl/cli/report.h"
+#include "client/kvctl/data/request.h"
+#include "client/kvctl/cli/target.h"
+#include "multicast/base/bytes.h"
+
+/* Between two looks whether an unlocked lock has gone. */
+#define UNLOCK_LOOK_MS 5
+
+/* The keys in front of "--", as bytes. */
+static enum kvctl_exit read_keys(const struct kvctl_options *options,
+                                 struct kvctl_arguments arguments, uint32_t count,
+                                 struct kv_buffer *buffers, kv_bytes *keys)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const char *word = arguments.words[i];
+        const char *error = "";
+        if (!kvctl_decode(options->encoding, kv_bytes_of(word, strlen(word)), &buffers[i],
+                          &error)) {
+            return kvctl_fail(options, KVCTL_EXIT_USAGE, "key '%s': %s", word, error);
+        }
+        keys[i] = kv_bytes_of(buffers[i].data, buffers[i].size);
+    }
+    return KVCTL_EXIT_OK;
+}
+
+/* Take the lock; the client is NULL afterwards if that was interrupted. */
+static kv_status take(const struct kvctl_options *options, kv_client **client, const kv_bytes *keys,
+                      uint32_t count, kv_token *ret)
+{
+    const kv_op op = {
+        .code = KV_OP_LOCK,
+        .keys = keys,
+        .count = count,
+        .ttl_ms = options->ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : (uint32_t)options->ttl_ms,
+        .shared = kvctl_given(options, KVCTL_BIT(SHARED)),
+        .no_wait = kvctl_given(options, KVCTL_BIT(NO_WAIT)),
+        .deadline_us =
+            options->timeout_ms == 0 ? UINT64_MAX : kv_now_us() + options->timeout_ms * 1000};
+    kv_result *result = NULL;
+    kv_status status = kvctl_execute(client, &op, &result);
+    *ret = kv_result_token(result);
+    kv_result_free(result);
+    return status == KV_OK ? kv_lock_keep(*client, *ret, keys[0], op.ttl_ms) : status;
+}
+
+static enum kvctl_exit hold(const struct kvctl_options *options, kv_client **client,
+                            const kv_bytes *keys, uint32_t count, const char *const *words)
+{
+    const struct kvctl_kind kind = {"lock", "KV_LOCK_TOKEN"};
+    kv_token token;
+    const kv_status status = take(options, client, keys, count, &token);
+    if (kvctl_interrupted()) {
+        return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "lock: interrupted; nothing was run");
+    }
+    if (status != KV_OK) {
+        return kvctl_fail_status(options, *client, status, "lock");
+    }
+    if (words == NULL) {
+        return kvctl_print_token(options, kind, token);
+    }
+    bool lost = false;
+    const int code = kvctl_run_held(options, *client, kind, token, words, &lost);
+    if (kv_unlock(*client, token) == KV_LOCK_LOST && !lost) {
+        return kvctl_fail(options, KVCTL_EXIT_CONDITION,
+                          "lock: it had ended before the command did");
+    }
+    return lost ? KVCTL_EXIT_CONDITION : (enum kvctl_exit)code;
+}
+
+enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
+                               const struct kvctl_options *options)
+{
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    const uint32_t names = options->argument_count - arguments.count;
+    const bool runs = options->behind < options->argument_count;
+    const uint32_t count = options->behind < names ? 0 : options->behind - names;
+    if (count == 0 || count > KV_COMMAND_KEYS_MAX) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "lock takes 1 to %d keys in front of --",
+                          KV_COMMAND_KEYS_MAX);
+    }
+    struct kv_buffer *buffers = kv_alloc_zero(count, sizeof(*buffers));
+    kv_bytes *keys = kv_alloc_zero(count, sizeof(*keys));
+    const char **words = kv_alloc_zero(arguments.count - count + 1, sizeof(*words));
+    memcpy(words, arguments.words + count, (arguments.count - count) * sizeof(*words));
+    kv_client *client = NULL;
+    enum kvctl_exit code = read_keys(options, arguments, count, buffers, keys);
+    if (code == KVCTL_EXIT_OK) {
+        code = kvctl_connect_any(options, &client);
+    }
+    if (code == KVCTL_EXIT_OK) {
+        code = hold(options, &client, keys, count, runs ? words : NULL);
+    }
+    kv_client_close(&client);
+    for (uint32_t i = 0; i < count; i++) {
+        kv_buffer_close(&buffers[i]);
+    }
+    kv_free(buffers);
+    kv_free(keys);
+    kv_free(words);
+    return code;
+}
+
+/* Whether the oracle still has a lock with this token. */
+static bool is_there(kv_client **client, kv_token token)
+{
+    const kv_op question = {.code = KV_OP_LOCKS};
+    kv_result *locks = NULL;
+    bool found = false;
+    if (kvctl_execute(client, &question, &locks) == KV_OK) {
+        for (uint32_t i = 0; i < kv_result_count(locks) && !found; i++) {
+            char text[KVCTL_LOCK_TEXT_BYTES];
+            char *fields[KVCTL_LOCK_FIELDS];
+            kv_token of_row;
+            found = kvctl_lock_fields(kv_result_value(locks, i), text, fields) &&
+                    kvctl_token_parse(fields[2], &of_row) && of_row.clock == token.clock &&
+                    of_row.group == token.group;
+        }
+    }
+    kv_result_free(locks);
+    return found;
+}
+
+enum kvctl_exit kvctl_run_unlock(const struct kvctl_command *command,
+                                 const struct kvctl_options *options)
+{
+    kv_op op = {.code = KV_OP_UNLOCK};
+    kv_client *client = NULL;
+    if (!kvctl_token_parse(kvctl_arguments_of(command, options).words[0], &op.token)) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "a token is as in 1732700000000.1");
+    }
+    enum kvctl_exit code = kvctl_connect_any(options, &client);
+    if (code == KVCTL_EXIT_OK) {
+        kv_result *result = NULL;
+        const kv_status status = kvctl_execute(&client, &op, &result);
+        kv_result_free(result);
+        /* UNLOCK is answered when nothing renews it any more; it ends a moment later, at all partitions at once. */
+        while (status == KV_OK && !kvctl_interrupted() && is_there(&client, op.token)) {
+            kvctl_pause(UNLOCK_LOOK_MS);
+        }
+        code =
+            status == KV_OK ? KVCTL_EXIT_OK : kvctl_fail_status(options, client, status, "unlock");
+    }
+    kv_client_close(&client);
+    return code;
+}
+
+/* ---- locks ---- */
+
+static void print_locks(const struct kvctl_options *options, const kv_result *result)
+{
+    static const char *const heads[KVCTL_LOCK_FIELDS + 1] = {"KEY",     "STATE", "MODE", "TOKEN",
+                                                             "SESSION", "AGE",   "LEFT"};
+    static const char *const names[KVCTL_LOCK_FIELDS] = {"state",   "mode",   "token",
+                                                         "session", "age_ms", "left_ms"};
+    struct kvctl_table table = {.columns = KVCTL_LOCK_FIELDS + 1};
+    json_t *list = json_array();
+    for (int i = 0; i <= KVCTL_LOCK_FIELDS; i++) {
+        kvctl_table_add(&table, "%s", heads[i]);
+    }
+    for (uint32_t r = 0; r < kv_result_count(result); r++) {
+        char text[KVCTL_LOCK_TEXT_BYTES];
+        char *fields[KVCTL_LOCK_FIELDS];
+        if (!kvctl_lock_fields(kv_result_value(result, r), text, fields)) {
+            continue;
+        }
+        json_t *row = json_object();
+        json_object_set_new(row, "key",
+                            kvctl_bytes_json(options->encoding, kv_result_key(result, r)));
+        kvctl_table_add_bytes(&table, options, kv_result_key(result, r));
+        for (int i = 0; i < KVCTL_LOCK_FIELDS; i++) {
+            json_object_set_new(row, names[i],
+                                i < 3 ? json_string(fields[i]) : json_integer(atoll(fields[i])));
+            kvctl_table_add(&table, i < 4 ? "%s" : "%sms", fields[i]);
+        }
+        json_array_append_new(list, row);
+    }
+    kvctl_print_rows(options, &table, list);
+}
+
+enum kvctl_exit kvctl_run_locks(const struct kvctl_command *command,
+                                const struct kvctl_options *options)
+{
+    (void)command;
+    return kvctl_ask(options, &(kv_op){.code = KV_OP_LOCKS, .limit = options->limit}, "locks",
+                     print_locks);
+}

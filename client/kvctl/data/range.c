@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* range: 'kvctl scan' and 'kvctl delete --prefix', which go through a range of keys page by page. Each page is an operation of its own,
+ * with its own --timeout. */
+#include <stdio.h>
+#include <string.h>
+
+#include "client/format/operation.h"
+#include "client/kvctl/data/request.h"
+#include "client/format/shown.h"
+#include "client/kvctl/cli/target.h"
+
+struct range {
+    struct kvctl_request *request;
+    kv_client *client;
+    struct kv_buffer last; /* the key up to which it has come; empty: none */
+    bool more;
+    struct kvctl_table table;
+    json_t *json; /* the answer, with the rows of all pages */
+    uint64_t deleted;
+};
+
+typedef enum kvctl_exit (*take_page)(struct range *range, const kv_result *page);
+
+/* Give the pages of up to `limit` rows to `take`. A failure has been reported. */
+static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
+{
+    const kv_op *asked = &range->request->op;
+    kv_op op = {
+        .code = KV_OP_SCAN, .from = asked->from, .to = asked->to, .stale_ok = asked->stale_ok};
+    struct kv_buffer from = {0};
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    range->more = true;
+    while (code == KVCTL_EXIT_OK && range->more && limit > 0 && !ferror(stdout)) {
+        kv_result *page = NULL;
+        const uint64_t start_us = kv_now_us();
+        op.limit = limit < KV_SCAN_ROWS_MAX ? (uint32_t)limit : KV_SCAN_ROWS_MAX;
+        const kv_status status = kvctl_execute(&range->client, &op, &page);
+        const uint32_t count = kv_result_count(page);
+        code = status == KV_OK ? take(range, page)
+                               : kvctl_request_fail(range->request, range->client, status, page);
+        kvctl_request_tell(range->request, page, start_us);
+        if (code == KVCTL_EXIT_OK) {
+            const kv_bytes last =
+                count == 0 ? kv_bytes_of(NULL, 0) : kv_result_key(page, count - 1);
+            kv_buffer_clear(&range->last);
+            kv_buffer_append(&range->last, last.data, last.size);
+            range->more = count > 0 && kv_result_more(page) && kvctl_key_after(last, &from);
+            op.from = kv_bytes_of(from.data, from.size);
+            limit -= count;
+        }
+        kv_result_free(page);
+    }
+    kv_buffer_close(&from);
+    return code;
+}
+
+static enum kvctl_exit run(const struct kvctl_command *command, const struct kvctl_options *options,
+                           enum kvctl_exit (*work)(struct range *range))
+{
+    struct range range = {.request = kvctl_request_new(command, options), .table.columns = 2};
+    enum kvctl_exit code = kvctl_request_build(range.request);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &range.client) : code;
+    code = code == KVCTL_EXIT_OK ? kvctl_flush(options, work(&range)) : code;
+    kv_client_close(&range.client);
+    kv_buffer_close(&range.last);
+    kvctl_request_destroy(&range.request);
+    return code;
+}
+
+/* ---- scan ---- */
+
+static enum kvctl_exit print_page(struct range *range, const kv_result *page)
+{
+    const struct kvctl_options *options = range->request->options;
+    switch (options->output) {
+    case KVCTL_OUTPUT_JSON:
+        range->json =
+            kvctl_pages_join(range->json, kvctl_request_json(range->request, KV_OK, page));
+        break;
+    case KVCTL_OUTPUT_TABLE:
+        kvctl_table_add_rows(&range->table, range->request, page);
+        break;
+    case KVCTL_OUTPUT_PLAIN:
+        kvctl_print_pairs(range->request, page);
+        break;
+    }
+    return KVCTL_EXIT_OK;
+}
+
+/* A word for a shell, behind `front`. */
+static void advise_word(const char *front, enum kvctl_encoding encoding, kv_bytes bytes)
+{
+    struct kv_buffer text = {0};
+    kvctl_encode(encoding, bytes, &text);
+    fprintf(stderr, " %s '", front);
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] == '\'') {
+            fputs("'\\'", stderr);
+        }
+        fputc(text.data[i], stderr);
+    }
+    fputc('\'', stderr);
+    kv_buffer_close(&text);
+}
+
+static void advise_text(const char *front, const char *text)
+{
+    if (text != NULL) {
+        advise_word(front, KVCTL_ENCODING_UTF8, kv_bytes_of(text, strlen(text)));
+    }
+}
+
+static bool can_be_typed(kv_bytes bytes)
+{
+    struct kv_buffer text = {0};
+    kvctl_show(KVCTL_SHOWN_LINE, bytes, &text);
+    const bool same = text.size == bytes.size;
+    kv_buffer_close(&text);
+    return same;
+}
+
+/* The same command, for what is behind the last row. */
+static void advise(const struct range *range)
+{
+    const struct kvctl_options *options = range->request->options;
+    const kv_bytes last = kv_bytes_of(range->last.data, range->last.size);
+    const kv_bytes bound = options->prefix != NULL ? range->request->prefix : range->request->op.to;
+    const bool keeps =
+        options->encoding != KVCTL_ENCODING_UTF8 || (can_be_typed(last) && can_be_typed(bound));
+    const enum kvctl_encoding encoding = keeps ? options->encoding : KVCTL_ENCODING_ESCAPE;
+    fflush(stdout);
+    fprintf(stderr, "kvctl: scan: there are more rows; go on with: kvctl scan%s%s",
+            options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
+            range->request->op.stale_ok ? " --stale" : "");
+    advise_text("--cluster", options->cluster);
+    advise_text("--endpoints", options->endpoints);
+    if (options->timeout_ms != 0) {
+        fprintf(stderr, " --timeout %llums", (unsigned long long)options->timeout_ms);
+    }
+    if (encoding != KVCTL_ENCODING_UTF8) {
+        fprintf(stderr, " --encoding %s", kvctl_encoding_name(encoding));
+    }
+    if (options->limit != 0) {
+        fprintf(stderr, " --limit %u", options->limit);
+    }
+    advise_word("--after", encoding, last);
+    if (bound.size > 0) {
+        advise_word(options->prefix != NULL ? "--prefix" : "-- ''", encoding, bound);
+    }
+    fputc('\n', stderr);
+}
+
+static enum kvctl_exit scan(struct range *range)
+{
+    const struct kvctl_options *options = range->request->options;
+    const enum kvctl_exit code =
+        walk(range, options->limit == 0 ? KV_SCAN_ROWS_MAX : options->limit, print_page);
+    kvctl_table_print(&range->table, stdout);
+    if (range->json != NULL) {
+        kvctl_print_json(stdout, range->json);
+    } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_BIT(QUIET))) {
+        advise(range);
+    }
+    return code;
+}
+
+enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
+                               const struct kvctl_options *options)
+{
+    return run(command, options, scan);
+}
+
+/* ---- delete --prefix ---- */
+
+_Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
+
+static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
+{
+    struct kvctl_request *request = range->request;
+    kv_op op = request->op;
+    kv_result *result = NULL;
+    op.keys = request->keys;
+    op.count = kv_result_count(page);
+    if (op.count == 0 || kvctl_given(request->options, KVCTL_BIT(DRY_RUN))) {
+        range->deleted += op.count;
+        return KVCTL_EXIT_OK;
+    }
+    for (uint32_t i = 0; i < op.count; i++) {
+        request->keys[i] = kv_result_key(page, i);
+    }
+    kv_status status = kvctl_execute(&range->client, &op, &result);
+    status = status == KV_NOT_FOUND ? KV_OK : status; /* somebody else was faster */
+    for (uint32_t i = 0; i < kv_result_places(result); i++) {
+        const kv_status of_key = kv_result_place(result, i).status;
+        range->deleted += of_key == KV_OK;
+        status = status == KV_OK && of_key != KV_NOT_FOUND ? of_key : status;
+    }
+    kv_result_free(result);
+    return status == KV_OK ? KVCTL_EXIT_OK
+                           : kvctl_request_fail(request, range->client, status, NULL);
+}
+
+static enum kvctl_exit delete_all(struct range *range)
+{
+    const struct kvctl_options *options = range->request->options;
+    const bool dry = kvctl_given(options, KVCTL_BIT(DRY_RUN));
+    if (range->request->prefix.size == 0) { /* as a variable that is not set makes it */
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "delete: --prefix is empty, which would be all keys; nothing was deleted");
+    }
+    const enum kvctl_exit code = walk(range, UINT64_MAX, delete_page);
+    const json_int_t count = (json_int_t)range->deleted;
+    if (code != KVCTL_EXIT_OK) {
+        return dry || count == 0 ? code
+                                 : kvctl_fail(options, code,
+                                              "delete: %lld keys were deleted before that; the "
+                                              "same command deletes the rest",
+                                              count);
+    }
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{ss ss sI sb}", "op", "delete", "status", "ok",
+                                           "deleted", count, "dry_run", dry));
+    } else if (dry || !kvctl_given(options, KVCTL_BIT(QUIET))) {
+        printf("%s %lld key%s\n", dry ? "would delete" : "deleted", count, count == 1 ? "" : "s");
+    }
+    return KVCTL_EXIT_OK;
+}
+
+enum kvctl_exit kvctl_run_delete(const struct kvctl_command *command,
+                                 const struct kvctl_options *options)
+{
+    const bool has_keys = kvctl_arguments_of(command, options).count > 0;
+    if (has_keys == (options->prefix != NULL) ||
+        (has_keys && kvctl_given(options, KVCTL_BIT(DRY_RUN)))) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "usage: kvctl delete KEY..., or kvctl delete --prefix TEXT [--dry-run]");
+    }
+    return has_keys ? kvctl_run_data(command, options) : run(command, options, delete_all);
+}

@@ -1,0 +1,280 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* doctor: the nodes' reports, judged. Each finding says what to do. It changes nothing and puts no load on a disk. */
+#include <stdarg.h>
+#include <string.h>
+
+#include "client/kvctl/health/health.h"
+#include "client/kvctl/health/inspect.h"
+#include "client/survey/latency.h"
+
+/* Each write waits for a sync, and a spinning disk of its own is faster than this. */
+#define SYNC_MEDIAN_MS_MAX 20
+/* A quarter of the election timeout. */
+#define SYNC_P99_MS_MAX 250
+/* Far beyond what NTP leaves. */
+#define CLOCK_APART_US_MAX 500e3
+/* The usual 1024 are fewer than a thousand clients. */
+#define FILES_LEAST 4096
+/* Free space in reserves: time to act before writes are refused. */
+#define RESERVES_LEAST 4
+
+#define MIB            (1024.0 * 1024)
+
+struct doctor {
+    const struct survey *survey;
+    json_t *findings;
+    const char *check; /* that runs */
+    bool has_problem, has_warning;
+};
+
+/* One that has given a report. */
+struct patient {
+    kv_node_status node;
+    const char *version;
+    json_t *report;
+};
+
+__attribute__((format(printf, 4, 5))) static void find(struct doctor *doctor, enum problem kind,
+                                                       const char *advice, const char *format, ...)
+{
+    const bool grave = problem_table[kind].severity == PROBLEM_UNHEALTHY;
+    va_list arguments;
+    va_start(arguments, format);
+    json_array_append_new(doctor->findings,
+                          json_pack("{ss ss so? ss ss}", "verdict", grave ? "problem" : "warning",
+                                    "check", doctor->check, "finding",
+                                    json_vsprintf(format, arguments), "advice", advice, "kind",
+                                    problem_table[kind].name));
+    va_end(arguments);
+    doctor->has_problem = doctor->has_problem || grave;
+    doctor->has_warning = doctor->has_warning || !grave;
+}
+
+static const json_t *machine_field(const struct patient *patient, const char *name)
+{
+    return json_object_get(json_object_get(patient->report, "machine"), name);
+}
+
+static void check_sync(struct doctor *doctor, const struct patient *patient)
+{
+    struct latency sync = {0};
+    latency_add_gain(&sync, json_object_get(patient->report, "sync"), NULL);
+    const double median_ms = latency_quantile_ms(&sync, 0.5);
+    const double p99_ms = latency_quantile_ms(&sync, 0.99);
+    if (median_ms > SYNC_MEDIAN_MS_MAX || p99_ms > SYNC_P99_MS_MAX) {
+        find(doctor, PROBLEM_SLOW_SYNC,
+             "give its data directory an SSD that nothing else writes to",
+             "node %u: syncs since its start took %.1f ms (median), %.1f ms (p99)",
+             patient->node.node, median_ms, p99_ms);
+    }
+    if (json_is_true(machine_field(patient, "no_sync"))) {
+        find(doctor, PROBLEM_NO_SYNC, "restart it without --unsafe-no-sync",
+             "node %u does not sync: a power cut loses answered writes", patient->node.node);
+    }
+    if (json_is_true(machine_field(patient, "in_memory"))) {
+        find(doctor, PROBLEM_IN_MEMORY, "move its --dir to a disk",
+             "node %u keeps its data on tmpfs", patient->node.node);
+    }
+}
+
+/* It was read between question and answer, so a slow network is never taken for a wrong clock. */
+static void check_clock(struct doctor *doctor, const struct patient *patient)
+{
+    const double ahead_us =
+        survey_number(patient->report, "clock_us") - survey_number(patient->report, "heard_us");
+    const double behind_us =
+        (double)doctor->survey->asked_us - survey_number(patient->report, "clock_us");
+    if (ahead_us > CLOCK_APART_US_MAX || behind_us > CLOCK_APART_US_MAX) {
+        find(doctor, PROBLEM_CLOCK,
+             "run NTP on both: data are safe, but certificates, expiry dates and traces go by it",
+             "node %u: its clock is %.1f s %s this machine's", patient->node.node,
+             (ahead_us > 0 ? ahead_us : behind_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind");
+    }
+}
+
+static void check_limits(struct doctor *doctor, const struct patient *patient)
+{
+    const double files = json_number_value(machine_field(patient, "files_max"));
+    if (files < FILES_LEAST) {
+        find(doctor, PROBLEM_FILE_LIMIT, "start it with 'ulimit -n 65536' or LimitNOFILE=65536",
+             "node %u may open %.0f files, and each client takes one", patient->node.node, files);
+    }
+}
+
+static void check_space(struct doctor *doctor, const struct patient *patient)
+{
+    const double reserve = json_number_value(machine_field(patient, "reserve_bytes"));
+    if ((double)patient->node.disk_free < RESERVES_LEAST * reserve) {
+        find(doctor, patient->node.no_space ? PROBLEM_DISK_FULL : PROBLEM_DISK_LOW,
+             "enlarge its disk; or delete keys, then 'kvctl checkpoint'",
+             "node %u has %.0f MiB free, and refuses writes below %.0f", patient->node.node,
+             (double)patient->node.disk_free / MIB, reserve / MIB);
+    }
+}
+
+static struct patient patient_at(const struct doctor *doctor, uint32_t place)
+{
+    const kv_node_status node = kv_cluster_status_node(doctor->survey->status, place);
+    return (struct patient){node,
+                            kv_cluster_status_node_note(doctor->survey->status, place, "version"),
+                            doctor->survey->answers[node.node]};
+}
+
+/* With whom the others are compared; there is one. */
+static struct patient first_patient(const struct doctor *doctor)
+{
+    uint32_t place = 0;
+    while (patient_at(doctor, place).report == NULL) {
+        place++;
+    }
+    return patient_at(doctor, place);
+}
+
+static void check_version(struct doctor *doctor, const struct patient *patient)
+{
+    const struct patient first = first_patient(doctor);
+    const double known = survey_number(patient->report, "level_known");
+    const uint32_t level = kv_cluster_status_level(doctor->survey->status);
+    if (strcmp(patient->version, first.version) != 0) {
+        find(doctor, PROBLEM_VERSIONS, "finish the upgrade", "node %u runs %s, node %u %s",
+             patient->node.node, patient->version, first.node.node, first.version);
+    } else if (known > level) {
+        find(doctor, PROBLEM_VERSIONS, "when all nodes run the new kvd: 'kvctl upgrade'",
+             "node %u knows feature level %.0f, the cluster has %u", patient->node.node, known,
+             level);
+    }
+}
+
+static void check_settings(struct doctor *doctor, const struct patient *patient)
+{
+    const struct patient first = first_patient(doctor);
+    json_t *own = json_object_get(patient->report, "settings");
+    for (void *at = json_object_iter(own); at != NULL; at = json_object_iter_next(own, at)) {
+        const char *name = json_object_iter_key(at);
+        const char *other = survey_word(json_object_get(first.report, "settings"), name);
+        if (other[0] != '\0' && strcmp(other, survey_word(own, name)) != 0) {
+            find(doctor, PROBLEM_SETTINGS, "give all nodes the same, unless this is meant",
+                 "%s is %s at node %u, %s at node %u", name, survey_word(own, name),
+                 patient->node.node, other, first.node.node);
+        }
+    }
+    if (strcmp(survey_word(patient->report, "log_level"), "debug") == 0) {
+        find(doctor, PROBLEM_SETTINGS, "'kvctl log info'",
+             "node %u logs each decision, which slows it", patient->node.node);
+    }
+}
+
+static void check_ports(struct doctor *doctor, const struct patient *patient)
+{
+    const kv_cluster_status *status = doctor->survey->status;
+    char note[sizeof "link.4294967295"];
+    snprintf(note, sizeof note, "link.%u", patient->node.node);
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const char *why = kv_cluster_status_node_note(status, i, note);
+        if (why[0] != '\0') {
+            find(doctor, PROBLEM_LINK_DOWN,
+                 "look at the firewall between them, and at the endpoint in the cluster file",
+                 "node %u does not reach node %u at %s", kv_cluster_status_node(status, i).node,
+                 patient->node.node, why);
+        }
+    }
+}
+
+static void check_answers(struct doctor *doctor)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(doctor->survey->status); i++) {
+        const struct patient patient = patient_at(doctor, i);
+        if (patient.node.reachable && patient.version[0] == '\0') {
+            doctor->check = "versions";
+            find(doctor, PROBLEM_VERSIONS, "upgrade it",
+                 "node %u runs a kvd that is too old to be examined", patient.node.node);
+        } else if (patient.report == NULL) {
+            doctor->check = "ports";
+            find(doctor, PROBLEM_NODE_DOWN,
+                 "start its kvd, or open the port; if it is gone for good: 'kvctl node replace'",
+                 "node %u does not answer at %s, and is not examined", patient.node.node,
+                 patient.node.endpoint);
+        }
+    }
+}
+
+static void check_health(struct doctor *doctor, const struct node_config *config)
+{
+    static const char advice[] = "see 'kvctl status', and docs/problems.md";
+    struct health health;
+    health_of(doctor->survey->status, config, &health);
+    doctor->check = "health";
+    for (size_t i = 0; i < json_array_size(health.findings); i++) {
+        const json_t *finding = json_array_get(health.findings, i);
+        find(doctor, health_kind(finding), advice, "%s", survey_word(finding, "text"));
+    }
+    health_close(&health);
+}
+
+static void check_nodes(struct doctor *doctor)
+{
+    static const struct {
+        const char *name;
+        void (*run)(struct doctor *doctor, const struct patient *patient);
+    } checks[] = {{"ports", check_ports},           {"sync", check_sync},
+                  {"clock", check_clock},           {"limits", check_limits},
+                  {"space", check_space},           {"versions", check_version},
+                  {"configuration", check_settings}};
+    const uint32_t nodes = kv_cluster_status_nodes(doctor->survey->status);
+    for (size_t c = 0; c < sizeof checks / sizeof checks[0]; c++) {
+        const size_t before = json_array_size(doctor->findings);
+        uint32_t examined = 0;
+        doctor->check = checks[c].name;
+        for (uint32_t i = 0; i < nodes; i++) {
+            const struct patient patient = patient_at(doctor, i);
+            if (patient.report != NULL) {
+                checks[c].run(doctor, &patient);
+                examined++;
+            }
+        }
+        if (examined > 0 && json_array_size(doctor->findings) == before) {
+            json_array_append_new(doctor->findings,
+                                  json_pack("{ss ss so}", "verdict", "ok", "check", doctor->check,
+                                            "finding",
+                                            json_sprintf("at %u of %u nodes", examined, nodes)));
+        }
+    }
+}
+
+static void print_findings(const json_t *findings)
+{
+    struct kvctl_table table = {.columns = 3};
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        const json_t *finding = json_array_get(findings, i);
+        kvctl_table_add(&table, "%s", survey_word(finding, "verdict"));
+        kvctl_table_add(&table, "%s", survey_word(finding, "check"));
+        kvctl_table_add(&table, "%s", survey_word(finding, "finding"));
+        if (json_object_get(finding, "advice") != NULL) {
+            kvctl_table_add(&table, " ");
+            kvctl_table_add(&table, " ");
+            kvctl_table_add(&table, "-> %s", survey_word(finding, "advice"));
+        }
+    }
+    kvctl_table_print(&table, stdout);
+}
+
+enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
+{
+    const enum kvctl_exit code = kvctl_inspect_ask(inspect, 0, json_pack("{ss}", "ask", "report"));
+    if (code != KVCTL_EXIT_OK) {
+        return code;
+    }
+    struct doctor doctor = {.survey = &inspect->survey, .findings = json_array()};
+    check_health(&doctor, inspect->target.config);
+    check_answers(&doctor);
+    check_nodes(&doctor);
+    if (inspect->options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_records_result(inspect->options, doctor.findings);
+    } else {
+        print_findings(doctor.findings);
+        json_decref(doctor.findings);
+    }
+    return doctor.has_problem   ? KVCTL_EXIT_UNHEALTHY
+           : doctor.has_warning ? KVCTL_EXIT_DEGRADED
+                                : KVCTL_EXIT_OK;
+}

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cluster_gate: the gate says that it listens, and where, by writing D/gate/addresses. */
+#include "client/kvctl/local/cluster_gate.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/kvctl/cli/target.h"
+#include "multicast/file/file.h"
+
+/* A port may be taken between looking for it and listening. */
+#define START_ATTEMPTS_MAX    4
+#define START_WAIT_US         10000000
+#define START_LOOK_MS         5
+
+#define ERROR_BYTES           512
+
+#define USER                  "gate"
+#define PASSWORD_RANDOM_BYTES 16
+
+struct addresses {
+    char redis[64], http[64];
+};
+
+static bool read_addresses(const struct kvctl_local *local, struct addresses *ret)
+{
+    struct kv_buffer text = {0};
+    (void)file_load(NULL, kvctl_node_path(local, KVCTL_GATE, "addresses"), 2 * sizeof *ret, &text,
+                    NULL);
+    kv_buffer_append(&text, "", 1);
+    const bool known =
+        sscanf((const char *)text.data, "redis %63[!-~] http %63[!-~]", ret->redis, ret->http) == 2;
+    kv_buffer_close(&text);
+    return known;
+}
+
+static void choose_addresses(struct addresses *ret)
+{
+    const uint16_t redis = kvctl_free_port(NULL, 0), http = kvctl_free_port(&redis, 1);
+    snprintf(ret->redis, sizeof ret->redis, "127.0.0.1:%u", redis);
+    snprintf(ret->http, sizeof ret->http, "127.0.0.1:%u", http);
+}
+
+/* Next to this program. */
+static bool find_program(struct file_path *ret)
+{
+    struct file_path self = {""}, directory;
+    return readlink("/proc/self/exe", self.text, sizeof self.text - 1) > 0 &&
+           file_path_parent(&directory, self.text, NULL) == STATUS_OK &&
+           file_path_join(ret, directory.text, "kvgate", NULL) == STATUS_OK &&
+           access(ret->text, X_OK) == 0;
+}
+
+static bool start_at(struct kvctl_local *local, struct file_path *program, struct addresses *at,
+                     char error[ERROR_BYTES])
+{
+    struct file_path file;
+    off_t log = 0;
+    char *words[] = {program->text, "--cluster", local->directory, "--redis", at->redis,
+                     "--http",      at->http,    "--addresses",    file.text, NULL};
+    snprintf(file.text, sizeof file.text, "%s/gate/addresses", local->directory);
+    (void)file_unlink(NULL, file.text, NULL);
+    const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, words, &log, error, ERROR_BYTES);
+    const uint64_t end_us = kv_now_us() + START_WAIT_US;
+    while (pid != 0 && !read_addresses(local, at)) {
+        if (kvctl_process_ended(pid) || kv_now_us() > end_us || kvctl_interrupted()) {
+            kvctl_log_last_line(local, KVCTL_GATE, log, error, ERROR_BYTES);
+            return false;
+        }
+        kvctl_pause(START_LOOK_MS);
+    }
+    return pid != 0;
+}
+
+static bool start(struct kvctl_cluster *cluster, struct file_path *program, char error[ERROR_BYTES])
+{
+    struct addresses at;
+    for (int attempt = 0; attempt < START_ATTEMPTS_MAX; attempt++) {
+        kvctl_gate_stop(cluster);
+        if (attempt > 0 || !read_addresses(&cluster->local, &at)) {
+            choose_addresses(&at);
+        }
+        if (start_at(&cluster->local, program, &at, error)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void kvctl_gate_ensure(struct kvctl_cluster *cluster)
+{
+    struct file_path program;
+    char error[ERROR_BYTES];
+    if (find_program(&program) &&
+        (cluster->local.lock >= 0 || kvctl_cluster_lock(cluster) == KVCTL_EXIT_OK) &&
+        kvctl_process_of(&cluster->local, KVCTL_GATE) == 0 && !start(cluster, &program, error)) {
+        kvctl_note(cluster->options, "note: the gate has not started: %s", error);
+    }
+}
+
+void kvctl_gate_stop(const struct kvctl_cluster *cluster)
+{
+    bool killed;
+    (void)kvctl_process_stop(&cluster->local, KVCTL_GATE, /* grace_ms */ 0, &killed);
+}
+
+static void find_user(void *found, const kv_user *user)
+{
+    *(bool *)found = *(bool *)found || strcmp(user->name, USER) == 0;
+}
+
+/* The file first: cut off in between, the next try makes both anew. */
+static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *client)
+{
+    uint8_t random[PASSWORD_RANDOM_BYTES];
+    struct kv_buffer password = {0};
+    struct file_error error;
+    arc4random_buf(random, sizeof random);
+    kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(random, sizeof random), &password);
+    (void)file_make_directory(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ""), NULL);
+    const mode_t mask = umask(S_IRWXG | S_IRWXO);
+    const bool written =
+        file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "password"),
+                     kv_buffer_slice(&password), &error) == STATUS_OK;
+    umask(mask);
+    kv_buffer_append(&password, "", 1);
+    const bool added = written && kv_user_set(client, &(kv_user){.name = USER, .role = "writer"},
+                                              (const char *)password.data) == KV_OK;
+    kv_buffer_close(&password);
+    return added ? KVCTL_EXIT_OK
+                 : kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
+                              "%s: closed, but the gate has no user: %s", cluster->command->name,
+                              written ? kv_client_error(client) : error.text);
+}
+
+enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster)
+{
+    struct kvctl_target target;
+    kv_client *client = NULL;
+    bool found = false;
+    if (kvctl_process_of(&cluster->local, KVCTL_GATE) != 0) {
+        kvctl_gate_stop(cluster);
+        kvctl_gate_ensure(cluster);
+    }
+    enum kvctl_exit code =
+        kvctl_target_of_path(cluster->options, cluster->local.directory, &target);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect(cluster->options, &target, &client) : code;
+    if (code == KVCTL_EXIT_OK) {
+        const kv_status status = kv_user_list(client, find_user, &found);
+        code = status != KV_OK
+                   ? kvctl_fail_status(cluster->options, client, status, cluster->command->name)
+               : found ? code
+                       : add_user(cluster, client);
+    }
+    kv_client_close(&client);
+    kvctl_target_close(&target);
+    return code;
+}
+
+enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
+{
+    const struct kvctl_options *options = cluster->options;
+    const int signal = cluster->command->detail;
+    const pid_t pid = kvctl_process_of(&cluster->local, KVCTL_GATE);
+    struct file_path program;
+    char error[ERROR_BYTES] = "there is no kvgate next to kvctl";
+    if (signal == 0 && !(find_program(&program) && start(cluster, &program, error))) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: %s", cluster->command->name, error);
+    }
+    if (signal != 0 && (pid == 0 || kill(pid, signal) != 0)) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "%s: the gate is not running; 'kvctl cluster restart gate' starts it",
+                          cluster->command->name);
+    }
+    if (signal == SIGKILL) {
+        kvctl_gate_stop(cluster); /* waits for it */
+    }
+    const char *state = signal == SIGKILL ? "killed" : signal == SIGSTOP ? "paused" : "running";
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        json_t *json = kvctl_gate_json(&cluster->local);
+        json_object_set_new(json, "state", json_string(state));
+        kvctl_print_json(stdout, json);
+    } else if (!kvctl_given(options, KVCTL_BIT(QUIET)) && signal == 0) {
+        kvctl_gate_print(&cluster->local);
+    } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+        printf("gate: %s (pid %d)\n", state, (int)pid);
+    }
+    return KVCTL_EXIT_OK;
+}
+
+/* NULL: there is none. */
+static const char *password_file(const struct kvctl_local *local)
+{
+    const char *path = kvctl_node_path(local, KVCTL_GATE, "password");
+    return access(path, F_OK) == 0 ? path : NULL;
+}
+
+void kvctl_gate_print(const struct kvctl_local *local)
+{
+    const pid_t pid = kvctl_process_of(local, KVCTL_GATE);
+    const bool paused = kvctl_process_state(local, KVCTL_GATE) == KVCTL_PROCESS_PAUSED;
+    struct addresses at;
+    if (pid != 0 && read_addresses(local, &at)) {
+        printf("gate pid %d%s\nredis %s\nhttp %s\n", (int)pid, paused ? ", paused" : "", at.redis,
+               at.http);
+        if (password_file(local) != NULL) {
+            printf("log in with redis-cli --user " USER " --askpass, or curl -u " USER
+                   "; the password is in %s\n",
+                   password_file(local));
+        }
+    }
+}
+
+json_t *kvctl_gate_json(const struct kvctl_local *local)
+{
+    const pid_t pid = kvctl_process_of(local, KVCTL_GATE);
+    const char *state = kvctl_process_state_name(kvctl_process_state(local, KVCTL_GATE));
+    struct addresses at;
+    const bool known = read_addresses(local, &at);
+    return json_pack(
+        "{so ss so ss? ss? so?}", "pid", pid == 0 ? json_null() : json_integer(pid), "state", state,
+        "log", kvctl_text_json("%s", kvctl_node_path(local, KVCTL_GATE, "log")), "redis",
+        known ? at.redis : NULL, "http", known ? at.http : NULL, "password_file",
+        password_file(local) == NULL ? NULL : kvctl_text_json("%s", password_file(local)));
+}

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* keygen: key files beside a cluster file. It talks to no node. */
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/kvctl/local/security.h"
+#include "client/kvctl/cli/target.h"
+#include "multicast/net/keys.h"
+#include "multicast/wire/users.h"
+
+/* Of a certificate, unless --days says otherwise. */
+#define DAYS_DEFAULT 730
+
+struct maker {
+    const struct kvctl_options *options;
+    const char *directory;
+    json_t *made;
+};
+
+/* Of nobody: the authority's. */
+static struct file_path path_of(const struct maker *maker, enum keys_kind kind, const char *name)
+{
+    static const char *const kinds[] = {
+        [KEYS_NOBODY] = "authority", [KEYS_NODE] = "node-", [KEYS_USER] = "user-"};
+    struct file_path path;
+    if (snprintf(path.text, sizeof path.text, "%s/" KEYS_DIRECTORY "/%s%s.pem", maker->directory,
+                 kinds[kind], name) >= FILE_PATH_BYTES) {
+        path.text[0] = '\0';
+    }
+    return path;
+}
+
+static enum kvctl_exit tell(const struct maker *maker, enum status status, const char *path,
+                            const struct keys_error *error)
+{
+    if (status != STATUS_OK) {
+        return kvctl_fail(maker->options, KVCTL_EXIT_FAILURE, "keygen: %s%s", error->text,
+                          status == STATUS_NOT_FOUND
+                              ? "; keys are made where the authority's lies, and the first 'kvctl "
+                                "keygen' makes that"
+                              : "");
+    }
+    if (maker->made != NULL) {
+        json_array_append_new(maker->made, json_string_nocheck(path));
+    }
+    return KVCTL_EXIT_OK;
+}
+
+static enum kvctl_exit make(const struct maker *maker, enum keys_kind kind, const char *name,
+                            bool replace)
+{
+    const struct file_path path = path_of(maker, kind, name);
+    const struct file_path authority = path_of(maker, KEYS_NOBODY, "");
+    const struct keys_who who =
+        keys_who_new(kind, name, maker->options->days == 0 ? DAYS_DEFAULT : maker->options->days);
+    struct keys_error error;
+    if (!replace && access(path.text, F_OK) == 0) {
+        return KVCTL_EXIT_OK;
+    }
+    return tell(maker, keys_make(path.text, authority.text, &who, &error), path.text, &error);
+}
+
+static enum kvctl_exit make_node(const struct maker *maker, uint16_t node, bool replace)
+{
+    char name[sizeof "65535"];
+    snprintf(name, sizeof name, "%hu", node);
+    return make(maker, KEYS_NODE, name, replace);
+}
+
+enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const char *directory,
+                                     const struct node_config *config, json_t *made)
+{
+    const struct maker maker = {options, directory, made};
+    const struct file_path authority = path_of(&maker, KEYS_NOBODY, "");
+    struct file_path keys;
+    struct keys_error error;
+    enum kvctl_exit code = KVCTL_EXIT_OK;
+    /* Beside other keys a missing authority is kept elsewhere, and a new one would fit none of them. */
+    if (file_path_parent(&keys, authority.text, NULL) == STATUS_OK &&
+        (access(keys.text, F_OK) != 0 || rmdir(keys.text) == 0)) {
+        (void)mkdir(keys.text, S_IRWXU); /* a failure shows in the next line */
+        const enum status status = keys_make_authority(authority.text, config->name, &error);
+        code = status == STATUS_EXISTS ? code : tell(&maker, status, authority.text, &error);
+    }
+    for (uint32_t i = 0; i < config->node_count && code == KVCTL_EXIT_OK; i++) {
+        code = make_node(&maker, config->nodes[i].node.value, false);
+    }
+    return code == KVCTL_EXIT_OK ? make(&maker, KEYS_USER, "admin", false) : code;
+}
+
+static enum kvctl_exit make_named(const struct maker *maker, struct kvctl_arguments arguments)
+{
+    const char *name = arguments.count == 2 ? arguments.words[1] : "";
+    uint64_t node = 0;
+    if (strcmp(arguments.words[0], "user") == 0 && wire_user_is_name(kv_slice_of_text(name))) {
+        return make(maker, KEYS_USER, name, true);
+    }
+    if (strcmp(arguments.words[0], "node") == 0 && kvctl_number_parse(name, KV_NODES_MAX, &node) &&
+        node > 0) {
+        return make_node(maker, (uint16_t)node, true);
+    }
+    return kvctl_fail(
+        maker->options, KVCTL_EXIT_USAGE,
+        "keygen takes nothing, 'node ID', or 'user NAME' with up to 64 letters, digits and ._@-");
+}
+
+enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
+                                 const struct kvctl_options *options)
+{
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    struct kvctl_target target;
+    struct file_path directory = {""};
+    const struct maker maker = {options, directory.text, json_array()};
+    enum kvctl_exit code = kvctl_target_find(options, &target);
+    if (code == KVCTL_EXIT_OK &&
+        (target.config == NULL ||
+         file_path_parent(&directory, target.endpoints.file, NULL) != STATUS_OK)) {
+        code = kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "keygen: keys lie beside a cluster file; give --cluster");
+    } else if (code == KVCTL_EXIT_OK) {
+        code = arguments.count > 0
+                   ? make_named(&maker, arguments)
+                   : kvctl_keygen_missing(options, directory.text, target.config, maker.made);
+    }
+    for (size_t i = 0; i < json_array_size(maker.made) && options->output != KVCTL_OUTPUT_JSON;
+         i++) {
+        puts(json_string_value(json_array_get(maker.made, i)));
+    }
+    if (code == KVCTL_EXIT_OK && options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{sO}", "files", maker.made));
+    } else if (code == KVCTL_EXIT_OK && json_array_size(maker.made) == 0) {
+        kvctl_note(options, "note: all keys are there; 'kvctl keygen node ID' and 'kvctl keygen "
+                            "user NAME' renew one");
+    }
+    json_decref(maker.made);
+    kvctl_target_close(&target);
+    return kvctl_flush(options, code);
+}

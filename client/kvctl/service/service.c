@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service: the operator's directory, and waiting. */
+#include "client/kvctl/service/service.h"
+
+#include <fcntl.h>
+#include <stdarg.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#define PAUSE_MS 50
+
+const char *const service_kind_names[] = {"crash", "process", "machine", NULL};
+
+bool service_fail(struct service *service, enum kvctl_exit code, const char *format, ...)
+{
+    char text[sizeof service->error]; /* the new sentence may quote the old one */
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    memcpy(service->error, text, sizeof text);
+    service->code = kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : code;
+    return false;
+}
+
+struct file_path service_path(const struct service *service, const char *format, ...)
+{
+    struct file_path path = {""};
+    char name[SERVICE_TEXT_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(name, sizeof name, format, arguments);
+    va_end(arguments);
+    (void)file_path_join(&path, service->home.text, name, NULL);
+    return path;
+}
+
+bool service_write(struct service *service, const char *name, kv_slice bytes)
+{
+    struct file_error error;
+    return file_replace(NULL, service_path(service, "%s", name).text, bytes, &error) == STATUS_OK ||
+           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+}
+
+uint64_t service_written_s(const struct service *service, const char *name)
+{
+    struct stat about;
+    return stat(service_path(service, "%s", name).text, &about) == 0 ? (uint64_t)about.st_mtime : 0;
+}
+
+bool service_lock(struct service *service)
+{
+    service->lock = open(service->home.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (service->lock < 0) {
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "%s: %m; 'kvctl service deploy' makes it", service->home.text);
+    }
+    for (const uint64_t until_us = service_deadline(service, KVCTL_TIME_MS_MAX);
+         flock(service->lock, LOCK_EX | LOCK_NB) != 0;) {
+        if (!service_wait(service, until_us, service->name,
+                          "is being changed by another command")) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void service_unlock(struct service *service)
+{
+    if (service->lock >= 0) {
+        close(service->lock);
+    }
+    service->lock = -1;
+}
+
+kv_slice service_promise(const struct service *service, char ret[SERVICE_TEXT_BYTES])
+{
+    snprintf(ret, SERVICE_TEXT_BYTES, "kind: %s, faults: %u, security: %s",
+             service_kind_names[service->kind], service->faults, service->secure ? "keys" : "none");
+    return kv_slice_of_text(ret);
+}
+
+bool service_open(struct service *service)
+{
+    const struct file_path path = service_path(service, "service.key");
+    const char *why = service_secret_read(path.text, &service->secret);
+    char wanted[SERVICE_TEXT_BYTES];
+    struct kv_buffer kept = {0};
+    if (service_written_s(service, "founding") != 0 ||
+        file_load(NULL, service_path(service, "promise").text, sizeof wanted, &kept, NULL) !=
+            STATUS_OK) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "%s is not deployed, as far as %s knows; 'kvctl service deploy' does that",
+            service->name, service->home.text);
+    }
+    const bool same = kv_slice_equal(kv_buffer_slice(&kept), service_promise(service, wanted)) ||
+                      service_fail(service, KVCTL_EXIT_CONDITION,
+                                   "%s was deployed with '%.*s', and another promise is another "
+                                   "service; write that again, or take another name",
+                                   service->name, (int)kept.size, kept.data);
+    kv_buffer_close(&kept);
+    return same &&
+           (why == NULL || service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", path.text, why));
+}
+
+bool service_write_secret(struct service *service, const char *path, const seal_secret *secret)
+{
+    char text[SERVICE_TEXT_BYTES];
+    struct file_error error;
+    snprintf(text, sizeof text, "secret: %s\npublic: %s\n", seal_text_of(secret->seed).text,
+             seal_text_of(secret->key.bytes).text);
+    return file_replace(NULL, path, kv_slice_of_text(text), &error) == STATUS_OK ||
+           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+}
+
+uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms)
+{
+    return kv_now_us() + 1000 * kvctl_timeout_ms(service->options, otherwise_ms);
+}
+
+bool service_wait(struct service *service, uint64_t until_us, const char *name, const char *what)
+{
+    kvctl_pause(PAUSE_MS);
+    return (!kvctl_interrupted() && kv_now_us() < until_us) ||
+           service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                        "%s %s; the same command goes on from here", name, what);
+}
+
+struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id)
+{
+    struct service_seat seat = {.place = place, .id = id, .born_s = (uint64_t)time(NULL)};
+    memcpy(seat.name, place->name, sizeof seat.name);
+    memcpy(seat.address, place->addresses[port], sizeof seat.address);
+    return seat;
+}
+
+uint32_t service_serving(const struct service *service)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        count += service->view.seats[i].serves && !service->view.seats[i].lies;
+    }
+    return count;
+}
+
+bool service_connect(struct service *service, kv_client **ret)
+{
+    const struct file_path card = service_path(service, SERVICE_OWN_CARD);
+    const struct file_path admin = service_path(service, "keys/user-admin.pem");
+    const kv_client_options options = {.struct_size = sizeof options, .identity = admin.text};
+    const kv_status status = kv_client_open(card.text, &options, ret);
+    return status == KV_OK || service_fail(service, KVCTL_EXIT_FAILURE,
+                                           "%s: %s; 'kvctl service deploy' writes it again",
+                                           card.text, kv_status_text(status));
+}

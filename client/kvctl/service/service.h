@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service: what `kvctl service` knows of a service: the plan in its file, and what it sees (docs/services.md, D1 to D6).
+ *
+ * Beside the file, NAME.service has keys and hints. Who the members are is always asked of the service, so a command may die anywhere.
+ * Errors.     A function that returns false has left exit code and sentence in the service; nothing is printed before the command ends.
+ * Ownership.  Inputs are borrowed. One thread. */
+#ifndef KV_SERVICE_SERVICE_H
+#define KV_SERVICE_SERVICE_H
+
+#include <inttypes.h>
+
+#include "client/kvctl/cli/target.h"
+#include "client/lib/service_card.h"
+#include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/file/file.h"
+
+#define SERVICE_PLACES_MAX (SERVICE_ADDRESSES_MAX / 2)
+
+/* Of a command line or a path in the file, with the final NUL. */
+#define SERVICE_TEXT_BYTES 1024
+
+/* How long a new member has to learn, unless --timeout says otherwise; and what is said then. */
+#define SERVICE_LEARN_MS 3600000
+#define SERVICE_NOT_LEARNT                                                                         \
+    "has not caught up; are both of its ports reached from here and from the other places?"
+
+/* [D6] Node ids are given once; a third of them is not spent on age. */
+#define SERVICE_RENEWED_ID_MAX (KV_NODES_MAX * 2 / 3)
+
+/* In NAME.service: the operator is a client before anybody else is. */
+#define SERVICE_OWN_CARD "own.kvs"
+
+enum service_kind { SERVICE_CRASH, SERVICE_PROCESS, SERVICE_MACHINE };
+extern const char *const service_kind_names[];
+
+struct service_place {
+    char name[SEALED_NAME_BYTES];
+    char addresses[2][SEALED_ADDRESS_BYTES]; /* two ports: a new member learns beside the old one */
+    char zone[SEALED_ADDRESS_BYTES];
+    char run[SERVICE_TEXT_BYTES], directory[SERVICE_TEXT_BYTES]; /* may be "" */
+};
+
+/* A member, as it was seen last. */
+struct service_seat {
+    const struct service_place *place; /* NULL: the file has it no more */
+    char name[SEALED_NAME_BYTES], address[SEALED_ADDRESS_BYTES];
+    uint32_t id; /* names its directory; a later member has a higher one */
+    uint64_t born_s, term, lag;
+    bool answers, serves, lies;
+};
+
+struct service_view {
+    bool confirmed; /* the service has answered; else the seats are what was known before */
+    uint32_t era;   /* the highest id that has been a member */
+    uint32_t count;
+    struct service_seat seats[SEALED_MEMBERS_MAX];
+    /* Of kind crash: a node is still handing over; all nodes that are not out. */
+    bool changing;
+    uint32_t kept_count;
+    uint16_t kept[KV_NODES_MAX];
+};
+
+struct service {
+    const struct kvctl_options *options;
+    const struct service_way *way;
+    enum kvctl_exit code;
+    char error[SERVICE_TEXT_BYTES];
+
+    /* The plan. */
+    struct file_path file, home, card; /* absolute */
+    char name[SEALED_NAME_BYTES];
+    enum service_kind kind;
+    uint32_t faults, count, partitions;
+    uint64_t renew_ms, away_ms; /* 0: never */
+    bool secure, units;
+    struct file_path procedures; /* or "" */
+    uint32_t client_count, place_count;
+    seal_key clients[SEALED_CLIENTS_MAX];
+    struct service_place places[SERVICE_PLACES_MAX]; /* those of the founders first */
+    char endpoints[SERVICE_ADDRESSES_MAX * SEALED_ADDRESS_BYTES];
+
+    seal_secret secret;
+    int lock;
+    struct seal_text programs; /* their digest, behind service_install */
+    struct sealed_list list;   /* where members may lie: that of the view */
+    uint64_t list_ends_s;      /* at the member where it ends first */
+    struct service_view view;
+};
+
+/* What differs between the kinds. */
+struct service_way {
+    /* Make and start the first members; their places have the programs. */
+    bool (*found)(struct service *service);
+    /* Fill the view; false: it is not confirmed. */
+    bool (*look)(struct service *service);
+    /* Let a new member learn, and have it take a seat. May be repeated from any point. */
+    bool (*change)(struct service *service, uint32_t seat, struct service_seat *next);
+    /* What is due beside members, on a confirmed view in which all serve or not. */
+    bool (*keep)(struct service *service);
+};
+extern const struct service_way service_crash_way, service_sealed_way;
+
+/* service_file.c */
+bool service_read(struct service *service, const char *path);
+/* [D2] A zone with too many of the founders, or NULL. */
+const char *service_crowded_zone(const struct service *service);
+const struct service_place *service_place_named(const struct service *service, const char *name);
+
+/* service.c */
+bool service_fail(struct service *service, enum kvctl_exit code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Files in NAME.service: the path; write one; when it was written, 0 if there is none. */
+struct file_path service_path(const struct service *service, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+bool service_write(struct service *service, const char *name, kv_slice bytes);
+uint64_t service_written_s(const struct service *service, const char *name);
+/* Wait for other commands that change this service from this machine; let them go on. */
+bool service_lock(struct service *service);
+void service_unlock(struct service *service);
+/* Read the key of a service that is deployed, with the promise of the file. */
+bool service_open(struct service *service);
+bool service_write_secret(struct service *service, const char *path, const seal_secret *secret);
+kv_slice service_promise(const struct service *service, char ret[SERVICE_TEXT_BYTES]);
+/* The end of --timeout from now on; a pause, or failure with "`name` `what`" when that end has come. */
+uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms);
+bool service_wait(struct service *service, uint64_t until_us, const char *name, const char *what);
+struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id);
+/* Members that serve and are not known to lie. */
+uint32_t service_serving(const struct service *service);
+bool service_connect(struct service *service, kv_client **ret);
+
+/* service_place.c. A script is lines that call the functions of place.sh; running it frees it, and so does a failure. */
+void service_say(struct kv_buffer *script, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+void service_put(struct kv_buffer *script, const char *path, kv_slice bytes);
+bool service_put_file(struct service *service, struct kv_buffer *script, const char *path,
+                      const char *from);
+/* `ret`, which may be NULL, gets its last line. */
+bool service_run(struct service *service, const struct service_place *place,
+                 struct kv_buffer *script, char *ret);
+bool service_do(struct service *service, const struct service_place *place, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+bool service_install(struct service *service, const struct service_place *place);
+/* Add a certificate for this node to a script, if links have keys. */
+bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node);
+
+/* service_change.c */
+bool service_deploy(struct service *service);
+/* Look until the view is confirmed and the member with this id serves; 0: all do. */
+bool service_await(struct service *service, uint32_t id, uint64_t until_us);
+/* [rule 21] Retire former members, where that can be done. */
+void service_tidy(struct service *service);
+/* The first one that fits and can be reached; NULL is a failure. */
+const struct service_place *service_find_spare(struct service *service,
+                                               const struct service_seat *seat);
+/* [D3] A new member at this place takes a seat of the view, which is confirmed. */
+bool service_change(struct service *service, uint32_t seat, const struct service_place *place);
+
+/* Commands: service_tell.c, service_tend.c, service_receipt.c. */
+bool service_get_receipt(struct service *service, const char *word);
+bool service_verify(struct service *service, const char *path);
+bool service_plan(struct service *service);
+bool service_status(struct service *service);
+bool service_tend(struct service *service);
+
+#endif

@@ -1,0 +1,338 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_change: from what is to the plan: founding, and one member for another [D1 to D4; rules 17, 21].
+ *
+ * While the file `founding` is there no client has been given the service, so a deployment that broke off begins anew. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/kvctl/local/cluster_file.h"
+#include "client/kvctl/local/security.h"
+#include "client/kvctl/service/service.h"
+
+/* How long members have to come up, unless --timeout says otherwise. */
+#define START_MS 60000
+
+bool service_await(struct service *service, uint32_t id, uint64_t until_us)
+{
+    for (;;) {
+        const bool confirmed = service->way->look(service);
+        const struct service_seat *late = NULL;
+        for (uint32_t i = 0; i < service->view.count; i++) {
+            const struct service_seat *seat = &service->view.seats[i];
+            if (seat->serves || (id != 0 && id != seat->id)) {
+                continue;
+            }
+            late = late == NULL || !seat->answers ? seat : late;
+            if (seat->place != NULL && !seat->answers &&
+                !service_do(service, seat->place, "check %u", seat->id)) {
+                return false;
+            }
+        }
+        if (confirmed && late == NULL) {
+            return true;
+        }
+        if (!service_wait(
+                service, until_us, late != NULL ? late->name : service->name,
+                late != NULL && !late->answers
+                    ? "runs, but is not reached at its address; look at 'address' and at firewalls"
+                    : "does not serve yet; do the places reach each other?")) {
+            return false;
+        }
+    }
+}
+
+static const struct service_seat *seat_at(const struct service *service,
+                                          const struct service_place *place)
+{
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        if (service->view.seats[i].place == place) {
+            return &service->view.seats[i];
+        }
+    }
+    return NULL;
+}
+
+static bool tidy_place(struct service *service, const struct service_place *place)
+{
+    const struct service_seat *seat = seat_at(service, place);
+    struct kv_buffer script = {0};
+    service_say(&script, "tidy %u \\", service->view.era);
+    for (uint32_t i = 0; i < service->view.kept_count; i++) {
+        service_say(&script, "%u \\", service->view.kept[i]);
+    }
+    service_say(&script, "%u", seat != NULL ? seat->id : 0);
+    return service_run(service, place, &script, NULL);
+}
+
+/* A machine that is gone for good must not hold up its own replacement. */
+void service_tidy(struct service *service)
+{
+    for (uint32_t i = 0; i < service->place_count && !kvctl_interrupted(); i++) {
+        if (!tidy_place(service, &service->places[i])) {
+            kvctl_note(service->options,
+                       "warning: %s; keys of former members there are erased when 'deploy' or "
+                       "'tend' reaches it",
+                       service->error);
+        }
+    }
+}
+
+static bool write_card(struct service *service, const char *path)
+{
+    struct kv_buffer text = {0};
+    struct file_error error;
+    service_say(&text, "service: %s\nkind: %s\nsecurity: %s\nendpoints: %s", service->name,
+                service_kind_names[service->kind], service->secure ? "keys" : "none",
+                service->endpoints);
+    if (service->kind != SERVICE_CRASH) {
+        service_say(&text, "key: %s", seal_text_of(service->secret.key.bytes).text);
+    }
+    const enum status status = file_publish(path, kv_buffer_slice(&text), &error);
+    kv_buffer_close(&text);
+    return status == STATUS_OK || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+}
+
+/* For the nodes of kind crash; and for `kvctl keygen`, whatever the kind. */
+static bool write_cluster(struct service *service)
+{
+    struct node_config *config = kv_alloc_zero(1, sizeof *config);
+    char error[SERVICE_TEXT_BYTES] = "its keys could not be made";
+    memcpy(config->name, service->name, sizeof service->name);
+    config->security = service->secure ? NODE_SECURITY_KEYS : NODE_SECURITY_NONE;
+    config->partitions = service->partitions;
+    config->group_count = service->partitions + 1;
+    config->node_count = service->count;
+    for (uint32_t i = 0; i < service->count; i++) {
+        config->nodes[i].node.value = (uint16_t)(i + 1);
+        snprintf(config->nodes[i].endpoint, sizeof config->nodes[i].endpoint, "tcp://%s",
+                 service->places[i].addresses[0]);
+    }
+    kvctl_cluster_file_place(config, service->count);
+    file_remove_tree(service_path(service, "keys").text);
+    const bool good =
+        kvctl_cluster_file_write(config, /* write_groups */ true,
+                                 service_path(service, KVCTL_FILE_NAME).text, error,
+                                 sizeof error) &&
+        (!service->secure ||
+         kvctl_keygen_missing(service->options, service->home.text, config, NULL) == KVCTL_EXIT_OK);
+    kv_free(config);
+    return good || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error);
+}
+
+/* [D1] A put and a get as a client, before there is any other. */
+static bool try_it(struct service *service)
+{
+    const kv_bytes key = kv_bytes_of("kvctl service", strlen("kvctl service"));
+    const kv_op_code codes[] = {KV_OP_PUT, KV_OP_GET, KV_OP_DELETE};
+    kv_client *client = NULL;
+    setenv("KV_CLIENT_KEY", service_path(service, "service.key").text, 1);
+    bool good = service_connect(service, &client);
+    for (size_t i = 0; good && i < sizeof codes / sizeof *codes; i++) {
+        const kv_op op = {
+            .code = codes[i], .key = key, .deadline_us = service_deadline(service, START_MS)};
+        kv_result *result = NULL;
+        const kv_status status = kvctl_execute(&client, &op, &result);
+        kv_result_free(result);
+        good = status == KV_OK ||
+               service_fail(service, KVCTL_EXIT_UNAVAILABLE, "a first command fails: %s",
+                            client != NULL ? kv_client_error(client) : kv_status_text(status));
+    }
+    kv_client_close(&client);
+    return good;
+}
+
+static bool prepare_home(struct service *service)
+{
+    const struct file_path key = service_path(service, "service.key");
+
+    service->secret = seal_secret_new();
+    if (!service_write(service, "founding", kv_slice_of_text("\n")) ||
+        (access(key.text, F_OK) != 0 &&
+         !service_write_secret(service, key.text, &service->secret))) {
+        return false;
+    }
+    const char *why = service_secret_read(key.text, &service->secret);
+    return why == NULL || service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", key.text, why);
+}
+
+static bool found(struct service *service)
+{
+    if (!prepare_home(service)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < service->count; i++) {
+        if (!service_do(service, &service->places[i], "may_found")) {
+            return service_fail(service, service->code,
+                                "%s; nothing was changed there; mend that, and deploy again",
+                                service->error);
+        }
+    }
+    char promise[SERVICE_TEXT_BYTES];
+    bool good = service_write(service, "promise", service_promise(service, promise)) &&
+                write_cluster(service) &&
+                write_card(service, service_path(service, SERVICE_OWN_CARD).text);
+    for (uint32_t i = 0; good && i < service->place_count; i++) {
+        good = service_do(service, &service->places[i], "may_found; each retire") ||
+               i >= service->count;
+    }
+    for (uint32_t i = 0; good && i < service->count; i++) {
+        good = service_install(service, &service->places[i]);
+    }
+    if (!good || !service->way->found(service) ||
+        !service_await(service, 0, service_deadline(service, START_MS)) || !try_it(service)) {
+        return service_fail(service, service->code, "%s; mend that, and deploy again",
+                            service->error);
+    }
+    const struct file_path mark = service_path(service, "founding");
+    struct file_error error;
+    if (file_unlink(NULL, mark.text, &error) != STATUS_OK ||
+        file_sync_name(NULL, mark.text, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    service_tidy(service);
+    return true;
+}
+
+static bool resume(struct service *service)
+{
+    if (!service_open(service) ||
+        !write_card(service, service_path(service, SERVICE_OWN_CARD).text)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < service->place_count; i++) {
+        if (!service_do(service, &service->places[i], "each start")) {
+            kvctl_note(service->options, "warning: %s", service->error);
+        }
+    }
+    if (!service_await(service, 0, service_deadline(service, START_MS))) {
+        if (service->view.confirmed) {
+            (void)service->way->keep(service); /* a list must not end because a member is away */
+        }
+        return false;
+    }
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *seat = &service->view.seats[i];
+        if (seat->place == NULL) {
+            return service_fail(service, KVCTL_EXIT_CONDITION,
+                                "%s has a member, and is not in the file; put it back until 'kvctl "
+                                "service replace' has moved that",
+                                seat->name);
+        }
+    }
+    service_tidy(service);
+    return service->way->keep(service);
+}
+
+static bool is_founded(const struct service *service)
+{
+    return service_written_s(service, "founding") == 0 &&
+           (service_written_s(service, "service.key") != 0 ||
+            service_written_s(service, "promise") != 0);
+}
+
+bool service_deploy(struct service *service)
+{
+    const char *zone = service_crowded_zone(service);
+    if (!is_founded(service) && zone != NULL && !kvctl_given(service->options, KVCTL_BIT(ANYWAY))) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "the loss of one zone (%s) would stop %s; give places in other zones, or --anyway",
+            zone, service->name);
+    }
+    if (mkdir(service->home.text, S_IRWXU) != 0 && errno != EEXIST) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s: %m", service->home.text);
+    }
+    if (!service_lock(service)) {
+        return false;
+    }
+    (void)unlink(service_path(service, "stopped").text);
+    return (is_founded(service) ? resume(service) : found(service)) &&
+           write_card(service, service->card.text);
+}
+
+/* [D2] Whether its zone has room, or would be no fuller than that of the seat is now. */
+static bool fits_zone(const struct service *service, const struct service_seat *seat,
+                      const struct service_place *place)
+{
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *other = &service->view.seats[i];
+        others +=
+            other != seat && other->place != NULL && strcmp(other->place->zone, place->zone) == 0;
+    }
+    return others == 0 || others < service->faults ||
+           (seat->place != NULL && strcmp(seat->place->zone, place->zone) == 0) ||
+           kvctl_given(service->options, KVCTL_BIT(ANYWAY));
+}
+
+/* [D3] A place whose member has lied is taken again only when a person says so. */
+const struct service_place *service_find_spare(struct service *service,
+                                               const struct service_seat *seat)
+{
+    (void)service_fail(service, KVCTL_EXIT_CONDITION,
+                       "there is no spare for %s; add a place to the file", seat->name);
+    for (const struct service_place *place = service->places;
+         place < service->places + service->place_count; place++) {
+        const struct file_path mark = service_path(service, "lied-%s", place->name);
+        if (seat_at(service, place) != NULL) {
+            continue;
+        }
+        if (access(mark.text, F_OK) == 0) {
+            (void)service_fail(service, KVCTL_EXIT_CONDITION,
+                               "the spare %s has lied; clean that machine, then remove %s",
+                               place->name, mark.text);
+        } else if (!fits_zone(service, seat, place)) {
+            (void)service_fail(service, KVCTL_EXIT_CONDITION,
+                               "with the spare %s the loss of one zone (%s) would stop the "
+                               "service; add another place, or give --anyway",
+                               place->name, place->zone);
+        } else if (service_do(service, place, "reach")) {
+            return place;
+        }
+    }
+    return NULL;
+}
+
+/* [D3, rule 21] */
+static bool may_change(struct service *service, const struct service_seat *seat)
+{
+    const bool failed = !seat->serves || seat->lies;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *other = &service->view.seats[i];
+        if (other != seat && (!other->serves || other->lies) &&
+            !(failed && service_serving(service) >= service->count - service->faults)) {
+            return service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "%s does not serve: %s is not changed before it does, or is replaced", other->name,
+                seat->name);
+        }
+    }
+    return true;
+}
+
+bool service_change(struct service *service, uint32_t seat, const struct service_place *place)
+{
+    const struct service_seat *old = &service->view.seats[seat];
+    if (!may_change(service, old) ||
+        (old->lies && place != old->place &&
+         !service_write(service, basename(service_path(service, "lied-%s", old->name).text),
+                        kv_slice_of_text("\n")))) {
+        return false;
+    }
+    struct service_seat next = service_seat_at(
+        place, strcmp(old->address, place->addresses[0]) == 0, service->view.era + 1);
+    service_tidy(service);
+    if (!service_install(service, place) ||
+        !write_card(service, service_path(service, SERVICE_OWN_CARD).text) ||
+        !write_card(service, service->card.text) || !service->way->change(service, seat, &next) ||
+        !service_await(service, next.id, service_deadline(service, START_MS))) {
+        return false;
+    }
+    kvctl_note(service->options, "%s: a new member serves at %s", next.name, next.address);
+    if (service_serving(service) >= service->count - service->faults) {
+        service_tidy(service);
+    }
+    return true;
+}

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_commands: from a command line to its act, and the acts that are short. */
+#include "client/kvctl/service/service_commands.h"
+
+#include <unistd.h>
+
+#include "client/kvctl/service/service.h"
+
+/* Looks until the others serve: one may be a moment behind the last change, or choosing a leader. */
+#define LOOKS_MAX     10
+#define LOOK_PAUSE_MS 200
+
+static bool done(const struct service *service, const char *state)
+{
+    if (service->options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{ss ss}", "service", service->name, "state", state));
+    } else if (!kvctl_given(service->options, KVCTL_BIT(QUIET))) {
+        printf("%s is %s\n", service->name, state);
+    }
+    return true;
+}
+
+static bool look_settled(struct service *service)
+{
+    for (uint32_t looks = 1;; looks++) {
+        const bool confirmed = service->way->look(service);
+        bool waits = service->view.changing;
+        for (uint32_t i = 0; i < service->view.count; i++) {
+            waits = waits || (service->view.seats[i].answers && !service->view.seats[i].serves);
+        }
+        if (!waits || looks == LOOKS_MAX) {
+            return confirmed;
+        }
+        kvctl_pause(LOOK_PAUSE_MS);
+    }
+}
+
+static bool change(struct service *service, const char *name, bool moves)
+{
+    uint32_t i = 0;
+    if (!look_settled(service)) {
+        return false;
+    }
+    while (i < service->view.count && strcmp(service->view.seats[i].name, name) != 0) {
+        i++;
+    }
+    if (i == service->view.count || (!moves && service->view.seats[i].place == NULL)) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "'%s' is no place of the file with a member; see 'kvctl service status'", name);
+    }
+    const struct service_place *place =
+        moves ? service_find_spare(service, &service->view.seats[i]) : service->view.seats[i].place;
+    return place != NULL && service_change(service, i, place);
+}
+
+static bool renew_all(struct service *service)
+{
+    bool good = look_settled(service);
+    const struct service_view before = service->view;
+    for (uint32_t i = 0; good && i < before.count; i++) {
+        good = change(service, before.seats[i].name, /* moves */ false);
+    }
+    return good;
+}
+
+/* Also of a service that was never whole, or whose file promises something else by now. */
+static bool everywhere(struct service *service, const char *what)
+{
+    const struct file_path key = service_path(service, "service.key");
+    bool good = true;
+    if (!service_lock(service)) {
+        return false;
+    }
+    const char *why = service_secret_read(key.text, &service->secret);
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", key.text, why);
+    }
+    if (!service_write(service, "stopped", kv_slice_of_text("\n"))) {
+        return false;
+    }
+    for (uint32_t i = 0; i < service->place_count; i++) {
+        good = service_do(service, &service->places[i], "%s", what) && good;
+    }
+    return good ||
+           service_fail(
+               service, service->code,
+               "%s; give the command again when it can be reached, or take it out of the file",
+               service->error);
+}
+
+static bool destroy(struct service *service)
+{
+    if (!kvctl_given(service->options, KVCTL_BIT(YES))) {
+        return service_fail(service, KVCTL_EXIT_USAGE,
+                            "this removes all data and keys of %s at all places; give --yes",
+                            service->name);
+    }
+    if (!everywhere(service, "destroy")) {
+        return false;
+    }
+    (void)unlink(service->card.text);
+    file_remove_tree(service->home.text);
+    return done(service, "destroyed");
+}
+
+static bool keygen(struct service *service, const char *path)
+{
+    seal_secret secret = seal_secret_new();
+    if (access(path, F_OK) != 0 && !service_write_secret(service, path, &secret)) {
+        return false;
+    }
+    const char *why = service_secret_read(path, &secret);
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_CONDITION, "%s is there already, and %s", path,
+                            why);
+    }
+    printf(service->options->output == KVCTL_OUTPUT_JSON ? "{\"public\":\"%s\"}\n" : "%s\n",
+           seal_text_of(secret.key.bytes).text);
+    return true;
+}
+
+static bool act(struct service *service, enum kvctl_service_act what,
+                struct kvctl_arguments arguments)
+{
+    const char *path = arguments.words[0];
+    switch (what) {
+    case KVCTL_SERVICE_PLAN:
+        return service_read(service, path) && service_plan(service);
+    case KVCTL_SERVICE_DEPLOY:
+        if (!service_read(service, path) || !service_deploy(service)) {
+            return false;
+        }
+        kvctl_note(service->options, "clients take --cluster %s", service->card.text);
+        return done(service, "serving");
+    case KVCTL_SERVICE_STATUS:
+        return service_read(service, path) && service_status(service);
+    case KVCTL_SERVICE_REPLACE:
+    case KVCTL_SERVICE_RENEW:
+        return service_read(service, path) && service_lock(service) && service_open(service) &&
+               (arguments.count == 1
+                    ? renew_all(service)
+                    : change(service, arguments.words[1], what == KVCTL_SERVICE_REPLACE)) &&
+               done(service, "serving");
+    case KVCTL_SERVICE_TEND:
+        return service_read(service, path) && service_tend(service);
+    case KVCTL_SERVICE_STOP:
+        return service_read(service, path) && everywhere(service, "each stop") &&
+               done(service, "stopped");
+    case KVCTL_SERVICE_DESTROY:
+        return service_read(service, path) && destroy(service);
+    case KVCTL_SERVICE_KEYGEN:
+        return keygen(service, path);
+    case KVCTL_SERVICE_VERIFY:
+        return service_verify(service, path);
+    }
+    return false;
+}
+
+enum kvctl_exit kvctl_run_service(const struct kvctl_command *command,
+                                  const struct kvctl_options *options)
+{
+    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
+    if (kvctl_given(options, KVCTL_BIT(RAW) | KVCTL_BIT(STALE) | KVCTL_BIT(TOKEN))) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "--receipt does not go with --raw, --stale or --token");
+    }
+    struct service *service = kv_alloc_zero(1, sizeof *service);
+    service->options = options;
+    service->lock = -1;
+    kvctl_catch_signals();
+    const bool good = kvctl_given(options, KVCTL_BIT(RECEIPT))
+                          ? service_get_receipt(service, arguments.words[0])
+                          : act(service, (enum kvctl_service_act)command->detail, arguments);
+    const enum kvctl_exit code =
+        good ? KVCTL_EXIT_OK
+             : kvctl_fail(options, service->code, "%s: %s", command->name, service->error);
+    service_unlock(service);
+    kv_free(service);
+    return kvctl_flush(options, code);
+}

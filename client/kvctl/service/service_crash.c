@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_crash: a service whose members only stop is a cluster with all groups on all of its nodes. A member is changed by the
+ * directory: one node more, then one less [D6; docs/protocol/elastic.md]. */
+#include "client/lib/kv_directory.h"
+#include "client/kvctl/service/service.h"
+
+#define STATUS_MS 1000
+
+/* Entries of a group that a node may be behind and still serve: about a second of a busy one. */
+#define LAG_MAX 65536
+
+struct cluster {
+    kv_client *client;
+    struct wire_directory directory, copy;
+};
+
+static const char *address_of(const struct cluster *cluster, uint32_t id)
+{
+    return cluster->directory.wanted.nodes[id].endpoint + strlen("tcp://");
+}
+
+/* Each node has a copy, and they are asked in turns. */
+static bool read_directory(struct service *service, struct cluster *cluster)
+{
+    for (uint32_t i = 0; i <= service->count; i++) {
+        if (kv_directory_get(cluster->client, &cluster->copy) != KV_OK) {
+            return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                                "%s; 'kvctl service deploy' starts members that have stopped",
+                                kv_client_error(cluster->client));
+        }
+        if (cluster->directory.founded == 0) {
+            cluster->directory = cluster->copy;
+        }
+        (void)wire_directory_merge(&cluster->directory, &cluster->copy);
+    }
+    return true;
+}
+
+static bool close_cluster(struct cluster *cluster, bool result)
+{
+    kv_client_close(&cluster->client);
+    kv_free(cluster);
+    return result;
+}
+
+static struct cluster *open_cluster(struct service *service)
+{
+    struct cluster *cluster = kv_alloc_zero(1, sizeof *cluster);
+    return (service_connect(service, &cluster->client) && read_directory(service, cluster)) ||
+                   close_cluster(cluster, false)
+               ? cluster
+               : NULL;
+}
+
+static bool want(struct service *service, struct cluster *cluster)
+{
+    cluster->directory.wanted.version++;
+    const kv_status status = kv_directory_set(cluster->client, &cluster->directory);
+    return status == KV_OK ||
+           service_fail(service,
+                        status == KV_MISMATCH ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_UNAVAILABLE,
+                        "%s; give the command again",
+                        status == KV_MISMATCH ? "another change came first"
+                                              : kv_client_error(cluster->client));
+}
+
+static struct service_seat seat_of(const struct service *service, const char *address, uint32_t id)
+{
+    struct service_seat seat = {.id = id};
+    snprintf(seat.name, sizeof seat.name, "node-%u", id);
+    snprintf(seat.address, sizeof seat.address, "%.*s", SEALED_ADDRESS_BYTES - 1, address);
+    const uint64_t born_s = service_written_s(service, seat.name);
+    for (uint32_t i = 0; i < 2 * service->place_count; i++) {
+        if (strcmp(service->places[i / 2].addresses[i % 2], address) == 0) {
+            seat = service_seat_at(&service->places[i / 2], i % 2, id);
+        }
+    }
+    seat.born_s = born_s != 0 ? born_s : service_written_s(service, "promise");
+    return seat;
+}
+
+static void judge(struct service_seat *seat, const kv_cluster_status *status,
+                  const uint64_t *commits)
+{
+    uint32_t voting = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.node == seat->id) {
+            const uint64_t lag =
+                commits[member.group] > member.applied ? commits[member.group] - member.applied : 0;
+            seat->answers = true;
+            seat->term = member.group == 0 ? member.term : seat->term;
+            seat->lag = lag > seat->lag ? lag : seat->lag;
+            voting += member.leader != 0 &&
+                      (strcmp(member.role, "leader") == 0 || strcmp(member.role, "follower") == 0);
+        }
+    }
+    seat->serves = voting > kv_cluster_status_partitions(status) && seat->lag <= LAG_MAX;
+}
+
+static void fill_view(struct service *service, const struct cluster *cluster,
+                      const kv_cluster_status *status)
+{
+    const struct wire_wanted *wanted = &cluster->directory.wanted;
+    struct service_view *view = &service->view;
+    uint64_t commits[KV_GROUPS_MAX] = {0};
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        commits[member.group] =
+            member.commit > commits[member.group] ? member.commit : commits[member.group];
+    }
+    *view = (struct service_view){0};
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        const enum wire_node_state state = wanted->nodes[id].state;
+        view->era = state != WIRE_NODE_NONE ? id : view->era;
+        view->changing = view->changing || state == WIRE_NODE_LEAVING;
+        if (state == WIRE_NODE_IN || state == WIRE_NODE_LEAVING) {
+            view->kept[view->kept_count++] = id;
+        }
+        if (wire_config_find(&wanted->voters[0], (kv_node_id){id}) != NULL &&
+            view->count < SEALED_MEMBERS_MAX) {
+            view->seats[view->count] = seat_of(service, address_of(cluster, id), id);
+            judge(&view->seats[view->count++], status, commits);
+        }
+    }
+    view->confirmed = 2 * service_serving(service) > view->count;
+}
+
+static bool look(struct service *service)
+{
+    struct cluster *cluster = open_cluster(service);
+    kv_cluster_status *status = NULL;
+    service->view.confirmed = false;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        service->view.seats[i].answers = service->view.seats[i].serves = false;
+    }
+    if (cluster == NULL) {
+        return false;
+    }
+    if (kv_cluster_status_get(cluster->client, STATUS_MS, &status) == KV_OK) {
+        fill_view(service, cluster, status);
+    }
+    kv_cluster_status_free(status);
+    return close_cluster(cluster, service->view.confirmed ||
+                                      service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                                                   "most members of %s do not serve; 'kvctl "
+                                                   "service deploy' starts those that have stopped",
+                                                   service->name));
+}
+
+/* Without `joins` it is a founder. */
+static bool start(struct service *service, const struct service_seat *seat, const char *joins)
+{
+    const char *programs = service->programs.text;
+    struct kv_buffer script = {0};
+    char name[SEALED_NAME_BYTES];
+    snprintf(name, sizeof name, "node-%u", seat->id);
+    if (!service_write(service, name, kv_slice_of_text(seat->name))) {
+        return false;
+    }
+    service_say(&script, "member %u\nstop", seat->id);
+    if (!service_put_file(service, &script, "data/" KVCTL_FILE_NAME,
+                          service_path(service, KVCTL_FILE_NAME).text) ||
+        !service_certify(service, &script, seat->id)) {
+        return false;
+    }
+    service_say(&script, "command_of %s kvd --node %u --dir data/store --%s '%s' --security %s \\",
+                programs, seat->id, joins != NULL ? "join" : "config",
+                joins != NULL ? joins : "data/" KVCTL_FILE_NAME,
+                service->secure ? "keys --identity data/key.pem" : "none");
+    service_say(&script,
+                service->procedures.text[0] != '\0' ? "--procedures ../bin/%s/procedures\nstart"
+                                                    : "\nstart",
+                programs);
+    return service_run(service, seat->place, &script, NULL);
+}
+
+static bool found(struct service *service)
+{
+    bool good = true;
+    service->view.count = service->count;
+    for (uint32_t i = 0; good && i < service->count; i++) {
+        service->view.seats[i] = service_seat_at(&service->places[i], 0, i + 1);
+        good = start(service, &service->view.seats[i], NULL);
+    }
+    return good;
+}
+
+/* Whether a change that broke off has added it, and no group wants it. */
+static bool is_idle(const struct service *service, const struct cluster *cluster, uint16_t id)
+{
+    const struct wire_wanted *wanted = &cluster->directory.wanted;
+    bool idle = wanted->nodes[id].state == WIRE_NODE_IN &&
+                seat_of(service, address_of(cluster, id), id).place != NULL;
+    for (uint32_t g = 0; idle && g < wanted->group_count; g++) {
+        idle = wire_config_find(&wanted->voters[g], (kv_node_id){id}) == NULL;
+    }
+    return idle;
+}
+
+static bool add_node(struct service *service, struct cluster *cluster, struct service_seat *next)
+{
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (is_idle(service, cluster, id) && strcmp(address_of(cluster, id), next->address) == 0) {
+            next->id = id;
+            return true;
+        }
+    }
+    if (next->id > KV_NODES_MAX) {
+        return service_fail(
+            service, KVCTL_EXIT_LIMIT,
+            "all %d node ids have been given; move to a new cluster by 'kvctl backup'",
+            KV_NODES_MAX);
+    }
+    struct wire_directory_node *node = &cluster->directory.wanted.nodes[next->id];
+    if (node->state != WIRE_NODE_NONE) {
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "another change came first; give the command again");
+    }
+    node->state = WIRE_NODE_IN;
+    snprintf(node->endpoint, sizeof node->endpoint, "tcp://%s", next->address);
+    return want(service, cluster) && read_directory(service, cluster);
+}
+
+static bool is_up(struct cluster *cluster, uint32_t id)
+{
+    kv_cluster_status *status = NULL;
+    const bool up = kv_cluster_status_of_node(cluster->client, id, STATUS_MS, &status) == KV_OK;
+    kv_cluster_status_free(status);
+    return up;
+}
+
+static bool change(struct service *service, uint32_t seat, struct service_seat *next)
+{
+    const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
+    const kv_node_id old = {(uint16_t)service->view.seats[seat].id};
+    const char *joins = service->endpoints;
+    struct cluster *cluster = open_cluster(service);
+    if (cluster == NULL) {
+        return false;
+    }
+    struct wire_wanted *wanted = &cluster->directory.wanted;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *other = &service->view.seats[i];
+        joins = other->serves && other->place != NULL ? other->address : joins;
+    }
+    bool good = add_node(service, cluster, next) && start(service, next, joins);
+    while (good && !is_up(cluster, next->id)) {
+        good = service_do(service, next->place, "check %u", next->id) &&
+               service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT) &&
+               read_directory(service, cluster);
+    }
+    for (uint32_t g = 0; g < wanted->group_count; g++) {
+        for (uint32_t i = 0; i < wanted->voters[g].count; i++) {
+            kv_node_id *node = &wanted->voters[g].members[i].node;
+            node->value = kv_node_equal(*node, old) ? (uint16_t)next->id : node->value;
+        }
+    }
+    wanted->nodes[old.value].state = WIRE_NODE_LEAVING;
+    good = good && want(service, cluster);
+    while (good && wanted->nodes[old.value].state != WIRE_NODE_OUT) {
+        (void)read_directory(service, cluster); /* nodes may be away for a while */
+        good = service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT);
+    }
+    return close_cluster(cluster, good);
+}
+
+/* An idle node would hold up the feature level. */
+static bool keep(struct service *service)
+{
+    bool any = false;
+    if (service->view.kept_count == service->view.count) {
+        return true;
+    }
+    struct cluster *cluster = open_cluster(service);
+    for (uint16_t id = 1; cluster != NULL && id <= KV_NODES_MAX; id++) {
+        if (is_idle(service, cluster, id)) {
+            cluster->directory.wanted.nodes[id].state = WIRE_NODE_LEAVING;
+            any = true;
+        }
+    }
+    return cluster != NULL && close_cluster(cluster, !any || want(service, cluster));
+}
+
+const struct service_way service_crash_way = {found, look, change, keep};

@@ -1,0 +1,407 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_file: the YAML file of a service, read and checked. What gets into scripts unquoted has only harmless letters. */
+#include <ctype.h>
+#include <stdlib.h>
+#include <yaml.h>
+
+#include "client/format/input.h"
+#include "client/kvctl/service/service.h"
+#include "multicast/net/names.h"
+
+#define FILE_BYTES_MAX  (64 * 1024)
+#define PORT_DEFAULT    7400
+#define AWAY_MS_DEFAULT (10 * 60 * 1000)
+#define LETTERS         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+
+struct reader {
+    struct service *service;
+    const char *path;
+    yaml_document_t document;
+    bool afar; /* some address is not on loopback */
+};
+
+#define WRONG(reader, node, format, ...)                                                           \
+    service_fail((reader)->service, KVCTL_EXIT_USAGE, "%s:%zu: " format, (reader)->path,           \
+                 (node)->start_mark.line + 1, __VA_ARGS__)
+
+static yaml_node_t *node_of(struct reader *reader, int index)
+{
+    return yaml_document_get_node(&reader->document, index);
+}
+
+static const char *text_of(const yaml_node_t *node)
+{
+    return node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : "";
+}
+
+static uint32_t index_of(const char *const *words, const char *word)
+{
+    uint32_t i = 0;
+    while (words[i] != NULL && strcmp(words[i], word) != 0) {
+        i++;
+    }
+    return i;
+}
+
+/* The values of a mapping by the places of their keys; the first `needed` must be there. */
+static bool read_map(struct reader *reader, const yaml_node_t *map, const char *const *keys,
+                     uint32_t needed, const yaml_node_t **ret)
+{
+    if (map->type != YAML_MAPPING_NODE) {
+        return WRONG(reader, map, "'%s: ...' is expected here", keys[0]);
+    }
+    for (const yaml_node_pair_t *pair = map->data.mapping.pairs.start;
+         pair < map->data.mapping.pairs.top; pair++) {
+        const yaml_node_t *key = node_of(reader, pair->key);
+        const uint32_t i = index_of(keys, text_of(key));
+        if (keys[i] == NULL || ret[i] != NULL) {
+            return WRONG(reader, key, "'%s' %s", text_of(key),
+                         keys[i] == NULL ? "is not known here; see 'kvctl help service plan'"
+                                         : "is there twice");
+        }
+        ret[i] = node_of(reader, pair->value);
+    }
+    for (uint32_t i = 0; i < needed; i++) {
+        if (ret[i] == NULL) {
+            return WRONG(reader, map, "'%s' is missing", keys[i]);
+        }
+    }
+    return true;
+}
+
+/* These leave *ret as it is without a node. */
+
+static bool read_text(struct reader *reader, const yaml_node_t *node, char *ret, size_t size)
+{
+    if (node == NULL) {
+        return true;
+    }
+    snprintf(ret, size, "%s", text_of(node));
+    kv_text_tame(ret);
+    return (ret[0] != '\0' && strcmp(ret, text_of(node)) == 0) ||
+           WRONG(reader, node, "one line of 1 to %zu bytes is expected", size - 1);
+}
+
+static bool read_name(struct reader *reader, const yaml_node_t *node, char ret[SEALED_NAME_BYTES])
+{
+    return node == NULL ||
+           (read_text(reader, node, ret, SEALED_NAME_BYTES) &&
+            ((isalnum((unsigned char)ret[0]) && ret[strspn(ret, LETTERS)] == '\0') ||
+             WRONG(reader, node,
+                   "'%s' is no name; take letters and digits, with - and _ between them", ret)));
+}
+
+static bool read_word(struct reader *reader, const yaml_node_t *node, const char *const *words,
+                      const char *all, uint32_t *ret)
+{
+    if (node == NULL) {
+        return true;
+    }
+    *ret = index_of(words, text_of(node));
+    return words[*ret] != NULL || WRONG(reader, node, "write %s, not '%s'", all, text_of(node));
+}
+
+static bool read_number(struct reader *reader, const yaml_node_t *node, uint32_t min, uint32_t max,
+                        uint32_t *ret)
+{
+    uint64_t number = *ret;
+    if (node != NULL && (!kvctl_number_parse(text_of(node), max, &number) || number < min)) {
+        return WRONG(reader, node, "write a number from %u to %u, not '%s'", min, max,
+                     text_of(node));
+    }
+    *ret = (uint32_t)number;
+    return true;
+}
+
+static bool read_time(struct reader *reader, const yaml_node_t *node, uint64_t *ret_ms)
+{
+    if (node == NULL) {
+        return true;
+    }
+    *ret_ms = 0;
+    return strcmp(text_of(node), "0") == 0 || kvctl_ttl_parse(text_of(node), ret_ms) ||
+           WRONG(reader, node, "write a time like 10m or 7d, up to 49d, or 0 for never, not '%s'",
+                 text_of(node));
+}
+
+static bool read_address(struct reader *reader, const yaml_node_t *node,
+                         struct service_place *place)
+{
+    char text[SEALED_ADDRESS_BYTES - sizeof ":65535"], endpoint[NAMES_ENDPOINT_BYTES];
+    struct names_endpoint parsed;
+    struct names_addresses numeric;
+    if (node == NULL || !read_text(reader, node, text, sizeof text)) {
+        return false;
+    }
+    const char *colon = strrchr(text, ':');
+    snprintf(endpoint, sizeof endpoint,
+             colon != NULL && strchr(colon, ']') == NULL ? "tcp://%s" : "tcp://%s:%d", text,
+             PORT_DEFAULT);
+    if (text[strspn(text, LETTERS ".:[]")] != '\0' || !names_parse(endpoint, &parsed) ||
+        names_is_wildcard(&parsed) || parsed.port == 0 || parsed.port == UINT16_MAX ||
+        (parsed.host[strspn(parsed.host, "0123456789.")] == '\0' &&
+         !names_numeric(&parsed, &numeric))) {
+        return WRONG(reader, node,
+                     "%s: '%s' is no address at which others reach it; write HOST or HOST:PORT",
+                     place->name, text);
+    }
+    const bool local = names_numeric(&parsed, &numeric) ? names_is_loopback(&numeric.at[0])
+                                                        : strcmp(parsed.host, "localhost") == 0;
+    if (place > reader->service->places && local == reader->afar) {
+        return WRONG(reader, node,
+                     "%s: a loopback address is not reached from other machines; give one to all "
+                     "places or to none",
+                     place->name);
+    }
+    reader->afar = !local;
+    snprintf(place->zone, sizeof place->zone, "%.100s", local ? "this machine" : parsed.host);
+    for (uint32_t i = 0; i < 2; i++, parsed.port++) {
+        names_format(&parsed, endpoint);
+        snprintf(place->addresses[i], SEALED_ADDRESS_BYTES, "%.*s", SEALED_ADDRESS_BYTES - 1,
+                 endpoint + strlen("tcp://"));
+        for (const struct service_place *other = reader->service->places; other < place; other++) {
+            if (strcmp(other->addresses[0], place->addresses[i]) == 0 ||
+                strcmp(other->addresses[1], place->addresses[i]) == 0) {
+                return WRONG(reader, node,
+                             "%s and %s both need %s: a place takes its port and the next one",
+                             other->name, place->name, place->addresses[i]);
+            }
+        }
+    }
+    return true;
+}
+
+const struct service_place *service_place_named(const struct service *service, const char *name)
+{
+    for (uint32_t i = 0; i < service->place_count; i++) {
+        if (strcmp(service->places[i].name, name) == 0) {
+            return &service->places[i];
+        }
+    }
+    return NULL;
+}
+
+static bool read_place(struct reader *reader, const yaml_node_t *node)
+{
+    enum { NAME, ADDRESS, ZONE, RUN, DIRECTORY, KEYS };
+    static const char *const keys[] = {"name", "address", "zone", "run", "dir", NULL};
+    struct service_place *place = &reader->service->places[reader->service->place_count];
+    const yaml_node_t *values[KEYS] = {0};
+    if (!read_map(reader, node, keys, ZONE, values) ||
+        !read_name(reader, values[NAME], place->name) ||
+        !read_address(reader, values[ADDRESS], place) ||
+        !read_text(reader, values[ZONE], place->zone, sizeof place->zone) ||
+        !read_text(reader, values[RUN], place->run, sizeof place->run) ||
+        !read_text(reader, values[DIRECTORY], place->directory, sizeof place->directory)) {
+        return false;
+    }
+    if (service_place_named(reader->service, place->name) != NULL) {
+        return WRONG(reader, node, "there are two places called %s", place->name);
+    }
+    reader->service->place_count++;
+    return values[DIRECTORY] == NULL || place->directory[0] == '/' ||
+           WRONG(reader, node, "%s: 'dir' has to begin with /", place->name);
+}
+
+static bool read_client(struct reader *reader, const yaml_node_t *node)
+{
+    return seal_key_parse(kv_slice_of_text(text_of(node)),
+                          &reader->service->clients[reader->service->client_count++]) ||
+           WRONG(reader, node, "'%s' is not a public key as 'kvctl service keygen' prints it",
+                 text_of(node));
+}
+
+static bool read_list(struct reader *reader, const yaml_node_t *node, int max,
+                      bool (*read)(struct reader *reader, const yaml_node_t *node))
+{
+    if (node == NULL) {
+        return true;
+    }
+    const ptrdiff_t count = node->type == YAML_SEQUENCE_NODE
+                                ? node->data.sequence.items.top - node->data.sequence.items.start
+                                : 0;
+    bool good =
+        (count >= 1 && count <= max) || WRONG(reader, node, "a list of 1 to %d is expected", max);
+    for (ptrdiff_t i = 0; good && i < count; i++) {
+        good = read(reader, node_of(reader, node->data.sequence.items.start[i]));
+    }
+    return good;
+}
+
+static bool check_promise(struct reader *reader, const yaml_node_t *faults)
+{
+    static const char *const what[] = {"stopped machine", "lying program", "lying machine"};
+    struct service *service = reader->service;
+    service->count = 2 * service->faults + 1 + (service->kind == SERVICE_MACHINE);
+    if (service->kind == SERVICE_MACHINE && service->faults > 1) {
+        return WRONG(
+            reader, faults,
+            "kind machine survives 1 lying machine, not %u; write 'faults: 1', or 'kind: process'",
+            service->faults);
+    }
+    return service->place_count >= service->count ||
+           WRONG(reader, faults, "%u place%s cannot survive %u %s%s: %u are needed",
+                 service->place_count, service->place_count == 1 ? "" : "s", service->faults,
+                 what[service->kind], service->faults == 1 ? "" : "s", service->count);
+}
+
+static bool read_service(struct reader *reader, const yaml_node_t *root)
+{
+    enum {
+        NAME,
+        KIND,
+        FAULTS,
+        PLACES,
+        RENEW,
+        AWAY,
+        SECURITY,
+        UNITS,
+        CLIENTS,
+        PARTITIONS,
+        PROCEDURES,
+        KEYS
+    };
+    static const char *const keys[] = {"service", "kind",       "faults",     "places",
+                                       "renew",   "away",       "security",   "units",
+                                       "clients", "partitions", "procedures", NULL};
+    struct service *service = reader->service;
+    const yaml_node_t *values[KEYS] = {0};
+    uint32_t kind = 0, secure = 0, units = 1;
+    service->partitions = 1;
+    service->away_ms = AWAY_MS_DEFAULT;
+    if (!read_map(reader, root, keys, RENEW, values) ||
+        !read_name(reader, values[NAME], service->name) ||
+        !read_word(reader, values[KIND], service_kind_names, "crash, process or machine", &kind) ||
+        !read_number(reader, values[FAULTS], kind != SERVICE_CRASH, SEALED_MEMBERS_MAX / 2,
+                     &service->faults) ||
+        !read_list(reader, values[PLACES],
+                   kind == SERVICE_CRASH ? KV_ENDPOINTS_MAX / 2 : SERVICE_PLACES_MAX, read_place) ||
+        !read_time(reader, values[RENEW], &service->renew_ms) ||
+        !read_time(reader, values[AWAY], &service->away_ms) ||
+        !read_word(reader, values[SECURITY], (const char *[]){"none", "keys", NULL}, "keys or none",
+                   &secure) ||
+        !read_word(reader, values[UNITS], (const char *[]){"none", "auto", NULL}, "auto or none",
+                   &units) ||
+        !read_list(reader, values[CLIENTS], SEALED_CLIENTS_MAX, read_client) ||
+        !read_number(reader, values[PARTITIONS], 1, KV_GROUPS_MAX - 1, &service->partitions) ||
+        !read_text(reader, values[PROCEDURES], service->procedures.text, SERVICE_TEXT_BYTES)) {
+        return false;
+    }
+    for (uint32_t i = CLIENTS; i < KEYS; i++) {
+        if (values[i] != NULL && (i == CLIENTS) == (kind == SERVICE_CRASH)) {
+            return WRONG(reader, values[i], "kind %s has no '%s'", service_kind_names[kind],
+                         keys[i]);
+        }
+    }
+    service->kind = (enum service_kind)kind;
+    service->way = kind == SERVICE_CRASH ? &service_crash_way : &service_sealed_way;
+    service->secure = values[SECURITY] != NULL ? secure != 0 : reader->afar;
+    service->units = units != 0;
+    return values[FAULTS] != NULL && check_promise(reader, values[FAULTS]);
+}
+
+static uint32_t founders_in(const struct service *service, uint32_t count, const char *zone)
+{
+    uint32_t found = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        found += strcmp(service->places[i].zone, zone) == 0;
+    }
+    return found;
+}
+
+const char *service_crowded_zone(const struct service *service)
+{
+    for (uint32_t i = 0; i < service->count && service->faults > 0; i++) {
+        if (founders_in(service, service->count, service->places[i].zone) > service->faults) {
+            return service->places[i].zone;
+        }
+    }
+    return NULL;
+}
+
+/* [D2] Each next founder is the first place of the emptiest zone. */
+static void choose_founders(struct service *service)
+{
+    for (uint32_t i = 0; i < service->count; i++) {
+        uint32_t best = i;
+        for (uint32_t k = i; k < service->place_count; k++) {
+            best = founders_in(service, i, service->places[k].zone) <
+                           founders_in(service, i, service->places[best].zone)
+                       ? k
+                       : best;
+        }
+        const struct service_place chosen = service->places[best];
+        memmove(&service->places[i + 1], &service->places[i], (best - i) * sizeof chosen);
+        service->places[i] = chosen;
+    }
+}
+
+static void complete(struct service *service)
+{
+    const char *file = service->file.text;
+    const int beside = (int)(basename(file) - file);
+    const struct file_path procedures = service->procedures;
+    choose_founders(service);
+    snprintf(service->home.text, FILE_PATH_BYTES, "%.*s%s.service", beside, file, service->name);
+    snprintf(service->card.text, FILE_PATH_BYTES, "%.*s%s.kvs", beside, file, service->name);
+    if (procedures.text[0] != '\0' && procedures.text[0] != '/') {
+        snprintf(service->procedures.text, FILE_PATH_BYTES, "%.*s%.*s", beside, file,
+                 SERVICE_TEXT_BYTES, procedures.text);
+    }
+    char *end = service->endpoints;
+    for (uint32_t i = 0; i < 2 * service->place_count; i++) {
+        end = stpcpy(stpcpy(end, i > 0 ? "," : ""),
+                     service->places[i % service->place_count].addresses[i / service->place_count]);
+    }
+}
+
+static bool parse(struct reader *reader, struct kv_buffer *text)
+{
+    const char *broken = kvctl_input_whole(text);
+    yaml_parser_t parser;
+    if (broken != NULL) {
+        return service_fail(reader->service, KVCTL_EXIT_USAGE, "%s " KVCTL_INPUT_BROKEN,
+                            reader->path, broken);
+    }
+    kv_buffer_append(text, "\n", 1);
+    yaml_parser_initialize(&parser);
+    yaml_parser_set_input_string(&parser, text->data, text->size);
+    bool good = yaml_parser_load(&parser, &reader->document) != 0 ||
+                service_fail(reader->service, KVCTL_EXIT_USAGE,
+                             "%s:%zu: %s; it has to be YAML in UTF-8, indented with spaces",
+                             reader->path, parser.problem_mark.line + 1, parser.problem);
+    if (good) {
+        const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
+        good = root != NULL
+                   ? read_service(reader, root)
+                   : service_fail(reader->service, KVCTL_EXIT_USAGE,
+                                  "%s is empty; see 'kvctl help service plan'", reader->path);
+        yaml_document_delete(&reader->document);
+    }
+    yaml_parser_delete(&parser);
+    return good;
+}
+
+bool service_read(struct service *service, const char *path)
+{
+    struct reader reader = {.service = service, .path = path};
+    struct kv_buffer text = {0};
+    struct file_error error;
+    *service = (struct service){.options = service->options, .lock = -1};
+    if (service_is_card(path)) {
+        return service_fail(service, KVCTL_EXIT_USAGE,
+                            "%s is the file for clients; give the YAML file of the service", path);
+    }
+    if (realpath(path, service->file.text) == NULL ||
+        strlen(service->file.text) > FILE_PATH_BYTES / 2) {
+        return service_fail(service, KVCTL_EXIT_USAGE, "%s: %m", path);
+    }
+    const bool good = file_load(NULL, path, FILE_BYTES_MAX, &text, &error) == STATUS_OK
+                          ? parse(&reader, &text)
+                          : service_fail(service, KVCTL_EXIT_USAGE, "%s", error.text);
+    kv_buffer_close(&text);
+    if (good) {
+        complete(service);
+    }
+    return good;
+}

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_probe: see the header. */
+#include "client/kvctl/service/service_probe.h"
+
+#include <sodium.h>
+
+#include "partition/command/command.h"
+
+#define RESEND_US 200000
+
+bool service_probe_open(struct service *service, struct service_probe *probe, seal_key key,
+                        const char *identity)
+{
+    struct keys *keys = NULL;
+    struct keys_error error;
+    *probe = (struct service_probe){.belief.trust = {seal_sodium(), key}};
+    if (net_client_open(NET_TRANSPORT_DIRECT, &probe->net) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "no socket can be made: %m");
+    }
+    if (identity == NULL) {
+        return true;
+    }
+    if (keys_load(identity, &keys, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_AUTH, "%s", error.text);
+    }
+    (void)net_client_secure(probe->net, keys);
+    keys_drop(&keys);
+    return true;
+}
+
+void service_probe_close(struct service_probe *probe)
+{
+    net_client_close(&probe->net);
+}
+
+static uint32_t slot_of(const struct service_probe *probe, kv_slice address)
+{
+    uint32_t slot = 0;
+    while (slot < probe->count &&
+           !kv_slice_equal(address, kv_slice_of_text(net_client_endpoint(probe->net, slot) +
+                                                     strlen("tcp://")))) {
+        slot++;
+    }
+    return slot;
+}
+
+void service_probe_add(struct service_probe *probe, const char *addresses)
+{
+    for (const char *at = addresses; *at != '\0' && probe->count < NET_CLIENT_SLOTS_MAX;
+         at += *at == ',') {
+        const size_t size = strcspn(at, ",");
+        char endpoint[NAMES_ENDPOINT_BYTES];
+        snprintf(endpoint, sizeof endpoint, "tcp://%.*s", (int)size, at);
+        probe->count += slot_of(probe, kv_slice_of(at, size)) == probe->count &&
+                        net_client_connect(probe->net, probe->count, endpoint) == STATUS_OK;
+        at += size;
+    }
+}
+
+bool service_probe_misses(const struct service_probe *probe, const char *address)
+{
+    const uint32_t slot = slot_of(probe, kv_slice_of_text(address));
+    return slot == probe->count || net_client_why(probe->net, slot)[0] != '\0';
+}
+
+void service_probe_send(struct service_probe *probe, const struct sealed_message *message)
+{
+    struct kv_buffer frame = {0};
+    sealed_encode(message, &frame);
+    for (uint32_t slot = 0; slot < probe->count; slot++) {
+        (void)!net_client_send(probe->net, slot, kv_buffer_slice(&frame));
+    }
+    kv_buffer_close(&frame);
+}
+
+bool service_probe_hear(struct service_probe *probe, uint64_t until_us)
+{
+    uint32_t slot;
+    for (uint64_t now_us = kv_now_us(); now_us < until_us && !kvctl_interrupted();
+         now_us = kv_now_us()) {
+        if (net_client_receive(probe->net, &slot, &probe->frame) != STATUS_OK) {
+            net_client_wait(probe->net, until_us - now_us);
+        } else if (sealed_decode(probe->frame, &probe->heard)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void service_encode_get(kv_slice key, struct kv_buffer *ret)
+{
+    struct wire_command *command = kv_alloc(sizeof *command);
+    wire_command_begin(command, WIRE_OP_GET);
+    command->keys[command->key_count++] = key;
+    wire_command_encode(command, ret);
+    kv_free(command);
+}
+
+static bool is_answer(struct service_probe *probe, seal_digest self)
+{
+    const struct sealed_reply *reply = &probe->heard.reply;
+    struct sealed_answer answer;
+    if (probe->heard.kind == SEALED_REPORT) {
+        probe->doubt = "a member does not take the request; is the service's key the right one, "
+                       "and this client's?";
+    }
+    if (probe->heard.kind != SEALED_REPLY || !SEAL_SAME(self, reply->client)) {
+        return false;
+    }
+    probe->doubt = sealed_doubt(&probe->belief, reply, probe->now_s);
+    sealed_code_answer(&(struct coder){.rest = reply->answers}, &answer);
+    return probe->doubt == NULL && answer.body.size > 0;
+}
+
+bool service_probe_get(struct service_probe *probe, const seal_secret *secret, kv_slice key,
+                       uint64_t until_us)
+{
+    const struct sealed_trust *trust = &probe->belief.trust;
+    struct kv_buffer body = {0}, calls = {0}, bytes = {0};
+    bool answered = false;
+    service_encode_get(key, &body);
+    sealed_code_call(CODER_TO(&calls),
+                     &(struct sealed_call){.reads = true, .body = kv_buffer_slice(&body)});
+    struct sealed_packet packet = {.key = secret->key, .calls = kv_buffer_slice(&calls)};
+    randombytes_buf(&packet.instance, sizeof packet.instance);
+    packet.signature = trust->crypto->sign(secret, sealed_packet_digest(trust, &packet));
+    sealed_code_packet(CODER_TO(&bytes), &packet);
+    while (!answered && kv_now_us() < until_us && !kvctl_interrupted()) {
+        const uint64_t again_us = kv_now_us() + RESEND_US;
+        service_probe_send(probe,
+                           &(struct sealed_message){
+                               .kind = SEALED_REQUEST,
+                               .request = {.to_all = true, .packet = kv_buffer_slice(&bytes)}});
+        while (!answered && service_probe_hear(probe, again_us)) {
+            answered = is_answer(probe, sealed_packet_client(trust, &packet));
+        }
+    }
+    kv_buffer_close(&body);
+    kv_buffer_close(&calls);
+    kv_buffer_close(&bytes);
+    return answered;
+}

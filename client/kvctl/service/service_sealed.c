@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_sealed: the operator of members that may lie [rules 17, 21, C3]. He believes a list when an answer is confirmed under it,
+ * and that a member lies when f+1 others say so. */
+#include <sodium.h>
+#include <time.h>
+
+#include "client/kvctl/service/service_probe.h"
+
+/* For an answer, with a change of the leader in it; for reports; between two looks at links. */
+#define ANSWER_US  5000000
+#define REPORTS_US 2000000
+#define GLANCE_US  20000
+
+/* Entries that a member may be behind and still serve: some seconds of a busy service. */
+#define LAG_MAX   1024
+
+#define DAY_S     86400
+#define LIST_DAYS 30
+
+static void sign(const struct service *service, struct sealed_list *list)
+{
+    list->ends_s = service->kind == SERVICE_MACHINE ? (uint64_t)time(NULL) + LIST_DAYS * DAY_S : 0;
+    sealed_list_sign(seal_sodium(), &service->secret, list);
+}
+
+static bool save_list(struct service *service)
+{
+    struct kv_buffer bytes = {0};
+    sealed_code_list(CODER_TO(&bytes), &service->list);
+    const bool saved = service_write(service, "list", kv_buffer_slice(&bytes));
+    kv_buffer_close(&bytes);
+    return saved;
+}
+
+/* [C3] The newest one that was seen from here; none if the file is lost. */
+static void load_list(struct service *service, struct sealed_belief *belief)
+{
+    struct kv_buffer bytes = {0};
+    struct sealed_list list = {0};
+    (void)file_load(NULL, service_path(service, "list").text, SEALED_BYTES_WANTED, &bytes, NULL);
+    struct coder coder = {.rest = kv_buffer_slice(&bytes)};
+    sealed_code_list(&coder, &list);
+    if (coder_is_done(&coder) && sealed_list_is_signed(&belief->trust, &list)) {
+        belief->list = list;
+    }
+    kv_buffer_close(&bytes);
+}
+
+static void meet_members(struct service_probe *probe)
+{
+    for (uint32_t i = 0; i < probe->belief.list.count; i++) {
+        service_probe_add(probe, probe->belief.list.members[i].address);
+    }
+}
+
+static bool open_probe(struct service *service, struct service_probe *probe)
+{
+    const struct file_path admin = service_path(service, KEYS_ADMIN_FILE);
+    if (!service_probe_open(service, probe, service->secret.key,
+                            service->secure ? admin.text : NULL)) {
+        service_probe_close(probe);
+        return false;
+    }
+    load_list(service, &probe->belief);
+    service_probe_add(probe, service->endpoints);
+    meet_members(probe);
+    return true;
+}
+
+static bool read_key(struct service *service, struct service_probe *probe)
+{
+    return service_probe_get(probe, &service->secret, kv_slice_of_text("kvctl service"),
+                             kv_now_us() + ANSWER_US);
+}
+
+/* `index`: that the service has reached; `accused`: by each member. */
+static void take_report(struct service *service, const struct sealed_report *report, uint64_t index,
+                        uint32_t *accused)
+{
+    const struct sealed_trust trust = {seal_sodium(), service->secret.key};
+    const struct seal_mark mark = sealed_report_mark(trust.crypto, report);
+    const uint32_t i = sealed_list_find(&service->list, &report->key);
+    if (i == SEALED_NOBODY) {
+        return;
+    }
+    struct service_seat *seat = &service->view.seats[i];
+    seat->answers = true;
+    if (report->seal.member == i && SEAL_SAME(mark, report->seal.mark) &&
+        sealed_is_sealed(&trust, &service->list, &report->seal, SEAL_REPORT)) {
+        seat->term = (uint32_t)report->term;
+        seat->lag = index > report->executed ? index - report->executed : 0;
+        seat->serves = service->view.confirmed && seat->lag <= LAG_MAX;
+        accused[i] = report->accused;
+        service->list_ends_s =
+            report->list.ends_s < service->list_ends_s ? report->list.ends_s : service->list_ends_s;
+    }
+}
+
+/* An unsealed report ends no waiting: anybody may have sent it. */
+static bool all_have_reported(const struct service *service, const struct service_probe *probe)
+{
+    bool all = true;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        all = all && (service->view.seats[i].serves ||
+                      service_probe_misses(probe, service->view.seats[i].address));
+    }
+    return all;
+}
+
+static void ask_members(struct service *service, struct service_probe *probe, uint64_t index)
+{
+    struct sealed_message ask = {.kind = SEALED_ASK};
+    uint32_t accused[SEALED_MEMBERS_MAX] = {0};
+    randombytes_buf(&ask.nonce, sizeof ask.nonce);
+    for (uint64_t glance_us = GLANCE_US;
+         glance_us < REPORTS_US && !all_have_reported(service, probe); glance_us *= 2) {
+        const uint64_t until_us = kv_now_us() + glance_us;
+        service_probe_send(probe, &ask);
+        while (!all_have_reported(service, probe) && service_probe_hear(probe, until_us)) {
+            if (probe->heard.kind == SEALED_REPORT &&
+                SEAL_SAME(ask.nonce, probe->heard.report.nonce)) {
+                take_report(service, &probe->heard.report, index, accused);
+            }
+        }
+    }
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        uint32_t accusers = 0;
+        for (uint32_t k = 0; k < service->view.count; k++) {
+            accusers += accused[k] >> i & 1;
+        }
+        service->view.seats[i].lies = accusers > service->faults;
+    }
+}
+
+static bool look(struct service *service)
+{
+    struct service_view *view = &service->view;
+    struct service_probe probe;
+    *view = (struct service_view){0};
+    if (!open_probe(service, &probe)) {
+        return false;
+    }
+    const uint32_t known = probe.belief.list.era;
+    view->confirmed = read_key(service, &probe);
+    service->list = probe.belief.list;
+    service->list_ends_s = service->list.ends_s;
+    view->era = service->list.era;
+    view->count = service->list.count;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct sealed_member *member = &service->list.members[i];
+        view->seats[i] = (struct service_seat){.place = service_place_named(service, member->place),
+                                               .id = member->era,
+                                               .born_s = member->born_s};
+        memcpy(view->seats[i].name, member->place, sizeof member->place);
+        memcpy(view->seats[i].address, member->address, sizeof member->address);
+    }
+    meet_members(&probe);
+    ask_members(service, &probe, view->confirmed ? probe.heard.reply.seals.seals[0].mark.index : 0);
+    service_probe_close(&probe);
+    return (view->confirmed || service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                                            "%s gives no confirmed answer; 'kvctl service deploy' "
+                                            "starts members that have stopped",
+                                            service->name)) &&
+           (view->era == known || service->lock < 0 || save_list(service));
+}
+
+static bool make_counter(struct service *service, const struct service_seat *seat,
+                         struct sealed_member *ret)
+{
+    struct kv_buffer script = {0};
+    char key[SERVICE_TEXT_BYTES];
+    *ret = (struct sealed_member){.era = seat->id, .born_s = seat->born_s};
+    memcpy(ret->place, seat->name, sizeof ret->place);
+    memcpy(ret->address, seat->address, sizeof ret->address);
+    service_say(&script, "member %u\nmake_counter %s", seat->id, service->programs.text);
+    return service_run(service, seat->place, &script, key) &&
+           (seal_key_parse(kv_slice_of_text(key), &ret->key) ||
+            service_fail(service, KVCTL_EXIT_FAILURE,
+                         "%s: its 'run' has to hand stdin to 'sh -s' and bring its output back, "
+                         "but says '%s'",
+                         seat->name, key));
+}
+
+static bool start(struct service *service, const struct service_seat *seat, uint32_t number)
+{
+    const char *programs = service->programs.text;
+    struct kv_buffer script = {0};
+    service_say(&script, "member %u\nstop", seat->id);
+    if (!service_put_file(service, &script, "data/list", service_path(service, "list").text) ||
+        !service_certify(service, &script, number + 1)) {
+        return false;
+    }
+    service_say(&script, "command_of %s kvcounter run counter/state counter/socket", programs);
+    service_say(&script, "command_of %s kvd member data '%s' counter/socket %s\nstart", programs,
+                seat->address, service->secure ? "data/key.pem" : "");
+    return service_run(service, seat->place, &script, NULL);
+}
+
+/* With the same members, and the clients of the file. */
+static struct sealed_list next_list(const struct service *service)
+{
+    struct sealed_list list = service->list;
+    list.era++;
+    list.members[list.count] = (struct sealed_member){0};
+    list.client_count = service->client_count;
+    memcpy(list.clients, service->clients, sizeof list.clients);
+    return list;
+}
+
+static bool found(struct service *service)
+{
+    bool good = true;
+    service->list = (struct sealed_list){.faults = service->faults, .count = service->count};
+    service->list = next_list(service);
+    for (uint32_t i = 0; good && i < service->count; i++) {
+        const struct service_seat seat = service_seat_at(&service->places[i], 0, 1);
+        good = make_counter(service, &seat, &service->list.members[i]);
+    }
+    if (good) {
+        sign(service, &service->list);
+    }
+    good = good && save_list(service);
+    for (uint32_t i = 0; good && i < service->count; i++) {
+        const struct service_seat seat = service_seat_at(&service->places[i], 0, 1);
+        good = start(service, &seat, i);
+    }
+    return good;
+}
+
+static bool has_learnt(struct service *service, struct service_probe *probe, seal_key key)
+{
+    const struct sealed_report *report = &probe->heard.report;
+    if (!read_key(service, probe)) {
+        return false;
+    }
+    const uint64_t index = probe->heard.reply.seals.seals[0].mark.index,
+                   until_us = kv_now_us() + REPORTS_US;
+    service_probe_send(probe, &(struct sealed_message){.kind = SEALED_ASK});
+    while (service_probe_hear(probe, until_us)) {
+        if (probe->heard.kind == SEALED_REPORT && SEAL_SAME(report->key, key)) {
+            return report->ready && report->executed > 0 && report->executed + LAG_MAX >= index;
+        }
+    }
+    return false;
+}
+
+/* [rule 18] Until its era has come, by this list or by another one. */
+static bool order(struct service *service, struct service_probe *probe, struct sealed_list *list)
+{
+    const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
+    const struct sealed_list *now = &probe->belief.list;
+    sign(service, list);
+    do {
+        service_probe_send(probe, &(struct sealed_message){.kind = SEALED_LIST, .list = *list});
+    } while ((!read_key(service, probe) || now->era < list->era) &&
+             service_wait(service, until_us, service->name, "has not come to its next era"));
+    bool same = now->era >= list->era;
+    for (uint32_t i = 0; same && i < list->count; i++) {
+        same = SEAL_SAME(now->members[i].key, list->members[i].key) ||
+               service_fail(service, KVCTL_EXIT_CONDITION,
+                            "another change came first (era %u); see 'kvctl service status'",
+                            now->era);
+    }
+    return same;
+}
+
+static bool change(struct service *service, uint32_t seat, struct service_seat *next)
+{
+    const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
+    struct sealed_list list = next_list(service);
+    struct service_probe probe;
+    list.members[list.count] = list.members[seat];
+    if (!make_counter(service, next, &list.members[seat]) || !start(service, next, seat) ||
+        !open_probe(service, &probe)) {
+        return false;
+    }
+    bool good = true;
+    while (good && !has_learnt(service, &probe, list.members[seat].key)) {
+        good = (!service_probe_misses(&probe, next->address) ||
+                service_do(service, next->place, "check %u", next->id)) &&
+               service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT);
+    }
+    good = good && order(service, &probe, &list);
+    service_probe_close(&probe);
+    return good;
+}
+
+static bool keep(struct service *service)
+{
+    struct sealed_list list = next_list(service);
+    struct service_probe probe;
+    const bool other_clients = !SEAL_SAME(list.clients, service->list.clients) &&
+                               service_serving(service) == service->count;
+    if (!other_clients && (list.ends_s == 0 ||
+                           service->list_ends_s > (uint64_t)time(NULL) + (LIST_DAYS - 1) * DAY_S)) {
+        return true;
+    }
+    if (!open_probe(service, &probe)) {
+        return false;
+    }
+    const bool good = order(service, &probe, other_clients ? &list : &service->list);
+    service_probe_close(&probe);
+    if (good) {
+        (void)look(service); /* so that the new list is remembered */
+    }
+    return good;
+}
+
+const struct service_way service_sealed_way = {found, look, change, keep};

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_tell: plan and status, for a person or as JSON. */
+#include <time.h>
+
+#include "client/kvctl/service/service.h"
+
+struct span {
+    char text[32];
+};
+
+static struct span span_of(uint64_t seconds)
+{
+    static const struct {
+        uint64_t seconds;
+        char unit;
+    } units[] = {{86400, 'd'}, {3600, 'h'}, {60, 'm'}, {1, 's'}};
+    struct span span;
+    size_t i = 0;
+    while (units[i].seconds > 1 && seconds < 2 * units[i].seconds) {
+        i++;
+    }
+    snprintf(span.text, sizeof span.text, "%" PRIu64 "%c", seconds / units[i].seconds,
+             units[i].unit);
+    return span;
+}
+
+static uint64_t since(uint64_t then_s)
+{
+    const uint64_t now_s = (uint64_t)time(NULL);
+    return now_s > then_s ? now_s - then_s : 0;
+}
+
+static void tell_promise(const struct service *service, struct kv_buffer *text)
+{
+    switch (service->kind) {
+    case SERVICE_CRASH:
+        service_say(text,
+                    service->faults == 0
+                        ? "It survives nothing: the data of its one member are the only copy."
+                        : "It survives %u of them stopping. It does not survive one that lies.",
+                    service->faults);
+        return;
+    case SERVICE_PROCESS:
+        service_say(text,
+                    "It survives %u of their kvd programs stopping or lying.\nIt does not survive "
+                    "a counter that lies: root on one of the machines, or an old copy of one.\n"
+                    "Where 'run' does not lead to root and systemd, a kvd that is taken over "
+                    "reaches the key of its counter.",
+                    service->faults);
+        break;
+    case SERVICE_MACHINE:
+        service_say(text,
+                    "It survives 1 of the machines stopping or lying, with all that is on "
+                    "it.\nClients believe it for 30 days after 'deploy' or 'tend' has last run.");
+        break;
+    }
+    service_say(
+        text,
+        "Every member can read all data. It has no locks, ttl, watches, backups or procedures.");
+    service_say(text, service->client_count == 0 ? "Whoever can connect may write, also a member "
+                                                   "that lies; 'clients:' names those who may."
+                                                 : "Only the keys under 'clients:' are served.");
+}
+
+bool service_plan(struct service *service)
+{
+    const char *zone = service_crowded_zone(service);
+    struct kv_buffer text = {0};
+    service_say(&text, "%s begins with %u member%s:", service->name, service->count,
+                service->count == 1 ? "" : "s");
+    for (uint32_t i = 0; i < service->place_count; i++) {
+        const struct service_place *place = &service->places[i];
+        service_say(&text, "  %s%s at %s (and the next port), zone %s, %s%s", place->name,
+                    i < service->count ? "" : ", a spare,", place->addresses[0], place->zone,
+                    place->run[0] == '\0' ? "run from here" : "by ", place->run);
+    }
+    tell_promise(service, &text);
+    if (zone != NULL) {
+        service_say(&text, "The loss of one zone (%s) would stop it, so 'deploy' wants --anyway.",
+                    zone);
+    }
+    service_say(&text, service->secure ? "Links speak TLS, and a client needs a certificate."
+                                       : "Links are plain, and open to all who reach them.");
+    service_say(&text,
+                service->place_count > service->count && service->away_ms > 0
+                    ? "'tend' moves a member that is away for %s to a spare."
+                    : "A member whose machine is lost is not replaced by itself.",
+                span_of(service->away_ms / 1000).text);
+    service_say(&text,
+                service->renew_ms > 0 ? "'tend' renews each member after %s."
+                                      : "Members are not renewed for their age.",
+                span_of(service->renew_ms / 1000).text);
+    if (service->renew_ms > 0 && service->kind == SERVICE_CRASH) {
+        service_say(&text,
+                    "Each renewal takes a node id; behind %d it keeps the rest for lost machines.",
+                    SERVICE_RENEWED_ID_MAX);
+    }
+    if (service->options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, json_pack("{ss ss si si si ss%}", "service", service->name, "kind",
+                                           service_kind_names[service->kind], "faults",
+                                           service->faults, "members", service->count, "spares",
+                                           service->place_count - service->count, "text", text.data,
+                                           text.size));
+    } else {
+        fwrite(text.data, 1, text.size, stdout);
+    }
+    kv_buffer_close(&text);
+    return true;
+}
+
+static const char *state_of(const struct service_seat *seat)
+{
+    return seat->lies ? "lies" : seat->serves ? "serves" : seat->answers ? "waits" : "away";
+}
+
+static void print_json(const struct service *service, uint64_t tended_s)
+{
+    json_t *members = json_array();
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *seat = &service->view.seats[i];
+        json_array_append_new(members, json_pack("{ss ss ss si sI sI sI}", "place", seat->name,
+                                                 "address", seat->address, "state", state_of(seat),
+                                                 "id", seat->id, "term", (json_int_t)seat->term,
+                                                 "lag", (json_int_t)seat->lag, "age_s",
+                                                 (json_int_t)since(seat->born_s)));
+    }
+    kvctl_print_json(
+        stdout, json_pack("{ss ss si sb so so}", "service", service->name, "kind",
+                          service_kind_names[service->kind], "era", service->view.era, "answers",
+                          service->view.confirmed, "tended_s_ago",
+                          tended_s == 0 ? json_null() : json_integer((json_int_t)since(tended_s)),
+                          "members", members));
+}
+
+static void print_table(const struct service *service, uint64_t tended_s)
+{
+    static const char *const heads[] = {"PLACE", "ADDRESS", "STATE", "ID", "TERM", "LAG", "AGE"};
+    struct kvctl_table table = {.columns = sizeof heads / sizeof *heads};
+    printf("%s, kind %s, era %u; ", service->name, service_kind_names[service->kind],
+           service->view.era);
+    printf(tended_s == 0 ? "never tended from here\n" : "last tended %s ago\n",
+           span_of(since(tended_s)).text);
+    for (uint32_t i = 0; i < table.columns; i++) {
+        kvctl_table_add(&table, "%s", heads[i]);
+    }
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *seat = &service->view.seats[i];
+        kvctl_table_add(&table, "%s", seat->name);
+        kvctl_table_add(&table, "%s", seat->address);
+        kvctl_table_add(&table, "%s", state_of(seat));
+        kvctl_table_add(&table, "%u", seat->id);
+        kvctl_table_add(&table, seat->answers ? "%" PRIu64 : "-", seat->term);
+        kvctl_table_add(&table, seat->answers ? "%" PRIu64 : "-", seat->lag);
+        kvctl_table_add(&table, "%s", span_of(since(seat->born_s)).text);
+    }
+    kvctl_table_print(&table, stdout);
+}
+
+bool service_status(struct service *service)
+{
+    if (!service_open(service)) {
+        return false;
+    }
+    const bool confirmed = service->way->look(service);
+    (service->options->output == KVCTL_OUTPUT_JSON ? print_json : print_table)(
+        service, service_written_s(service, "tended"));
+    fflush(stdout);
+    for (uint32_t i = 0; confirmed && i < service->view.count; i++) {
+        const struct service_seat *seat = &service->view.seats[i];
+        if (seat->lies || !seat->serves) {
+            return service_fail(service, KVCTL_EXIT_UNHEALTHY,
+                                "%s answers, but survives less than it promises: %s %s",
+                                service->name, seat->name,
+                                seat->lies ? "lies; replace or renew it"
+                                           : "does not serve; 'kvctl service deploy' starts it or "
+                                             "says why not, 'replace' moves it");
+        }
+    }
+    if (confirmed && service->list.ends_s != 0 && since(service->list.ends_s) > 0) {
+        return service_fail(service, KVCTL_EXIT_UNHEALTHY,
+                            "its list has ended; 'kvctl service deploy' signs it again");
+    }
+    return confirmed || service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s", service->error);
+}

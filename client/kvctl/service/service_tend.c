@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_tend: looks at a service again and again, and mends one thing at a time [D3 to D5]. What it remembers only delays it. */
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client/kvctl/service/service.h"
+
+#define INTERVAL_MS 5000
+
+/* Places are tidied so often even if nothing has changed: one may have come back, and old directories end. */
+#define TIDY_US UINT64_C(3600000000)
+
+/* Rounds without a change behind one that failed: each try visits all places. */
+#define REST_ROUNDS 12
+
+struct memory {
+    struct {
+        uint32_t id;
+        uint64_t served_us;
+    } seats[SEALED_MEMBERS_MAX];
+    uint32_t tidied; /* in this era */
+    uint64_t tidy_us;
+    uint32_t rest;
+    char said[SERVICE_TEXT_BYTES];
+};
+
+static void start_missing(struct service *service)
+{
+    for (const struct service_place *place = service->places;
+         place < service->places + service->place_count; place++) {
+        bool missing = !service->view.confirmed;
+        for (uint32_t i = 0; i < service->view.count; i++) {
+            missing = missing ||
+                      (service->view.seats[i].place == place && !service->view.seats[i].answers);
+        }
+        if (missing) {
+            (void)service_do(service, place, "each start");
+        }
+    }
+}
+
+/* To a spare; else anew where it is, which mends a lost disk or a program that was taken over. */
+static bool replace(struct service *service, uint32_t i, const char *why)
+{
+    const struct service_seat *seat = &service->view.seats[i];
+    const struct service_place *spare = service_find_spare(service, seat);
+    kvctl_note(service->options, "%s %s: %s it", seat->name, why,
+               spare != NULL ? "replacing" : "there is no spare; renewing");
+    return (spare != NULL || seat->place != NULL) &&
+           service_change(service, i, spare != NULL ? spare : seat->place);
+}
+
+/* [D3] Liars first, then who is away, then the oldest. */
+static bool mend(struct service *service, const struct memory *memory)
+{
+    const struct service_view *view = &service->view;
+    uint32_t oldest = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->seats[i].lies) {
+            return replace(service, i, "has signed what is not true");
+        }
+        oldest = view->seats[i].id < view->seats[oldest].id ? i : oldest;
+    }
+    for (uint32_t i = 0; i < view->count && service->away_ms > 0; i++) {
+        if (!view->seats[i].serves &&
+            kv_now_us() - memory->seats[i].served_us >= service->away_ms * 1000) {
+            return replace(service, i, "has not served for too long");
+        }
+    }
+    const struct service_seat *seat = &view->seats[oldest];
+    if (service->renew_ms == 0 || seat->born_s + service->renew_ms / 1000 > (uint64_t)time(NULL) ||
+        service_serving(service) < view->count || view->changing || seat->place == NULL) {
+        return true;
+    }
+    return service->kind == SERVICE_CRASH && view->era >= SERVICE_RENEWED_ID_MAX
+               ? service_fail(service, KVCTL_EXIT_LIMIT,
+                              "the node ids that are left are kept for lost machines: nothing is "
+                              "renewed for its age")
+               : service_change(service, oldest, seat->place);
+}
+
+static bool tend_once(struct service *service, struct memory *memory)
+{
+    const struct service_view *view = &service->view;
+    if (service_written_s(service, "stopped") != 0) {
+        memset(memory->seats, 0, sizeof memory->seats);
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "%s was stopped; 'kvctl service deploy' starts it", service->name);
+    }
+    const bool confirmed = service->way->look(service);
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (!confirmed || view->seats[i].serves || view->seats[i].id != memory->seats[i].id) {
+            memory->seats[i].id = view->seats[i].id;
+            memory->seats[i].served_us = kv_now_us();
+        }
+    }
+    start_missing(service);
+    if (!service_write(service, "tended", kv_slice_of_text("\n")) || !confirmed) {
+        return false;
+    }
+    if (service_serving(service) == view->count && !view->changing &&
+        (memory->tidied != view->era || kv_now_us() > memory->tidy_us)) {
+        service_tidy(service);
+        memory->tidied = view->era;
+        memory->tidy_us = kv_now_us() + TIDY_US;
+    }
+    if (memory->rest > 0) {
+        memory->rest--;
+        return true;
+    }
+    const bool mended = mend(service, memory);
+    memory->rest = mended ? 0 : REST_ROUNDS;
+    /* A node that has failed to join is kept for the next try: ids are few. */
+    return (mended || service->kind != SERVICE_CRASH) && view->confirmed &&
+           service->way->keep(service) && mended;
+}
+
+static void print_word(const char *word)
+{
+    putchar('"');
+    for (const unsigned char *at = (const unsigned char *)word; *at != '\0'; at++) {
+        printf(*at == '%' || *at == '$'                 ? "%c%c"
+               : *at < ' ' || *at == '"' || *at == '\\' ? "\\x%02x"
+                                                        : "%c",
+               *at, *at);
+    }
+    putchar('"');
+}
+
+static bool print_unit(struct service *service)
+{
+    char self[PATH_MAX];
+    if (realpath("/proc/self/exe", self) == NULL) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "/proc/self/exe: %m");
+    }
+    printf("[Unit]\nDescription=tends the service "
+           "%s\nWants=network-online.target\nAfter=network-online.target\n\n[Service]\nUser=%"
+           "u\nExecStart=",
+           service->name, getuid());
+    print_word(self);
+    fputs(" service tend ", stdout);
+    print_word(service->file.text);
+    puts("\nRestart=always\nRestartSec=5\n# Members that it starts on this machine outlive "
+         "it.\nKillMode=process\n\n[Install]\nWantedBy=multi-user.target");
+    return true;
+}
+
+bool service_tend(struct service *service)
+{
+    const struct kvctl_options *options = service->options;
+    const struct file_path file = service->file;
+    struct memory memory = {0};
+    if (kvctl_given(options, KVCTL_BIT(UNIT))) {
+        return print_unit(service);
+    }
+    if (!service_open(service)) {
+        return false;
+    }
+    while (!kvctl_interrupted()) {
+        const bool well = service_read(service, file.text) && service_lock(service) &&
+                          service_open(service) && tend_once(service, &memory);
+        service_unlock(service);
+        if (!well && !kvctl_interrupted() && strcmp(memory.said, service->error) != 0) {
+            (void)kvctl_fail(options, service->code, "service tend: %s", service->error);
+        }
+        snprintf(memory.said, sizeof memory.said, "%s", well ? "" : service->error);
+        kvctl_pause(options->interval_ms != 0 ? options->interval_ms : INTERVAL_MS);
+    }
+    return true;
+}

@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* counter_file: see the header. */
+#include "multicast/bft/counter/counter_file.h"
+
+#include "multicast/bft/counter/counter_sodium.h"
+
+#define COPIES       2
+#define SECTOR_BYTES 512
+#define MAGIC        UINT64_C(0x31544e554f43564b) /* "KVCOUNT1" */
+
+struct sector {
+    uint8_t state[SECTOR_BYTES - sizeof(seal_digest)];
+    seal_digest sum;
+};
+
+static void code_state(struct coder *coder, struct counter_file *file)
+{
+    uint64_t magic = MAGIC;
+    coder_u64(coder, &magic);
+    coder_require(coder, magic == MAGIC);
+    coder_u64(coder, &file->writes);
+    coder_raw(coder, &file->counter.secret, sizeof file->counter.secret);
+    counter_code_view(coder, &file->counter.view);
+}
+
+static seal_digest sum_of(const struct sector *sector)
+{
+    return seal_sodium()->hash(SEAL_OF_FILE, SEAL_BYTES(sector->state), (kv_slice){0});
+}
+
+static void next_sectors(struct counter_file *file, struct sector ret[COPIES])
+{
+    struct kv_buffer bytes = {0};
+    file->writes++;
+    code_state(CODER_TO(&bytes), file);
+    memset(ret, 0, sizeof *ret);
+    memcpy(ret->state, bytes.data, bytes.size);
+    ret->sum = sum_of(ret);
+    ret[1] = ret[0];
+    kv_buffer_close(&bytes);
+}
+
+static enum status save(struct counter_file *file, struct file_error *error)
+{
+    struct sector sectors[COPIES];
+    next_sectors(file, sectors);
+    const enum status status =
+        file_write(file->io, file->handle, file->path, sectors, sizeof sectors, 0, error);
+    return status == STATUS_OK ? file_sync(file->io, file->handle, file->path, error) : status;
+}
+
+enum status counter_file_make(struct file_io *io, const char *path, seal_key service,
+                              struct file_error *error)
+{
+    const seal_secret secret = seal_secret_new();
+    struct counter_file file = {.counter = {secret, {.service = service, .key = secret.key}}};
+    struct sector sectors[COPIES];
+    next_sectors(&file, sectors);
+    return file_replace(io, path, SEAL_BYTES(sectors), error);
+}
+
+enum status counter_file_read(struct file_io *io, const char *path, struct counter_file *ret,
+                              struct file_error *error)
+{
+    struct kv_buffer bytes = {0};
+    const enum status status = file_load(io, path, COPIES * SECTOR_BYTES, &bytes, error);
+    *ret = (struct counter_file){.io = io, .path = path, .handle = -1};
+    for (size_t i = 0; status == STATUS_OK && i < bytes.size / SECTOR_BYTES; i++) {
+        const struct sector *sector = (const struct sector *)bytes.data + i;
+        const seal_digest sum = sum_of(sector);
+        struct coder coder = {.rest = SEAL_BYTES(sector->state)};
+        struct counter_file found = *ret;
+        code_state(&coder, &found);
+        if (!coder.failed && SEAL_SAME(sum, sector->sum) && found.writes > ret->writes) {
+            *ret = found;
+        }
+    }
+    kv_buffer_close(&bytes);
+    if (ret->writes > 0 || status == STATUS_IO) {
+        return status;
+    }
+    return file_fail(error, status == STATUS_NOT_FOUND ? status : STATUS_CORRUPT,
+                     "the counter's file %s is %s; never put a copy back, but renew this member: "
+                     "kvctl service renew",
+                     path, status == STATUS_NOT_FOUND ? "missing" : "damaged");
+}
+
+enum status counter_file_open(struct file_io *io, const char *path, struct counter_file *ret,
+                              struct file_error *error)
+{
+    enum status status = counter_file_read(io, path, ret, error);
+    status = status == STATUS_OK ? file_open(io, path, FILE_WRITE, &ret->handle, error) : status;
+    /* The last seal leaves with every answer, and its write may not have been synced. */
+    return status == STATUS_OK ? save(ret, error) : status;
+}
+
+void counter_file_close(struct counter_file *file)
+{
+    file_close(file->io, &file->handle);
+    explicit_bzero(&file->counter, sizeof file->counter);
+}
+
+enum status counter_file_serve(struct counter_file *file, kv_slice request, struct kv_buffer *ret,
+                               struct file_error *error)
+{
+    struct coder coder = {.rest = request};
+    struct counter_request asked;
+    struct seal seal = {0};
+    counter_code_request(&coder, &asked);
+    const bool changed = coder_is_done(&coder) &&
+                         counter_sign(&file->counter, seal_sodium(), &asked, &seal) &&
+                         !seal_is_note(seal.kind);
+    const enum status status = changed ? save(file, error) : STATUS_OK;
+    if (status == STATUS_OK) {
+        counter_code_view(CODER_TO(ret), &file->counter.view);
+        seal_code(CODER_TO(ret), &seal);
+    }
+    return status;
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* counter_sodium: see the header. */
+#include "multicast/bft/counter/counter_sodium.h"
+
+#include <sodium.h>
+
+#include "multicast/base/assert.h"
+
+_Static_assert(sizeof(seal_secret) == crypto_sign_SECRETKEYBYTES,
+               "libsodium's form: seed, then key");
+
+static seal_digest hash(enum seal_purpose purpose, kv_slice a, kv_slice b)
+{
+    const uint8_t first = (uint8_t)purpose;
+    crypto_generichash_state state;
+    seal_digest digest;
+    crypto_generichash_init(&state, NULL, 0, sizeof digest);
+    crypto_generichash_update(&state, &first, 1);
+    crypto_generichash_update(&state, a.data, a.size);
+    crypto_generichash_update(&state, b.data, b.size);
+    crypto_generichash_final(&state, digest.bytes, sizeof digest);
+    return digest;
+}
+
+static seal_signature sign(const seal_secret *secret, seal_digest digest)
+{
+    seal_signature signature;
+    crypto_sign_detached(signature.bytes, NULL, digest.bytes, sizeof digest,
+                         (const uint8_t *)secret);
+    return signature;
+}
+
+static bool verify(const seal_key *key, seal_digest digest, const seal_signature *signature)
+{
+    return crypto_sign_verify_detached(signature->bytes, digest.bytes, sizeof digest, key->bytes) ==
+           0;
+}
+
+const struct seal_crypto *seal_sodium(void)
+{
+    static const struct seal_crypto crypto = {hash, sign, verify};
+    const int started = sodium_init();
+    KV_ASSERT(started >= 0); /* only its own mutex can fail it */
+    return &crypto;
+}
+
+seal_secret seal_secret_new(void)
+{
+    seal_secret secret;
+    seal_key key;
+    (void)seal_sodium();
+    crypto_sign_keypair(key.bytes, (uint8_t *)&secret);
+    return secret;
+}
+
+struct seal_text seal_text_of(const uint8_t bytes[32])
+{
+    struct seal_text text;
+    sodium_bin2hex(text.text, sizeof text.text, bytes, sizeof(seal_key));
+    return text;
+}
+
+bool seal_key_parse(kv_slice text, seal_key *ret)
+{
+    return text.size == 2 * sizeof *ret &&
+           sodium_hex2bin(ret->bytes, sizeof *ret, (const char *)text.data, text.size, NULL, NULL,
+                          NULL) == 0;
+}
+
+bool seal_secret_parse(kv_slice text, seal_secret *ret)
+{
+    seal_key seed, key;
+    return seal_key_parse(text, &seed) &&
+           crypto_sign_seed_keypair(key.bytes, (uint8_t *)ret, seed.bytes) == 0;
+}

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kvcounter: the trusted counter of one member. It serves one connection at a time, and may be killed at any moment. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#include "multicast/bft/counter/counter_file.h"
+#include "multicast/bft/counter/counter_socket.h"
+#include "multicast/bft/counter/counter_sodium.h"
+
+#define EXIT_USAGE 2
+
+static const char usage[] =
+    "usage: kvcounter init FILE SERVICE_KEY   make FILE unless it is there; print its public key\n"
+    "       kvcounter run FILE SOCKET         sign for the member that connects to SOCKET\n"
+    "\n"
+    "'kvctl service' does both (docs/services.md).\n"
+    "exit status: 2 usage; 65 FILE is missing, damaged or foreign; 69 in use; 74 the disk failed\n";
+
+static enum status init(const char *path, seal_key service, struct file_error *error)
+{
+    struct counter_file file;
+    enum status status = counter_file_read(NULL, path, &file, error);
+    if (status == STATUS_NOT_FOUND) {
+        status = counter_file_make(NULL, path, service, error);
+        status = status == STATUS_OK ? counter_file_read(NULL, path, &file, error) : status;
+    }
+    if (status != STATUS_OK) {
+        return status;
+    }
+    if (!SEAL_SAME(service, file.counter.view.service)) {
+        return file_fail(error, STATUS_FOREIGN, "%s is of a service with another key", path);
+    }
+    puts(seal_text_of(file.counter.view.key.bytes).text);
+    return STATUS_OK;
+}
+
+static enum status serve(struct counter_file *file, int fd, struct file_error *error)
+{
+    uint8_t question[COUNTER_RECORD_BYTES_MAX];
+    struct kv_buffer answer = {0};
+    enum status status = STATUS_OK;
+    ssize_t size;
+    while (status == STATUS_OK && (size = recv(fd, question, sizeof question, 0)) > 0) {
+        kv_buffer_clear(&answer);
+        status = counter_file_serve(file, kv_slice_of(question, (size_t)size), &answer, error);
+        (void)send(fd, answer.data, answer.size, MSG_NOSIGNAL);
+    }
+    kv_buffer_close(&answer);
+    close(fd);
+    return status;
+}
+
+static enum status run(const char *path, const char *socket_path, struct file_error *error)
+{
+    struct counter_file file;
+    const int lock = open(path, O_RDONLY | O_CLOEXEC); /* held until the process ends */
+    if (lock >= 0 && flock(lock, LOCK_EX | LOCK_NB) != 0) {
+        return file_fail(error, STATUS_LOCKED, "another kvcounter has %s", path);
+    }
+    enum status status = counter_file_open(NULL, path, &file, error);
+    const int door =
+        status == STATUS_OK ? counter_socket_open(socket_path, /* listens */ true) : -1;
+    while (status == STATUS_OK) {
+        const int fd = door < 0 ? -1 : accept4(door, NULL, NULL, SOCK_CLOEXEC);
+        status = fd >= 0 ? serve(&file, fd, error)
+                         : file_fail(error, STATUS_LOCKED, "cannot listen at %s: %s", socket_path,
+                                     strerror(errno));
+    }
+    counter_file_close(&file);
+    return status;
+}
+
+int main(int argc, char **argv)
+{
+    struct file_error error;
+    seal_key service;
+    enum status status;
+    (void)prctl(PR_SET_DUMPABLE, 0); /* the key is for no core file and no debugger */
+    if (argc == 4 && strcmp(argv[1], "init") == 0 &&
+        seal_key_parse(kv_slice_of_text(argv[3]), &service)) {
+        status = init(argv[2], service, &error);
+    } else if (argc == 4 && strcmp(argv[1], "run") == 0) {
+        status = run(argv[2], argv[3], &error);
+    } else if (argc == 2 && strcmp(argv[1], "--version") == 0) {
+        puts("kvcounter " KVCOUNTER_VERSION);
+        return EX_OK;
+    } else {
+        const bool asked = argc == 2 && strcmp(argv[1], "--help") == 0;
+        fputs(usage, asked ? stdout : stderr);
+        return asked ? EX_OK : EXIT_USAGE;
+    }
+    if (status == STATUS_OK) {
+        return EX_OK;
+    }
+    kv_text_tame(error.text);
+    fprintf(stderr, "kvcounter: %s\n", error.text);
+    return status == STATUS_LOCKED                            ? EX_UNAVAILABLE
+           : status == STATUS_IO || status == STATUS_NO_SPACE ? EX_IOERR
+                                                              : EX_DATAERR;
+}

@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* member: opening, turns, and the one place where effects of the core are carried out. */
+#include <errno.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "multicast/bft/counter/counter_socket.h"
+#include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/bft/member/member_internal.h"
+
+/* Member and counter are started together: the counter has a minute to sync and listen. */
+#define COUNTER_TRIES_MAX 6000
+#define COUNTER_PAUSE_MS  10
+
+/* Between two looks at the other thread, and at requests that wait. */
+#define LOOK_US 5000
+
+static kv_instant now(void)
+{
+    struct timespec time;
+    clock_gettime(CLOCK_MONOTONIC, &time);
+    return (kv_instant){(uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_nsec / 1000};
+}
+
+void member_say(const struct member *member, const char *format, ...)
+{
+    char line[2 * FILE_ERROR_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    member->settings->report(line, NULL);
+}
+
+bool member_check(struct member *member, enum status status)
+{
+    member->failure = member->failure == STATUS_OK ? status : member->failure;
+    return member->failure == STATUS_OK;
+}
+
+struct file_path member_path(const struct member *member, const char *name)
+{
+    struct file_path path = {""}; /* if it is too long, which the log finds first */
+    (void)file_path_join(&path, member->settings->directory, name, NULL);
+    return path;
+}
+
+void member_accuse(struct member *member, uint32_t members, const char *what)
+{
+    for (uint32_t left = members & ~member->accused; left != 0; left &= left - 1) {
+        member_say(member, "ALARM: the member at %s has signed %s",
+                   member->list.members[__builtin_ctz(left)].place, what);
+    }
+    member->accused |= members;
+}
+
+bool member_sign(struct member *member, struct counter_request request, struct seal *ret)
+{
+    struct counter_view view;
+    if (member->failure != STATUS_OK) {
+        return false;
+    }
+    if (!counter_socket_ask(member->counter, request, &view, ret) || ret->kind != request.kind) {
+        return member_check(member, file_fail(member->error, STATUS_NETWORK,
+                                              "the counter at %s does not sign; its log says why",
+                                              member->settings->counter));
+    }
+    ret->member = sealed_status(member->core).self;
+    return true;
+}
+
+static struct counter_request carry_out(struct member *member, struct sealed_event event)
+{
+    event.now = member->now;
+    const struct sealed_effects *effects = sealed_step(member->core, &event);
+    kv_slice sends = kv_buffer_slice(&effects->sends);
+    struct sealed_item item;
+    member_append(member, kv_buffer_slice(&effects->records));
+    member_follow_era(member);
+    while (sealed_next_item(&sends, &item)) {
+        member_send_frame(member, item.tag, item.bytes);
+    }
+    return effects->request;
+}
+
+bool member_step(struct member *member, struct sealed_event event)
+{
+    struct seal seal;
+    if (member->failure != STATUS_OK) {
+        return false;
+    }
+    const struct counter_request request = carry_out(member, event);
+    /* [rule 4] */
+    if (request.kind == SEAL_NONE || !member_check(member, log_sync(member->log, member->error)) ||
+        !member_sign(member, request, &seal)) {
+        return false;
+    }
+    (void)carry_out(member, (struct sealed_event){.kind = SEALED_EVENT_SIGNED, .seal = &seal});
+    return true;
+}
+
+/* False: it has left nothing to do. */
+static bool turn(struct member *member)
+{
+    member->now = now();
+    bool more = member_receive(member);
+    member_disk_turn(member);
+    do { /* answers first: behind the end of their era they cannot be sealed any more */
+        more = member_deliver(member) || more;
+    } while (
+        member_step(member, (struct sealed_event){.kind = SEALED_EVENT_FLUSH,
+                                                  .waiting_since = member_waiting_since(member)}));
+    member_maybe_propose(member);
+    member_pass_requests(member);
+    member_expire_answers(member, member->now);
+    member_image_turn(member);
+    return more;
+}
+
+static void serve(struct member *member)
+{
+    link_set_watch(member->links, member->settings->stop_fd);
+    member_follow_era(member);
+    for (bool stop = false; !stop && member->failure == STATUS_OK;) {
+        const bool more = turn(member);
+        const bool looks = member->job != MEMBER_JOB_NONE || member->request_count > 0;
+        const kv_instant at = now();
+        const kv_instant until = kv_instant_min(
+            sealed_deadline(member->core), looks ? kv_instant_add(at, LOOK_US) : KV_INSTANT_NEVER);
+        stop = link_set_wait(member->links, more || until.us < at.us ? 0 : until.us - at.us);
+    }
+}
+
+/* [rule 15] */
+static enum status meet_counter(struct member *member, struct counter_view *ret)
+{
+    struct seal none;
+    for (uint32_t tries = 0; tries < COUNTER_TRIES_MAX && member->counter < 0; tries++) {
+        struct pollfd stop = {.fd = member->settings->stop_fd, .events = POLLIN};
+        if (tries > 0 && poll(&stop, 1, COUNTER_PAUSE_MS) > 0) {
+            break;
+        }
+        member->counter = counter_socket_open(member->settings->counter, /* listens */ false);
+    }
+    if (member->counter < 0 ||
+        !counter_socket_ask(member->counter, (struct counter_request){0}, ret, &none)) {
+        return file_fail(member->error, STATUS_NETWORK,
+                         "no counter answers at %s: %s; 'kvctl service deploy' starts it",
+                         member->settings->counter, strerror(errno));
+    }
+    member->trust = (struct sealed_trust){seal_sodium(), ret->service};
+    member->key = ret->key;
+    return STATUS_OK;
+}
+
+static void destroy(struct member *member)
+{
+    node_workers_destroy(&member->writer);
+    for (struct member_request *request = TAILQ_FIRST(&member->requests), *next; request != NULL;
+         request = next) {
+        next = TAILQ_NEXT(request, link);
+        kv_free(request);
+    }
+    member_expire_answers(member, KV_INSTANT_NEVER);
+    link_set_destroy(&member->links);
+    log_close(&member->log);
+    sealed_destroy(&member->core);
+    if (member->counter >= 0) {
+        close(member->counter);
+    }
+    kv_buffer_close(&member->frame);
+    kv_buffer_close(&member->segments);
+    kv_free(member);
+}
+
+enum status member_run(const struct member_settings *settings,
+                       struct member_application application, struct file_error *error)
+{
+    struct member *member = kv_alloc_zero(1, sizeof *member);
+    struct counter_view counter;
+    member->settings = settings;
+    member->application = application;
+    member->error = error;
+    member->counter = -1;
+    member->now = now();
+    member->writer = node_workers_new(1);
+    TAILQ_INIT(&member->requests);
+    if (member_check(member, meet_counter(member, &counter)) &&
+        member_check(member, member_listen(member)) &&
+        member_check(member, member_recover(member, &counter))) {
+        serve(member);
+    }
+    const enum status status = member->failure;
+    destroy(member);
+    return status;
+}

@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* member_disk: log and checkpoints [rules 12, 13].
+ *
+ *   cut -> freeze -> CHECK -> certificate -> write -> thaw -> sweep ... retire -> prune
+ *
+ * A state is written only when it is certified. So the one checkpoint that a member has can always be given to others, and is right. */
+#include "multicast/bft/member/member_internal.h"
+
+#define STATE_DIRECTORY "state"
+
+/* Entries stay so long behind their checkpoint: who lags a little needs no image. */
+#define RETIRE_US 3000000
+
+/* Entries of a turn: a member that catches up goes on listening. */
+#define TURN_ENTRIES_MAX SEALED_WINDOW_MAX
+
+/* The highest tag of the records that stand in a segment, or just behind it. */
+struct segment {
+    uint64_t number, tag;
+};
+
+static void note_record(struct member *member, struct segment segment)
+{
+    struct segment *all = (void *)member->segments.data;
+    const size_t count = member->segments.size / sizeof segment;
+    if (count == 0 || all[count - 1].number != segment.number) {
+        kv_buffer_append(&member->segments, &segment, sizeof segment);
+    } else if (segment.tag > all[count - 1].tag) {
+        all[count - 1] = segment;
+    }
+}
+
+void member_append(struct member *member, kv_slice records)
+{
+    struct sealed_item item;
+    while (member->failure == STATUS_OK && sealed_next_item(&records, &item)) {
+        note_record(member, (struct segment){log_segment_now(member->log), item.tag});
+        const enum status status = log_append(
+            member->log, &(struct log_record){.kind = LOG_RECORD_ENTRY, .payload = item.bytes});
+        if (status != STATUS_OK) {
+            (void)member_check(member, file_fail(member->error, status, "the log in %s: %s",
+                                                 member->settings->directory, status_text(status)));
+        }
+    }
+}
+
+/* [rule 13] Log and counter stay. */
+bool member_check_state(struct member *member, enum status status)
+{
+    if (status == STATUS_OK || member->failure != STATUS_OK) {
+        return member->failure == STATUS_OK;
+    }
+    const struct file_path state = member_path(member, STATE_DIRECTORY),
+                           aside = member_path(member, STATE_DIRECTORY ".wrong");
+    if (status != STATUS_CORRUPT) {
+        return member_check(member, file_fail(member->error, status, "the checkpoint in %s: %s",
+                                              state.text, status_text(status)));
+    }
+    file_remove_tree(aside.text);
+    return member_check(member, file_rename(NULL, state.text, aside.text, member->error)) &&
+           member_check(member, file_fail(member->error, STATUS_END,
+                                          "ALARM: the state is damaged, or not the certified one; "
+                                          "it is set aside as %s, and made anew",
+                                          aside.text));
+}
+
+static bool open_state(struct member *member)
+{
+    struct kv_buffer bytes = {0};
+    const enum status status = member->application.ops->open(
+        member->application.state, member_path(member, STATE_DIRECTORY).text, &bytes);
+    struct coder coder = {.rest = kv_buffer_slice(&bytes)};
+    if (bytes.size > 0) {
+        sealed_code_certificate(&coder, &member->saved);
+    }
+    kv_buffer_close(&bytes);
+    return member_check_state(
+        member, status != STATUS_OK || coder_is_done(&coder) ? status : STATUS_VERSION);
+}
+
+static enum status replay(struct member *member)
+{
+    struct log_record record;
+    enum status status;
+    uint64_t tag;
+    while ((status = log_next(member->log, &record, member->error)) == STATUS_OK) {
+        status = sealed_replay(member->core, record.payload, &tag);
+        if (status != STATUS_OK) {
+            return file_fail(member->error, status,
+                             "the log in %s %s; renew this member: kvctl service renew",
+                             member->settings->directory,
+                             status == STATUS_FOREIGN ? "shows that the counter's file is an older "
+                                                        "copy or another one, which must never sign"
+                                                      : "has a record that cannot be read");
+        }
+        note_record(member, (struct segment){record.segment, tag});
+    }
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
+enum status member_recover(struct member *member, const struct counter_view *counter)
+{
+    const struct sealed_settings settings = {member->trust, SEALED_WINDOW_MAX, SEALED_CUT_ENTRIES};
+    struct log_settings log = {.directory = member->settings->directory, .node = {1}};
+    struct sealed_list first;
+    coder_u64(&(struct coder){.rest = SEAL_BYTES(counter->service)}, &log.cluster.value);
+    if (!member_check(member, member_read_list(member, "list", &first, member->error)) ||
+        !member_check(member, log_open(&log, &member->log, member->error)) || !open_state(member)) {
+        return member->failure;
+    }
+    member->given.path = member_path(member, "image.given");
+    member->taken.path = member_path(member, "image.taken");
+    member_drop_image(&member->given);
+    member_drop_image(&member->taken);
+    member->executed = member->saved.at.index;
+    member->executed_list = member->executed > 0 ? member->saved.list : first;
+    member->core = sealed_new(&settings, &first, counter,
+                              member->executed > 0 ? &member->saved : NULL, member->now);
+    return replay(member);
+}
+
+/* ---- The other thread: what a job reads stays as it is until the job has ended ---- */
+
+static void work(void *job)
+{
+    struct member *member = job;
+    const struct member_application_ops *ops = member->application.ops;
+    void *state = member->application.state;
+    struct kv_buffer certificate = {0};
+    member->job_status = STATUS_OK;
+    switch (member->job) {
+    case MEMBER_JOB_NONE:
+        KV_UNREACHABLE();
+    case MEMBER_JOB_WRITE:
+        sealed_code_certificate(CODER_TO(&certificate), &member->saved);
+        member->job_status = ops->write(state, kv_buffer_slice(&certificate));
+        break;
+    case MEMBER_JOB_SWEEP:
+        ops->sweep(state);
+        break;
+    case MEMBER_JOB_PRUNE:
+        log_sweep_run(member->log);
+        break;
+    case MEMBER_JOB_DUMP:
+        member->job_status = ops->dump(state, member->given.path.text, &member->given.total);
+        break;
+    case MEMBER_JOB_PREPARE:
+        sealed_code_certificate(CODER_TO(&certificate), &member->taken.certificate);
+        member->job_status =
+            ops->prepare(state, member->taken.path.text, kv_buffer_slice(&certificate),
+                         member->taken.certificate.state);
+        break;
+    }
+    kv_buffer_close(&certificate);
+}
+
+static void drop(void *job)
+{
+    (void)job; /* it is the member itself */
+}
+
+void member_start_job(struct member *member, enum member_job job)
+{
+    KV_ASSERT(member->job == MEMBER_JOB_NONE);
+    member->job = job;
+    node_workers_add(member->writer,
+                     &(struct node_work){.work = work, .drop = drop, .job = member});
+    node_workers_flush(member->writer);
+}
+
+static bool thaw(struct member *member, bool written)
+{
+    const bool frozen = member->frozen > 0;
+    member->frozen = 0;
+    return !frozen || member_check_state(member, member->application.ops->thaw(
+                                                     member->application.state, written));
+}
+
+static void retire(struct member *member, const struct sealed_certificate *saved)
+{
+    struct segment *all = (void *)member->segments.data;
+    const size_t count = member->segments.size / sizeof *all;
+    size_t gone = 0;
+    while (gone < count && all[gone].tag <= saved->at.index) {
+        gone++;
+    }
+    const uint64_t first = gone < count ? all[gone].number : log_segment_now(member->log);
+    if (gone > 0) {
+        member->segments.size -= gone * sizeof *all;
+        memmove(all, all + gone, member->segments.size);
+    }
+    member->retired = saved->at.index;
+    (void)member_step(member,
+                      (struct sealed_event){.kind = SEALED_EVENT_SAVED, .certificate = saved});
+    if (member->given.certificate.at.index < member->retired) {
+        member_drop_image(&member->given);
+    }
+    if (member->failure == STATUS_OK && first > log_segment_first(member->log) &&
+        member_check(member, log_give_up(member->log, first, member->error)) &&
+        log_sweep_begin(member->log, /* spares */ 1)) {
+        member_start_job(member, MEMBER_JOB_PRUNE);
+    }
+}
+
+static void on_prepared(struct member *member)
+{
+    const char *place = member->list.members[member->giver].place;
+    if (member->job_status == STATUS_CORRUPT) {
+        member_say(member,
+                   "ALARM: the image from %s is not the certified state; another member is asked",
+                   place);
+    } else if (member_check_state(member, member->job_status) &&
+               sealed_may_adopt(member->core, &member->taken.certificate) &&
+               thaw(member, /* written */ false) &&
+               member_check_state(member,
+                                  member->application.ops->adopt(member->application.state))) {
+        member->saved = member->taken.certificate;
+        member->executed = member->saved.at.index;
+        member->executed_list = member->saved.list;
+        member_say(member, "goes on from the image of index %" PRIu64 " from %s", member->executed,
+                   place);
+        retire(member, &member->saved);
+    }
+    member_drop_image(&member->taken);
+}
+
+static void on_job_done(struct member *member)
+{
+    const enum member_job job = member->job;
+    member->job = MEMBER_JOB_NONE;
+    switch (job) {
+    case MEMBER_JOB_NONE:
+    case MEMBER_JOB_SWEEP:
+        break;
+    case MEMBER_JOB_WRITE:
+        if (member_check_state(member, member->job_status) && thaw(member, /* written */ true)) {
+            member_start_job(member, MEMBER_JOB_SWEEP);
+        }
+        break;
+    case MEMBER_JOB_PRUNE:
+        (void)member_check(member, log_sweep_end(member->log, member->error));
+        break;
+    case MEMBER_JOB_DUMP:
+        if (member->job_status == STATUS_NO_SPACE) {
+            member_say(member, "the disk has no room for an image that another member asks for");
+        } else if (member_check_state(member, member->job_status)) {
+            member->given.certificate = member->saved;
+        }
+        break;
+    case MEMBER_JOB_PREPARE:
+        on_prepared(member);
+        break;
+    }
+}
+
+static void maybe_write(struct member *member)
+{
+    const struct sealed_certificate *certificate =
+        member->frozen > 0 && member->job == MEMBER_JOB_NONE
+            ? sealed_certificate_at(member->core, member->frozen)
+            : NULL;
+    if (certificate != NULL &&
+        member_check_state(member, SEAL_SAME(certificate->state, member->frozen_state)
+                                       ? STATUS_OK
+                                       : STATUS_CORRUPT)) {
+        member->saved = *certificate;
+        member_start_job(member, MEMBER_JOB_WRITE);
+    }
+}
+
+void member_disk_turn(struct member *member)
+{
+    struct node_work done;
+    if (member->job != MEMBER_JOB_NONE && node_workers_take(member->writer, &done)) {
+        on_job_done(member);
+    }
+    if (member->job != MEMBER_JOB_NONE || member->failure != STATUS_OK) {
+        return;
+    }
+    /* Who takes an image needs the entries behind it afterwards. */
+    const bool due = kv_instant_reached(member->retire_at, member->now) &&
+                     kv_instant_reached(member->given.busy_until, member->now);
+    if (member->saved.at.index > member->retired &&
+        sealed_status(member->core).log_bytes > MEMBER_LOG_BYTES) {
+        retire(member, &member->saved);
+    } else if (member->retiring.at.index > member->retired && due) {
+        retire(member, &member->retiring);
+    } else if (member->retiring.at.index <= member->retired &&
+               member->saved.at.index > member->retired) {
+        member->retiring = member->saved;
+        member->retire_at = kv_instant_add(member->now, RETIRE_US);
+    }
+    maybe_write(member);
+}
+
+bool member_deliver(struct member *member)
+{
+    uint32_t count = 0;
+    for (; count < TURN_ENTRIES_MAX; count++) {
+        const struct sealed_entry *entry = sealed_entry_at(member->core, member->executed + 1);
+        maybe_write(member);
+        const bool writes = member->job != MEMBER_JOB_NONE;
+        if (member->failure != STATUS_OK || entry == NULL ||
+            (entry->cut == SEALED_CUT_NEEDED && writes)) {
+            break;
+        }
+        member_execute(member, entry);
+        if (entry->cut != SEALED_CUT_NONE && !writes && thaw(member, /* written */ false)) {
+            member->frozen = member->executed;
+            member->frozen_state = member->application.ops->freeze(member->application.state);
+            (void)member_step(member, (struct sealed_event){.kind = SEALED_EVENT_STATE,
+                                                            .index = member->frozen,
+                                                            .state = member->frozen_state});
+        }
+    }
+    return count > 0;
+}

@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* member_internal: the state of the driver, and what its files share. The first failure is kept, and nothing is signed behind it. */
+#ifndef KV_MEMBER_MEMBER_INTERNAL_H
+#define KV_MEMBER_MEMBER_INTERNAL_H
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/queue.h>
+
+#include "multicast/base/assert.h"
+#include "multicast/log/log.h"
+#include "multicast/bft/member/member.h"
+#include "multicast/net/link.h"
+#include "multicast/workers/node_workers.h"
+
+/* Entries whose answers are kept for their seals: a window behind the executed one, and a window ahead. */
+#define MEMBER_BATCHES (2 * SEALED_WINDOW_MAX)
+
+/* Bytes of entries in memory beyond which none are kept for others; at twice as many no request is taken. */
+#define MEMBER_LOG_BYTES (UINT64_C(256) * 1024 * 1024)
+
+/* A signed packet that is not executed yet. */
+struct member_request {
+    TAILQ_ENTRY(member_request) link;
+    uint64_t route; /* of who waits for it; 0: nobody here */
+    kv_instant came, pass_at;
+    uint64_t proposed; /* in this term */
+    size_t size;
+    uint8_t bytes[];
+};
+
+struct member_waiter {
+    uint64_t route;
+    uint32_t position;
+    seal_digest client;
+    size_t at, size;
+};
+
+/* The answers of an entry. */
+struct member_batch {
+    struct seal_mark mark;
+    kv_instant made;
+    uint32_t depth;
+    struct kv_buffer tree, answers, waiters;
+    struct seal seals[SEALED_MEMBERS_MAX];
+    uint32_t checked; /* a bit for each of them: only those are checked that are needed */
+};
+
+/* An image that is given or taken; index 0: none. */
+struct member_image {
+    struct file_path path;
+    struct sealed_certificate certificate;
+    uint64_t total, offset;
+    kv_instant busy_until;
+};
+
+enum member_job {
+    MEMBER_JOB_NONE,
+    MEMBER_JOB_WRITE,
+    MEMBER_JOB_SWEEP,
+    MEMBER_JOB_PRUNE,
+    MEMBER_JOB_DUMP,
+    MEMBER_JOB_PREPARE
+};
+
+struct member {
+    const struct member_settings *settings;
+    struct member_application application;
+    struct sealed_trust trust;
+    struct sealed *core;
+    kv_instant now;
+    enum status failure;
+    struct file_error *error;
+    int counter;
+    seal_key key;
+    struct sealed_list list; /* the core's, with the latest end that is known */
+    uint64_t term;
+    uint32_t accused;
+
+    struct link_set *links;
+    struct link *peers[SEALED_MEMBERS_MAX + 1];
+    uint64_t sender; /* the link of the message that is being handled */
+    struct kv_buffer frame;
+
+    TAILQ_HEAD(, member_request) requests;
+    uint32_t request_count;
+    size_t request_bytes;
+    struct sealed_list next; /* waits to be ordered, if its era is the next one */
+    kv_instant next_came;
+    uint64_t executed;
+    struct sealed_list executed_list; /* in force behind that entry */
+    struct member_batch batches[MEMBER_BATCHES];
+
+    struct log *log;
+    struct kv_buffer segments; /* member_disk.c */
+    struct node_workers *writer;
+    enum member_job job;
+    enum status job_status;
+    uint64_t frozen; /* its index; 0: nothing is */
+    struct sealed_state frozen_state;
+    struct sealed_certificate saved;    /* on the disk, or being written */
+    struct sealed_certificate retiring; /* the next one that the core is told of, and when */
+    kv_instant retire_at;
+    uint64_t retired;
+    struct member_image given, taken;
+    uint32_t giver, image_asks;
+};
+
+/* member.c */
+void member_say(const struct member *member, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Keep a status whose text is in member->error. True: all is well so far. */
+bool member_check(struct member *member, enum status status);
+struct file_path member_path(const struct member *member, const char *name);
+/* Step the core and carry out all that follows; true: something was signed. */
+bool member_step(struct member *member, struct sealed_event event);
+bool member_sign(struct member *member, struct counter_request request, struct seal *ret);
+void member_accuse(struct member *member, uint32_t members, const char *what);
+
+/* member_links.c */
+enum status member_listen(struct member *member);
+void member_follow_era(struct member *member);
+void member_send_frame(struct member *member, uint64_t to, kv_slice frame);
+void member_send(struct member *member, uint32_t to, const struct sealed_message *message);
+void member_send_report(struct member *member, seal_digest nonce);
+enum status member_read_list(struct member *member, const char *name, struct sealed_list *ret,
+                             struct file_error *error);
+/* False: nothing has come. */
+bool member_receive(struct member *member);
+
+/* member_requests.c */
+void member_drop_request(struct member *member, struct member_request *request);
+bool member_is_signed(const struct member *member, const struct sealed_packet *packet);
+kv_instant member_waiting_since(const struct member *member);
+void member_pass_requests(struct member *member);
+void member_maybe_propose(struct member *member);
+
+/* member_answers.c */
+void member_execute(struct member *member, const struct sealed_entry *entry);
+void member_expire_answers(struct member *member, kv_instant now);
+
+/* member_disk.c */
+enum status member_recover(struct member *member, const struct counter_view *counter);
+void member_append(struct member *member, kv_slice records);
+bool member_check_state(struct member *member, enum status status);
+void member_start_job(struct member *member, enum member_job job);
+void member_disk_turn(struct member *member);
+/* Execute what is committed; false: there is nothing that can be. */
+bool member_deliver(struct member *member);
+
+/* member_image.c */
+void member_image_turn(struct member *member);
+void member_drop_image(struct member_image *image);
+
+#define X(NAME, name, number, form)                                                                \
+    void member_on_##name(struct member *member, const struct sealed_message *message);
+SEALED_DRIVER_MESSAGES(X)
+#undef X
+
+#endif

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* member_links: whom a member talks to, and what it tells the operator: LIST and ASK. Answers go back on the link of their question. */
+#include <errno.h>
+
+#include "multicast/bft/member/member_internal.h"
+
+/* Frames of a turn: their signatures take 20 ms at most. */
+#define TURN_FRAMES_MAX 256
+
+/* [C3] The list of the era as the operator has signed it last. */
+#define RENEWED_FILE "list.renewed"
+
+static bool endpoint_of(const char *address, struct names_endpoint *ret)
+{
+    char text[NAMES_ENDPOINT_BYTES];
+    snprintf(text, sizeof text, "tcp://%s", address);
+    return names_parse(text, ret) && ret->port != 0;
+}
+
+static enum status secure(struct member *member)
+{
+    struct keys *keys = NULL;
+    struct keys_error error;
+    if (keys_load(member->settings->key_path, &keys, &error) != STATUS_OK) {
+        return file_fail(member->error, STATUS_UNSAFE, "%s", error.text);
+    }
+    link_set_secure(member->links, keys, /* closed */ true);
+    keys_drop(&keys);
+    return STATUS_OK;
+}
+
+enum status member_listen(struct member *member)
+{
+    struct link_settings settings = link_settings_default();
+    struct names_endpoint endpoint;
+    struct names_addresses addresses = {0};
+    const char *why = endpoint_of(member->settings->address, &endpoint)
+                          ? names_to_bind(&endpoint, &addresses)
+                          : "it is not HOST:PORT";
+    bool listens = false;
+    settings.report = member->settings->report;
+    member->links = link_set_new(&settings);
+    for (uint32_t i = 0; member->links != NULL && i < addresses.count; i++) {
+        listens = link_set_listen(member->links, &addresses.at[i]) >= 0 || listens;
+    }
+    if (!listens) {
+        return file_fail(member->error, STATUS_NETWORK, "cannot listen at %s: %s",
+                         member->settings->address, why != NULL ? why : strerror(errno));
+    }
+    return member->settings->key_path == NULL ? STATUS_OK : secure(member);
+}
+
+enum status member_read_list(struct member *member, const char *name, struct sealed_list *ret,
+                             struct file_error *error)
+{
+    const struct file_path path = member_path(member, name);
+    struct kv_buffer bytes = {0};
+    const enum status status = file_load(NULL, path.text, SEALED_BYTES_WANTED, &bytes, error);
+    struct coder coder = {.rest = kv_buffer_slice(&bytes)};
+    *ret = (struct sealed_list){0};
+    sealed_code_list(&coder, ret);
+    kv_buffer_close(&bytes);
+    return status != STATUS_OK ||
+                   (coder_is_done(&coder) && sealed_list_is_signed(&member->trust, ret))
+               ? status
+               : file_fail(error, STATUS_CORRUPT,
+                           "%s is no list of this service; renew this member: kvctl service renew",
+                           path.text);
+}
+
+static bool lasts_longer(const struct member *member, const struct sealed_list *list)
+{
+    const seal_digest own = sealed_list_digest(member->trust.crypto, &member->list);
+    const seal_digest other = sealed_list_digest(member->trust.crypto, list);
+    return SEAL_SAME(own, other) && list->ends_s > member->list.ends_s &&
+           sealed_list_is_signed(&member->trust, list);
+}
+
+static void enter_era(struct member *member, const struct sealed_status *status)
+{
+    struct sealed_list renewed;
+    struct names_endpoint endpoint;
+    for (uint32_t i = 0; i <= status->list->count; i++) {
+        const struct sealed_member *peer = &status->list->members[i];
+        if (SEAL_SAME(peer->key, member->list.members[i].key)) {
+            continue;
+        }
+        if (member->peers[i] != NULL) {
+            link_close(member->peers[i]);
+        }
+        member->peers[i] =
+            !SEAL_SAME(peer->key, member->key) && endpoint_of(peer->address, &endpoint)
+                ? link_connect(member->links, &endpoint, i)
+                : NULL;
+        member->accused &= ~(1U << i);
+    }
+    member->list = *status->list;
+    if (member_read_list(member, RENEWED_FILE, &renewed, NULL) == STATUS_OK &&
+        lasts_longer(member, &renewed)) {
+        member->list = renewed;
+    }
+    member_say(member, "era %u: %s", member->list.era,
+               status->self == SEALED_NOBODY ? "this one is no member, and only learns"
+                                             : "this one is a member");
+}
+
+void member_follow_era(struct member *member)
+{
+    const struct sealed_status status = sealed_status(member->core);
+    struct member_request *request;
+    if (status.list->era != member->list.era) {
+        enter_era(member, &status);
+    }
+    if (status.term != member->term && status.serves) {
+        member->term = status.term;
+        member_say(member, "term %u: %s is to lead", (uint32_t)status.term,
+                   member->list.members[sealed_leader_of(&member->list, status.term)].place);
+        TAILQ_FOREACH(request, &member->requests, link)
+        {
+            request->pass_at = member->now;
+        }
+    }
+    member_accuse(member, status.accused,
+                  "one index twice, or another state than the certified one");
+}
+
+void member_send_frame(struct member *member, uint64_t to, kv_slice frame)
+{
+    struct link *back = to == SEALED_TO_SENDER ? link_find(member->links, member->sender) : NULL;
+    if (back != NULL) {
+        (void)link_send(back, NET_BULK, frame);
+    }
+    for (uint32_t i = 0; i <= member->list.count; i++) {
+        if (member->peers[i] != NULL &&
+            (i == to || (to == SEALED_TO_ALL && i < member->list.count))) {
+            (void)link_send(member->peers[i], NET_PROMPT, frame);
+        }
+    }
+}
+
+void member_send(struct member *member, uint32_t to, const struct sealed_message *message)
+{
+    kv_buffer_clear(&member->frame);
+    sealed_encode(message, &member->frame);
+    member_send_frame(member, to, kv_buffer_slice(&member->frame));
+}
+
+void member_send_report(struct member *member, seal_digest nonce)
+{
+    static const seal_digest none;
+    const struct sealed_status status = sealed_status(member->core);
+    struct sealed_message message = {.kind = SEALED_REPORT,
+                                     .report = {.nonce = nonce,
+                                                .key = member->key,
+                                                .term = status.term,
+                                                .executed = member->executed,
+                                                .certified = status.certified,
+                                                .accused = member->accused,
+                                                .ready = !status.blank,
+                                                .list = member->list}};
+    if (status.serves && !SEAL_SAME(nonce, none)) {
+        (void)member_sign(
+            member,
+            (struct counter_request){SEAL_REPORT,
+                                     sealed_report_mark(member->trust.crypto, &message.report)},
+            &message.report.seal);
+    }
+    member_send(member, SEALED_TO_SENDER, &message);
+}
+
+void member_on_ask(struct member *member, const struct sealed_message *message)
+{
+    member_send_report(member, message->nonce);
+}
+
+void member_on_list(struct member *member, const struct sealed_message *message)
+{
+    if (lasts_longer(member, &message->list)) {
+        member->list = message->list;
+        kv_buffer_clear(&member->frame);
+        sealed_code_list(CODER_TO(&member->frame), &member->list);
+        (void)member_check(member, file_replace(NULL, member_path(member, RENEWED_FILE).text,
+                                                kv_buffer_slice(&member->frame), member->error));
+    } else if (member->next.era <= member->list.era &&
+               sealed_list_follows(&member->trust, &member->list, &message->list)) {
+        member->next = message->list;
+        member->next_came = member->now;
+        member_send(member, SEALED_TO_ALL,
+                    message); /* the operator may die before he has told the leader */
+    }
+}
+
+static void on_message(struct member *member, const struct sealed_message *message)
+{
+    switch (message->kind) {
+        SEALED_LOG_MESSAGES(SEALED_CASE)
+        (void)member_step(member,
+                          (struct sealed_event){.kind = SEALED_EVENT_MESSAGE, .message = message});
+        break;
+#define X(NAME, name, number, form)                                                                \
+    case SEALED_##NAME:                                                                            \
+        member_on_##name(member, message);                                                         \
+        break;
+        SEALED_DRIVER_MESSAGES(X)
+#undef X
+        SEALED_CLIENT_MESSAGES(SEALED_CASE)
+        break;
+    }
+}
+
+bool member_receive(struct member *member)
+{
+    struct sealed_message message;
+    const struct link *link;
+    kv_slice frame;
+    uint32_t count = 0;
+    for (; count < TURN_FRAMES_MAX && member->failure == STATUS_OK &&
+           (link = link_set_receive(member->links, &frame)) != NULL;
+         count++) {
+        member->sender = link_id(link);
+        if (sealed_decode(frame, &message)) {
+            on_message(member, &message);
+        }
+    }
+    return count > 0;
+}

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sealed: a replicated log whose members may lie. A pure core; the numbered rules are those of docs/protocol/sealed.md.
+ *
+ * Model.      sealed_step(event) -> effects; one thread; time is an input. Messages only add to what a member knows; FLUSH does the
+ *             next thing that follows from it. Whatever may have been lost is said again with each beat.
+ * Driver.     Append the records. Send. If there is a request: sync, ask the counter, and let SIGNED be the very next event; then FLUSH
+ *             again. Execute the entries up to the commit; at one that cuts tell STATE, and keep that state. When there is a certificate
+ *             for it, write both and tell SAVED.
+ * Errors.     None: what is not believed is dropped.
+ * Ownership.  Inputs are borrowed until the call returns; effects, and what the questions return, until the next step. */
+#ifndef KV_SEALED_SEALED_H
+#define KV_SEALED_SEALED_H
+
+#include "multicast/base/ids.h"
+#include "multicast/base/status.h"
+#include "multicast/bft/sealed/sealed_message.h"
+
+struct sealed;
+
+/* [rule 7] How long a request may wait in a term; and the time between two repetitions. */
+#define SEALED_PATIENCE_US 1000000
+#define SEALED_BEAT_US     100000
+
+/* [rule 12] Between two checkpoints: they bound the log, and the time of a restart. */
+#define SEALED_CUT_ENTRIES 4096
+#define SEALED_CUT_BYTES   (UINT64_C(32) * 1024 * 1024)
+
+/* The first byte of an entry; behind that of a CONFIG stands a list. */
+enum { SEALED_ENTRY_PACKETS = 1, SEALED_ENTRY_CONFIG = 2 };
+
+struct sealed_settings {
+    struct sealed_trust trust;
+    uint32_t window;      /* 1..SEALED_WINDOW_MAX; the same at all members */
+    uint32_t cut_entries; /* the same at all members */
+};
+
+enum sealed_cut {
+    SEALED_CUT_NONE,
+    SEALED_CUT_WANTED, /* a member that is still writing may leave it out */
+    SEALED_CUT_NEEDED  /* first or last of an era: others wait for it */
+};
+
+struct sealed_entry {
+    struct sealed_block block;
+    seal_digest head;
+    bool ends_era; /* a CONFIG that counts */
+    enum sealed_cut cut;
+    struct sealed_quorum proof; /* none: that of a later entry speaks for it */
+    bool written, needed;       /* the core's own */
+};
+
+enum sealed_event_kind {
+    SEALED_EVENT_MESSAGE, /* `message` */
+    SEALED_EVENT_FLUSH,   /* `waiting_since` */
+    SEALED_EVENT_PROPOSE, /* `body`; only if sealed_may_propose */
+    SEALED_EVENT_SIGNED,  /* `seal`: the counter's answer */
+    SEALED_EVENT_STATE,   /* `index`, `state` */
+    SEALED_EVENT_SAVED /* `certificate`: that checkpoint is on the own disk, written here or from an image that sealed_may_adopt */
+};
+
+struct sealed_event {
+    enum sealed_event_kind kind;
+    kv_instant now;
+    kv_instant waiting_since; /* of the oldest request that is not executed; NEVER: there is none */
+    const struct sealed_message *message;
+    kv_slice body;
+    const struct seal *seal;
+    uint64_t index;
+    struct sealed_state state;
+    const struct sealed_certificate *certificate;
+};
+
+/* Beside the places of the list: all other members; whoever has sent the message of this step. */
+enum { SEALED_TO_ALL = SEALED_MEMBERS_MAX + 1, SEALED_TO_SENDER };
+
+/* Both buffers hold items. The tag of a send is its addressee. A record is needed until a SAVED has come whose index is not below its
+ * tag, and the records of that step are synced. */
+struct sealed_item {
+    uint64_t tag;
+    kv_slice bytes;
+};
+struct sealed_effects {
+    struct kv_buffer records, sends;
+    struct counter_request request; /* of kind NONE: there is none */
+};
+
+/* Take the first item off; false: there is none. */
+bool sealed_next_item(kv_slice *items, struct sealed_item *ret);
+
+/* A member that was given `list` when it was made, with what its counter says now [rule 15] and the checkpoint on its disk, or NULL. */
+struct sealed *sealed_new(const struct sealed_settings *settings, const struct sealed_list *list,
+                          const struct counter_view *counter,
+                          const struct sealed_certificate *saved, kv_instant now);
+void sealed_destroy(struct sealed **sealed);
+
+/* Give it its records again, in their order, before the first step; *ret_tag as above. CORRUPT: it is none. FOREIGN: the counter has
+ * been further than it says [rule 16]. */
+KV_MUST_CHECK enum status sealed_replay(struct sealed *sealed, kv_slice record, uint64_t *ret_tag);
+
+const struct sealed_effects *sealed_step(struct sealed *sealed, const struct sealed_event *event);
+
+/* When the next FLUSH is due. */
+kv_instant sealed_deadline(const struct sealed *sealed);
+
+struct sealed_status {
+    const struct sealed_list *list;
+    uint32_t self; /* or SEALED_NOBODY: it only learns */
+    uint64_t term, commit, certified;
+    uint64_t ahead;     /* entries that it has sealed beyond the commit */
+    uint64_t log_bytes; /* of committed entries that it holds */
+    uint32_t accused;   /* a bit for each member that has signed what no honest one does */
+    bool blank;         /* it has no state of this era */
+    bool serves;        /* it is a member, and its counter is in this era */
+    bool wants_image;
+};
+struct sealed_status sealed_status(const struct sealed *sealed);
+
+bool sealed_may_propose(const struct sealed *sealed);
+
+/* A committed entry; NULL: not yet, or no longer. */
+const struct sealed_entry *sealed_entry_at(const struct sealed *sealed, uint64_t index);
+
+/* The list in the body of a CONFIG; false: it is none. */
+bool sealed_config_of(kv_slice body, struct sealed_list *ret);
+
+/* The certificate of the checkpoint at an index, or NULL. */
+const struct sealed_certificate *sealed_certificate_at(const struct sealed *sealed, uint64_t index);
+
+/* [rules 12, 20] Whether an image that has the state of this certificate may take the place of the own state. */
+bool sealed_may_adopt(const struct sealed *sealed, const struct sealed_certificate *certificate);
+
+#endif

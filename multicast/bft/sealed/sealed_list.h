@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sealed_list: who the members of an era are, and what several of them have signed (docs/protocol/sealed.md). Values; pure. */
+#ifndef KV_SEALED_SEALED_LIST_H
+#define KV_SEALED_SEALED_LIST_H
+
+#include "multicast/bft/counter/counter.h"
+
+/* Three liars are survived by seven members, four of which are a quorum. */
+#define SEALED_MEMBERS_MAX 7
+#define SEALED_QUORUM_MAX  4
+
+/* In place of a member's number. */
+#define SEALED_NOBODY UINT8_MAX
+
+/* Keys of clients: the list travels with every answer. */
+#define SEALED_CLIENTS_MAX 16
+
+/* With the final NUL: the name of a place; HOST:PORT. */
+#define SEALED_NAME_BYTES    33
+#define SEALED_ADDRESS_BYTES 112
+
+struct sealed_member {
+    seal_key key;    /* of its counter */
+    uint32_t era;    /* with which it came */
+    uint64_t born_s; /* since 1970 */
+    char place[SEALED_NAME_BYTES];
+    char address[SEALED_ADDRESS_BYTES];
+};
+
+struct sealed_list {
+    uint32_t era;           /* from 1 */
+    uint32_t faults, count; /* count is 2 * faults + 1; or 4, where one machine may lie */
+    /* Behind the members stands the one that left with the era before, or zeros: it may be the only one that has an image. */
+    struct sealed_member members[SEALED_MEMBERS_MAX + 1];
+    uint32_t client_count; /* 0: anybody is served */
+    seal_key clients[SEALED_CLIENTS_MAX];
+    uint64_t
+        ends_s; /* [C3] for clients; 0: never. Signed, but no part of the digest, so that it can be put off */
+    seal_signature signature;
+};
+
+/* Seals of different members for one mark. */
+struct sealed_quorum {
+    uint32_t count;
+    struct seal seals[SEALED_QUORUM_MAX];
+};
+
+/* All that is believed without a proof. */
+struct sealed_trust {
+    const struct seal_crypto *crypto;
+    seal_key service;
+};
+
+/* Q; and how many it takes for one of them to be honest. */
+static inline uint32_t sealed_quorum_of(const struct sealed_list *list)
+{
+    return list->count - list->faults;
+}
+static inline uint32_t sealed_witnesses_of(const struct sealed_list *list)
+{
+    return list->faults + 1;
+}
+
+static inline uint32_t sealed_leader_of(const struct sealed_list *list, uint64_t term)
+{
+    return (uint32_t)term % list->count;
+}
+
+/* Forms. Reading refuses numbers that keep no promise, and a key that stands twice. */
+void sealed_code_list(struct coder *coder, struct sealed_list *list);
+void sealed_code_quorum(struct coder *coder, struct sealed_quorum *quorum);
+
+seal_digest sealed_list_digest(const struct seal_crypto *crypto, const struct sealed_list *list);
+void sealed_list_sign(const struct seal_crypto *crypto, const seal_secret *secret,
+                      struct sealed_list *list);
+bool sealed_list_is_signed(const struct sealed_trust *trust, const struct sealed_list *list);
+
+/* [rules 17, 18] Whether `next` may end the era of `list`. */
+bool sealed_list_follows(const struct sealed_trust *trust, const struct sealed_list *list,
+                         const struct sealed_list *next);
+
+/* The number of the member with this key, or SEALED_NOBODY. */
+uint32_t sealed_list_find(const struct sealed_list *list, const seal_key *key);
+
+/* Whether a client with this key is served; the service's own always is. */
+bool sealed_list_admits(const struct sealed_trust *trust, const struct sealed_list *list,
+                        const seal_key *key);
+
+/* Whether the member that it names has signed it, in the era of the list. Where ACCEPT is asked for, LEAD and APPEND do, too [rule 5]. */
+bool sealed_is_sealed(const struct sealed_trust *trust, const struct sealed_list *list,
+                      const struct seal *seal, enum seal_kind kind);
+
+/* Whether exactly `needed` members have so signed this mark. */
+bool sealed_is_quorum(const struct sealed_trust *trust, const struct sealed_list *list,
+                      const struct sealed_quorum *quorum, enum seal_kind kind,
+                      struct seal_mark mark, uint32_t needed);
+
+/* Pick `needed` seals with this mark from those of all members; false: there are fewer. */
+bool sealed_gather(const struct seal seals[SEALED_MEMBERS_MAX], struct seal_mark mark,
+                   uint32_t needed, struct sealed_quorum *ret);
+
+#endif

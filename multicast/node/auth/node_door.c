@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_door: open or closed. What is said counts. Where nothing is, a node stays as it was, and a new one is closed if it has a key. */
+#include "multicast/node/auth/node_door.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "multicast/file/file_stamp.h"
+#include "multicast/node/node_internal.h"
+
+#define MARK_FILE "CLOSED"
+
+/* A node that will not found a store stays so long, for the others to hear that it is ready and end, too. */
+#define LEAVE_US 2000000
+
+static const char not_founded[] =
+    "other machines could reach this new store, and it has no keys: make them with 'kvctl keygen', "
+    "or write 'security: none' into the cluster file (kvd --security none)";
+
+/* The files end with a checksum. */
+bool node_door_load(const struct node *node, const char *name, struct kv_buffer *ret)
+{
+    struct file_path path;
+    XXH64_canonical_t sum;
+    if (file_path_join(&path, node->settings.directory, name, NULL) != STATUS_OK ||
+        file_load(NULL, path.text, KV_VALUE_BYTES_MAX + sizeof sum, ret, NULL) != STATUS_OK ||
+        ret->size < sizeof sum) {
+        return false;
+    }
+    ret->size -= sizeof sum;
+    memcpy(&sum, ret->data + ret->size, sizeof sum);
+    return XXH64_hashFromCanonical(&sum) == XXH3_64bits(ret->data, ret->size);
+}
+
+bool node_door_save(const struct node *node, const char *name, kv_slice bytes)
+{
+    struct file_path path;
+    struct kv_buffer whole = {0};
+    XXH64_canonical_t sum;
+    XXH64_canonicalFromHash(&sum, XXH3_64bits(bytes.data, bytes.size));
+    kv_buffer_append(&whole, bytes.data, bytes.size);
+    kv_buffer_append(&whole, &sum, sizeof sum);
+    const bool saved = file_path_join(&path, node->settings.directory, name, NULL) == STATUS_OK &&
+                       file_replace(NULL, path.text, kv_buffer_slice(&whole), NULL) == STATUS_OK;
+    kv_buffer_close(&whole);
+    return saved;
+}
+
+static enum node_security said(const struct node *node)
+{
+    return node->settings.security != NODE_SECURITY_UNSAID ? node->settings.security
+                                                           : node->links.file.security;
+}
+
+static bool load_key(struct node *node, struct keys **ret)
+{
+    struct keys_error *trouble = &node->door.trouble;
+    const enum status status = keys_load(node->settings.key_path, ret, trouble);
+    if (status == STATUS_NOT_FOUND) {
+        snprintf(
+            trouble->text, sizeof trouble->text,
+            "this node has no key '%s': make it with 'kvctl keygen', or name it with --identity",
+            node->settings.key_path);
+    }
+    if (status != STATUS_OK) {
+        return false;
+    }
+    const struct keys_who *who = keys_who(*ret);
+    if (!kv_node_equal(who->node, node->self) || strcmp(who->cluster, node->config->name) != 0) {
+        snprintf(trouble->text, sizeof trouble->text,
+                 "%s is the key of '%s' in cluster %s, not of node %u in %s",
+                 node->settings.key_path, who->name, who->cluster, (unsigned)node->self.value,
+                 node->config->name);
+        keys_drop(ret);
+    }
+    return *ret != NULL;
+}
+
+/* Become what is wanted. False: nothing has changed, and `trouble` says why. */
+static bool apply(struct node *node, bool new_key)
+{
+    static const char *const texts[] = {
+        [NODE_SECURITY_NONE] = "open to all who reach it; 'kvctl cluster secure' closes it",
+        [NODE_SECURITY_BOTH] =
+            "takes keys, and is still open without; 'kvctl cluster secure' closes it",
+        [NODE_SECURITY_KEYS] = "closed to those without a key"};
+    struct node_door *door = &node->door;
+    const bool needs_key = door->wanted != NODE_SECURITY_NONE;
+    struct keys *keys = needs_key && !new_key ? keys_keep(door->keys) : NULL;
+    if (needs_key && keys == NULL && !load_key(node, &keys)) {
+        return false;
+    }
+    door->authority =
+        keys == NULL ? 0 : keys_who(keys)->authority; /* told to those who are turned away now */
+    if (!net_server_secure(node->net, keys, door->wanted == NODE_SECURITY_KEYS)) {
+        snprintf(door->trouble.text, sizeof door->trouble.text,
+                 "the transport zeromq knows no keys; take --transport direct");
+        keys_drop(&keys);
+        return false;
+    }
+    keys_drop(&door->keys);
+    door->keys = keys;
+    door->trouble.text[0] = '\0';
+    node_report(node, "%s",
+                door->security == door->wanted ? "its key was read anew" : texts[door->wanted]);
+    door->security = door->wanted;
+    return true;
+}
+
+static void ensure_mark(struct node *node)
+{
+    struct node_door *door = &node->door;
+    struct file_path path;
+    if (door->security == NODE_SECURITY_KEYS && !door->marked) {
+        door->marked = node_door_save(node, MARK_FILE, kv_slice_of_text(""));
+    } else if (door->security != NODE_SECURITY_KEYS && door->marked &&
+               file_path_join(&path, node->settings.directory, MARK_FILE, NULL) == STATUS_OK) {
+        door->marked = file_unlink(NULL, path.text, NULL) != STATUS_OK;
+    }
+}
+
+static bool is_new(const struct node *node)
+{
+    bool blank = node->member_count > 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        blank =
+            blank && raft_is_blank(order_raft(node->members[i].order)) && !node->members[i].lost;
+    }
+    return blank;
+}
+
+enum status node_door_open(struct node *node, struct node_error *error)
+{
+    struct node_door *door = &node->door;
+    struct file_path mark;
+    if (node->settings.key_path == NULL) {
+        return STATUS_OK;
+    }
+    const bool has_key = file_has_changed(node->settings.key_path, &door->key_stamp);
+    door->marked = file_path_join(&mark, node->settings.directory, MARK_FILE, NULL) == STATUS_OK &&
+                   access(mark.text, F_OK) == 0;
+    door->wanted = said(node);
+    if (door->wanted == NODE_SECURITY_UNSAID) {
+        door->wanted = door->marked || (has_key && (is_new(node) || (node->settings.joins != NULL &&
+                                                                     node->member_count == 0)))
+                           ? NODE_SECURITY_KEYS
+                           : NODE_SECURITY_NONE;
+        door->shy =
+            door->wanted == NODE_SECURITY_NONE && is_new(node) && !net_server_is_local(node->net);
+    }
+    door->leave_at = KV_INSTANT_NEVER;
+    if (!apply(node, true /* new_key */)) {
+        snprintf(error->text, sizeof error->text, "%s", door->trouble.text);
+        return STATUS_UNSAFE;
+    }
+    if (door->shy) {
+        node_report(node, "no data, no keys and no 'security: none' -> joins a store that exists, "
+                          "and founds none");
+    }
+    ensure_mark(node);
+    node_users_open(node);
+    node_audit_open(node);
+    return STATUS_OK;
+}
+
+static bool is_unsaid(const struct node_settings *settings)
+{
+    return settings->security == NODE_SECURITY_UNSAID &&
+           settings->config->security == NODE_SECURITY_UNSAID;
+}
+
+enum status node_door_before_restore(const struct node_settings *settings, struct node_error *error)
+{
+    struct names_endpoint endpoint;
+    struct names_addresses addresses = {0};
+    bool local = true;
+    if (is_unsaid(settings) && access(settings->key_path, F_OK) != 0) {
+        local = names_parse(node_config_listen(node_config_find(settings->config, settings->self)),
+                            &endpoint) &&
+                names_to_bind(&endpoint, &addresses) == NULL;
+    }
+    for (uint32_t i = 0; i < addresses.count; i++) {
+        local = local && names_is_loopback(&addresses.at[i]);
+    }
+    snprintf(error->text, sizeof error->text, "%s", local ? "" : not_founded);
+    return local ? STATUS_OK : STATUS_UNSAFE;
+}
+
+enum status node_door_behind_restore(const struct node_settings *settings, struct node_error *error)
+{
+    struct file_path mark;
+    struct file_error failure = {""};
+    if (!is_unsaid(settings) || access(settings->key_path, F_OK) != 0) {
+        return STATUS_OK;
+    }
+    enum status status = file_path_join(&mark, settings->directory, MARK_FILE, &failure);
+    status = status == STATUS_OK ? file_replace(NULL, mark.text, kv_slice_of_text("\n"), &failure)
+                                 : status;
+    snprintf(error->text, sizeof error->text, "%s", failure.text);
+    return status;
+}
+
+void node_door_close(struct node_door *door)
+{
+    keys_drop(&door->keys);
+    wire_users_close(&door->users);
+    kv_buffer_close(&door->audit);
+    wire_frame_writer_close(&door->farewell);
+}
+
+void node_door_look(struct node *node)
+{
+    struct node_door *door = &node->door;
+    if (node->settings.key_path == NULL) {
+        return;
+    }
+    const enum node_security wanted =
+        said(node) == NODE_SECURITY_UNSAID ? door->wanted : said(node);
+    const bool new_key =
+        wanted != NODE_SECURITY_NONE && file_has_changed(node->settings.key_path, &door->key_stamp);
+    if (new_key || wanted != door->wanted) {
+        door->wanted = wanted;
+        if (!apply(node, new_key)) {
+            node_complain(node, NODE_WARN, "%s -> goes on as before", door->trouble.text);
+        }
+    }
+    ensure_mark(node);
+    door->shy = door->shy && said(node) != door->security;
+    if (door->shy && node->origin.agreed) {
+        const uint64_t stay_us = node->config->node_count > 1 ? LEAVE_US : 0;
+        door->leave_at = kv_instant_min(door->leave_at, kv_instant_add(node->now, stay_us));
+    }
+    if (door->shy && kv_instant_reached(door->leave_at, node->now)) {
+        node->failure = file_fail(&node->failure_text, STATUS_UNSAFE, "%s", not_founded);
+    }
+    node_users_look(node);
+}
+
+bool node_door_on_peer(struct node *node, const struct wire_message *message)
+{
+    struct node_door *door = &node->door;
+    if (message->kind == WIRE_MESSAGE_ACCESS_REQUEST ||
+        message->kind == WIRE_MESSAGE_ACCESS_REPLY) {
+        node_users_on_peer(node, message);
+        return true;
+    }
+    if (!door->shy) {
+        return false;
+    }
+    /* Only a store that exists says anything else. */
+    door->shy = message->kind == WIRE_MESSAGE_ROLL_CALL ||
+                (message->kind == WIRE_MESSAGE_ROLL_REPLY &&
+                 message->as.roll_reply.state == WIRE_ROLL_BLANK);
+    return door->shy;
+}
+
+void node_door_notes(const struct node *node, struct kv_buffer *ret)
+{
+    const struct node_door *door = &node->door;
+    node_note(ret, "security=%s", node_security_name(door->security));
+    node_note(ret, "refused=%" PRIu64, net_server_refused(node->net));
+    node_note(ret, "trouble=%s", door->trouble.text);
+    if (door->known) {
+        node_note(ret, "users=%" PRIu64, door->users.version);
+    }
+    if (door->keys != NULL) {
+        node_note(ret, "key_ends=%" PRId64, keys_who(door->keys)->ends_s);
+    }
+}

@@ -1,0 +1,418 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_directory: see the header. The file is msgpack: form, hosted groups, the directory as bytes, XXH3-64 of all before. */
+#include "multicast/node/membership/node_directory.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "multicast/file/file_stamp.h"
+#include "multicast/node/node_host.h"
+#include "multicast/node/node_internal.h"
+#include "multicast/wire/codec_internal.h"
+
+#define FILE_NAME "DIRECTORY"
+#define FILE_FORM 1
+
+/* Between two looks at what has changed; between two NEWS that have nothing new but homes; and of those that repair a loss. */
+#define LOOK_US  10000
+#define HOMES_US 100000
+#define ROUND_US 1000000
+
+/* Between two tries of the oracle's leader to change the directory. */
+#define CHANGE_US 200000
+
+/* A node that is out is still told things for so long: that it is out, and where to send clients. */
+#define FAREWELL_US 10000000
+
+static bool has_changed(const struct wire_directory *directory)
+{
+    return directory->wanted.version > 0 || directory->moves > 0;
+}
+
+/* ---- The file ---- */
+
+enum status node_directory_read(const char *path, struct wire_directory *ret,
+                                kv_group_set *ret_hosted, struct node_error *error)
+{
+    struct file_path file;
+    struct file_error failure = {{0}};
+    struct kv_buffer bytes = {0};
+    if (file_path_join(&file, path, FILE_NAME, NULL) != STATUS_OK ||
+        !file_has_changed(file.text, &(uint64_t){0})) {
+        return STATUS_NOT_FOUND;
+    }
+    enum status status = file_load(NULL, file.text, WIRE_DIRECTORY_BYTES_MAX, &bytes, &failure);
+    struct wire_reader reader = wire_reader_of(kv_buffer_slice(&bytes));
+    wire_reader_require(&reader, wire_read_u64(&reader) == FILE_FORM);
+    ret_hosted->bits = wire_read_u64(&reader);
+    const kv_slice directory = wire_read_bytes(&reader, WIRE_DIRECTORY_BYTES_MAX);
+    const uint64_t checksum = XXH3_64bits(bytes.data, bytes.size - wire_reader_rest(&reader));
+    if (status == STATUS_OK && (wire_read_u64(&reader) != checksum ||
+                                wire_directory_decode(directory, ret) != STATUS_OK)) {
+        status = file_fail(&failure, STATUS_CORRUPT,
+                           "%.300s: damaged; nothing was changed; give the node an empty "
+                           "directory, and it gets its data from the others",
+                           file.text);
+    }
+    (void)snprintf(error->text, sizeof error->text, "%s", failure.text);
+    kv_buffer_close(&bytes);
+    return status;
+}
+
+enum status node_directory_write(const char *path, const struct wire_directory *directory,
+                                 kv_group_set hosted, struct node_error *error)
+{
+    struct file_path file;
+    struct file_error failure = {{0}};
+    struct kv_buffer inner = {0};
+    struct kv_buffer bytes = {0};
+    wire_directory_encode(directory, &inner);
+    wire_pack_uint(&bytes, FILE_FORM);
+    wire_pack_uint(&bytes, hosted.bits);
+    wire_pack_bytes(&bytes, kv_buffer_slice(&inner));
+    wire_pack_uint(&bytes, XXH3_64bits(bytes.data, bytes.size));
+    enum status status = file_path_join(&file, path, FILE_NAME, &failure);
+    if (status == STATUS_OK) {
+        status = file_replace(NULL, file.text, kv_buffer_slice(&bytes), &failure);
+    }
+    (void)snprintf(error->text, sizeof error->text, "%s", failure.text);
+    kv_buffer_close(&inner);
+    kv_buffer_close(&bytes);
+    return status;
+}
+
+bool node_directory_save(struct node *node, kv_group_set hosted)
+{
+    struct node_directory *directory = &node->directory;
+    struct node_error error;
+    if (node_directory_write(node->settings.directory, &directory->copy, hosted, &error) !=
+        STATUS_OK) {
+        return false;
+    }
+    directory->hosted = hosted;
+    directory->unsaved = false;
+    return true;
+}
+
+/* ---- The copy ---- */
+
+static void derive(struct node_directory *directory)
+{
+    node_config_of_directory(&directory->copy, &directory->config);
+    kv_buffer_clear(&directory->bytes);
+    wire_directory_encode(&directory->copy, &directory->bytes);
+}
+
+static void explain_difference(struct node *node)
+{
+    const struct node_config *file = node->settings.config;
+    const struct node_config *truth = node->config;
+    bool same = file->node_count == truth->node_count && file->partitions == truth->partitions;
+    for (uint32_t g = 0; same && g < file->group_count; g++) {
+        same = wire_config_alike(&file->groups[g], &truth->groups[g]);
+    }
+    if (!same) {
+        node_report(node,
+                    "the cluster has changed since its file was written: it has %u nodes and %u "
+                    "partitions, the file %u and %u, or other members -> the cluster counts; "
+                    "'kvctl cluster export' writes today's file",
+                    truth->node_count, truth->partitions, file->node_count, file->partitions);
+    }
+}
+
+enum status node_directory_open(struct node *node, struct node_error *error)
+{
+    struct node_directory *directory = &node->directory;
+    const struct node_config *file = node->settings.config;
+    const enum status status =
+        node_directory_read(node->settings.directory, &directory->copy, &directory->hosted, error);
+    if (status == STATUS_NOT_FOUND && node->settings.joins != NULL) {
+        directory->copy = *node->settings.joins;
+        directory->unsaved = true;
+    } else if (status == STATUS_NOT_FOUND) {
+        directory->hosted =
+            node_config_to_directory(file, file->partitions, node->self, &directory->copy);
+    } else if (status != STATUS_OK) {
+        return status;
+    }
+    directory->config = *file;
+    node->config = &directory->config;
+    memcpy(directory->of[node->self.value].endpoint, node_config_find(file, node->self)->endpoint,
+           WIRE_ENDPOINT_BYTES_MAX);
+    if (node->settings.level_max != 0) {
+        derive(directory);
+        explain_difference(node);
+    }
+    return STATUS_OK;
+}
+
+void node_directory_close(struct node_directory *directory)
+{
+    kv_buffer_close(&directory->bytes);
+}
+
+static uint64_t age_of_members(const struct wire_directory *directory)
+{
+    uint64_t sum = directory->wanted.version + directory->partitions;
+    for (uint32_t g = 0; g < directory->wanted.group_count; g++) {
+        sum += directory->members[g].index.value;
+    }
+    return sum;
+}
+
+static void tell_all(struct node_directory *directory)
+{
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        directory->of[id].due = true;
+    }
+}
+
+/* An address that has changed in the directory is taken; one that has not may have been bettered by the node itself, or by a file. */
+static void follow_addresses(struct node *node, const struct wire_wanted *next)
+{
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        const struct wire_directory_node *before = &node->directory.copy.wanted.nodes[id];
+        if (next->nodes[id].state == WIRE_NODE_OUT && before->state != WIRE_NODE_OUT) {
+            node->directory.of[id].heard_at = node->now;
+            node_report(node, "node %u is out of the cluster", (unsigned)id);
+        } else if (id != node->self.value &&
+                   strcmp(before->endpoint, next->nodes[id].endpoint) != 0) {
+            (void)!node_links_set(node, (kv_node_id){id}, next->nodes[id].endpoint);
+        }
+    }
+}
+
+static void learn(struct node *node, const struct wire_directory *other)
+{
+    struct node_directory *directory = &node->directory;
+    const uint64_t age = age_of_members(&directory->copy);
+    const uint32_t founded = directory->copy.founded;
+    if (other->wanted.version > directory->copy.wanted.version) {
+        follow_addresses(node, &other->wanted);
+    }
+    if (!wire_directory_merge(&directory->copy, other)) {
+        return;
+    }
+    derive(directory);
+    if (founded != directory->copy.founded) { /* its machines were made for another store */
+        const bool saved = node_directory_save(node, directory->hosted);
+        node->failure =
+            file_fail(&node->failure_text, saved ? STATUS_END : STATUS_IO,
+                      "the store began with %u partitions -> the node begins again with that",
+                      directory->copy.founded);
+    } else if (age != age_of_members(&directory->copy)) {
+        directory->unsaved = true;
+    }
+}
+
+/* [N8] Only what is committed is told, so an index orders it. */
+static void learn_members(struct node *node)
+{
+    struct node_directory *directory = &node->directory;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct raft *raft = order_raft(node->members[i].order);
+        struct wire_members *known = &directory->copy.members[node->members[i].group.value];
+        if (raft_can_serve(raft) && raft_config_is_settled(raft) &&
+            raft_commit(raft).value > known->index.value &&
+            !wire_config_alike(raft_config(raft), &known->config)) {
+            *known = (struct wire_members){raft_commit(raft), *raft_config(raft)};
+            directory->unsaved = true;
+            derive(directory);
+            tell_all(directory);
+        }
+    }
+}
+
+/* ---- At the oracle ---- */
+
+static bool is_member_anywhere(const struct node *node, kv_node_id id)
+{
+    bool member = false;
+    for (uint16_t g = 0; g < node->config->group_count; g++) {
+        member = member || node_config_hosts(node->config, (kv_group_id){g}, id);
+    }
+    return member;
+}
+
+static bool is_address(const char *endpoint)
+{
+    struct names_endpoint parsed;
+    return names_parse(endpoint, &parsed) && !names_is_wildcard(&parsed);
+}
+
+/* What no person has to say: that a node has left, or moved. */
+static void maybe_change(struct node *node, struct node_member *oracle)
+{
+    struct node_directory *directory = &node->directory;
+    struct wire_directory *next = memcpy(kv_alloc(sizeof *next), &directory->copy, sizeof *next);
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        struct wire_directory_node *entry = &next->wanted.nodes[id];
+        const char *said = directory->of[id].endpoint;
+        if (entry->state == WIRE_NODE_LEAVING && !is_member_anywhere(node, (kv_node_id){id})) {
+            entry->state = WIRE_NODE_OUT;
+        } else if (entry->state == WIRE_NODE_IN && strcmp(entry->endpoint, said) != 0 &&
+                   is_address(said)) {
+            memcpy(entry->endpoint, said, sizeof entry->endpoint);
+        } else {
+            continue;
+        }
+        next->wanted.version = directory->copy.wanted.version + 1;
+    }
+    if (next->wanted.version > directory->copy.wanted.version) {
+        const struct node_port port = node_port_of(node, oracle);
+        oracle->application.ops->redirect(oracle->application.state, &port, next);
+    }
+    kv_free(next);
+}
+
+static void look_at_oracle(struct node *node)
+{
+    struct node_directory *directory = &node->directory;
+    struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
+    if (oracle == NULL || oracle->application.ops->directory == NULL) {
+        return;
+    }
+    const struct wire_directory *truth =
+        oracle->application.ops->directory(oracle->application.state);
+    const bool leads = raft_can_serve(order_raft(oracle->order));
+    if (truth->wanted.version > directory->copy.wanted.version ||
+        truth->partitions > directory->copy.partitions ||
+        (truth->moves > directory->copy.moves &&
+         kv_instant_reached(directory->homes_at, node->now))) {
+        directory->homes_at = kv_instant_add(node->now, HOMES_US);
+        learn(node, truth);
+        tell_all(directory);
+    }
+    if (leads && truth->wanted.version > 0 && kv_instant_reached(directory->change_at, node->now)) {
+        directory->change_at = kv_instant_add(node->now, CHANGE_US);
+        maybe_change(node, oracle);
+    }
+}
+
+/* ---- News ---- */
+
+void node_directory_tell(struct node *node, kv_node_id to)
+{
+    struct node_directory *directory = &node->directory;
+    directory->of[to.value].due = false;
+    if (has_changed(&directory->copy) && node->level.in_force.number >= WIRE_LEVEL_ELASTIC &&
+        !kv_node_equal(to, node->self) && node->links.of[to.value].endpoint[0] != '\0') {
+        const struct wire_message message = {
+            .kind = WIRE_MESSAGE_NEWS,
+            .to = to,
+            .as.news = {kv_slice_of_text(directory->of[node->self.value].endpoint),
+                        kv_buffer_slice(&directory->bytes)}};
+        (void)!node_outbox_add(&node->outbox, &message, false);
+    }
+}
+
+void node_directory_on_news(struct node *node, kv_node_id from, const struct wire_news *news)
+{
+    struct node_told *told = &node->directory.of[from.value];
+    node_directory_on_stranger(node, from);
+    struct wire_directory *other = kv_alloc(sizeof *other);
+    if (node->directory.copy.wanted.nodes[from.value].state != WIRE_NODE_OUT &&
+        news->endpoint.size > 0 && wire_directory_decode(news->directory, other) == STATUS_OK) {
+        learn(node, other);
+        told->due = told->due || age_of_members(other) < age_of_members(&node->directory.copy);
+        (void)snprintf(told->endpoint, sizeof told->endpoint, "%.*s", (int)news->endpoint.size,
+                       (const char *)news->endpoint.data);
+        kv_text_tame(told->endpoint);
+        if (is_address(told->endpoint) && net_server_why(node->net, from)[0] != '\0') {
+            (void)!node_links_set(node, from, told->endpoint);
+        }
+    }
+    kv_free(other);
+}
+
+/* On a closed cluster a link is what lets a node's key in, so there the farewell is said once. */
+void node_directory_on_stranger(struct node *node, kv_node_id from)
+{
+    const struct wire_directory_node *entry = &node->directory.copy.wanted.nodes[from.value];
+    if (entry->state == WIRE_NODE_OUT && node->door.security != NODE_SECURITY_KEYS) {
+        node->directory.of[from.value].heard_at = node->now;
+        (void)!node_links_set(node, from, entry->endpoint);
+    }
+}
+
+static void spread(struct node *node)
+{
+    struct node_directory *directory = &node->directory;
+    if (kv_instant_reached(directory->round_at, node->now)) {
+        directory->round_at = kv_instant_add(node->now, ROUND_US);
+        for (uint32_t tries = 0; tries < KV_NODES_MAX; tries++) {
+            directory->round = directory->round % KV_NODES_MAX + 1;
+            if (directory->round != node->self.value &&
+                node->links.of[directory->round].endpoint[0] != '\0') {
+                break;
+            }
+        }
+        directory->of[directory->round].due = true;
+    }
+    for (uint16_t id = 1; id <= node->links.last; id++) {
+        if (directory->copy.wanted.nodes[id].state == WIRE_NODE_OUT &&
+            node->links.of[id].endpoint[0] != '\0' &&
+            kv_instant_reached(kv_instant_add(directory->of[id].heard_at, FAREWELL_US),
+                               node->now)) {
+            (void)!node_links_set(node, (kv_node_id){id}, "");
+        }
+        /* A node that has just come back may be empty, and know none of today's nodes. */
+        const bool down = net_server_why(node->net, (kv_node_id){id})[0] != '\0';
+        directory->of[id].due = directory->of[id].due || (directory->of[id].down && !down);
+        directory->of[id].down = down;
+        if (directory->of[id].due) {
+            node_directory_tell(node, (kv_node_id){id});
+        }
+    }
+}
+
+void node_directory_turn(struct node *node)
+{
+    struct node_directory *directory = &node->directory;
+    if (!kv_instant_reached(directory->look_at, node->now)) {
+        return;
+    }
+    directory->look_at = kv_instant_add(node->now, LOOK_US);
+    look_at_oracle(node);
+    if (!has_changed(&directory->copy) || node->failure != STATUS_OK) {
+        return;
+    }
+    learn_members(node);
+    if (directory->unsaved && !node_directory_save(node, directory->hosted)) {
+        directory->look_at =
+            kv_instant_add(node->now, HOMES_US); /* a full disk: it goes on by what it knows */
+    }
+    if (directory->copy.wanted.version > 0) {
+        node_members_follow(node);
+    }
+    spread(node);
+}
+
+void node_directory_notes(const struct node *node, struct kv_buffer *ret)
+{
+    const struct wire_directory *copy = &node->directory.copy;
+    char sizes[KV_GROUPS_MAX + 1] = "";
+    if (node->settings.host != NULL) {
+        node->settings.host->notes(node->settings.host->context, ret);
+    }
+    for (uint32_t g = 0; g < copy->wanted.group_count; g++) {
+        const struct wire_config *members = &copy->members[g].config;
+        uint32_t voters = 0;
+        for (uint32_t i = 0; i < members->count; i++) {
+            voters += members->members[i].voter;
+        }
+        sizes[g] = (char)('0' + voters);
+    }
+    if (copy->wanted.version > 0) {
+        node_note(ret, "directory=%" PRIu64, copy->wanted.version);
+    }
+    node_note(ret, "voters=%s", sizes);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_application *application = &node->members[i].application;
+        if (application->ops->notes != NULL) {
+            application->ops->notes(application->state, ret);
+        }
+    }
+}

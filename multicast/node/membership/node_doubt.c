@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_doubt: see the header. */
+#include "multicast/node/membership/node_doubt.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "multicast/file/file_writer.h"
+#include "multicast/node/node_internal.h"
+
+/* Election timeouts for which a leader must outlast the silence of a member: one that needs it has stepped down by then (check-quorum). */
+#define OUTLAST_TIMEOUTS 3
+
+/* A loss that cannot be mended is told in the node's status for as long as this file is there. */
+#define ALARM_FILE "ALARM"
+
+static void raise_alarm(struct node *node, const char *what)
+{
+    struct file_path path;
+    char text[WIRE_ALARM_BYTES_MAX];
+    node_complain(node, NODE_ERROR, "ALARM: %s", what);
+    if (file_path_join(&path, node->settings.directory, ALARM_FILE, NULL) == STATUS_OK) {
+        snprintf(text, sizeof text, "%.400s; remove %.400s when that is dealt with", what,
+                 path.text);
+        (void)file_replace(NULL, path.text, kv_slice_of_text(text), NULL);
+    }
+}
+
+static bool is_stuck(const struct node *node, const struct node_doubt *doubt)
+{
+    return doubt->doubted && node->now.us - doubt->since.us >
+                                 (OUTLAST_TIMEOUTS + 1) * node->settings.election_timeout_us;
+}
+
+void node_doubts_alarm(const struct node *node, struct kv_buffer *ret)
+{
+    static const char stuck[] =
+        "its data contradict what other nodes remember, and it waits until they have a majority "
+        "without it; "
+        "to go on with what is left, stop all nodes and remove the file PEERS of each";
+    struct file_path path;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (is_stuck(node, &node->members[i].doubt)) {
+            kv_buffer_append(ret, stuck, strlen(stuck));
+            return;
+        }
+    }
+    const size_t before = ret->size;
+    if (file_path_join(&path, node->settings.directory, ALARM_FILE, NULL) != STATUS_OK ||
+        file_load(NULL, path.text, WIRE_ALARM_BYTES_MAX, ret, NULL) != STATUS_OK) {
+        ret->size = before;
+    }
+}
+
+static void doubt(struct node *node, struct node_member *member)
+{
+    if (raft_is_blank(order_raft(member->order))) {
+        return; /* it promises nothing as it is */
+    }
+    member->doubt.doubted = true;
+    member->doubt.since = node->now;
+    node->peers.witness.doubted.bits |= kv_group_set_of(member->group).bits;
+    node_complain(
+        node, NODE_WARN,
+        "group %u: takes no part, and begins anew when the others have a leader without it",
+        (unsigned)member->group.value);
+}
+
+void node_doubts_resume(struct node *node)
+{
+    const kv_group_set before = node->peers.witness.doubted;
+    node->peers.witness.doubted.bits = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (kv_group_set_has(before, node->members[i].group)) {
+            doubt(node, &node->members[i]);
+        }
+    }
+}
+
+/* Who has followed a leader since has that leader's log: the harm is done, and the group may need it to bring back one who knew better. */
+void node_doubt_directory(struct node *node, kv_node_id witness, bool used)
+{
+    bool late = false;
+    node_complain(node, NODE_ERROR,
+                  "ALARM: %s is an older copy: node %u has seen this node further than it is",
+                  node->settings.directory, (unsigned)witness.value);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        if (used || member->doubt.took_part ||
+            node->config->groups[member->group.value].count == 1) {
+            late = true;
+        } else {
+            doubt(node, member);
+        }
+    }
+    (void)node_peers_sync(node);
+    if (late) {
+        raise_alarm(
+            node,
+            "it has served from an older copy of its directory: acknowledged writes may be lost");
+    }
+}
+
+void node_doubt_contradicted(struct node *node, struct node_member *member)
+{
+    char text[NODE_ERROR_BYTES];
+    if (member->doubt.doubted || node->settings.level_max == 0) {
+        return;
+    }
+    snprintf(
+        text, sizeof text,
+        "acknowledged writes are lost: the leader of group %u lacks entries that were committed; "
+        "this node keeps them in %.200s.damaged-*",
+        (unsigned)member->group.value, member->state_path);
+    raise_alarm(node, text);
+    doubt(node, member);
+    (void)node_peers_sync(node);
+}
+
+void node_doubt_on_message(struct node_doubt *doubt, const struct wire_message *message,
+                           kv_instant now)
+{
+    if (message->kind == WIRE_MESSAGE_APPEND || message->kind == WIRE_MESSAGE_SNAPSHOT_CHUNK) {
+        doubt->led_at = now;
+    }
+}
+
+/* The member's log goes beside its checkpoint, entry behind entry: together they are all that it knew. */
+static enum status keep_entries(struct node *node, const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    struct file_writer *writer = NULL;
+    struct file_path path;
+    enum status status = file_path_join(&path, member->state_path, "entries", &node->failure_text);
+    if (status == STATUS_OK) {
+        status = file_writer_new(path.text, FILE_WRITER_REPLACE, &writer, &node->failure_text);
+    }
+    if (status != STATUS_OK) {
+        return status;
+    }
+    for (uint64_t i = raft_snapshot_index(raft).value + 1; i <= raft_last(raft).value; i++) {
+        kv_buffer_clear(&node->record);
+        wire_entry_encode(raft_entry(raft, (kv_index){i}), &node->record);
+        file_writer_put(writer, node->record.data, node->record.size);
+    }
+    return file_writer_commit(&writer, &node->failure_text);
+}
+
+static enum status begin_anew(struct node *node, struct node_member *member)
+{
+    struct node_error error = {"a checkpoint cannot be set aside"};
+    enum status status = keep_entries(node, member);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    status = node_set_aside(node, member);
+    status = status == STATUS_OK ? node_void_records(node, member, &error) : status;
+    return status == STATUS_OK ? STATUS_OK
+                               : file_fail(&node->failure_text, status, "%s", error.text);
+}
+
+static bool is_outlasted(const struct node *node, const struct node_doubt *doubt, uint64_t timeouts)
+{
+    return doubt->doubted &&
+           doubt->led_at.us > doubt->since.us + timeouts * node->settings.election_timeout_us;
+}
+
+void node_doubts_tick(struct node *node)
+{
+    bool due = false;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        due = due || is_outlasted(node, &node->members[i].doubt, OUTLAST_TIMEOUTS);
+    }
+    /* The last timeout is for the leaders of the other groups to speak, too, so that the node is opened again only once. */
+    for (uint32_t i = 0; due && i < node->member_count && node->failure == STATUS_OK; i++) {
+        if (is_outlasted(node, &node->members[i].doubt, OUTLAST_TIMEOUTS - 1)) {
+            node->failure = begin_anew(node, &node->members[i]);
+        }
+    }
+    if (due && node->failure == STATUS_OK) {
+        node->failure = file_fail(&node->failure_text, STATUS_END,
+                                  "the doubted members begin anew, from their peers");
+    }
+}

@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_level: see the header. */
+#include "multicast/node/membership/node_level.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "multicast/node/membership/node_identity.h"
+#include "multicast/node/node_internal.h"
+
+/* Between two HELLOs: several before a new cluster has had its elections. */
+#define HELLO_US 200000
+
+/* What a node has said counts this long: it may have gone back to an older program since. */
+#define HELLO_COUNTS_US (3 * HELLO_US)
+
+/* A disk without room for these few bytes holds nothing up: it is tried again with the next look at the time. */
+static void write_level(struct node *node)
+{
+    struct node_identity identity;
+    struct node_error error;
+    if (node_identity_read(node->settings.directory, &identity, &error) != STATUS_OK) {
+        node_identity_of(node->config, node->self, &identity);
+    }
+    identity.level = node->level.in_force;
+    if (log_fence(node->log, NULL) == STATUS_OK &&
+        node_identity_write(node->settings.directory, &identity, &error) == STATUS_OK) {
+        node->level.written = identity.level;
+    }
+}
+
+void node_level_learn(struct node *node, struct wire_level level)
+{
+    const struct wire_level raised = wire_level_raised(node->level.in_force, level);
+    if (level.epoch.value != 0 && level.epoch.value != raised.epoch.value) {
+        node->failure = file_fail(&node->failure_text, STATUS_FOREIGN,
+                                  "%s is of the cluster with id %016" PRIx64
+                                  ", and a state in it of the one with id %016" PRIx64
+                                  "; give the node its own directory, whole, or an empty one",
+                                  node->settings.directory, raised.epoch.value, level.epoch.value);
+        return;
+    }
+    if (raised.number > WIRE_VERSION) {
+        node->failure = file_fail(&node->failure_text, STATUS_VERSION,
+                                  "the cluster has feature level %u, and this program knows levels "
+                                  "up to %d; start the node with a newer one",
+                                  (unsigned)raised.number, WIRE_VERSION);
+        return;
+    }
+    if (wire_level_equal(raised, node->level.in_force)) {
+        return;
+    }
+    node_outbox_send_waiting(&node->outbox); /* a frame has one level */
+    node->level.in_force = raised;
+    node->outbox.level = raised;
+    memset(node->outbox.muted, 0, sizeof node->outbox.muted); /* the id keeps clusters apart now */
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        order_set_level(node->members[i].order, raised.number);
+    }
+    if (!wire_level_equal(raised, node->level.written)) {
+        write_level(node);
+    }
+    node_report(node, "feature level %u, cluster id %016" PRIx64, (unsigned)raised.number,
+                raised.epoch.value);
+    node_peers_on_level(node);
+}
+
+static struct wire_level level_of(const struct node_member *member)
+{
+    return member->application.ops->status(member->application.state).level;
+}
+
+void node_level_look(struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count && node->failure == STATUS_OK; i++) {
+        node_level_learn(node, level_of(&node->members[i]));
+    }
+}
+
+/* The lowest level that the nodes know, by what they have said from this moment on. */
+static uint16_t known_since(const struct node *node, kv_instant since)
+{
+    uint16_t lowest = node->settings.level_max;
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        const kv_node_id peer = node->config->nodes[i].node;
+        const struct node_knows *knows = &node->level.knows[peer.value];
+        const bool counts =
+            kv_instant_reached(since, knows->said_at) &&
+            !kv_instant_reached(kv_instant_add(knows->said_at, HELLO_COUNTS_US), node->now);
+        const uint16_t level = counts ? knows->level : 0;
+        if (!kv_node_equal(peer, node->self) && level < lowest) {
+            lowest = level;
+        }
+    }
+    return lowest;
+}
+
+void node_level_on_hello(struct node *node, kv_node_id from, const struct wire_hello *hello)
+{
+    struct node_level *level = &node->level;
+    level->knows[from.value] = (struct node_knows){hello->version_max, node->now};
+    const uint16_t common = known_since(node, (kv_instant){0});
+    if (common != level->common) {
+        level->common = common;
+        level->common_since = node->now;
+    }
+}
+
+void node_level_maybe_raise(struct node *node)
+{
+    struct node_level *level = &node->level;
+    struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
+    if (oracle == NULL || raft_role(order_raft(oracle->order)) != RAFT_LEADER) {
+        return;
+    }
+    /* Each must have said it again since the last one did: else one may have gone back while another came forward. */
+    struct wire_level wanted = wire_level_raised(
+        level->in_force,
+        (struct wire_level){known_since(node, level->common_since), level->wanted.epoch});
+    const struct wire_level has = level_of(oracle);
+    if (wanted.number < WIRE_LEVEL_EPOCH || (has.number >= wanted.number && has.epoch.value != 0)) {
+        return;
+    }
+    if (wanted.epoch.value == 0) {
+        wanted.epoch.value = node_random(node);
+    }
+    if (!wire_level_equal(wanted, level->wanted) || level->partitions != node->config->partitions) {
+        level->partitions = node->config->partitions;
+        level->wanted = wanted;
+        level->id = wire_level_id(node_clock_physical());
+    }
+    const struct node_port port = node_port_of(node, oracle);
+    struct kv_buffer body = {0};
+    wire_level_encode(wanted, &body);
+    node_port_submit(
+        &port, &(struct order_submit){.id = level->id,
+                                      .destinations = kv_group_set_up_to(node->config->partitions),
+                                      .body = kv_buffer_slice(&body),
+                                      .by_application = true});
+    kv_buffer_close(&body);
+}
+
+/* A partition that was born behind a LEVEL orders it for itself. */
+static void catch_up(struct node *node, struct node_member *member)
+{
+    const struct node_port port = node_port_of(node, member);
+    struct kv_buffer body = {0};
+    if (member->group.value <= node->directory.copy.founded ||
+        !raft_can_serve(order_raft(member->order)) ||
+        level_of(member).number >= node->level.in_force.number) {
+        return;
+    }
+    wire_level_encode(node->level.in_force, &body);
+    node_port_submit(&port, &(struct order_submit){.id = wire_level_id(node_clock_physical()),
+                                                   .destinations = kv_group_set_of(member->group),
+                                                   .body = kv_buffer_slice(&body),
+                                                   .by_application = true});
+    kv_buffer_close(&body);
+}
+
+static void say_hello(struct node *node)
+{
+    const struct wire_config *oracle = &node->config->groups[KV_GROUP_ORACLE.value];
+    struct wire_message message = {.kind = WIRE_MESSAGE_HELLO,
+                                   .as.hello = {WIRE_VERSION_MIN, node->settings.level_max}};
+    for (uint32_t i = 0; i < oracle->count; i++) {
+        message.to = oracle->members[i].node;
+        if (!kv_node_equal(message.to, node->self)) {
+            (void)!node_outbox_add(&node->outbox, &message, false);
+        }
+    }
+}
+
+/* LEVEL holds up what is behind it until every group has ordered it. And an oracle that still replays its log may have it there. */
+static bool is_good_moment(const struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct order *order = node->members[i].order;
+        const struct raft *raft = order_raft(order);
+        if (raft_leader(raft).value == 0 ||
+            (raft_role(raft) == RAFT_LEADER && !raft_can_serve(raft))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void node_level_tick(struct node *node)
+{
+    struct node_level *level = &node->level;
+    node_level_look(node);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        catch_up(node, &node->members[i]);
+    }
+    if (is_good_moment(node)) {
+        node_level_maybe_raise(node);
+    }
+    if (!kv_instant_reached(level->hello_at, node->now)) {
+        return;
+    }
+    level->hello_at = kv_instant_add(node->now, HELLO_US);
+    if (level->in_force.number < node->settings.level_max) {
+        say_hello(node);
+    }
+    if (level->in_force.number > WIRE_LEVEL_FIRST &&
+        !wire_level_equal(level->in_force, level->written)) {
+        write_level(node);
+    }
+}

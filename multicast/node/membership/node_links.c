@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_links: see the header. */
+#include "multicast/node/membership/node_links.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "multicast/file/file_stamp.h"
+#include "multicast/node/node_internal.h"
+
+/* Between two looks at flows and files: several in an election timeout. */
+#define LOOK_US 100000
+
+/* A line for each peer of the largest cluster. */
+#define FAULTS_BYTES_MAX (32 * 1024)
+
+static bool is_peer(const struct node *node, uint16_t id)
+{
+    return node->links.of[id].endpoint[0] != '\0' && id != node->self.value;
+}
+
+static bool is_in(const struct node *node, uint16_t id)
+{
+    return node->directory.copy.wanted.nodes[id].state != WIRE_NODE_OUT;
+}
+
+enum status node_links_set(struct node *node, kv_node_id peer, const char *endpoint)
+{
+    struct node_links *links = &node->links;
+    struct node_link *link = &links->of[peer.value];
+    enum status status = STATUS_OK;
+    if (endpoint[0] == '\0') {
+        net_server_disconnect(node->net, peer);
+    } else if (!kv_node_equal(peer, node->self) && strcmp(link->endpoint, endpoint) != 0) {
+        status = net_server_connect(node->net, peer, endpoint);
+    }
+    if (status == STATUS_OK) {
+        snprintf(link->endpoint, sizeof link->endpoint, "%s", endpoint);
+        links->last = peer.value > links->last ? peer.value : links->last;
+    }
+    return status;
+}
+
+enum status node_links_open(struct node *node, struct node_error *error)
+{
+    const struct net_settings settings = {
+        .listen = node_config_listen(node_config_find(node->settings.config, node->self)),
+        .transport = node->settings.transport,
+        .refusal = node_guard_refusal,
+        .refusal_context = node,
+        .report = node->settings.report,
+        .report_context = node->settings.report_context};
+    const char *why = NULL;
+    enum status status = net_server_open(&settings, &node->net, &why);
+    if (status != STATUS_OK && errno == EADDRNOTAVAIL) {
+        snprintf(error->text, sizeof error->text,
+                 "cannot listen on %s: %s; 'listen: tcp://*%s' takes all", settings.listen, why,
+                 strrchr(settings.listen, ':'));
+    } else if (status != STATUS_OK) {
+        snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", settings.listen, why);
+    }
+    for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {
+        /* The file may know of a move that the directory does not; if it is wrong, that node says so [N3]. */
+        const struct node_config_node *peer =
+            node_config_find(node->settings.config, node->config->nodes[i].node);
+        peer = peer != NULL ? peer : &node->config->nodes[i];
+        status = node_links_set(node, peer->node, peer->endpoint);
+        if (status != STATUS_OK) {
+            snprintf(error->text, sizeof error->text, "cannot connect to %s", peer->endpoint);
+        }
+    }
+    node->links.file = *node->settings.config;
+    return status;
+}
+
+static void follow_endpoints(struct node *node, const struct node_config *file)
+{
+    for (uint32_t i = 0; i < file->node_count; i++) {
+        const struct node_config_node *now = &file->nodes[i];
+        const struct node_config_node *before = node_config_find(&node->links.file, now->node);
+        if (is_peer(node, now->node.value) &&
+            (before == NULL || strcmp(before->endpoint, now->endpoint) != 0) &&
+            node_links_set(node, now->node, now->endpoint) == STATUS_OK) {
+            node_report(node, "the cluster file has changed -> node %u is at %s",
+                        (unsigned)now->node.value, now->endpoint);
+        }
+    }
+}
+
+static void read_file(struct node *node)
+{
+    struct node_config *file = kv_alloc(sizeof *file);
+    struct node_config_error error;
+    if (node_config_read(node->settings.config_path, file, &error) != STATUS_OK) {
+        node_complain(node, NODE_WARN, "%s -> goes on as before", error.text);
+    } else if (strcmp(file->name, node->config->name) == 0) {
+        follow_endpoints(node, file);
+        node->links.file = *file;
+    }
+    kv_free(file);
+}
+
+static void read_faults(struct node *node)
+{
+    struct net_fault faults[KV_NODES_MAX + 1];
+    struct kv_buffer text = {0};
+    if (file_load(NULL, node->settings.faults_path, FAULTS_BYTES_MAX, &text, NULL) != STATUS_OK) {
+        kv_buffer_clear(&text); /* no file, no faults */
+    }
+    kv_buffer_append(&text, "", 1);
+    const bool sound = net_faults_parse((const char *)text.data, faults);
+    for (uint16_t id = 1; id <= KV_NODES_MAX && sound; id++) {
+        net_server_fault(node->net, (kv_node_id){id}, faults[id]);
+    }
+    node_report(node, "faults of links in %s -> %s", node->settings.faults_path,
+                sound ? "in force" : "not understood");
+    kv_buffer_close(&text);
+}
+
+/* What lasts is told again at each look: a member that has just begun to lead does not know it. */
+static void tell_members(struct node *node, kv_node_id peer, bool look)
+{
+    const bool full = net_server_waiting(node->net, peer) > NET_FULL_BYTES;
+    const struct net_flow flow = look ? net_server_flow(node->net, peer) : (struct net_flow){0};
+    if (full == node->links.of[peer.value].full && !(look && full) && !flow.behind &&
+        !flow.arriving) {
+        return;
+    }
+    node->links.of[peer.value].full = full;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        (void)node_step_raft(node, &node->members[i],
+                             (struct raft_event){.kind = RAFT_EVENT_LINK,
+                                                 .node = peer,
+                                                 .link = {full, flow.behind, flow.arriving}});
+    }
+}
+
+void node_links_turn(struct node *node)
+{
+    struct node_links *links = &node->links;
+    const bool look = kv_instant_reached(links->look_at, node->now);
+    for (uint16_t id = 1; id <= links->last; id++) {
+        if (is_peer(node, id)) {
+            tell_members(node, (kv_node_id){id}, look);
+        }
+    }
+    if (!look) {
+        return;
+    }
+    links->look_at = kv_instant_add(node->now, LOOK_US);
+    if (file_has_changed(node->settings.config_path, &links->file_stamp)) {
+        read_file(node);
+    }
+    if (file_has_changed(node->settings.faults_path, &links->faults_stamp)) {
+        read_faults(node);
+    }
+    node_door_look(node);
+}
+
+/* An endpoint that stands for all addresses is one of this machine, and the asker has just found a way to that. */
+static const char *reachable_form(struct node *node, struct node_link *link)
+{
+    struct names_endpoint given;
+    struct names_endpoint reached;
+    if (!names_parse(link->endpoint, &given) || !names_is_wildcard(&given) ||
+        !net_server_reached_at(node->net, &reached)) {
+        return link->endpoint;
+    }
+    reached.port = given.port != 0 ? given.port : reached.port;
+    names_format(&reached, link->welcomed);
+    return link->welcomed;
+}
+
+uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX])
+{
+    uint32_t count = 0;
+    for (uint16_t id = 1; id <= node->links.last; id++) {
+        struct node_link *link = &node->links.of[id];
+        if (link->endpoint[0] != '\0' && is_in(node, id)) {
+            ret[count++] = (struct wire_node){{id}, kv_slice_of_text(reachable_form(node, link))};
+        }
+    }
+    return count;
+}
+
+static const char *why_down(const struct node *node, uint16_t id)
+{
+    return is_peer(node, id) && is_in(node, id) ? net_server_why(node->net, (kv_node_id){id}) : "";
+}
+
+uint32_t node_links_down(const struct node *node)
+{
+    uint32_t count = 0;
+    for (uint16_t id = 1; id <= node->links.last; id++) {
+        count += why_down(node, id)[0] != '\0';
+    }
+    return count;
+}
+
+void node_links_notes(const struct node *node, struct kv_buffer *ret)
+{
+    for (uint16_t id = 1; id <= node->links.last; id++) {
+        const char *why = why_down(node, id);
+        if (why[0] != '\0') {
+            node_note(ret, "link.%u=%s: %s", (unsigned)id, node->links.of[id].endpoint, why);
+        }
+    }
+}

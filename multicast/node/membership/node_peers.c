@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_peers: see the header. */
+#include "multicast/node/membership/node_peers.h"
+
+#include <inttypes.h>
+
+#include "multicast/node/node_internal.h"
+
+/* Between two looks at the time, writes of the file, and greetings that nobody has asked for: a killed node forgets no more than this of
+ * what it has seen, and a busy one does not feel it. */
+#define TICK_US 20000
+
+/* Peers are waited for this long behind the first one: longer than a link takes to come back, shorter than the first election. */
+#define GREETINGS_US 750000
+
+/* For so long a node without a cluster id ticks even when it is idle, so that it bootstraps soon. */
+#define BEGIN_US 2000000
+
+/* Several times what the largest cluster needs. */
+#define FILE_BYTES_MAX (64 * 1024)
+
+static kv_epoch epoch_of(const struct node *node)
+{
+    return node->level.in_force.epoch;
+}
+
+/* ---- The file ---- */
+
+static void note_commits(struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct raft *raft = order_raft(node->members[i].order);
+        const struct wire_entry *entry = raft_entry(raft, raft_commit(raft));
+        if (entry != NULL) {
+            node->peers.witness.committed[node->members[i].group.value] =
+                (struct node_committed){entry->index, entry->term};
+        }
+    }
+}
+
+/* In place and without a sync: it costs one system call, and a torn file only forgets. */
+static bool write_witness(struct node *node)
+{
+    struct node_peers *peers = &node->peers;
+    struct kv_buffer bytes = {0};
+    peers->changed = false;
+    if (peers->file < 0) {
+        return false;
+    }
+    node_witness_save(&peers->witness, &bytes);
+    const enum status status =
+        file_write(NULL, peers->file, peers->path.text, bytes.data, bytes.size, 0, NULL);
+    kv_buffer_close(&bytes);
+    return status == STATUS_OK;
+}
+
+bool node_peers_sync(struct node *node)
+{
+    return write_witness(node) &&
+           file_sync(NULL, node->peers.file, node->peers.path.text, NULL) == STATUS_OK;
+}
+
+static void open_witness(struct node *node)
+{
+    struct node_peers *peers = &node->peers;
+    struct kv_buffer saved = {0};
+    struct file_error error = {{0}};
+    enum status status = file_path_join(&peers->path, node->settings.directory, "PEERS", &error);
+    if (status == STATUS_OK) {
+        const bool exists =
+            file_load(NULL, peers->path.text, FILE_BYTES_MAX, &saved, NULL) == STATUS_OK;
+        status = file_open(NULL, peers->path.text, exists ? FILE_WRITE : FILE_CREATE, &peers->file,
+                           &error);
+    }
+    if (status != STATUS_OK) {
+        node_complain(node, NODE_WARN, "%s; an older copy of a data directory may go unnoticed",
+                      error.text);
+    }
+    node_witness_init(&peers->witness, (wire_tag){log_id(node->log)}, log_recovered(node->log),
+                      kv_buffer_slice(&saved));
+    kv_buffer_close(&saved);
+}
+
+void node_peers_open(struct node *node)
+{
+    struct node_peers *peers = &node->peers;
+    open_witness(node);
+    peers->was_empty = log_counters(node->log).recovered == 0;
+    peers->start_at = KV_INSTANT_NEVER;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        const struct node_committed committed = peers->witness.committed[member->group.value];
+        order_restore_commit(member->order, committed.index, committed.term);
+    }
+    node_doubts_resume(node);
+    (void)node_peers_sync(node);
+    node_level_learn(node, node->level.written);
+    node_level_look(node);
+    node_origin_open(node);
+}
+
+void node_peers_close(struct node *node)
+{
+    if (node->peers.file >= 0 && node->failure == STATUS_OK) {
+        note_commits(node);
+        (void)node_peers_sync(node);
+    }
+    file_close(NULL, &node->peers.file);
+}
+
+/* ---- Greetings ---- */
+
+static void greet(struct node *node, kv_node_id to)
+{
+    struct node_peer *peer = &node->peers.of[to.value];
+    const struct node_seen *seen = &node->peers.witness.peers[to.value];
+    const struct wire_message message = {.kind = WIRE_MESSAGE_GREETING,
+                                         .to = to,
+                                         .as.greeting = {.tag = node->peers.witness.tag,
+                                                         .asks = peer->tag.value == 0,
+                                                         .your_tag = seen->tag,
+                                                         .your_stamp = seen->stamp}};
+    peer->greet_at = kv_instant_add(node->now, TICK_US);
+    (void)!node_outbox_add(&node->outbox, &message, false);
+}
+
+static void maybe_greet(struct node *node, kv_node_id to)
+{
+    if (epoch_of(node).value != 0 &&
+        kv_instant_reached(node->peers.of[to.value].greet_at, node->now)) {
+        greet(node, to);
+    }
+}
+
+/* A node that has been added may never have been started. */
+static bool votes_somewhere(const struct node *node, kv_node_id peer)
+{
+    for (uint32_t g = 0; g < node->config->group_count; g++) {
+        const struct wire_config_member *member = wire_config_find(&node->config->groups[g], peer);
+        if (member != NULL && member->voter) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Greet those who have not; and take part, if nobody is waited for. */
+static void ask_around(struct node *node)
+{
+    struct node_peers *peers = &node->peers;
+    bool all = true;
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        const kv_node_id peer = node->config->nodes[i].node;
+        if (!kv_node_equal(peer, node->self) && peers->of[peer.value].tag.value == 0) {
+            all = all && !votes_somewhere(node, peer);
+            maybe_greet(node, peer);
+        }
+    }
+    const bool waits = !all && !peers->has_heard && !peers->was_empty &&
+                       !kv_instant_reached(peers->start_at, node->now);
+    if (peers->witness.started || epoch_of(node).value == 0 || waits) {
+        return;
+    }
+    /* By the wall clock, so that two starts from one copy have two names. */
+    const uint64_t now = node_clock_physical().value;
+    const uint64_t start =
+        node_witness_start(&peers->witness, now > peers->start_seen ? now : peers->start_seen + 1);
+    node->outbox.stamp.start = node_peers_sync(node) ? start : 0;
+    node->outbox.told_epoch =
+        epoch_of(node); /* not before: clients would stay with a foreign node */
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
+        if (node->outbox.stamped[id]) {
+            greet(node, (kv_node_id){id}); /* followers have nothing else to say to each other */
+        }
+    }
+}
+
+void node_peers_on_level(struct node *node)
+{
+    ask_around(node);
+}
+
+static void on_foreign(struct node *node, kv_node_id from, kv_epoch theirs)
+{
+    struct node_peers *peers = &node->peers;
+    uint32_t count = 0;
+    if (peers->of[from.value].foreign.value == theirs.value) {
+        return;
+    }
+    peers->of[from.value].foreign = theirs;
+    node_complain(node, NODE_WARN,
+                  "node %u is of another cluster named %s, with id %016" PRIx64 " -> not heard",
+                  (unsigned)from.value, node->config->name, theirs.value);
+    for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
+        count += peers->of[i].foreign.value == theirs.value;
+    }
+    if (2 * count > node->config->node_count) {
+        node->failure = file_fail(
+            &node->failure_text, STATUS_FOREIGN,
+            "%s has the data of another cluster named %s: its id is %016" PRIx64
+            ", that of the other nodes %016" PRIx64
+            "; no data were exchanged; give the node its own directory, or an empty one",
+            node->settings.directory, node->config->name, epoch_of(node).value, theirs.value);
+    }
+}
+
+static void note_stamp(struct node *node, const struct wire_frame_reader *frame)
+{
+    struct node_peers *peers = &node->peers;
+    struct node_seen *seen = &peers->witness.peers[frame->from.value];
+    if (frame->stamp.start > seen->stamp.start) {
+        *seen = (struct node_seen){peers->of[frame->from.value].tag, frame->stamp};
+        (void)node_peers_sync(node);
+    } else if (frame->stamp.start == seen->stamp.start && frame->stamp.start != 0 &&
+               frame->stamp.synced > seen->stamp.synced) {
+        seen->stamp = frame->stamp;
+        peers->changed = true;
+    }
+}
+
+bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *frame)
+{
+    struct node_peers *peers = &node->peers;
+    if (epoch_of(node).value == 0) {
+        return frame->epoch.value == 0 && node_origin_hears(node, frame->from);
+    }
+    if (frame->epoch.value != epoch_of(node).value) {
+        maybe_greet(node, frame->from);
+        /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory now. */
+        return peers->witness.started && frame->epoch.value == 0 &&
+               peers->witness.peers[frame->from.value].tag.value == 0 &&
+               node_origin_hears(node, frame->from);
+    }
+    if (frame->version > node->level.in_force.number) {
+        node_level_learn(node, (struct wire_level){frame->version, frame->epoch});
+    }
+    if (peers->of[frame->from.value].tag.value == 0) {
+        maybe_greet(node, frame->from);
+    } else {
+        note_stamp(node, frame);
+    }
+    return peers->witness.started;
+}
+
+static bool is_same_cluster(const struct node *node, kv_epoch theirs, wire_tag seen)
+{
+    if (epoch_of(node).value != 0) {
+        return epoch_of(node).value == theirs.value;
+    }
+    return node->peers.was_empty || seen.value == 0 || seen.value == node->peers.witness.tag.value;
+}
+
+void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *frame,
+                            const struct wire_greeting *greeting)
+{
+    struct node_peers *peers = &node->peers;
+    struct node_peer *peer = &peers->of[frame->from.value];
+    const struct node_seen seen = {greeting->your_tag, greeting->your_stamp};
+    if (node->settings.level_max == 0 || frame->epoch.value == 0 || greeting->tag.value == 0) {
+        return;
+    }
+    if (!is_same_cluster(node, frame->epoch, seen.tag)) {
+        on_foreign(node, frame->from, frame->epoch);
+        return;
+    }
+    if (epoch_of(node).value == 0 && !node_origin_may_follow(node, frame->from)) {
+        return;
+    }
+
+    const bool first = peer->tag.value == 0;
+    *peer = (struct node_peer){.tag = greeting->tag};
+    peers->start_at = kv_instant_min(peers->start_at, kv_instant_add(node->now, GREETINGS_US));
+    peers->start_seen = seen.stamp.start > peers->start_seen ? seen.stamp.start : peers->start_seen;
+    const enum node_copy copy =
+        first ? node_witness_judge(&peers->witness, seen) : NODE_COPY_CURRENT;
+    if (copy != NODE_COPY_CURRENT) {
+        node_witness_forget_starts(&peers->witness);
+        node_doubt_directory(node, frame->from, copy == NODE_COPY_USED);
+    }
+    node->outbox.stamped[frame->from.value] = true;
+    note_stamp(node, frame);
+    node_level_learn(node, (struct wire_level){frame->version, frame->epoch});
+
+    ask_around(node);
+    if (first || greeting->asks) {
+        greet(node, frame->from);
+        node_directory_tell(node, frame->from);
+    }
+}
+
+/* ---- Time ---- */
+
+void node_peers_turn(struct node *node)
+{
+    struct node_peers *peers = &node->peers;
+    if (node->settings.level_max == 0 || !kv_instant_reached(peers->tick_at, node->now)) {
+        return;
+    }
+    peers->tick_at = kv_instant_add(node->now, TICK_US);
+    node_origin_tick(node);
+    node_problems_tick(node);
+    node_level_tick(node);
+    ask_around(node);
+    node_doubts_tick(node);
+    if (peers->changed) {
+        note_commits(node);
+        (void)write_witness(node);
+    }
+}
+
+kv_instant node_peers_deadline(const struct node *node)
+{
+    const struct node_peers *peers = &node->peers;
+    const bool begins = node->settings.level_max != 0 && epoch_of(node).value == 0 &&
+                        node->now.us - node->started.us < BEGIN_US;
+    return begins || (peers->changed && peers->file >= 0) ? peers->tick_at : KV_INSTANT_NEVER;
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_peers: whom a node believes, and whether it may be believed itself (docs/storage.md).
+ *
+ * 1. Frames of another epoch are dropped. A node ends when most nodes of its cluster file are of another one.
+ * 2. A node without an epoch takes that of a peer's GREETING, if its directory is empty or the one that the peer knows.
+ * 3. A node with an epoch hears nothing but greetings until all peers have told what they last saw of it, or have had the time to. That
+ *    decides whether its members take part or are doubted (node_witness.h, node_doubt.h).
+ * 4. Frames to a peer are stamped only behind its greeting: a stamp takes the place of what it remembers.
+ *
+ * Threads. The node's own. */
+#ifndef KV_NODE_NODE_PEERS_H
+#define KV_NODE_NODE_PEERS_H
+
+#include "multicast/file/file.h"
+#include "multicast/node/membership/node_witness.h"
+#include "multicast/wire/codec.h"
+
+struct node;
+
+struct node_peers {
+    struct node_witness witness;
+    struct file_path path;
+    int file;       /* -1: not open */
+    bool changed;   /* the witness knows more than the file */
+    bool was_empty; /* the directory, at this start */
+    bool has_heard; /* members of other nodes, since this start */
+    kv_instant tick_at;
+    kv_instant start_at; /* when those who have not greeted are no longer waited for */
+    uint64_t start_seen; /* the highest of this node that a peer remembers */
+    struct node_peer {
+        wire_tag tag;        /* 0: it has not greeted */
+        kv_epoch foreign;    /* its epoch, if that is not this node's */
+        kv_instant greet_at; /* not unasked before */
+    } of[KV_NODES_MAX + 1];
+};
+
+/* Behind recovery, with the outbox open. A failure is kept in node->failure. */
+void node_peers_open(struct node *node);
+void node_peers_close(struct node *node);
+
+/* A frame of a peer has come: whether its messages are to be heard. Its greetings always are. */
+bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *frame);
+void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *frame,
+                            const struct wire_greeting *greeting);
+
+/* The level in force, or the epoch, is new. */
+void node_peers_on_level(struct node *node);
+
+/* Write the witness and sync it. False: that has failed. */
+bool node_peers_sync(struct node *node);
+
+/* In each turn; and when the next one is needed for it. */
+void node_peers_turn(struct node *node);
+kv_instant node_peers_deadline(const struct node *node);
+
+#endif

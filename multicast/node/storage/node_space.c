@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_space: looks at the disk now and then, and tells the operator of changes. */
+#include "multicast/node/storage/node_space.h"
+
+#include "multicast/node/node_internal.h"
+
+/* Between two looks: a disk that takes 500 MB/s fills the usual reserve in as much time. */
+#define SPACE_LOOK_US 500000
+
+/* And after this part of the reserve has gone to the log, which is sooner with a small reserve. */
+#define SPACE_LOOK_PART 16
+
+/* Deletes may use the reserve up to this part of it: the rest is for the checkpoint that gives their room back. */
+#define SPACE_FREES_PART 4
+
+uint64_t node_space_enough(uint64_t reserve_bytes)
+{
+    return reserve_bytes + reserve_bytes / 8;
+}
+
+bool node_space_takes_frees(const struct node_space *space, uint64_t reserve_bytes)
+{
+    return space->free_bytes >= reserve_bytes / SPACE_FREES_PART;
+}
+
+bool node_space_set(struct node_space *space, uint64_t free_bytes, uint64_t reserve_bytes)
+{
+    const bool was_low = space->is_low;
+    space->free_bytes = free_bytes;
+    space->is_low = free_bytes < (was_low ? node_space_enough(reserve_bytes) : reserve_bytes);
+    return space->is_low != was_low;
+}
+
+static unsigned long long mib(uint64_t bytes)
+{
+    return (unsigned long long)(bytes / (1024 * 1024));
+}
+
+/* Room that the log keeps beyond what is accepted: for elections, votes of other groups and pruning,
+ * each a batch of 4 KiB. Clients leave more, so that what a leader accepts, its followers do too. */
+#define LOG_ROOM_PEERS_BYTES   (UINT64_C(256) * 1024)
+#define LOG_ROOM_CLIENTS_BYTES (UINT64_C(1024) * 1024)
+
+static bool keeps_room(struct node *node, uint64_t bytes)
+{
+    if (log_reserve(node->log, bytes)) {
+        return true;
+    }
+    node->space.next = node->space.starved ? node->space.next : node->now;
+    node->space.starved = true;
+    return false;
+}
+
+bool node_space_takes_request(struct node *node, uint64_t bytes)
+{
+    bytes += sizeof(struct wire_entry);
+    const bool takes =
+        keeps_room(node, bytes + LOG_ROOM_CLIENTS_BYTES + node->space.accepted_bytes);
+    node->space.accepted_bytes += takes ? bytes : 0;
+    return takes;
+}
+
+static uint64_t bytes_to_log(const struct wire_message *message)
+{
+    uint64_t bytes = 0;
+    if (message->kind == WIRE_MESSAGE_APPEND) {
+        for (uint32_t i = 0; i < message->as.append.count; i++) {
+            bytes += message->as.append.entries[i]->body_size + sizeof(struct wire_entry);
+        }
+    } else if (message->kind == WIRE_MESSAGE_SOFT) {
+        bytes = message->as.soft.body.size;
+    } else if (message->kind == WIRE_MESSAGE_SIGNAL) {
+        bytes = message->as.signal.payload.size;
+    }
+    return bytes;
+}
+
+bool node_space_takes_message(struct node *node, struct wire_message *message)
+{
+    const uint64_t bytes = bytes_to_log(message);
+    if (bytes == 0 || keeps_room(node, bytes + LOG_ROOM_PEERS_BYTES + node->space.accepted_bytes)) {
+        node->space.accepted_bytes += bytes;
+        return true;
+    }
+    if (message->kind == WIRE_MESSAGE_APPEND) {
+        message->as.append.count = 0; /* it is still a heartbeat */
+    }
+    return message->kind == WIRE_MESSAGE_APPEND;
+}
+
+void node_look_at_space(struct node *node)
+{
+    const struct node_settings *settings = &node->settings;
+    uint64_t free_bytes;
+    node->space.unseen_bytes += node->space.accepted_bytes;
+    node->space.accepted_bytes = 0;
+    if (!kv_instant_reached(node->space.next, node->now) &&
+        node->space.unseen_bytes < settings->reserve_bytes / SPACE_LOOK_PART) {
+        return;
+    }
+    node->space.unseen_bytes = 0;
+    node->space.next = kv_instant_add(node->now, SPACE_LOOK_US);
+    node->space.starved = node->space.starved && !log_reserve(node->log, LOG_ROOM_CLIENTS_BYTES);
+    if (settings->free_bytes(settings->directory, &free_bytes) != 0 ||
+        !node_space_set(&node->space, node->space.starved ? 0 : free_bytes,
+                        settings->reserve_bytes)) {
+        return; /* a disk that cannot be asked is judged by its writes */
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node->members[i].cut.shrinks = node->space.is_low; /* what was free already */
+    }
+    if (node->space.is_low) {
+        node_complain(
+            node, NODE_WARN,
+            "the disk of %s is almost full: %llu MiB are free, the reserve is %llu; what "
+            "clients want to have ordered is refused until %llu MiB are free, but for deletes",
+            settings->directory, mib(free_bytes), mib(settings->reserve_bytes),
+            mib(node_space_enough(settings->reserve_bytes)));
+    } else {
+        node_report(node, "the disk of %s has room again: %llu MiB are free; orders are taken",
+                    settings->directory, mib(free_bytes));
+    }
+}

@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_transfer: see the header. */
+#include "multicast/node/storage/node_transfer.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "multicast/file/file.h"
+#include "multicast/node/node_internal.h"
+
+/* In front of the pieces of an image: which one it is. */
+struct incoming_head {
+    uint64_t magic;
+    uint64_t index, term, reach;
+    uint64_t bytes, digest;
+};
+#define INCOMING_MAGIC UINT64_C(0x31474d494b56494e) /* "NIVKIMG1" */
+
+/* ---- Sending ---- */
+
+static void drop_image(struct node_member *member)
+{
+    if (member->image.index.value != 0) {
+        file_close(NULL, &member->image.file);
+        member->image.index = (kv_index){0};
+    }
+}
+
+void node_transfer_forget(struct node_member *member)
+{
+    drop_image(member);
+    (void)file_unlink(NULL, member->image_path, NULL);
+}
+
+bool node_transfer_read(int file, const char *path, uint64_t offset, size_t size,
+                        struct kv_buffer *ret)
+{
+    size_t got = 0;
+    kv_buffer_clear(ret);
+    kv_buffer_reserve(ret, size);
+    if (file_read(NULL, file, path, ret->data, size, offset, &got, NULL) != STATUS_OK) {
+        return false;
+    }
+    ret->size = got;
+    return got == size;
+}
+
+void node_transfer_send(struct node *node, struct node_member *member,
+                        const struct wire_message *wanted)
+{
+    struct node_image *image = &member->image;
+    struct wire_message message = *wanted;
+    struct wire_snapshot_chunk *chunk = &message.as.snapshot_chunk;
+    if (image->index.value != chunk->index.value) {
+        image->wanted = member->application.ops->dump != NULL;
+        return; /* raft asks again */
+    }
+    if (chunk->offset > image->bytes) {
+        return; /* of an image that was replaced: the member will say where it stands */
+    }
+    const uint64_t left = image->bytes - chunk->offset;
+    const size_t size =
+        left < KV_SNAPSHOT_CHUNK_BYTES_MAX ? (size_t)left : KV_SNAPSHOT_CHUNK_BYTES_MAX;
+    if (!node_transfer_read(image->file, member->image_path, chunk->offset, size, &node->piece)) {
+        drop_image(member);
+        return;
+    }
+    chunk->total = image->bytes;
+    chunk->digest = image->digest;
+    chunk->bytes = kv_buffer_slice(&node->piece);
+    member->messages++;
+    (void)!node_outbox_add(&node->outbox, &message, false); /* no room: raft asks again */
+}
+
+enum status node_transfer_dump(struct node_member *member)
+{
+    const struct node_application *application = &member->application;
+    return application->ops->dump(application->state, member->image_path, &member->image.bytes,
+                                  &member->image.digest);
+}
+
+void node_transfer_on_dumped(struct node *node, struct node_member *member, enum status result)
+{
+    struct node_image *image = &member->image;
+    struct file_error error = {{0}};
+    int file = -1;
+    image->wanted = false;
+    if (result == STATUS_OK) {
+        result = file_open(NULL, member->image_path, FILE_READ, &file, &error);
+    }
+    member->snapshot_failed_at = result == STATUS_OK ? (kv_instant){0} : node->now;
+    if (result != STATUS_OK) {
+        node_complain(node, NODE_WARN,
+                      "group %u: no image of its state could be written to %s (%s)",
+                      (unsigned)member->group.value, member->image_path, status_text(result));
+        return;
+    }
+    image->file = file;
+    image->index = image->next;
+    node_report(node, "group %u: an image of its state up to %llu, %llu bytes",
+                (unsigned)member->group.value, (unsigned long long)image->index.value,
+                (unsigned long long)image->bytes);
+}
+
+/* ---- Receiving ---- */
+
+static bool is_same(const struct node_incoming *incoming, const struct wire_snapshot_chunk *chunk)
+{
+    return incoming->open && incoming->point.index.value == chunk->index.value &&
+           incoming->point.term.value == chunk->index_term.value &&
+           incoming->bytes == chunk->total && incoming->digest == chunk->digest;
+}
+
+static struct incoming_head head_of(const struct wire_snapshot_chunk *chunk)
+{
+    return (struct incoming_head){.magic = INCOMING_MAGIC,
+                                  .index = chunk->index.value,
+                                  .term = chunk->index_term.value,
+                                  .reach = chunk->reach.value,
+                                  .bytes = chunk->total,
+                                  .digest = chunk->digest};
+}
+
+/* How much of this image a file from before holds. */
+static uint64_t bytes_there(int file, const char *path, const struct incoming_head *wanted)
+{
+    struct incoming_head head;
+    uint64_t size = 0;
+    size_t got = 0;
+    if (file_size(NULL, file, path, &size, NULL) != STATUS_OK ||
+        file_read(NULL, file, path, &head, sizeof head, 0, &got, NULL) != STATUS_OK ||
+        got != sizeof head || memcmp(&head, wanted, sizeof head) != 0) {
+        return 0;
+    }
+    const uint64_t there = size - sizeof head;
+    return there <= wanted->bytes ? there : 0;
+}
+
+static void close_incoming(struct node_incoming *incoming)
+{
+    if (incoming->open) {
+        file_close(NULL, &incoming->file);
+    }
+    *incoming = (struct node_incoming){.refused = incoming->refused};
+}
+
+/* It is stored, and then a checkpoint is made of it, beside the own one. The reserve is for what this node does anyway. */
+#define INCOMING_TIMES 2
+
+static bool has_room(struct node *node, struct node_member *member,
+                     const struct wire_snapshot_chunk *chunk)
+{
+    const uint64_t free_bytes = node->space.free_bytes, reserve = node->settings.reserve_bytes;
+    if (free_bytes >= reserve && chunk->total <= (free_bytes - reserve) / INCOMING_TIMES) {
+        member->snapshot_failed_at = (kv_instant){0};
+        return true;
+    }
+    member->snapshot_failed_at = node->now;
+    if (member->incoming.refused.value != chunk->index.value) {
+        node_complain(node, NODE_WARN,
+                      "group %u: no room for an image of %llu bytes: it takes twice as much, %llu "
+                      "MiB are free, and the reserve is %llu; it is taken when there is room",
+                      (unsigned)member->group.value, (unsigned long long)chunk->total,
+                      (unsigned long long)free_bytes >> 20, (unsigned long long)reserve >> 20);
+        member->incoming.refused = chunk->index;
+    }
+    return false;
+}
+
+/* The file of before, if it is of this image; else an empty one with its head. */
+static enum status open_file(const char *path, const struct incoming_head *head, int *ret,
+                             uint64_t *ret_there, struct file_error *error)
+{
+    *ret_there = 0;
+    if (file_open(NULL, path, FILE_WRITE, ret, NULL) == STATUS_OK) {
+        *ret_there = bytes_there(*ret, path, head);
+        if (*ret_there > 0) {
+            return STATUS_OK;
+        }
+        file_close(NULL, ret);
+    }
+    enum status status = file_open(NULL, path, FILE_CREATE, ret, error);
+    if (status == STATUS_OK) {
+        status = file_write_all(NULL, *ret, path, head, sizeof *head, 0, error);
+    }
+    if (status != STATUS_OK) {
+        file_close(NULL, ret);
+    }
+    return status;
+}
+
+static enum status open_incoming(struct node *node, struct node_member *member,
+                                 const struct wire_snapshot_chunk *chunk, struct file_error *error)
+{
+    struct node_incoming *incoming = &member->incoming;
+    const struct incoming_head head = head_of(chunk);
+    uint64_t there;
+    int file = -1;
+    close_incoming(incoming);
+    const enum status status = open_file(member->incoming_path, &head, &file, &there, error);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    *incoming = (struct node_incoming){
+        .open = true,
+        .file = file,
+        .point = {chunk->index, chunk->index_term, chunk->reach, chunk->config},
+        .bytes = chunk->total,
+        .digest = chunk->digest,
+        .received = there};
+    node_report(node, "group %u: receives an image up to %llu, %llu bytes, %llu of them are here",
+                (unsigned)member->group.value, (unsigned long long)chunk->index.value,
+                (unsigned long long)chunk->total, (unsigned long long)there);
+    return STATUS_OK;
+}
+
+static enum status store_piece(struct node_member *member, const struct wire_snapshot_chunk *chunk,
+                               struct file_error *error)
+{
+    struct node_incoming *incoming = &member->incoming;
+    if (chunk->offset != incoming->received || chunk->bytes.size == 0) {
+        return STATUS_OK; /* it is there, or raft will be told how much is */
+    }
+    const enum status status =
+        file_write_all(NULL, incoming->file, member->incoming_path, chunk->bytes.data,
+                       chunk->bytes.size, sizeof(struct incoming_head) + chunk->offset, error);
+    incoming->received += status == STATUS_OK ? chunk->bytes.size : 0;
+    return status;
+}
+
+void node_transfer_receive(struct node *node, struct node_member *member,
+                           const struct raft_chunk_received *received)
+{
+    const struct wire_snapshot_chunk *chunk = &received->chunk;
+    struct node_incoming *incoming = &member->incoming;
+    if (member->application.ops->prepare == NULL || incoming->preparing) {
+        return;
+    }
+    struct file_error error = {{0}};
+    enum status status = STATUS_OK;
+    if (!is_same(incoming, chunk)) {
+        if (!has_room(node, member, chunk)) {
+            return; /* the leader goes on asking */
+        }
+        status = open_incoming(node, member, chunk, &error);
+    }
+    status = status == STATUS_OK ? store_piece(member, chunk, &error) : status;
+    if (status != STATUS_OK) {
+        node_report(node, "group %u: %s", (unsigned)member->group.value, error.text);
+        close_incoming(incoming);
+        return; /* as well: there may be room later */
+    }
+    if (incoming->received == incoming->bytes) {
+        incoming->preparing = true;
+        return;
+    }
+    const struct raft_snapshot_point point = incoming->point;
+    (void)node_step_raft(node, member,
+                         (struct raft_event){.kind = RAFT_EVENT_SNAPSHOT_RECEIVED,
+                                             .point = &point,
+                                             .offset = incoming->received});
+}
+
+enum status node_transfer_prepare(struct node_member *member)
+{
+    const struct node_application *application = &member->application;
+    return application->ops->prepare(application->state, member->incoming_path,
+                                     sizeof(struct incoming_head), member->incoming.digest);
+}
+
+/* Raft would take it: nothing has gone past it meanwhile. */
+static bool is_still_wanted(const struct raft *raft, const struct raft_snapshot_point *point)
+{
+    return raft_commit(raft).value < point->index.value && raft_role(raft) != RAFT_LEADER &&
+           point->term.value <= raft_term(raft).value;
+}
+
+static enum status adopt(struct node *node, struct node_member *member,
+                         const struct raft_snapshot_point *point)
+{
+    struct kv_buffer mark = {0};
+    struct raft_snapshot_point marked;
+    kv_slice order;
+    enum status status = member->application.ops->adopt(member->application.state, &mark);
+    if (status == STATUS_OK && (!node_mark_decode(kv_buffer_slice(&mark), &marked, &order) ||
+                                marked.index.value != point->index.value)) {
+        status = STATUS_CORRUPT;
+    }
+    if (status == STATUS_OK) {
+        struct order_event event = {
+            .kind = ORDER_EVENT_INSTALLED,
+            .raft = {.kind = RAFT_EVENT_SNAPSHOT_INSTALLED, .now = node->now, .point = point},
+            .physical = node_clock_physical(),
+            .snapshot = order};
+        member->touched = true;
+        status = order_step(member->order, &event, &member->effects);
+    }
+    kv_buffer_close(&mark);
+    return status;
+}
+
+void node_transfer_on_prepared(struct node *node, struct node_member *member, enum status result)
+{
+    struct node_incoming *incoming = &member->incoming;
+    const struct raft_snapshot_point point = incoming->point;
+    const bool wanted = is_still_wanted(order_raft(member->order), &point);
+    close_incoming(incoming);
+    (void)file_unlink(NULL, member->incoming_path, NULL);
+    if (result != STATUS_OK || !wanted) {
+        node_report(node, "group %u: an image up to %llu is not taken: %s",
+                    (unsigned)member->group.value, (unsigned long long)point.index.value,
+                    result != STATUS_OK ? status_text(result) : "not needed any more");
+        return;
+    }
+    const enum status status = adopt(node, member, &point);
+    if (status != STATUS_OK) {
+        node->failure = status;
+        snprintf(node->failure_text.text, sizeof node->failure_text.text,
+                 "group %u: the state of another member cannot be taken over: %s",
+                 (unsigned)member->group.value, status_text(status));
+        return;
+    }
+    node_backup_forget(member); /* what was to be written is not the state any more */
+    member->executed = point.index;
+    member->position = order_delivered(member->order);
+    member->cut.at = node->now;
+    member->cut.log_bytes = 0;
+    node_checkpoint_moved(node, member, &point);
+    node_report(node, "group %u: goes on from an image up to %llu", (unsigned)member->group.value,
+                (unsigned long long)point.index.value);
+}
+
+void node_transfer_begin_due(struct node *node, struct node_member *member)
+{
+    struct node_image *image = &member->image;
+    if (member->incoming.preparing) {
+        node_writer_start(node, member, NODE_JOB_PREPARE);
+        return;
+    }
+    if (image->wanted && !node->space.is_low) {
+        drop_image(member);
+        image->next = member->cut.last;
+        node_writer_start(node, member, NODE_JOB_DUMP);
+    }
+}
+
+void node_transfer_close(struct node_member *member)
+{
+    drop_image(member);
+    close_incoming(&member->incoming);
+}

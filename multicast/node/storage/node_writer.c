@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_writer: see the header.
+ *
+ *   free -> running -> done -> free     `running` is the thread's, the others are the node's */
+#include "multicast/node/storage/node_writer.h"
+
+#include <malloc.h>
+#include <pthread.h>
+#include <unistd.h>
+
+#include "multicast/node/node_internal.h"
+
+/* Of a thread whose job can wait: it gets a tenth of a CPU that the node's thread wants, too. */
+#define GENTLE_NICENESS 10
+
+/* A node is at rest when it has written no checkpoint for so long, and holds so little log. Only then is free memory given back: that
+ * stops all who allocate, and a busy node would need it again. */
+#define REST_US            15000000
+#define REST_LOG_BYTES_MAX (1024 * 1024)
+
+/* Spare segments are kept only while the disk has so much above its reserve. */
+#define SPARES_FREE_BYTES_MIN (UINT64_C(4) * LOG_SPARES_MAX * LOG_SEGMENT_BYTES)
+
+enum writer_state { WRITER_FREE, WRITER_RUNNING, WRITER_DONE, WRITER_END };
+
+struct node_writer {
+    pthread_t thread;
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    enum writer_state state;
+    enum node_job job;
+    struct node_member *member;
+    bool gentle;
+    enum status result; /* DONE */
+    struct log *log;
+    kv_instant trim_at;
+};
+
+static enum status run_job(const struct node_writer *writer)
+{
+    struct node_member *member = writer->member;
+    const struct node_application *application = member == NULL ? NULL : &member->application;
+    switch (writer->job) {
+    case NODE_JOB_NONE:
+        break;
+    case NODE_JOB_PRUNE:
+        log_sweep_run(writer->log);
+        return STATUS_OK;
+    case NODE_JOB_TRIM:
+        (void)malloc_trim(0);
+        return STATUS_OK;
+    case NODE_JOB_WRITE:
+        return application->ops->write(application->state);
+    case NODE_JOB_SCRUB:
+        return application->ops->scrub(application->state);
+    case NODE_JOB_SWEEP:
+        application->ops->sweep(application->state);
+        return STATUS_OK;
+    case NODE_JOB_SHRINK:
+        return application->ops->shrink(application->state);
+    case NODE_JOB_DUMP:
+        return node_transfer_dump(member);
+    case NODE_JOB_PREPARE:
+        return node_transfer_prepare(member);
+    case NODE_JOB_BACKUP:
+        return node_backup_dump(member);
+    }
+    KV_UNREACHABLE();
+}
+
+static void *run_niced(void *context)
+{
+    struct node_writer *writer = context;
+    (void)!nice(GENTLE_NICENESS); /* on Linux: of this thread */
+    writer->result = run_job(writer);
+    return NULL;
+}
+
+/* A gentle job has a thread of its own, since none gets its priority back without privileges. */
+static void run_as_wanted(struct node_writer *writer)
+{
+    pthread_t thread;
+    if (writer->gentle && pthread_create(&thread, NULL, run_niced, writer) == 0) {
+        pthread_join(thread, NULL);
+    } else {
+        writer->result = run_job(writer);
+    }
+}
+
+static void *run_writer(void *context)
+{
+    struct node_writer *writer = context;
+    pthread_mutex_lock(&writer->mutex);
+    while (writer->state != WRITER_END) {
+        if (writer->state != WRITER_RUNNING) {
+            pthread_cond_wait(&writer->changed, &writer->mutex);
+            continue;
+        }
+        pthread_mutex_unlock(&writer->mutex);
+        run_as_wanted(writer);
+        pthread_mutex_lock(&writer->mutex);
+        writer->state = WRITER_DONE;
+        pthread_cond_broadcast(&writer->changed);
+    }
+    pthread_mutex_unlock(&writer->mutex);
+    return NULL;
+}
+
+static enum writer_state look(struct node_writer *writer)
+{
+    pthread_mutex_lock(&writer->mutex);
+    const enum writer_state state = writer->state;
+    pthread_mutex_unlock(&writer->mutex);
+    return state;
+}
+
+void node_writer_open(struct node *node)
+{
+    bool any = false;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        any = any || node->members[i].application.ops->freeze != NULL;
+        node->members[i].cut.at = node->now;
+        node->members[i].cut.scrub_at = node->now; /* what is on disk has not been looked at yet */
+    }
+    if (!any) {
+        return;
+    }
+    node->writer = kv_alloc_zero(1, sizeof *node->writer);
+    node->writer->log = node->log;
+    node->writer->trim_at = KV_INSTANT_NEVER;
+    pthread_mutex_init(&node->writer->mutex, NULL);
+    pthread_cond_init(&node->writer->changed, NULL);
+    const int failed = pthread_create(&node->writer->thread, NULL, run_writer, node->writer);
+    KV_ASSERT(failed == 0); /* a machine without room for one thread */
+}
+
+void node_writer_close(struct node *node)
+{
+    struct node_writer *writer = node->writer;
+    if (writer == NULL) {
+        return;
+    }
+    pthread_mutex_lock(&writer->mutex);
+    while (writer->state == WRITER_RUNNING) {
+        pthread_cond_wait(&writer->changed, &writer->mutex);
+    }
+    writer->state = WRITER_END;
+    pthread_cond_broadcast(&writer->changed);
+    pthread_mutex_unlock(&writer->mutex);
+    pthread_join(writer->thread, NULL);
+    pthread_cond_destroy(&writer->changed);
+    pthread_mutex_destroy(&writer->mutex);
+    kv_free(writer);
+    node->writer = NULL;
+}
+
+bool node_writer_is_free(const struct node *node)
+{
+    return node->writer != NULL && look(node->writer) == WRITER_FREE;
+}
+
+bool node_writer_has(const struct node *node, const struct node_member *member)
+{
+    return node->writer != NULL && look(node->writer) != WRITER_FREE &&
+           node->writer->member == member;
+}
+
+void node_writer_start(struct node *node, struct node_member *member, enum node_job job)
+{
+    struct node_writer *writer = node->writer;
+    pthread_mutex_lock(&writer->mutex);
+    KV_ASSERT(writer->state == WRITER_FREE);
+    writer->job = job;
+    writer->gentle = job == NODE_JOB_WRITE && !member->cut.hurries;
+    writer->member = member;
+    writer->state = WRITER_RUNNING;
+    pthread_cond_broadcast(&writer->changed);
+    pthread_mutex_unlock(&writer->mutex);
+}
+
+static void on_done(struct node *node)
+{
+    struct node_writer *writer = node->writer;
+    struct node_member *member = writer->member;
+    const enum node_job job = writer->job;
+    const enum status result = writer->result;
+    pthread_mutex_lock(&writer->mutex);
+    writer->state = WRITER_FREE;
+    pthread_mutex_unlock(&writer->mutex);
+    switch (job) {
+    case NODE_JOB_NONE:
+        KV_UNREACHABLE();
+    case NODE_JOB_WRITE:
+        node_checkpoint_on_written(node, member, result);
+        return;
+    case NODE_JOB_SCRUB:
+        node_checkpoint_on_scrubbed(node, member, result);
+        return;
+    case NODE_JOB_SWEEP:
+        writer->trim_at = kv_instant_add(node->now, REST_US);
+        return;
+    case NODE_JOB_PRUNE:
+        node->failure = log_sweep_end(node->log, &node->failure_text);
+        return;
+    case NODE_JOB_TRIM:
+        writer->trim_at = KV_INSTANT_NEVER;
+        return;
+    case NODE_JOB_SHRINK:
+        node_checkpoint_on_shrunk(node, member, result);
+        return;
+    case NODE_JOB_DUMP:
+        node_transfer_on_dumped(node, member, result);
+        return;
+    case NODE_JOB_PREPARE:
+        node_transfer_on_prepared(node, member, result);
+        return;
+    case NODE_JOB_BACKUP:
+        node_backup_on_dumped(node, member, result);
+        return;
+    }
+}
+
+/* The jobs of the node as a whole. */
+static void maybe_tidy(struct node *node)
+{
+    const bool roomy =
+        node->space.free_bytes >= node->settings.reserve_bytes + SPARES_FREE_BYTES_MIN;
+    if (!node_writer_is_free(node)) {
+        return;
+    }
+    if (log_sweep_begin(node->log, roomy ? LOG_SPARES_MAX : 0)) {
+        node_writer_start(node, /* member */ NULL, NODE_JOB_PRUNE);
+    } else if (kv_instant_reached(node->writer->trim_at, node->now) &&
+               node->entry_bytes <= REST_LOG_BYTES_MAX) {
+        node_writer_start(node, /* member */ NULL, NODE_JOB_TRIM);
+    }
+}
+
+void node_writer_turn(struct node *node)
+{
+    if (node->writer == NULL || node->failure != STATUS_OK) {
+        return;
+    }
+    if (look(node->writer) == WRITER_DONE) {
+        on_done(node);
+    }
+    node_backup_turn(node);
+    if (node->stop_by.us != KV_INSTANT_NEVER.us || node->failure != STATUS_OK) {
+        return;
+    }
+    for (uint32_t i = 0; i < node->member_count && node_writer_is_free(node); i++) {
+        node_backup_begin_due(node,
+                              &node->members[i]); /* first: their live layers grow meanwhile */
+    }
+    maybe_tidy(node);
+    for (uint32_t i = 0; i < node->member_count && node_writer_is_free(node); i++) {
+        /* In turn: a busy member must not keep the others from theirs. */
+        struct node_member *member = &node->members[(node->writer_next + i) % node->member_count];
+        node_transfer_begin_due(node, member);
+        if (node_writer_is_free(node)) {
+            node_checkpoint_begin_due(node, member);
+        }
+        if (!node_writer_is_free(node)) {
+            node->writer_next = (uint32_t)(member - node->members) + 1;
+        }
+    }
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* oracle_directory: the commands that change the directory. [docs/protocol/elastic.md, N2, B4, B5, B8]
+ *
+ * Members finish commands in different orders, so each part has its own guard. What is wanted changes at the delivery of DIRECTORY, and no
+ * vote depends on it but through a decision in the log. A home changes behind a fence; the number of partitions under the variable of
+ * births. */
+#include "multicast/wire/codec_internal.h"
+#include "oracle/core/oracle_internal.h"
+
+enum wire_verdict oracle_directory_change(struct oracle_machine *machine)
+{
+    struct wire_wanted *wanted = &machine->directory.wanted;
+    struct wire_directory *next = kv_alloc(sizeof *next);
+    enum wire_verdict verdict = WIRE_VERDICT_UNSUPPORTED;
+    const bool sound = wire_directory_decode(machine->command.values[0], next) == STATUS_OK;
+    if (sound &&
+        (next->wanted.version != wanted->version + 1 || next->founded != machine->partitions)) {
+        verdict = WIRE_VERDICT_MISMATCH;
+    } else if (sound && wire_wanted_may_follow(wanted, &next->wanted)) {
+        verdict = WIRE_VERDICT_OK;
+        *wanted = next->wanted;
+        if (!oracle_is_elastic(machine)) {
+            machine->elastic_since = machine->context.timestamp;
+        }
+    }
+    kv_free(next);
+    return verdict;
+}
+
+enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret)
+{
+    const struct oracle_machine *machine = state;
+    const struct wire_directory *directory = &machine->directory;
+    const struct wire_passage passage = wire_command_passage(&machine->command);
+    if (machine->command.op == WIRE_OP_TAGS) {
+        return WIRE_VERDICT_OK; /* its vote says the rest */
+    }
+    for (const struct oracle_pinned *pinned = machine->pins.by_key; pinned != NULL;
+         pinned = pinned->hh.next) {
+        if (wire_bucket_in(&directory->homes, kv_slice_of(pinned->key, pinned->size)) ==
+            passage.bucket) {
+            kv_buffer_append(ret, pinned->key, pinned->size);
+            return WIRE_VERDICT_PINNED;
+        }
+    }
+    return directory->homes.of[passage.bucket] == passage.from.value &&
+                   directory->wanted.homes.of[passage.bucket] == passage.to.value &&
+                   passage.to.value <= directory->partitions
+               ? WIRE_VERDICT_OK
+               : WIRE_VERDICT_STALE;
+}
+
+enum wire_verdict oracle_passage_vote(const struct oracle_machine *machine)
+{
+    const bool is_next =
+        wire_command_passage(&machine->command).to.value == machine->directory.partitions + 1;
+    return machine->command.op == WIRE_OP_HANDOVER || is_next ? WIRE_VERDICT_OK
+                                                              : WIRE_VERDICT_STALE;
+}
+
+void oracle_birth_payload(const struct oracle_machine *machine, struct kv_buffer *ret)
+{
+    if (machine->directory.homes.tags) {
+        wire_pack_nil(ret);
+    }
+    for (const struct oracle_lease *lease = machine->leases.by_token; lease != NULL;
+         lease = lease->hh.next) {
+        if (lease->held && !lease->locks) {
+            wire_pack_timestamp(ret,
+                                (kv_timestamp){{lease->key.clock}, {(uint16_t)lease->key.group}});
+        }
+    }
+}
+
+enum wire_verdict oracle_passage_execute(struct oracle_machine *machine,
+                                         const struct machine_vote *votes, uint32_t count)
+{
+    const struct wire_passage passage = wire_command_passage(&machine->command);
+    kv_slice report;
+    if (!placement_all_agree(votes, count, passage.to, &report)) {
+        return WIRE_VERDICT_PINNED;
+    }
+    machine->directory.moves++;
+    if (machine->command.op == WIRE_OP_BIRTH) {
+        machine->directory.partitions++;
+        return WIRE_VERDICT_OK;
+    }
+    machine->directory.homes.of[passage.bucket] = (uint8_t)passage.to.value;
+    for (struct wire_reader reader = wire_reader_of(report); wire_reader_rest(&reader) > 0;) {
+        const kv_slice key = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
+        if (key.size > 0 && store_remove(machine->places.placed, key)) {
+            machine->places.counts[passage.to.value]--; /* its home has come to it */
+        }
+    }
+    return WIRE_VERDICT_OK;
+}
+
+uint64_t oracle_directory_digest(const struct oracle_machine *machine)
+{
+    const struct wire_directory *directory = &machine->directory;
+    if (!oracle_is_elastic(machine)) {
+        return 0;
+    }
+    const uint64_t parts[] = {directory->wanted.version, directory->moves, directory->partitions,
+                              oracle_hash(directory->homes.of, sizeof directory->homes.of)};
+    return oracle_hash(parts, sizeof parts);
+}

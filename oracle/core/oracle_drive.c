@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* oracle_drive: the MOVEs that the oracle's leader sends of its own accord: keys of retired partitions go home, and keys that are used
+ * together go where the planner says. They are MOVEs like any other, judged at their turn. [docs/protocol/elastic.md, B6, B11, W1-W5] */
+#include <stdlib.h>
+
+#include "multicast/wire/reader.h"
+#include "oracle/core/oracle_internal.h"
+
+/* Keys of one MOVE: 2 to this power. They all wait while it is under way. */
+#define MOVE_KEYS_LOG 8u
+
+/* Entries that are looked at for one MOVE: a fraction of a millisecond. And the pauses behind that, and behind the last of them. */
+#define LOOKS_MAX      1024
+#define LOOK_PAUSE_US  1000
+#define ROUND_PAUSE_US 100000
+
+/* How long a plan is tried. */
+#define TRIAL_US 5000000
+
+/* [W4] Keys away from home beyond which the planner sends no more away: each has an entry here and a stub. */
+#define PLACED_MAX 1000000
+
+void oracle_drive_clear(struct oracle_drive *drive)
+{
+    oracle_planner_clear(&drive->planner);
+    kv_buffer_close(&drive->body);
+    kv_buffer_close(&drive->next);
+    *drive = (struct oracle_drive){0};
+}
+
+/* ---- One MOVE, in machine->dispatch ---- */
+
+static bool is_full(const struct oracle_machine *machine)
+{
+    return machine->dispatch.key_count >= 1u << (MOVE_KEYS_LOG - machine->drive.halvings);
+}
+
+/* False: it goes another way than those before it. */
+static bool add_key(struct oracle_machine *machine, kv_slice key, kv_group_id owner,
+                    kv_group_id target)
+{
+    struct wire_command *move = &machine->dispatch;
+    if (move->key_count > 0 &&
+        (move->owners[0] != owner.value || !kv_group_equal(move->target, target))) {
+        return false;
+    }
+    move->target = target;
+    move->keys[move->key_count++] = key;
+    move->owners[move->owner_count++] = (uint8_t)owner.value;
+    return true;
+}
+
+static int compare_keys(const void *left, const void *right)
+{
+    return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
+}
+
+static kv_instant send_move(struct oracle_machine *machine, struct machine_errand *ret)
+{
+    struct oracle_drive *drive = &machine->drive;
+    struct wire_command *move = &machine->dispatch;
+    move->number = WIRE_MOVE_OWN;
+    move->no_wait = true;
+    qsort(move->keys, move->key_count, sizeof move->keys[0], compare_keys);
+    wire_command_name_homes(move, &machine->directory.homes, machine->partitions);
+    kv_buffer_clear(&drive->body);
+    wire_command_encode(move, &drive->body);
+    ret->body = kv_buffer_slice(&drive->body);
+    ret->destinations = wire_command_destinations(move, machine->partitions);
+    return placement_pace_begin(&drive->pace, ret->number, drive->now);
+}
+
+void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer *answer)
+{
+    struct oracle_drive *drive = &machine->drive;
+    const struct wire_command *move = &machine->command;
+    if (answer->verdict == WIRE_VERDICT_LOCKED) {
+        drive->halvings += drive->halvings < MOVE_KEYS_LOG;
+        return; /* and it waits as for one that is lost: locks last */
+    }
+    placement_pace_end(&drive->pace, machine->context.id.sequence);
+    drive->halvings -= drive->halvings > 0;
+    for (uint32_t i = 0; i < answer->place_count && drive->moving; i++) {
+        struct oracle_planned *planned = answer->places[i].verdict == WIRE_VERDICT_OK
+                                             ? oracle_planner_key(&drive->planner, move->keys[i])
+                                             : NULL;
+        if (planned != NULL) {
+            drive->told.moved++;
+            drive->told.moved_again += planned->moves > 0;
+            oracle_planned_moved(planned, move->target, drive->now);
+        }
+    }
+}
+
+/* ---- Retired partitions ---- */
+
+static bool has_strays(const struct oracle_machine *machine)
+{
+    for (kv_group_set left = machine->directory.wanted.retired; left.bits != 0;) {
+        if (machine->places.counts[kv_group_set_take(&left).value] > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void find_strays(struct oracle_machine *machine)
+{
+    const kv_group_set retired = machine->directory.wanted.retired;
+    struct oracle_drive *drive = &machine->drive;
+    struct store_cursor cursor;
+    struct kv_map_row row;
+    store_seek(machine->places.placed, kv_buffer_slice(&drive->next), &cursor);
+    kv_buffer_clear(&drive->next);
+    for (uint32_t looks = 0; store_next(&cursor, &row); looks++) {
+        const kv_group_id home = oracle_home_of(machine, row.key);
+        if (looks == LOOKS_MAX || is_full(machine)) {
+            kv_buffer_append(&drive->next, row.key.data, row.key.size);
+            return;
+        }
+        if (kv_group_set_has(retired, oracle_owner_in(&row)) && !kv_group_set_has(retired, home)) {
+            (void)add_key(machine, row.key, oracle_owner_in(&row), home);
+        }
+    }
+    drive->pace.until = kv_instant_add(drive->now, ROUND_PAUSE_US);
+}
+
+/* ---- The planner ---- */
+
+static void look_up(const struct oracle_machine *machine, struct oracle_planned *planned)
+{
+    struct kv_map_row row;
+    const kv_slice key = oracle_planned_key(planned);
+    const bool placed = store_get(machine->places.placed, key, &row);
+    planned->owner = (uint8_t)(placed ? oracle_owner_in(&row) : oracle_home_of(machine, key)).value;
+    planned->fixed = placed ? (row.value.data[0] & ORACLE_PLACED_OWN) == 0
+                            : store_count(machine->places.placed) >= PLACED_MAX ||
+                                  (machine->directory.homes.tags && wire_has_tag(key));
+}
+
+void oracle_drive_hear(void *state, kv_slice hint)
+{
+    struct oracle_machine *machine = state;
+    struct wire_reader reader = wire_reader_of(hint);
+    while (wire_reader_rest(&reader) > 0 &&
+           machine->directory.wanted.rebalance != WIRE_REBALANCE_OFF) {
+        struct oracle_planned *keys[PLACEMENT_HINT_KEYS_MAX];
+        uint32_t count = 0;
+        for (uint32_t left = wire_read_array(&reader, PLACEMENT_HINT_KEYS_MAX); left > 0; left--) {
+            const kv_slice key = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
+            keys[count] = key.size == 0 ? NULL : oracle_planner_key(&machine->drive.planner, key);
+            if (keys[count] != NULL) {
+                look_up(machine, keys[count++]);
+            }
+        }
+        if (count > 1) {
+            oracle_planner_see(&machine->drive.planner, keys, count);
+        }
+    }
+}
+
+static void find_planned(struct oracle_machine *machine)
+{
+    struct oracle_drive *drive = &machine->drive;
+    const struct wire_command *move = &machine->dispatch;
+    for (uint32_t i = drive->done; i < drive->planner.key_count && !is_full(machine); i++) {
+        struct oracle_planned *planned = drive->planner.keys[i];
+        const kv_group_id target = {planned->target};
+        if (target.value != 0 && (move->key_count == 0 || (kv_group_equal(target, move->target) &&
+                                                           planned->owner == move->owners[0]))) {
+            look_up(machine, planned);
+            if (planned->fixed || planned->owner == target.value ||
+                add_key(machine, oracle_planned_key(planned), (kv_group_id){planned->owner},
+                        target)) {
+                planned->target = 0;
+            }
+        }
+        drive->done += drive->done == i && planned->target == 0;
+    }
+}
+
+static void end_trial(struct oracle_drive *drive)
+{
+    const struct oracle_trial *trial = &drive->planner.trial;
+    struct oracle_rebalance *told = &drive->told;
+    const bool good = oracle_trial_is_good(trial);
+    told->trials++;
+    told->commands = trial->commands;
+    told->crossing = trial->crossing;
+    told->crossing_after = good ? trial->crossing_after : trial->crossing;
+    told->planned = 0;
+    for (uint32_t i = 0; i < drive->planner.key_count && good; i++) {
+        told->planned += drive->planner.keys[i]->target != 0;
+    }
+    drive->moving = good;
+    drive->done = 0;
+}
+
+static void rebalance(struct oracle_machine *machine)
+{
+    const struct wire_directory *directory = &machine->directory;
+    struct oracle_drive *drive = &machine->drive;
+    if (!drive->moving) {
+        end_trial(drive);
+    }
+    if (drive->moving && directory->wanted.rebalance == WIRE_REBALANCE_ON) {
+        find_planned(machine);
+    }
+    if (machine->dispatch.key_count == 0) {
+        const kv_group_set serving = {kv_group_set_up_to(directory->partitions).bits &
+                                      ~directory->wanted.retired.bits};
+        (void)oracle_planner_plan(&drive->planner, kv_group_set_without(serving, KV_GROUP_ORACLE),
+                                  drive->now);
+        drive->moving = false;
+        drive->trial_until = kv_instant_add(drive->now, TRIAL_US);
+    }
+}
+
+kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
+                        struct machine_errand *ret)
+{
+    struct oracle_machine *machine = state;
+    struct oracle_drive *drive = &machine->drive;
+    const bool plans = machine->directory.wanted.rebalance != WIRE_REBALANCE_OFF;
+    const bool strays = has_strays(machine);
+    if (copy == NULL || (!plans && !strays)) {
+        oracle_drive_clear(drive);
+        return KV_INSTANT_NEVER;
+    }
+    drive->now = now;
+    if (placement_pace_waits(&drive->pace, now, /* gentle */ true)) {
+        return drive->pace.until;
+    }
+    const bool due = plans && kv_instant_reached(drive->trial_until, now);
+    if (!due && !strays) {
+        return drive->trial_until;
+    }
+    drive->pace = (struct placement_pace){.until = kv_instant_add(now, LOOK_PAUSE_US)};
+    wire_command_begin(&machine->dispatch, WIRE_OP_MOVE);
+    if (due) {
+        rebalance(machine);
+    } else {
+        find_strays(machine);
+    }
+    return machine->dispatch.key_count > 0 ? send_move(machine, ret) : drive->pace.until;
+}

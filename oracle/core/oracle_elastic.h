@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* oracle_elastic: the directory, and the MOVEs of the oracle's own, for the files of the oracle machine. [docs/protocol/elastic.md] */
+#ifndef ORACLE_ORACLE_ELASTIC_H
+#define ORACLE_ORACLE_ELASTIC_H
+
+#include "oracle/core/oracle_machine.h"
+#include "oracle/core/oracle_planner.h"
+#include "partition/placement/placement_pace.h"
+
+struct oracle_machine;
+
+/* Set in the entry of a placed key that the oracle has moved there, not a person [B6]. */
+#define ORACLE_PLACED_OWN 0x80u
+
+/* What a member does as a leader. No part of the state. */
+struct oracle_drive {
+    kv_instant now;
+    struct placement_pace pace;
+    struct kv_buffer body;
+    uint32_t halvings;     /* of the size of a MOVE, for the locks that were met */
+    struct kv_buffer next; /* key at which the search for those of retired partitions goes on */
+    struct oracle_planner planner;
+    kv_instant trial_until;
+    bool moving;   /* the plan is being carried out */
+    uint32_t done; /* keys of the planner that have no target any more */
+    struct oracle_rebalance told;
+};
+
+/* oracle_directory.c: DIRECTORY, HANDOVER and BIRTH; slots of machine.h. */
+enum wire_verdict oracle_directory_change(struct oracle_machine *machine);
+enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret);
+enum wire_verdict oracle_passage_vote(const struct oracle_machine *machine);
+void oracle_birth_payload(const struct oracle_machine *machine, struct kv_buffer *ret);
+enum wire_verdict oracle_passage_execute(struct oracle_machine *machine,
+                                         const struct machine_vote *votes, uint32_t count);
+uint64_t oracle_directory_digest(const struct oracle_machine *machine);
+
+/* oracle_drive.c */
+kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
+                        struct machine_errand *ret);
+void oracle_drive_hear(void *state, kv_slice hint);
+void oracle_drive_clear(struct oracle_drive *drive);
+
+/* The MOVE that is open is the oracle's own, and has this answer. */
+void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer *answer);
+
+/* oracle_tags.c: the vote on TAGS; and tags count from now on. */
+enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine);
+void oracle_tags_begin(struct oracle_machine *machine);
+/* Whether the command would part key i from its tag. */
+bool oracle_tags_forbid(const struct oracle_machine *machine, const struct wire_command *command,
+                        uint32_t i);
+/* Of an EXEC, whose client may know nothing of tags: a policy gives way, and a key is created at its true home. */
+void oracle_tags_amend(const struct oracle_machine *machine, struct wire_command *command);
+
+#endif

@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* monitor: the slots that the node's thread runs, and the verdicts on its health. */
+#include "oracle/kvd/monitor/monitor.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "multicast/wire/reader.h"
+#include "oracle/kvd/monitor/monitor_internal.h"
+
+/* Between two copies of the facts: no scraper and no eye is faster. */
+#define PUBLISH_US 200000
+
+/* Without a turn for so long a node has lost its leaderships; and after the second time it is no mere slow sync. */
+#define UNREADY_US (3 * NODE_ELECTION_TIMEOUT_US)
+#define DEAD_US    (30 * NODE_ELECTION_TIMEOUT_US)
+
+/* Between two lines on slow commands: when one is slow, thousands are. */
+#define SLOW_LINE_US 1000000
+
+const char *const monitor_phase_names[NODE_PHASES] = {
+#define X(NAME, name) name,
+    NODE_PHASE_MAP(X)
+#undef X
+};
+
+static void on_log(struct node_observer *self, enum node_severity severity, const char *lines)
+{
+    if (severity != NODE_DEBUG) {
+        latency_bump(&((struct monitor *)self)->errors, severity == NODE_ERROR);
+        monitor_log(severity, lines, NULL);
+        return;
+    }
+    char *copy = strdup(lines);
+    for (char *rest = copy; rest != NULL && *rest != '\0';) {
+        monitor_log(severity, strsep(&rest, "\n"), NULL);
+    }
+    free(copy);
+}
+
+/* The protocol of sd_notify(3), which is one datagram. It does not wait for a quorum: the first node of a cluster would never start. */
+static void tell_service_manager(void)
+{
+    static const char ready[] = "READY=1";
+    const char *path = getenv("NOTIFY_SOCKET");
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    if (path == NULL || (path[0] != '/' && path[0] != '@') ||
+        strlen(path) >= sizeof address.sun_path) {
+        return;
+    }
+    snprintf(address.sun_path, sizeof address.sun_path, "%s", path);
+    address.sun_path[0] = path[0] == '@' ? '\0' : '/';
+    const int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0 || sendto(fd, ready, strlen(ready), 0, (struct sockaddr *)&address,
+                         (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path))) < 0) {
+        monitor_log(NODE_WARN, "$NOTIFY_SOCKET takes no message", NULL);
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+}
+
+/* What admins have changed holds for the next life of the node, too. */
+static void on_first_turn(const struct monitor *monitor, struct node *node)
+{
+    node_set_debug(node, monitor_log_shows(NODE_DEBUG));
+    if (monitor->released) {
+        node_release_level(node);
+    }
+    if (monitor->address[0] != '\0') {
+        monitor_log(NODE_INFO, "status page and metrics",
+                    json_pack("{ss+}", "url", "http://", monitor->address));
+    }
+    tell_service_manager();
+}
+
+static void on_turn(struct node_observer *self, struct node *node, kv_instant now)
+{
+    struct monitor *monitor = (struct monitor *)self;
+    monitor->now = now;
+    if (!kv_instant_reached(monitor->publish_at, now) ||
+        pthread_mutex_trylock(&monitor->snapshot_lock) != 0) {
+        return;
+    }
+    const bool first = monitor->snapshot.at.us == 0;
+    monitor->snapshot.at = now;
+    node_facts(node, &monitor->snapshot.facts);
+    pthread_mutex_unlock(&monitor->snapshot_lock);
+    monitor->publish_at = kv_instant_add(now, PUBLISH_US);
+    monitor_traces_expire(monitor, now);
+    if (first) {
+        on_first_turn(monitor, node);
+    }
+}
+
+/* Only the beginning of a command is read, [operation, [key ...: this runs for each request. */
+static void label(kv_slice body, struct node_label *ret)
+{
+    struct wire_reader reader = wire_reader_of(body);
+    (void)wire_read_array(&reader, UINT32_MAX);
+    ret->kind = (uint8_t)wire_read_uint(&reader, MONITOR_KINDS - 1);
+    const kv_slice key = wire_read_array(&reader, KV_COMMAND_KEYS_MAX) > 0
+                             ? wire_read_bytes(&reader, KV_KEY_BYTES_MAX)
+                             : (kv_slice){0};
+    ret->key_size = (uint16_t)key.size;
+    if (key.size > 0) {
+        memcpy(ret->key, key.data, key.size < sizeof ret->key ? key.size : sizeof ret->key);
+    }
+}
+
+static uint64_t sum_of(const uint64_t phases_us[NODE_PHASES])
+{
+    uint64_t sum_us = 0;
+    for (uint32_t i = 0; i < NODE_PHASES; i++) {
+        sum_us += phases_us[i];
+    }
+    return sum_us;
+}
+
+json_t *monitor_slow_json(const struct monitor_slow *slow)
+{
+    json_t *json = json_pack("{si ss sf}", "group", slow->group.value, "command",
+                             wire_op_name((enum wire_op)slow->label.kind), "total_ms",
+                             (double)sum_of(slow->phases_us) / 1000);
+#define X(NAME, name)                                                                              \
+    json_object_set_new(json, name "_ms",                                                          \
+                        json_real((double)slow->phases_us[NODE_PHASE_##NAME] / 1000));
+    NODE_PHASE_MAP(X)
+#undef X
+    return json;
+}
+
+static void on_answered(struct node_observer *self, kv_group_id group,
+                        const struct node_label *named, const uint64_t phases_us[NODE_PHASES])
+{
+    struct monitor *monitor = (struct monitor *)self;
+    struct monitor_kind *kind = &monitor->kinds[named->kind];
+    const uint64_t whole_us = sum_of(phases_us);
+    for (uint32_t i = 0; i < NODE_PHASES; i++) {
+        latency_add(&kind->phases[i], phases_us[i]);
+    }
+    latency_add(&kind->whole, whole_us);
+    if (whole_us < monitor->slow_us) {
+        return;
+    }
+    struct monitor_slow *slow = &monitor->slow[monitor->slow_count++ % MONITOR_SLOW_MAX];
+    *slow = (struct monitor_slow){.time_us = survey_clock_us(), .group = group, .label = *named};
+    memcpy(slow->phases_us, phases_us, sizeof slow->phases_us);
+    if (kv_instant_reached(monitor->slow_line_at, monitor->now)) {
+        monitor->slow_line_at = kv_instant_add(monitor->now, SLOW_LINE_US);
+        monitor_log(NODE_WARN, "slow command", monitor_slow_json(slow));
+    }
+}
+
+static void on_turned_away(struct node_observer *self, enum wire_outcome outcome)
+{
+    if (outcome <= WIRE_OUTCOME_FORBIDDEN) {
+        latency_bump(&((struct monitor *)self)->turned_away[outcome], 1);
+    }
+}
+
+static void on_synced(struct node_observer *self, uint64_t took_us)
+{
+    latency_add(&((struct monitor *)self)->sync, took_us);
+}
+
+static void notes(const struct node_observer *self, struct kv_buffer *ret)
+{
+    const struct monitor *monitor = (const struct monitor *)self;
+    node_note(ret, "version=%s", monitor->settings.version);
+    if (monitor->address[0] != '\0') {
+        node_note(ret, "monitor=http://%s", monitor->address);
+    }
+}
+
+void monitor_snapshot(struct monitor *monitor, struct monitor_snapshot *ret)
+{
+    pthread_mutex_lock(&monitor->snapshot_lock);
+    *ret = monitor->snapshot;
+    pthread_mutex_unlock(&monitor->snapshot_lock);
+}
+
+static const char *why_hangs(const struct monitor_snapshot *snapshot, uint64_t patience_us)
+{
+    return kv_now_us() > snapshot->at.us + patience_us ? "the node hangs; look at its disk" : NULL;
+}
+
+/* One that replays a long log must not be killed for it. */
+const char *monitor_why_dead(const struct monitor_snapshot *snapshot)
+{
+    return snapshot->at.us == 0 ? NULL : why_hangs(snapshot, DEAD_US);
+}
+
+const char *monitor_why_unready(const struct monitor_snapshot *snapshot)
+{
+    const struct node_facts *facts = &snapshot->facts;
+    if (snapshot->at.us == 0 || facts->stopping) {
+        return facts->stopping ? "the node is stopping" : "the node is starting";
+    }
+    for (uint32_t i = 0; i < facts->member_count; i++) {
+        const struct wire_member_status *member = &facts->members[i].status;
+        if (member->leader.value == 0) {
+            return "a group has no leader";
+        }
+        if (member->role == WIRE_ROLE_LEARNER) {
+            return "a member is catching up";
+        }
+    }
+    for (enum problem kind = 0; kind < PROBLEMS; kind++) {
+        if (facts->problems[kind] && problem_table[kind].flag == PROBLEM_UNREADY) {
+            return problem_table[kind].summary;
+        }
+    }
+    return why_hangs(snapshot, UNREADY_US);
+}
+
+bool monitor_shows_counts(const struct monitor *monitor, const struct node_facts *facts)
+{
+    return facts->security == NODE_SECURITY_NONE || monitor->settings.address != NULL;
+}
+
+enum status monitor_new(const struct monitor_settings *settings, struct monitor **ret,
+                        struct node_error *error)
+{
+    struct monitor *monitor = kv_alloc_zero(1, sizeof *monitor);
+    monitor->observer = (struct node_observer){.log = on_log,
+                                               .turn = on_turn,
+                                               .label = label,
+                                               .answered = on_answered,
+                                               .turned_away = on_turned_away,
+                                               .synced = on_synced,
+                                               .passed = monitor_passed,
+                                               .inspect = monitor_inspect,
+                                               .notes = notes};
+    monitor->settings = *settings;
+    monitor->started_us = survey_clock_us();
+    monitor->slow_us =
+        (settings->slow_ms == 0 ? MONITOR_SLOW_MS_DEFAULT : settings->slow_ms) * 1000;
+    pthread_mutex_init(&monitor->snapshot_lock, NULL);
+    pthread_mutex_init(&monitor->page.lock, NULL);
+    json_object_seed(0); /* before there are threads */
+    enum status status = monitor_http_open(monitor, error);
+    if (status != STATUS_OK && settings->address == NULL) { /* nobody has asked for it */
+        monitor_log(NODE_WARN, error->text, NULL);
+        status = STATUS_OK;
+    }
+    if (status != STATUS_OK) {
+        monitor_destroy(&monitor);
+    }
+    *ret = monitor;
+    return status;
+}
+
+struct node_observer *monitor_observer(struct monitor *monitor)
+{
+    return &monitor->observer;
+}
+
+void monitor_on_closed(struct monitor *monitor)
+{
+    pthread_mutex_lock(&monitor->snapshot_lock);
+    monitor->snapshot = (struct monitor_snapshot){0};
+    pthread_mutex_unlock(&monitor->snapshot_lock);
+    monitor_traces_expire(monitor, KV_INSTANT_NEVER); /* their connections are gone */
+}
+
+void monitor_destroy(struct monitor **monitor)
+{
+    if (*monitor != NULL) {
+        monitor_on_closed(*monitor);
+        monitor_http_close(*monitor);
+        monitor_page_close(&(*monitor)->page);
+        pthread_mutex_destroy(&(*monitor)->snapshot_lock);
+        pthread_mutex_destroy(&(*monitor)->page.lock);
+        kv_free(*monitor);
+        *monitor = NULL;
+    }
+}

@@ -1,0 +1,211 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* monitor_http: the door. Each connection has a thread, so a page that waits for a dead node does not hold up a probe. */
+#include <errno.h>
+#include <microhttpd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "oracle/kvd/monitor/monitor_internal.h"
+
+/* Scrapers, probes and a few browsers; well within the descriptors that the node's links leave free. More are closed at once. */
+#define CONNECTIONS_MAX 24
+
+/* Of a connection on which nothing moves. */
+#define IDLE_S          5
+
+#define ADDRESS_DEFAULT "127.0.0.1:0"
+#define SCHEME          "tcp://"
+
+static const char index_html[] =
+#include "index.html.inc"
+    ;
+static const char page_css[] =
+#include "page.css.inc"
+    ;
+static const char page_js[] =
+#include "page.js.inc"
+    ;
+
+static const struct {
+    const char *path, *type, *text;
+} files[] = {
+    {"/", "text/html; charset=utf-8", index_html},
+    {"/page.css", "text/css; charset=utf-8", page_css},
+    {"/page.js", "text/javascript; charset=utf-8", page_js},
+};
+
+struct reply {
+    FILE *body;
+    unsigned code;
+    const char *type;
+};
+
+static void say(struct reply *reply, unsigned code, const char *text)
+{
+    reply->code = code;
+    fprintf(reply->body, "%s\n", text);
+}
+
+static void say_health(struct reply *reply, const char *why_not)
+{
+    say(reply, why_not == NULL ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+        why_not == NULL ? "ok" : why_not);
+}
+
+static bool parse(const char *address, const char *suffix, struct names_endpoint *ret)
+{
+    char text[NAMES_ENDPOINT_BYTES];
+    return snprintf(text, sizeof text, SCHEME "%s%s", address, suffix) < (int)sizeof text &&
+           names_parse(text, ret);
+}
+
+/* A foreign site can point its own name at 127.0.0.1 and read from there in a visitor's browser; it cannot change the Host. */
+static bool is_local_host(const char *host)
+{
+    struct names_endpoint endpoint;
+    struct names_addresses addresses;
+    return host == NULL ||
+           ((parse(host, "", &endpoint) || parse(host, ":80", &endpoint)) &&
+            (strcasecmp(endpoint.host, "localhost") == 0 ||
+             (names_numeric(&endpoint, &addresses) && names_is_loopback(&addresses.at[0]))));
+}
+
+static void get(struct monitor *monitor, const char *path, struct reply *reply)
+{
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        if (strcmp(path, files[i].path) == 0) {
+            reply->type = files[i].type;
+            fputs(files[i].text, reply->body);
+            return;
+        }
+    }
+    struct monitor_snapshot snapshot;
+    monitor_snapshot(monitor, &snapshot);
+    if (strcmp(path, "/metrics") == 0) {
+        reply->type = "text/plain; version=0.0.4; charset=utf-8";
+        monitor_write_metrics(monitor, &snapshot, reply->body);
+    } else if (strcmp(path, "/livez") == 0) {
+        say_health(reply, monitor_why_dead(&snapshot));
+    } else if (strcmp(path, "/readyz") == 0) {
+        say_health(reply, monitor_why_unready(&snapshot));
+    } else if (strcmp(path, "/status.json") != 0) {
+        say(reply, MHD_HTTP_NOT_FOUND, "there are /, /status.json, /metrics, /livez and /readyz");
+    } else if (snapshot.at.us != 0 && monitor_write_view(monitor, &snapshot.facts, reply->body)) {
+        reply->type = "application/json";
+    } else {
+        say(reply, MHD_HTTP_SERVICE_UNAVAILABLE, "this node is starting, or hangs; try another");
+    }
+}
+
+/* Takes the body. */
+static enum MHD_Result send_reply(struct MHD_Connection *connection, const struct reply *reply,
+                                  char *body, size_t size)
+{
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(size, body, MHD_RESPMEM_MUST_COPY);
+    free(body);
+    if (response == NULL) {
+        return MHD_NO;
+    }
+    MHD_add_response_header(response, "Content-Type", reply->type);
+    MHD_add_response_header(response, "Allow", "GET, HEAD");
+    MHD_add_response_header(response, "Cache-Control", "no-store");
+    MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+    MHD_add_response_header(response, "Content-Security-Policy",
+                            "default-src 'self'; img-src data:; frame-ancestors 'none'");
+    const enum MHD_Result result = MHD_queue_response(connection, reply->code, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
+/* It answers as soon as the head is there, so no body is read and the connection is closed: an idle one holds no thread. */
+static enum MHD_Result request_cb(void *context, struct MHD_Connection *connection,
+                                  const char *path, const char *method, const char *version,
+                                  const char *upload, size_t *upload_size, void **request)
+{
+    (void)version;
+    (void)upload;
+    (void)request;
+    *upload_size = 0;
+    struct monitor *monitor = context;
+    char *body = NULL;
+    size_t size = 0;
+    struct reply reply = {open_memstream(&body, &size), MHD_HTTP_OK, "text/plain; charset=utf-8"};
+    if (reply.body == NULL) {
+        return MHD_NO;
+    }
+    if (monitor->loopback &&
+        !is_local_host(MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Host"))) {
+        say(&reply, MHD_HTTP_FORBIDDEN, "the Host must be localhost or an address of loopback");
+    } else if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
+        say(&reply, MHD_HTTP_METHOD_NOT_ALLOWED, "nothing can be changed here");
+    } else {
+        get(monitor, path, &reply);
+    }
+    if (fclose(reply.body) != 0) {
+        free(body);
+        return MHD_NO;
+    }
+    return send_reply(connection, &reply, body, size);
+}
+
+/* Returns why not, or NULL. */
+static const char *serve(struct monitor *monitor, const union names_address *address)
+{
+    struct names_endpoint bound;
+    char text[NAMES_ENDPOINT_BYTES];
+    const int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return strerrordesc_np(errno);
+    }
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
+        bind(fd, &address->any, sizeof *address) != 0 || listen(fd, CONNECTIONS_MAX) != 0 ||
+        !names_of_socket(fd, false, &bound)) {
+        const char *why = strerrordesc_np(errno);
+        close(fd);
+        return why;
+    }
+    monitor->loopback = names_is_loopback(address);
+    monitor->daemon = MHD_start_daemon(
+        MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC, 0, NULL, NULL,
+        request_cb, monitor, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+        (unsigned)CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S, MHD_OPTION_END);
+    if (monitor->daemon == NULL) {
+        return "no thread is to be had";
+    }
+    names_format(&bound, text);
+    snprintf(monitor->address, sizeof monitor->address, "%s", text + strlen(SCHEME));
+    return NULL;
+}
+
+enum status monitor_http_open(struct monitor *monitor, struct node_error *error)
+{
+    const char *address =
+        monitor->settings.address == NULL ? ADDRESS_DEFAULT : monitor->settings.address;
+    struct names_endpoint endpoint;
+    struct names_addresses addresses = {0};
+    if (strcmp(address, "off") == 0) {
+        return STATUS_OK;
+    }
+    if (!parse(address, "", &endpoint)) {
+        snprintf(error->text, sizeof error->text, "--monitor takes HOST:PORT or off, not '%s'",
+                 address);
+        return STATUS_INVALID;
+    }
+    const char *why = names_to_bind(&endpoint, &addresses);
+    for (uint32_t i = 0; i < addresses.count && monitor->daemon == NULL; i++) {
+        why = serve(monitor, &addresses.at[i]);
+    }
+    if (why != NULL) {
+        snprintf(error->text, sizeof error->text, "--monitor %s: %s", address, why);
+    }
+    return why == NULL ? STATUS_OK : STATUS_NETWORK;
+}
+
+void monitor_http_close(struct monitor *monitor)
+{
+    if (monitor->daemon != NULL) {
+        MHD_stop_daemon(monitor->daemon);
+    }
+}

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* monitor_inspect: the answers to the questions of monitor.h. */
+#include <inttypes.h>
+#include <linux/magic.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/vfs.h>
+#include <xxhash.h>
+
+#include "oracle/kvd/monitor/monitor_internal.h"
+
+static json_t *slow_rows(const struct monitor *monitor, kv_node_id node, json_int_t wanted)
+{
+    const uint64_t end = monitor->slow_count;
+    const uint64_t most = (uint64_t)wanted < MONITOR_SLOW_MAX ? (uint64_t)wanted : MONITOR_SLOW_MAX;
+    json_t *rows = json_array();
+    for (uint64_t i = end > most ? end - most : 0; i < end; i++) {
+        const struct monitor_slow *slow = &monitor->slow[i % MONITOR_SLOW_MAX];
+        const bool cut = slow->label.key_size > NODE_LABEL_KEY_BYTES;
+        json_t *key =
+            survey_text(slow->label.key, cut ? NODE_LABEL_KEY_BYTES : slow->label.key_size);
+        json_t *row =
+            json_pack("{sI si}", "time_us", (json_int_t)slow->time_us, "node", node.value);
+        json_object_update_new(row, monitor_slow_json(slow));
+        json_object_set_new(row, "key", json_pack("s+", json_string_value(key), cut ? "..." : ""));
+        json_array_append_new(rows, row);
+        json_decref(key);
+    }
+    return rows;
+}
+
+/* Of what all nodes' files should agree on: not the order of nodes, and not `listen`. */
+static json_t *digest_of(const struct node_config *file)
+{
+    uint64_t digest = file->partitions;
+    for (uint32_t i = 0; i < file->node_count; i++) {
+        digest += XXH3_64bits_withSeed(file->nodes[i].endpoint, strlen(file->nodes[i].endpoint),
+                                       file->nodes[i].node.value);
+    }
+    for (uint32_t g = 0; g < file->group_count; g++) {
+        for (uint32_t i = 0; i < file->groups[g].count; i++) {
+            digest += XXH3_64bits_withSeed(
+                "", 0, g * (KV_NODES_MAX + 1) + file->groups[g].members[i].node.value);
+        }
+    }
+    return json_sprintf("%08" PRIx32, (uint32_t)digest);
+}
+
+/* By the names under which an operator sets them. */
+static json_t *settings_of(const struct monitor *monitor, const struct node *node)
+{
+    const struct node_settings *settings = node_settings_in_force(node);
+    return json_pack("{so* ss so so so so so}", "the cluster file",
+                     settings->config_path == NULL ? NULL : digest_of(node_file_in_force(node)),
+                     "security", node_security_name(monitor->snapshot.facts.security),
+                     "--log-mib-max", json_sprintf("%" PRIu64, settings->log_bytes_max >> 20),
+                     "--checkpoint-mib", json_sprintf("%" PRIu64, settings->checkpoint_bytes >> 20),
+                     "--checkpoint-seconds",
+                     json_sprintf("%" PRIu64, settings->checkpoint_us / 1000000), "--scrub-seconds",
+                     json_sprintf("%" PRIu64, settings->scrub_us / 1000000), "--reserve-mib",
+                     json_sprintf("%" PRIu64, settings->reserve_bytes >> 20));
+}
+
+static json_t *machine_of(const struct node_settings *settings)
+{
+    struct rlimit files = {0};
+    struct statfs system = {0};
+    (void)getrlimit(RLIMIT_NOFILE, &files);
+    (void)statfs(settings->directory, &system);
+    return json_pack("{sf sb sb sI}", "files_max", (double)files.rlim_cur, "in_memory",
+                     system.f_type == TMPFS_MAGIC, "no_sync", settings->unsafe_no_sync,
+                     "reserve_bytes", (json_int_t)settings->reserve_bytes);
+}
+
+/* The snapshot is read without its lock: this thread is the one that writes it. */
+static json_t *report(const struct monitor *monitor, const struct node *node,
+                      const json_t *question)
+{
+    const struct node_facts *facts = &monitor->snapshot.facts;
+    json_t *commands = json_object();
+    json_t *groups = json_array();
+    for (uint32_t kind = 0; kind < MONITOR_KINDS; kind++) {
+        if (latency_count(&monitor->kinds[kind].whole) > 0) {
+            json_object_set_new(commands, wire_op_name((enum wire_op)kind),
+                                latency_json(&monitor->kinds[kind].whole));
+        }
+    }
+    for (uint32_t i = 0; i < facts->member_count; i++) {
+        const struct node_member_facts *member = &facts->members[i];
+        while (json_array_size(groups) <= member->status.group.value) {
+            json_array_append_new(groups, json_null());
+        }
+        json_array_set_new(
+            groups, member->status.group.value,
+            json_pack("{si si}", "voters", (int)member->voters, "buckets", (int)member->buckets));
+    }
+    return json_pack(
+        "{sI sI sI si ss so so so so so so}", "clock_us", (json_int_t)survey_clock_us(),
+        "steady_us", (json_int_t)kv_now_us(), "started_us", (json_int_t)monitor->started_us,
+        "level_known", WIRE_VERSION, "log_level", monitor_log_level(), "commands", commands,
+        "groups", groups, "sync", latency_json(&monitor->sync), "slow",
+        slow_rows(monitor, facts->node, json_integer_value(json_object_get(question, "slow"))),
+        "settings", settings_of(monitor, node), "machine",
+        machine_of(node_settings_in_force(node)));
+}
+
+/* Returns whether the question had anything to change. */
+static bool change_log(struct monitor *monitor, struct node *node, const json_t *question)
+{
+    const json_int_t slow_ms = json_integer_value(json_object_get(question, "slow_ms"));
+    const bool has_slow = slow_ms > 0 && slow_ms <= MONITOR_SLOW_MS_MAX;
+    const bool has_level = monitor_log_set_level(survey_word(question, "level"));
+    monitor->slow_us = has_slow ? (uint64_t)slow_ms * 1000 : monitor->slow_us;
+    node_set_debug(node, monitor_log_shows(NODE_DEBUG));
+    return has_slow || has_level;
+}
+
+static int append_cb(const char *text, size_t size, void *buffer)
+{
+    kv_buffer_append(buffer, text, size);
+    return 0;
+}
+
+const char *monitor_inspect(struct node_observer *self, struct node *node,
+                            const struct net_route *route, kv_slice text, struct kv_buffer *ret)
+{
+    struct monitor *monitor = (struct monitor *)self;
+    json_t *question = json_loadb((const char *)text.data, text.size, 0, NULL);
+    json_t *answer = NULL;
+    const char *ask = survey_word(question, "ask");
+    const char *deed = NULL;
+    if (strcmp(ask, "report") == 0) {
+        answer = report(monitor, node, question);
+    } else if (strcmp(ask, "log") == 0) {
+        deed = change_log(monitor, node, question) ? "log" : NULL;
+        answer = json_pack("{ss sI}", "level", monitor_log_level(), "slow_ms",
+                           (json_int_t)(monitor->slow_us / 1000));
+    } else if (strcmp(ask, "trace") == 0) {
+        deed = survey_word(question, "key")[0] != '\0' ? "trace" : NULL;
+        answer = monitor_trace(monitor, route, survey_word(question, "key"));
+    } else if (strcmp(ask, "untrace") == 0) {
+        monitor_untrace(monitor, route);
+    } else if (strcmp(ask, "upgrade") == 0) {
+        deed = "upgrade";
+        monitor->released = true;
+        node_release_level(node);
+    }
+    (void)json_dump_callback(answer, append_cb, ret, JSON_COMPACT);
+    json_decref(answer);
+    json_decref(question);
+    return deed;
+}

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* monitor_internal: what the files of the monitor share. */
+#ifndef ORACLE_MONITOR_MONITOR_INTERNAL_H
+#define ORACLE_MONITOR_MONITOR_INTERNAL_H
+
+#include <pthread.h>
+
+#include "client/survey/latency.h"
+#include "client/survey/survey.h"
+#include "oracle/kvd/monitor/monitor.h"
+#include "oracle/kvd/monitor/monitor_log.h"
+#include "partition/command/command.h"
+
+/* A kind is the number of an operation, which msgpack writes as one byte. */
+#define MONITOR_KINDS 128
+
+/* Slow commands that a node remembers: some screens. */
+#define MONITOR_SLOW_MAX 128
+
+/* People who trace at one node at the same time; the next one is told to wait. */
+#define MONITOR_TRACES_MAX 4
+
+struct monitor_slow {
+    uint64_t time_us; /* Unix */
+    uint64_t phases_us[NODE_PHASES];
+    kv_group_id group;
+    struct node_label label;
+};
+
+struct monitor_snapshot {
+    kv_instant at; /* 0: the node is starting, and there are no facts */
+    struct node_facts facts;
+};
+
+struct monitor {
+    struct node_observer observer;
+
+    /* Fixed before the first connection. */
+    struct monitor_settings settings;
+    uint64_t started_us;                /* Unix */
+    char address[NAMES_ENDPOINT_BYTES]; /* HOST:PORT; "": no HTTP */
+    bool loopback;
+    struct MHD_Daemon *daemon;
+
+    /* Written by the node's thread, read by all. */
+    struct monitor_kind {
+        struct latency whole, phases[NODE_PHASES];
+    } kinds[MONITOR_KINDS];
+    struct latency sync;
+    _Atomic uint64_t turned_away[WIRE_OUTCOME_FORBIDDEN + 1];
+    _Atomic uint64_t slow_count, errors;
+    pthread_mutex_t snapshot_lock; /* a running node only ever tries it */
+    struct monitor_snapshot snapshot;
+
+    /* The node's thread only. */
+    kv_instant now, publish_at, slow_line_at;
+    uint64_t slow_us;
+    struct monitor_slow slow[MONITOR_SLOW_MAX]; /* a ring; slow_count is its end */
+    struct monitor_trace *traces[MONITOR_TRACES_MAX];
+    struct wire_command command; /* scratch of traces */
+    bool released;               /* by `kvctl upgrade` */
+
+    /* Threads of HTTP only, under the lock. */
+    struct monitor_page {
+        pthread_mutex_t lock;
+        kv_client *client;
+        enum node_security security; /* for which that was opened */
+        struct survey survey;
+        json_t *view; /* NULL: the last survey has failed */
+        uint64_t viewed_us;
+    } page;
+};
+
+extern const char *const monitor_phase_names[NODE_PHASES];
+
+/* monitor.c; any thread. */
+void monitor_snapshot(struct monitor *monitor, struct monitor_snapshot *ret);
+/* Why the node is not alive, or not ready, as a fixed text; NULL: it is. */
+const char *monitor_why_dead(const struct monitor_snapshot *snapshot);
+const char *monitor_why_unready(const struct monitor_snapshot *snapshot);
+/* HTTP knows no users, so on a closed node numbers of keys are shown only at an address that the operator has chosen. */
+bool monitor_shows_counts(const struct monitor *monitor, const struct node_facts *facts);
+/* Group, command and times, as a new object; not the key. */
+json_t *monitor_slow_json(const struct monitor_slow *slow);
+
+/* monitor_http.c; statuses of monitor_new. */
+enum status monitor_http_open(struct monitor *monitor, struct node_error *error);
+void monitor_http_close(struct monitor *monitor);
+
+/* monitor_metrics.c */
+void monitor_write_metrics(const struct monitor *monitor, const struct monitor_snapshot *snapshot,
+                           FILE *out);
+
+/* monitor_page.c: blocks for some seconds at most. False: the nodes could not be asked, and nothing is written. */
+bool monitor_write_view(struct monitor *monitor, const struct node_facts *facts, FILE *out);
+void monitor_page_close(struct monitor_page *page);
+
+/* monitor_inspect.c */
+const char *monitor_inspect(struct node_observer *self, struct node *node,
+                            const struct net_route *route, kv_slice text, struct kv_buffer *ret);
+
+/* monitor_trace.c; key_hex "": go on. NULL: that is no key. */
+json_t *monitor_trace(struct monitor *monitor, const struct net_route *route, const char *key_hex);
+void monitor_untrace(struct monitor *monitor, const struct net_route *route);
+void monitor_traces_expire(struct monitor *monitor, kv_instant now);
+void monitor_passed(struct node_observer *self, const struct node_passage *passage);
+
+#endif

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* monitor_log: see the header. A value is quoted as in JSON in all formats. */
+#include "oracle/kvd/monitor/monitor_log.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "client/survey/survey.h"
+
+enum format { FORMAT_TEXT, FORMAT_LOGFMT, FORMAT_JSON };
+
+#define DUMP_FLAGS (JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(10))
+
+/* How the node begins what it says of one of its members. */
+#define GROUP_PREFIX "group "
+
+static const char *const formats[] = {"text", "logfmt", "json", NULL};
+static const char *const levels[] = {"error", "warn", "info", "debug", NULL};
+
+static struct {
+    uint32_t format, level, node;
+} logger = {.level = NODE_INFO};
+
+static bool choose(const char *const *words, const char *word, uint32_t *ret)
+{
+    for (uint32_t i = 0; words[i] != NULL; i++) {
+        if (strcmp(words[i], word) == 0) {
+            *ret = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool monitor_log_set_format(const char *word)
+{
+    return choose(formats, word, &logger.format);
+}
+
+bool monitor_log_set_level(const char *word)
+{
+    return choose(levels, word, &logger.level);
+}
+
+void monitor_log_set_node(uint32_t node)
+{
+    logger.node = node;
+}
+
+const char *monitor_log_level(void)
+{
+    return levels[logger.level];
+}
+
+bool monitor_log_shows(enum node_severity severity)
+{
+    return severity <= logger.level;
+}
+
+static int append_cb(const char *text, size_t size, void *line)
+{
+    kv_buffer_append(line, text, size);
+    return 0;
+}
+
+static void append(struct kv_buffer *line, const char *text)
+{
+    kv_buffer_append(line, text, strlen(text));
+}
+
+static void append_pairs(struct kv_buffer *line, json_t *fields)
+{
+    for (void *at = json_object_iter(fields); at != NULL; at = json_object_iter_next(fields, at)) {
+        const char *text = json_string_value(json_object_iter_value(at));
+        append(line, line->size > 0 ? " " : "");
+        append(line, json_object_iter_key(at));
+        append(line, "=");
+        if (text != NULL && text[0] != '\0' && strpbrk(text, " =\"\\") == NULL) {
+            append(line, text);
+        } else {
+            json_dump_callback(json_object_iter_value(at), append_cb, line, DUMP_FLAGS);
+        }
+    }
+}
+
+static json_t *event_of(const char *time, enum node_severity severity, const char *message)
+{
+    json_t *event =
+        json_pack("{ss ss si}", "time", time, "level", levels[severity], "node", logger.node);
+    if (strncmp(message, GROUP_PREFIX, strlen(GROUP_PREFIX)) == 0) {
+        char *end = NULL;
+        const long group = strtol(message + strlen(GROUP_PREFIX), &end, 10);
+        if (strncmp(end, ": ", 2) == 0) {
+            json_object_set_new(event, "group", json_integer(group));
+            message = end + 2;
+        }
+    }
+    json_object_set_new(event, "msg", survey_text(message, strlen(message)));
+    return event;
+}
+
+void monitor_log(enum node_severity severity, const char *message, json_t *fields)
+{
+    if (!monitor_log_shows(severity)) {
+        json_decref(fields);
+        return;
+    }
+    const uint64_t now_ms = survey_clock_us() / 1000;
+    struct kv_buffer line = {0};
+    struct tm calendar;
+    char time[sizeof "2000-01-01T00:00:00.000Z"];
+    const size_t size = strftime(time, sizeof time, "%FT%T",
+                                 gmtime_r(&(time_t){(time_t)(now_ms / 1000)}, &calendar));
+    snprintf(time + size, sizeof time - size, ".%03uZ", (unsigned)(now_ms % 1000));
+    json_t *event = event_of(time, severity, message);
+    json_object_update(event, fields);
+    switch ((enum format)logger.format) {
+    case FORMAT_TEXT:
+        append(&line, time);
+        append(&line, " kvd: ");
+        append(&line, message);
+        append_pairs(&line, fields);
+        break;
+    case FORMAT_LOGFMT:
+        append_pairs(&line, event);
+        break;
+    case FORMAT_JSON:
+        json_dump_callback(event, append_cb, &line, DUMP_FLAGS);
+        break;
+    }
+    kv_buffer_append(&line, "", 1);
+    kv_text_tame((char *)line.data); /* it may quote a peer */
+    fprintf(stderr, "%s\n", (const char *)line.data);
+    kv_buffer_close(&line);
+    json_decref(event);
+    json_decref(fields);
+}

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* monitor_metrics: Prometheus' text format 0.0.4. A name that ends in _total is a counter, any other number a gauge. */
+#include <inttypes.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "oracle/kvd/monitor/monitor_internal.h"
+
+/* X("name", value, "help") */
+#define NODE_METRICS(X)                                                                            \
+    X("kv_alarm", is_alarmed(facts), "Whether a person has to look at this node's data.")          \
+    X("kv_feature_level", facts->level, "Feature level in force.")                                 \
+    X("kv_feature_level_max", facts->level_max, "Level to which this node lets it rise.")          \
+    X("kv_disk_free_bytes", facts->disk_free_bytes, "Free below the data directory.")              \
+    X("kv_disk_reserve_bytes", facts->reserve_bytes, "With less free, writes are refused.")        \
+    X("kv_log_written_bytes_total", facts->log_written_bytes, "Written to the log.")               \
+    X("kv_log_held_bytes", facts->log_held_bytes, "Log that checkpoints have not replaced.")       \
+    X("kv_log_held_max_bytes", facts->log_held_bytes_max, "With more, writes are refused.")        \
+    X("kv_network_received_bytes_total", facts->received_bytes, "From clients and nodes.")         \
+    X("kv_network_sent_bytes_total", facts->sent_bytes, "To clients and nodes.")                   \
+    X("kv_frames_dropped_total", facts->frames_dropped, "Malformed or foreign frames.")            \
+    X("kv_access_refused_total", facts->refusals, "Refusals for want of a key or right.")          \
+    X("kv_certificate_expiry_timestamp_seconds", facts->key_ends_s,                                \
+      "Of the node; 0: it has none.")                                                              \
+    X("kv_peers_unreachable", facts->peers_unreachable, "Nodes that this one has no link to.")     \
+    X("kv_pool_threads", facts->workers, "Threads of the thread pool.")
+
+#define GROUP_METRICS(X)                                                                           \
+    X("kv_group_has_leader", member->status.leader.value != 0, "Whether a leader is known.")       \
+    X("kv_group_is_leader", member->status.role == WIRE_ROLE_LEADER, "Whether this node leads.")   \
+    X("kv_group_term", member->status.term.value, "Raft term; rises with each election.")          \
+    X("kv_group_voters", member->voters, "Members that vote.")                                     \
+    X("kv_group_commit_index", member->status.commit.value, "Last committed log entry.")           \
+    X("kv_group_applied_index", member->status.applied.value, "Last applied log entry.")           \
+    X("kv_group_checkpoint_index", member->status.checkpoint.value, "Last entry in a checkpoint.") \
+    X("kv_group_checkpoints_total", member->checkpoints, "Checkpoints written.")                   \
+    X("kv_group_replay_bytes", member->log_bytes_since_checkpoint, "Log since the checkpoint.")    \
+    X("kv_group_commands_total", member->status.commands, "Ordered commands applied.")             \
+    X("kv_group_reads_total", member->status.reads, "Reads served.")                               \
+    X("kv_group_waiting_commands", member->status.waiting, "Ordered, and not finished.")           \
+    X("kv_group_clients", member->status.sessions, "Client registrations.")                        \
+    X("kv_group_buckets", member->buckets, "Hash buckets that are at home here.")
+
+#define LABELS_BYTES 96
+
+static void write_head(FILE *out, const char *name, const char *type, const char *help)
+{
+    fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
+}
+
+static const char *type_of(const char *name)
+{
+    return strcmp(strrchr(name, '_'), "_total") == 0 ? "counter" : "gauge";
+}
+
+static void write_number(FILE *out, const char *name, double value, const char *help)
+{
+    write_head(out, name, type_of(name), help);
+    fprintf(out, "%s %.16g\n", name, value);
+}
+
+/* The count is the sum of the buckets as they were read, so the two agree while the node goes on counting. */
+static void write_latency(FILE *out, const char *name, const char *labels,
+                          const struct latency *latency)
+{
+    const bool any = labels[0] != '\0';
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < LATENCY_BUCKETS; i++) {
+        count += latency->counts[i];
+        fprintf(out, "%s_bucket{%s%sle=\"", name, labels, any ? "," : "");
+        if (i + 1 < LATENCY_BUCKETS) {
+            fprintf(out, "%g", (double)latency_bounds_us[i] / 1e6);
+        } else {
+            fputs("+Inf", out);
+        }
+        fprintf(out, "\"} %" PRIu64 "\n", count);
+    }
+    const char *left = any ? "{" : "";
+    const char *right = any ? "}" : "";
+    fprintf(out, "%s_sum%s%s%s %.6f\n", name, left, labels, right, (double)latency->sum_us / 1e6);
+    fprintf(out, "%s_count%s%s%s %" PRIu64 "\n", name, left, labels, right, count);
+}
+
+/* A kind is a hundred series, so it appears with its first command. */
+static void write_commands(const struct monitor *monitor, FILE *out)
+{
+    static const char whole[] = "kv_command_duration_seconds";
+    static const char phases[] = "kv_command_phase_seconds";
+    char labels[LABELS_BYTES];
+    write_head(out, whole, "histogram", "From taking a command to answering it.");
+    for (uint32_t kind = 0; kind < MONITOR_KINDS; kind++) {
+        if (latency_count(&monitor->kinds[kind].whole) > 0) {
+            snprintf(labels, sizeof labels, "command=\"%s\"", wire_op_name((enum wire_op)kind));
+            write_latency(out, whole, labels, &monitor->kinds[kind].whole);
+        }
+    }
+    write_head(out, phases, "histogram", "The parts of a command's duration.");
+    for (uint32_t kind = 0; kind < MONITOR_KINDS; kind++) {
+        for (uint32_t i = 0; i < NODE_PHASES && latency_count(&monitor->kinds[kind].whole) > 0;
+             i++) {
+            snprintf(labels, sizeof labels, "command=\"%s\",phase=\"%s\"",
+                     wire_op_name((enum wire_op)kind), monitor_phase_names[i]);
+            write_latency(out, phases, labels, &monitor->kinds[kind].phases[i]);
+        }
+    }
+}
+
+static void write_turned_away(const struct monitor *monitor, FILE *out)
+{
+    static const char name[] = "kv_requests_rejected_total";
+    static const char *const reasons[] = {[WIRE_OUTCOME_NOT_LEADER] = "not_leader",
+                                          [WIRE_OUTCOME_BUSY] = "busy",
+                                          [WIRE_OUTCOME_SESSION_UNKNOWN] = "unregistered",
+                                          [WIRE_OUTCOME_REFUSED] = "outdated",
+                                          [WIRE_OUTCOME_MALFORMED] = "malformed",
+                                          [WIRE_OUTCOME_WRONG_GROUP] = "wrong_group",
+                                          [WIRE_OUTCOME_NO_SPACE] = "no_space"};
+    write_head(out, name, type_of(name), "Requests that were not taken; clients retry most.");
+    for (size_t i = WIRE_OUTCOME_NOT_LEADER; i < sizeof reasons / sizeof reasons[0]; i++) {
+        fprintf(out, "%s{reason=\"%s\"} %" PRIu64 "\n", name, reasons[i],
+                (uint64_t)monitor->turned_away[i]);
+    }
+}
+
+static void write_process(const struct monitor *monitor, FILE *out)
+{
+    struct rusage usage = {0};
+    (void)getrusage(RUSAGE_SELF, &usage);
+    write_number(out, "process_start_time_seconds", (double)monitor->started_us / 1e6,
+                 "Since 1970.");
+    write_number(out, "process_cpu_seconds_total",
+                 (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+                     (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6,
+                 "User and system time.");
+    write_number(out, "kv_resident_memory_peak_bytes", (double)usage.ru_maxrss * 1024,
+                 "With the pages of checkpoints that are mapped.");
+}
+
+static bool is_alarmed(const struct node_facts *facts)
+{
+    bool alarmed = false;
+    for (enum problem kind = 0; kind < PROBLEMS; kind++) {
+        alarmed = alarmed || (facts->problems[kind] && problem_table[kind].flag == PROBLEM_ALARM);
+    }
+    return alarmed;
+}
+
+static void write_problems(const struct node_facts *facts, FILE *out)
+{
+    write_head(out, "kv_problem", "gauge", "Whether this node has the problem; see problems.md.");
+    for (enum problem kind = 0; kind < PROBLEMS; kind++) {
+        const struct problem_row *row = &problem_table[kind];
+        if (row->source == PROBLEM_BY_NODE) {
+            fprintf(out, "kv_problem{kind=\"%s\",severity=\"%s\"} %d\n", row->name,
+                    problem_severity_name(row->severity), facts->problems[kind]);
+        }
+    }
+}
+
+static void write_facts(const struct monitor *monitor, const struct node_facts *facts, FILE *out)
+{
+    /* What is left of a text is quoted in JSON as in a label. */
+    json_t *cluster = survey_text(monitor->settings.cluster, strlen(monitor->settings.cluster));
+    write_head(out, "kv_node_info", "gauge", "Which node this is.");
+    fprintf(out, "kv_node_info{node=\"%u\",version=\"%s\",cluster=", (unsigned)facts->node.value,
+            monitor->settings.version);
+    json_dumpf(cluster, out, JSON_ENCODE_ANY);
+    json_decref(cluster);
+    fputs("} 1\n", out);
+    write_problems(facts, out);
+#define X(name, number, help) write_number(out, name, (double)(number), help);
+    NODE_METRICS(X)
+#undef X
+#define X(name, number, help)                                                                      \
+    write_head(out, name, type_of(name), help);                                                    \
+    for (uint32_t i = 0; i < facts->member_count; i++) {                                           \
+        const struct node_member_facts *member = &facts->members[i];                               \
+        fprintf(out, "%s{group=\"%u\"} %" PRIu64 "\n", name, (unsigned)member->status.group.value, \
+                (uint64_t)(number));                                                               \
+    }
+    GROUP_METRICS(X)
+    if (monitor_shows_counts(monitor, facts)) {
+        X("kv_group_keys", member->status.keys, "Keys in the state of the group.")
+    }
+#undef X
+}
+
+void monitor_write_metrics(const struct monitor *monitor, const struct monitor_snapshot *snapshot,
+                           FILE *out)
+{
+    write_number(out, "kv_ready", monitor_why_unready(snapshot) == NULL, "What /readyz says.");
+    write_number(out, "kv_errors_total", (double)monitor->errors,
+                 "Errors in the log, such as damage that was found.");
+    write_number(out, "kv_slow_commands_total", (double)monitor->slow_count,
+                 "Commands above --slow-ms.");
+    write_process(monitor, out);
+    if (snapshot->at.us != 0) {
+        write_facts(monitor, &snapshot->facts, out);
+    }
+    write_turned_away(monitor, out);
+    write_head(out, "kv_log_sync_seconds", "histogram", "Writing and syncing a batch of the log.");
+    write_latency(out, "kv_log_sync_seconds", "", &monitor->sync);
+    write_commands(monitor, out);
+}

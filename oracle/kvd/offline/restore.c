@@ -1,0 +1,387 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* restore: see the header. */
+#include "oracle/kvd/offline/restore.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "partition/backup/backup_chain.h"
+#include "partition/backup/backup_file.h"
+#include "multicast/base/assert.h"
+#include "multicast/file/file.h"
+#include "multicast/node/storage/node_checkpoint.h"
+#include "multicast/node/membership/node_directory.h"
+#include "multicast/node/auth/node_door.h"
+#include "multicast/node/membership/node_identity.h"
+#include "multicast/node/storage/node_records.h"
+#include "multicast/wire/codec.h"
+#include "oracle/kvd/replica/state.h"
+#include "oracle/core/oracle_machine.h"
+#include "partition/kv/kv_machine.h"
+
+#define RESTORE_PATH_BYTES 4096
+
+/* Where the data are made in a directory that exists. */
+#define RESTORE_INSIDE "restoring"
+
+/* Positions of a restored group begin this far behind those of its backup, and up to as much again by the time of the restore. So a watcher
+ * of the cluster before, which has gone on behind the backup, or of another restore, names a position that this one does not have, and is
+ * told of a gap. 64 restores, one of the other, keep indexes below 2^53, which every reader of JSON holds. */
+#define RESTORE_POSITIONS_APART (UINT64_C(1) << 36)
+
+struct restore {
+    struct file_path whole; /* the backup, or what it stands for if it is an increment */
+    const struct restore_settings *settings;
+    struct node_error *error;
+    struct backup_head head;
+    struct backup_part parts[KV_GROUPS_MAX];
+    kv_timestamp anew;       /* the new cluster begins behind it */
+    struct file_path target; /* the data directory, without a final slash */
+    bool inside;             /* that exists: it may be a mount point, and keeps owner and mode */
+    char making[RESTORE_PATH_BYTES + sizeof "/" RESTORE_INSIDE];
+};
+
+static enum status fail(struct restore *restore, enum status status, const char *what)
+{
+    snprintf(restore->error->text, sizeof restore->error->text, "%.500s: %s", what,
+             status_text(status));
+    return status;
+}
+
+/* Of the file layer, which has said why. */
+static enum status fail_file(struct restore *restore, enum status status,
+                             const struct file_error *error)
+{
+    if (status != STATUS_OK) {
+        snprintf(restore->error->text, sizeof restore->error->text, "%s", error->text);
+    }
+    return status;
+}
+
+/* ---- One group ---- */
+
+/* Where the log of a group begins: as if one entry had been applied. It takes the place of the backup's mark. */
+static enum status renew_mark(const struct restore *restore, kv_group_id group,
+                              struct kv_buffer *mark)
+{
+    struct raft_snapshot_point before;
+    kv_slice saved;
+    uint64_t delivered;
+    if (!node_mark_decode(kv_buffer_slice(mark), &before, &saved) ||
+        !order_saved_delivered(saved, &delivered)) {
+        return STATUS_CORRUPT;
+    }
+    delivered += RESTORE_POSITIONS_APART + restore->anew.clock.value % RESTORE_POSITIONS_APART;
+    const struct raft_snapshot_point point = {.index = {1},
+                                              .term = {1},
+                                              .reach = restore->anew.clock,
+                                              .config =
+                                                  restore->settings->config->groups[group.value]};
+    struct kv_buffer order = {0};
+    order_save_clean(restore->anew, delivered, &order);
+    kv_buffer_clear(mark);
+    node_mark_encode(&point, kv_buffer_slice(&order), mark);
+    kv_buffer_close(&order);
+    return STATUS_OK;
+}
+
+/* The image becomes the state; then everything of it that belongs to the old cluster is left out, and the rest is written. */
+static enum status restore_state(struct restore *restore, kv_group_id group, struct state *state,
+                                 struct engine *engine)
+{
+    const struct backup_part *part = &restore->parts[group.value];
+    const struct state_image_source source = {.path = restore->whole.text,
+                                              .offset = part->offset,
+                                              .bytes = part->bytes,
+                                              .digest = part->digest};
+    char path[RESTORE_PATH_BYTES + 32];
+    struct kv_buffer mark = {0};
+    snprintf(path, sizeof path, "%s/state/%u", restore->making, (unsigned)group.value);
+    enum status status = state_open(state, path, &mark, restore->error);
+    if (status != STATUS_OK) {
+        kv_buffer_close(&mark);
+        return status;
+    }
+    status = state_prepare(state, &source);
+    if (status == STATUS_OK) {
+        status = state_adopt(state, &mark);
+    }
+    if (status == STATUS_OK) {
+        status = engine_begin_anew(engine, restore->head.cut, restore->anew);
+    }
+    if (status == STATUS_OK) {
+        status = renew_mark(restore, group, &mark);
+    }
+    if (status == STATUS_OK) {
+        state_freeze(state, kv_buffer_slice(&mark));
+        status = state_write(state);
+        status = status == STATUS_OK ? state_thaw(state, true) : status;
+    }
+    kv_buffer_close(&mark);
+    snprintf(path, sizeof path, "the image of group %u", (unsigned)group.value);
+    return status == STATUS_OK ? STATUS_OK : fail(restore, status, path);
+}
+
+static enum status restore_group(struct restore *restore, kv_group_id group)
+{
+    const struct restore_settings *settings = restore->settings;
+    const uint32_t partitions = restore->head.partitions - restore->head.added;
+    const struct machine machine = kv_group_equal(group, KV_GROUP_ORACLE)
+                                       ? oracle_machine_new(partitions, 0)
+                                       : kv_machine_new(group, partitions);
+    struct engine *engine = engine_new(group, machine, 0);
+    struct state *state =
+        state_new(&(struct state_settings){.cluster = wire_cluster_id(
+                                               kv_slice_of_text(settings->config->name)),
+                                           .group = group,
+                                           .node = settings->self,
+                                           .map_bytes = settings->state_bytes},
+                  engine, machine);
+    const enum status status = restore_state(restore, group, state, engine);
+    engine_destroy(&engine); /* its stores stand on what is closed next */
+    state_close(&state);
+    return status;
+}
+
+/* ---- The log ---- */
+
+/* What a member remembers that has applied an entry of term 1. Without it the mark is ahead of the log, and the node does not start. */
+static enum status add_term(struct log *log, kv_group_id group)
+{
+    struct kv_buffer scratch = {0};
+    struct log_record record;
+    node_record_encode(&(struct raft_persist){.kind = RAFT_PERSIST_HARD_STATE, .term = {1}}, group,
+                       &scratch, &record);
+    const enum status status = log_append(log, &record);
+    kv_buffer_close(&scratch);
+    return status;
+}
+
+static enum status make_log(struct restore *restore)
+{
+    const struct node_config *config = restore->settings->config;
+    const struct log_settings settings = {.directory = restore->making,
+                                          .cluster =
+                                              wire_cluster_id(kv_slice_of_text(config->name)),
+                                          .node = restore->settings->self};
+    struct log *log = NULL;
+    struct file_error error = {{0}};
+    struct log_record record;
+    enum status status = log_open(&settings, &log, &error);
+    if (status == STATUS_OK) {
+        status = log_next(log, &record, &error);
+        status = status == STATUS_END ? STATUS_OK : STATUS_CORRUPT; /* it is new */
+    }
+    for (uint16_t g = 0; g < config->group_count && status == STATUS_OK; g++) {
+        if (node_config_hosts(config, (kv_group_id){g}, restore->settings->self)) {
+            status = add_term(log, (kv_group_id){g});
+        }
+    }
+    status = status == STATUS_OK ? log_sync(log, &error) : status;
+    log_close(&log);
+    if (status != STATUS_OK) {
+        snprintf(restore->error->text, sizeof restore->error->text, "%s", error.text);
+    }
+    return status;
+}
+
+/* ---- The directory ---- */
+
+static enum status make(struct restore *restore, const char *ending)
+{
+    char path[RESTORE_PATH_BYTES + 32];
+    struct file_error error = {{0}};
+    snprintf(path, sizeof path, "%s%s", restore->making, ending);
+    return fail_file(restore, file_make_directory(NULL, path, &error), &error);
+}
+
+/* What a data directory has after a restore. */
+static const char *const parts_of_node[] = {"state",  "wal",       "LOCK",    "META",
+                                            "CLOSED", "DIRECTORY", "IDENTITY"};
+#define PARTS_OF_NODE (sizeof parts_of_node / sizeof parts_of_node[0])
+
+/* kvd does not start while the emptied directory is there. */
+static enum status move_up(const struct restore *restore, struct file_error *error)
+{
+    enum status status = STATUS_OK;
+    for (size_t i = 0; i < PARTS_OF_NODE && status == STATUS_OK; i++) {
+        struct file_path from, to;
+        status = file_path_join(&from, restore->making, parts_of_node[i], error);
+        if (status == STATUS_OK && access(from.text, F_OK) == 0) {
+            status = file_path_join(&to, restore->target.text, parts_of_node[i], error);
+            status = status == STATUS_OK ? file_rename(NULL, from.text, to.text, error) : status;
+        }
+    }
+    status = status == STATUS_OK ? file_sync_directory(NULL, restore->target.text, error) : status;
+    if (status == STATUS_OK && rmdir(restore->making) != 0) {
+        return file_fail_call(error, -errno, restore->making, "cannot remove");
+    }
+    return status == STATUS_OK ? file_sync_directory(NULL, restore->target.text, error) : status;
+}
+
+/* It is whole, and its name durable. */
+static enum status give_name(struct restore *restore)
+{
+    const char *name = restore->target.text;
+    struct file_error error = {{0}};
+    enum status status = restore->inside ? move_up(restore, &error)
+                                         : file_rename(NULL, restore->making, name, &error);
+    if (status == STATUS_OK && !restore->inside) {
+        status = file_sync_name(NULL, name, &error);
+    }
+    return fail_file(restore, status, &error);
+}
+
+/* Of a try that has failed or was killed: half a node would be in the way of the next one. */
+static void remove_unfinished(const struct restore *restore)
+{
+    const bool may_have_moved = restore->inside && access(restore->making, F_OK) == 0;
+    for (size_t i = 0; i < PARTS_OF_NODE && may_have_moved; i++) {
+        struct file_path part;
+        if (file_path_join(&part, restore->target.text, parts_of_node[i], NULL) == STATUS_OK) {
+            file_remove_tree(part.text);
+        }
+    }
+    file_remove_tree(restore->making);
+}
+
+/* Missing or empty; else nothing is begun. */
+static enum status check_directory(struct restore *restore)
+{
+    char *path = restore->target.text;
+    struct file_error error = {{0}};
+    snprintf(path, sizeof restore->target.text, "%s", restore->settings->directory);
+    for (size_t size = strlen(path); size > 1 && path[size - 1] == '/'; size--) {
+        path[size - 1] = '\0';
+    }
+    const int result = file_is_empty(path);
+    restore->inside = result != -ENOENT;
+    snprintf(restore->making, sizeof restore->making,
+             restore->inside ? "%s/" RESTORE_INSIDE : "%s.restoring", path);
+    if (result == 1 || result == -ENOENT || restore_is_unfinished(path)) {
+        remove_unfinished(restore);
+    }
+    if (result == -ENOENT || file_is_empty(path) == 1) {
+        return STATUS_OK;
+    }
+    return fail_file(
+        restore,
+        result == 0 || result == -ENOTDIR
+            ? file_fail(&error, STATUS_EXISTS,
+                        "%.300s: exists already, and is no empty directory; nothing was "
+                        "changed; move its content away, or give another --dir",
+                        path)
+            : file_fail_call(&error, result, path, "cannot be used"),
+        &error);
+}
+
+bool restore_is_unfinished(const char *directory)
+{
+    struct file_path path;
+    return file_path_join(&path, directory, RESTORE_INSIDE, NULL) == STATUS_OK &&
+           access(path.text, F_OK) == 0;
+}
+
+/* The cluster file cannot say how many partitions the store began with. */
+static enum status make_directory(struct restore *restore)
+{
+    struct wire_directory *directory = kv_alloc(sizeof *directory);
+    const kv_group_set hosted = node_config_to_directory(
+        restore->settings->config, restore->head.partitions - restore->head.added,
+        restore->settings->self, directory);
+    const enum status status =
+        node_directory_write(restore->making, directory, hosted, restore->error);
+    kv_free(directory);
+    return status;
+}
+
+/* What peers compare before they form a group (node_origin.h). */
+static struct wire_restore name_restore(const struct restore *restore)
+{
+    uint64_t digest = restore->head.cut.clock.value;
+    for (uint32_t g = 0; g <= restore->head.partitions; g++) {
+        digest = XXH3_64bits_withSeed(&restore->parts[g].digest, sizeof digest, digest);
+    }
+    return (struct wire_restore){.backup = digest | 1,
+                                 .cut_us = restore->head.cut.clock.value,
+                                 .clock_us = restore->anew.clock.value};
+}
+
+static enum status expand(struct restore *restore)
+{
+    struct file_error error = {{0}};
+    enum status status = file_path_join(&restore->whole, restore->making, "backup", &error);
+    status = status == STATUS_OK
+                 ? backup_chain_expand(restore->settings->file, restore->whole.text, &error)
+                 : status;
+    snprintf(restore->error->text, sizeof restore->error->text, "%s", error.text);
+    return status;
+}
+
+static enum status restore_all(struct restore *restore)
+{
+    const struct restore_settings *settings = restore->settings;
+    enum status status = check_directory(restore);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    status = make(restore, "");
+    status = status == STATUS_OK ? make_log(restore) : status;
+    status = status == STATUS_OK ? make(restore, "/state") : status;
+    snprintf(restore->whole.text, sizeof restore->whole.text, "%s", settings->file);
+    const bool expands = backup_is_increment(settings->file);
+    status = status == STATUS_OK && expands ? expand(restore) : status;
+    for (uint16_t g = 0; g < settings->config->group_count && status == STATUS_OK; g++) {
+        if (node_config_hosts(settings->config, (kv_group_id){g}, settings->self)) {
+            status = restore_group(restore, (kv_group_id){g});
+        }
+    }
+    if (status == STATUS_OK) {
+        struct node_identity identity;
+        node_identity_of(settings->config, settings->self, &identity);
+        identity.restore = name_restore(restore);
+        status = node_identity_write(restore->making, &identity, restore->error);
+    }
+    status = status == STATUS_OK && restore->head.added > 0 ? make_directory(restore) : status;
+    if (status == STATUS_OK && expands) {
+        file_remove_tree(restore->whole.text);
+    }
+    if (status == STATUS_OK) {
+        struct node_settings door = *settings->door;
+        door.directory = restore->making;
+        status = node_door_behind_restore(&door, restore->error);
+    }
+    status = status == STATUS_OK ? give_name(restore) : status;
+    if (status != STATUS_OK) {
+        remove_unfinished(restore);
+    }
+    return status;
+}
+
+enum status restore_node(const struct restore_settings *settings, struct node_error *error)
+{
+    struct restore *restore = kv_alloc_zero(1, sizeof *restore);
+    struct backup_error found = {{0}};
+    restore->settings = settings;
+    restore->error = error;
+    enum status status =
+        backup_file_check(settings->file, NULL, &restore->head, restore->parts, &found);
+    if (status != STATUS_OK) {
+        snprintf(error->text, sizeof error->text, "%s", found.text);
+    } else if (restore->head.partitions != settings->config->partitions) {
+        snprintf(error->text, sizeof error->text, "%s has %u partitions, the cluster file has %u",
+                 settings->file, restore->head.partitions, settings->config->partitions);
+        status = STATUS_INVALID;
+    } else {
+        restore->anew = restore->head.cut;
+        if (settings->clock > restore->anew.clock.value) {
+            restore->anew = (kv_timestamp){{settings->clock}, KV_GROUP_ORACLE};
+        }
+        status = restore_all(restore);
+    }
+    kv_free(restore);
+    return status;
+}

@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* salvage: what is said, what is asked, and the file. */
+#include "oracle/kvd/offline/salvage.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "partition/backup/backup_file.h"
+#include "multicast/node/storage/node_checkpoint.h"
+#include "oracle/kvd/offline/salvage_internal.h"
+#include "partition/command/command.h"
+
+enum { EXIT_REFUSED = 4, PIECE_BYTES = 65536, PHRASE_BYTES = 32 + 4 * KV_GROUPS_MAX };
+
+/* Returns whether something may be lost. */
+static bool tell_group(const struct salvage *salvage, kv_group_id group)
+{
+    const struct salvage_member *member = &salvage->members[group.value];
+    uint32_t voters = 0, left = 0;
+    printf("group %u: ", (unsigned)group.value);
+    if (member->node.value == 0) {
+        puts("no member is left. ALL THAT IT HAD IS LOST.");
+        return true;
+    }
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config *config = raft_config(raft);
+    for (uint32_t i = 0; i < config->count; i++) {
+        const struct wire_config_member *one = &config->members[i];
+        voters += one->voter;
+        left += one->voter && one->node.value <= KV_NODES_MAX &&
+                kv_group_set_has(salvage->sound[one->node.value], group);
+    }
+    if (2 * left > voters) {
+        puts("majority present, nothing lost");
+        return false;
+    }
+    printf("%u of %u members left (node %u, term %" PRIu64 ", index %" PRIu64
+           "). WHAT ONLY THE OTHERS HAD IS LOST.\n",
+           left, voters, (unsigned)member->node.value, member->term.value, raft_last(raft).value);
+    return true;
+}
+
+struct dropping {
+    uint32_t group;
+    struct wire_command command;
+};
+
+static void tell_dropped(void *context, kv_slice body)
+{
+    struct dropping *dropping = context;
+    const struct wire_command *command = &dropping->command;
+    if (wire_command_decode(body, &dropping->command) != STATUS_OK) {
+        return;
+    }
+    printf("group %u: cannot be finished, dropped: %s", dropping->group, wire_op_name(command->op));
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        putchar(' ');
+        for (size_t at = 0; at < command->keys[i].size; at++) {
+            const int byte = command->keys[i].data[at];
+            printf(isgraph(byte) && byte != '\\' ? "%c" : "\\x%02x", byte);
+        }
+    }
+    putchar('\n');
+}
+
+/* Returns the groups in which something was dropped. */
+static kv_group_set drop_the_rest(struct salvage *salvage)
+{
+    struct dropping *dropping = kv_alloc_zero(1, sizeof *dropping);
+    kv_group_set groups = {0};
+    for (uint32_t g = 0; g < salvage->group_count; g++) {
+        const struct salvage_member *member = &salvage->members[g];
+        const uint32_t undelivered = order_undelivered(member->order);
+        if (undelivered > 0) {
+            printf("group %u: %u commands cannot be put in order: dropped\n", g, undelivered);
+        }
+        dropping->group = g;
+        const uint32_t dropped =
+            engine_abandon(member->engine, salvage->cut, tell_dropped, dropping);
+        groups.bits |= (uint64_t)(undelivered + dropped > 0) << g;
+    }
+    kv_free(dropping);
+    return groups;
+}
+
+/* Returns the partitions that get buckets without their keys. */
+static kv_group_set tell_unowned(const struct salvage *salvage)
+{
+    kv_group_set groups = {0};
+    for (uint32_t g = 1; g <= salvage->partitions; g++) {
+        uint32_t count = 0;
+        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+            count += salvage->unowned[bucket] == g;
+        }
+        if (count == 0) {
+            continue;
+        }
+        groups.bits |= UINT64_C(1) << g;
+        printf("group %u: no survivor owns %u of its buckets. THE KEYS STORED IN THEM ARE LOST. "
+               "Buckets:",
+               g, count);
+        for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+            if (salvage->unowned[bucket] == g) {
+                printf(" %u", bucket);
+            }
+        }
+        putchar('\n');
+    }
+    return groups;
+}
+
+static bool is_agreed(kv_group_set losing, const char *file)
+{
+    char phrase[PHRASE_BYTES] = "lose data of group", answer[PHRASE_BYTES] = "";
+    for (uint16_t g = 0; g < KV_GROUPS_MAX; g++) {
+        if (kv_group_set_has(losing, (kv_group_id){g})) {
+            snprintf(phrase + strlen(phrase), sizeof phrase - strlen(phrase), " %u", (unsigned)g);
+        }
+    }
+    printf("A command over several partitions may be left done in part.\nType '%s' to write %s: ",
+           phrase, file);
+    (void)fflush(stdout);
+    const bool answered = fgets(answer, sizeof answer, stdin) != NULL;
+    answer[strcspn(answer, "\r\n")] = '\0';
+    putchar('\n');
+    return answered && strcmp(answer, phrase) == 0;
+}
+
+static enum status checkpoint(const struct salvage *salvage, uint32_t g)
+{
+    const struct salvage_member *member = &salvage->members[g];
+    const struct raft_snapshot_point point = {
+        .index = {1}, .term = {1}, .reach = salvage->cut.clock, .config = salvage->alone[g]};
+    struct kv_buffer order = {0}, mark = {0};
+    enum status status = engine_status(member->engine);
+    order_save_clean(salvage->cut, order_delivered(member->order), &order);
+    node_mark_encode(&point, kv_buffer_slice(&order), &mark);
+    if (status == STATUS_OK) {
+        state_freeze(member->state, kv_buffer_slice(&mark));
+        status = state_write(member->state);
+        status = status == STATUS_OK ? state_thaw(member->state, true) : status;
+    }
+    kv_buffer_close(&order);
+    kv_buffer_close(&mark);
+    return status;
+}
+
+static enum status write_image(struct state *state, const char *scratch,
+                               struct backup_writer *writer)
+{
+    char path[SALVAGE_PATH_BYTES], piece[PIECE_BYTES];
+    uint64_t bytes = 0, digest = 0;
+    snprintf(path, sizeof path, "%s/image", scratch);
+    enum status status = state_dump(state, path, &bytes, &digest);
+    FILE *image = status == STATUS_OK ? fopen(path, "rbe") : NULL;
+    if (image == NULL) {
+        return status == STATUS_OK ? STATUS_IO : status;
+    }
+    status = backup_writer_begin(writer, bytes, digest);
+    while (status == STATUS_OK && bytes > 0) {
+        const size_t size = fread(piece, 1, sizeof piece, image);
+        status = size == 0 ? STATUS_IO : backup_writer_piece(writer, kv_slice_of(piece, size));
+        bytes -= size;
+    }
+    (void)fclose(image);
+    (void)unlink(path);
+    return status;
+}
+
+static enum status write_file(struct salvage *salvage, const char *file, const char *scratch)
+{
+    struct backup_head head = {.partitions = salvage->partitions,
+                               .added = salvage->partitions - salvage->founded,
+                               .cut = salvage->cut,
+                               .created_us = (uint64_t)time(NULL) * 1000000};
+    struct backup_writer *writer = NULL;
+    struct file_error error = {{0}};
+    snprintf(head.cluster, sizeof head.cluster, "%s",
+             salvage->identity.name[0] != '\0' ? salvage->identity.name : "salvaged");
+    enum status status = backup_writer_new(file, &head, &writer, &error);
+    for (uint32_t g = 0; g <= salvage->partitions && status == STATUS_OK; g++) {
+        status = checkpoint(salvage, g);
+        status =
+            status == STATUS_OK ? write_image(salvage->members[g].state, scratch, writer) : status;
+    }
+    status = status == STATUS_OK ? backup_writer_finish(&writer, &error) : status;
+    backup_writer_destroy(&writer, &error);
+    snprintf(salvage->error.text, sizeof salvage->error.text, "%s",
+             error.text[0] != '\0' ? error.text : status_text(status));
+    return status;
+}
+
+/* Of members that are gathered. Returns the exit status; the reason of another one than 0 is in salvage->error. */
+static int make_backup(struct salvage *salvage, const char *file, const char *scratch)
+{
+    kv_group_set losing = {0};
+    for (uint32_t g = 0; g < salvage->group_count; g++) {
+        const kv_group_id group = {(uint16_t)g};
+        losing.bits |= (uint64_t)tell_group(salvage, group) << g;
+        if (salvage_copy(salvage, group, scratch) != STATUS_OK) {
+            return EXIT_FAILURE;
+        }
+    }
+    if (salvage_settle(salvage) != STATUS_OK) {
+        salvage->error = (struct node_error){.text = "the logs cannot be continued"};
+        return EXIT_FAILURE;
+    }
+    losing.bits |= drop_the_rest(salvage).bits;
+    salvage_mend(salvage);
+    losing.bits |= tell_unowned(salvage).bits;
+    printf("keys in two partitions, of which the newer version is kept: %" PRIu64
+           "; placed keys that are nowhere: %" PRIu64 "\n",
+           salvage->doubled, salvage->vanished);
+    if (losing.bits != 0 && !is_agreed(losing, file)) {
+        salvage->error = (struct node_error){.text = "not agreed to: nothing is written"};
+        return EXIT_REFUSED;
+    }
+    return write_file(salvage, file, scratch) == STATUS_OK ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+int salvage_run(const char *file, char *const *directories, uint32_t count)
+{
+    char scratch[SALVAGE_PATH_BYTES - 32];
+    snprintf(scratch, sizeof scratch, "%s.salvaging-XXXXXX", file);
+    const bool exists = access(file, F_OK) == 0; /* it may be the last good backup */
+    if (exists || mkdtemp(scratch) == NULL) {
+        fprintf(stderr, "salvage: %s: %s\n", file, strerror(exists ? EEXIST : errno));
+        return EXIT_FAILURE;
+    }
+    struct salvage *salvage = kv_alloc_zero(1, sizeof *salvage);
+    enum status status = STATUS_OK;
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        salvage->alone[g] = (struct wire_config){1, {{SALVAGE_NODE, true}}};
+    }
+    salvage->directories = directories;
+    salvage->directory_count = count;
+    for (uint32_t i = 0; i < count && status == STATUS_OK; i++) {
+        status = salvage_gather(salvage, directories[i]);
+    }
+    const int result = status == STATUS_OK ? make_backup(salvage, file, scratch) : EXIT_FAILURE;
+    if (result == EXIT_SUCCESS) {
+        printf("%s is written: restore it, and never start the old nodes again\n", file);
+    } else {
+        fprintf(stderr, "salvage: %s\n", salvage->error.text);
+    }
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        salvage_member_close(&salvage->members[g]);
+    }
+    kv_free(salvage);
+    file_remove_tree(scratch);
+    return result;
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* salvage_internal: the steps of a salvage. One thread.
+ *
+ * 1. salvage_gather.c takes of each group the member that Raft would elect.
+ * 2. salvage_settle.c lets each lead a group of one, and tell the others what it still knows.
+ * 3. salvage_mend.c gives each key one owner, and makes stubs and the oracle's map agree with that. */
+#ifndef ORACLE_KVD_SALVAGE_INTERNAL_H
+#define ORACLE_KVD_SALVAGE_INTERNAL_H
+
+#include "multicast/node/membership/node_identity.h"
+#include "multicast/order/order.h"
+#include "oracle/kvd/replica/state.h"
+
+#define SALVAGE_PATH_BYTES 4200
+
+/* The one node that all groups are on meanwhile. */
+#define SALVAGE_NODE ((kv_node_id){1})
+
+struct salvage_member {
+    kv_node_id node; /* whose it was; none: nobody of its group is left */
+    kv_term term;    /* of its last entry */
+    bool has_checkpoint;
+    struct order *order;
+    struct machine machine; /* the engine's */
+    struct engine *engine;
+    struct state *state;
+};
+
+struct salvage {
+    struct node_identity identity; /* of the first directory */
+    char *const *directories;
+    uint32_t directory_count;
+    uint32_t founded, partitions;
+    uint32_t group_count; /* those that may not be born, too */
+    bool given[KV_NODES_MAX + 1];
+    kv_group_set sound[KV_NODES_MAX + 1]; /* the members of each node that could be read */
+    struct wire_config alone[KV_GROUPS_MAX];
+    struct salvage_member members[KV_GROUPS_MAX];
+    kv_timestamp cut;            /* behind everything */
+    uint64_t doubled, vanished;  /* keys: in two partitions; known to be in one, and not there */
+    uint8_t unowned[KV_BUCKETS]; /* of a bucket that no survivor owns: its new home; else 0 */
+    struct node_error error;
+};
+
+/* These two leave the reason of a failure in salvage->error. */
+KV_MUST_CHECK enum status salvage_gather(struct salvage *salvage, const char *directory);
+
+/* From here on the member's checkpoint is a copy in `scratch`; a group without a member gets an empty one. */
+KV_MUST_CHECK enum status salvage_copy(struct salvage *salvage, kv_group_id group,
+                                       const char *scratch);
+void salvage_member_close(struct salvage_member *member);
+
+/* Sets the cut. CORRUPT: a log cannot be continued. */
+KV_MUST_CHECK enum status salvage_settle(struct salvage *salvage);
+
+/* Sets partitions, doubled, vanished and unowned. */
+void salvage_mend(struct salvage *salvage);
+
+#endif

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* salvage_mend: P1 from the rows alone, for states that are not of one moment. It reaches into the machines: no command may do this. */
+#include <string.h>
+#include <sys/param.h>
+
+#include "oracle/kvd/offline/salvage_internal.h"
+#include "oracle/core/oracle_internal.h"
+#include "partition/kv/kv_internal.h"
+
+static struct kv_machine *partition(const struct salvage *salvage, uint32_t g)
+{
+    return salvage->members[g].machine.state;
+}
+
+/* The oracle's word, unless that partition has given the bucket away and another one has it. */
+static kv_group_id choose_home(const struct salvage *salvage, uint32_t bucket, uint8_t said)
+{
+    const bool agrees = partition(salvage, said)->homes.of[bucket] == said;
+    for (uint32_t g = 1; g <= salvage->partitions && !agrees; g++) {
+        if (partition(salvage, g)->homes.of[bucket] == g) {
+            return (kv_group_id){(uint16_t)g};
+        }
+    }
+    return (kv_group_id){said};
+}
+
+/* Not so if its partition is lost, or if the survivor that gave it away is newer than the one that
+ * took it. */
+static bool is_owned(const struct salvage *salvage, uint32_t bucket)
+{
+    bool owned = false;
+    for (uint32_t g = 1; g <= salvage->partitions && !owned; g++) {
+        owned = salvage->members[g].node.value != 0 && partition(salvage, g)->homes.of[bucket] == g;
+    }
+    return owned;
+}
+
+static void mend_homes(struct salvage *salvage, struct oracle_machine *oracle)
+{
+    struct wire_directory *directory = &oracle->directory;
+    for (uint32_t g = salvage->partitions + 1; g < salvage->group_count; g++) {
+        if (g <= directory->partitions || store_count(partition(salvage, g)->rows) > 0) {
+            salvage->partitions = g;
+        }
+    }
+    bool changed = directory->partitions != salvage->partitions;
+    for (uint32_t g = 1; g <= salvage->partitions; g++) { /* tags count if anybody knows that */
+        changed = changed || (partition(salvage, g)->homes.tags && !directory->homes.tags);
+        directory->homes.tags = directory->homes.tags || partition(salvage, g)->homes.tags;
+    }
+    for (uint32_t g = 1; g <= salvage->partitions && directory->homes.tags; g++) {
+        kv_tags_begin(partition(salvage, g));
+    }
+    directory->partitions = salvage->partitions;
+    for (uint32_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
+        const kv_group_id home = choose_home(
+            salvage, bucket, (uint8_t)MIN(directory->homes.of[bucket], salvage->partitions));
+        changed = changed || home.value != directory->homes.of[bucket];
+        salvage->unowned[bucket] = is_owned(salvage, bucket) ? 0 : (uint8_t)home.value;
+        directory->homes.of[bucket] = (uint8_t)home.value;
+        for (uint32_t g = 1; g <= salvage->partitions; g++) {
+            kv_set_home(partition(salvage, g), bucket, home);
+        }
+    }
+    if (changed) {
+        directory->moves++;
+        oracle->elastic_since = salvage->cut;
+        wire_directory_renew(directory);
+    }
+}
+
+/* Into `ret`: the keys of `store`, but for those whose home is `machine`, if there is one. */
+static void collect(struct store *store, const struct kv_machine *machine, struct store *ret)
+{
+    struct store_cursor cursor;
+    struct kv_map_row row;
+    for (store_seek(store, (kv_slice){0}, &cursor); store_next(&cursor, &row);) {
+        if (machine == NULL || !kv_group_equal(kv_home_of(machine, row.key), machine->group)) {
+            store_put(ret, row.key, kv_slice_of_text(""), row.version);
+        }
+    }
+}
+
+/* Of the newest version, at home if that is as good. 0: nobody has it. */
+static uint8_t choose_owner(const struct salvage *salvage, kv_slice key, kv_group_id home)
+{
+    kv_timestamp newest = {0};
+    uint8_t owner = 0;
+    for (uint32_t g = 1; g <= salvage->partitions; g++) {
+        struct kv_map_row row;
+        if (store_get(partition(salvage, g)->rows, key, &row) &&
+            kv_timestamp_compare(row.version, newest) >= (g == home.value ? 0 : 1)) {
+            newest = row.version;
+            owner = (uint8_t)g;
+        }
+    }
+    return owner;
+}
+
+static void bring_home(struct kv_machine *from, struct kv_machine *home, kv_slice key)
+{
+    const struct kv_bond bond = kv_bond_of(&from->bonds, key);
+    const struct placement_bond sent = kv_bond_sent(from, &bond);
+    const struct kv_bond received = kv_bond_received(home, &sent);
+    struct kv_map_row row;
+    if (store_get(from->rows, key, &row)) {
+        store_put(home->rows, key, row.value, row.version);
+        kv_bind(home, key, row.version, &received);
+        (void)store_remove(from->rows, key);
+        kv_bind(from, key, row.version, &KV_BOND_NONE);
+    }
+}
+
+static void mend_key(struct salvage *salvage, struct oracle_machine *oracle, kv_slice key)
+{
+    const kv_group_id home = oracle_home_of(oracle, key);
+    const uint8_t owner = choose_owner(salvage, key, home);
+    struct kv_map_row row;
+    for (uint32_t g = 1; g <= salvage->partitions; g++) {
+        struct kv_machine *machine = partition(salvage, g);
+        kv_drop_stub(machine, key);
+        if (g != owner && store_remove(machine->rows, key)) {
+            kv_bind(machine, key, salvage->cut, &KV_BOND_NONE);
+            salvage->doubled++;
+        }
+    }
+    salvage->vanished += owner == 0;
+    if (owner == 0 || owner == home.value) {
+        (void)store_remove(oracle->places.placed, key);
+        return;
+    }
+    if (oracle->directory.homes.tags && wire_has_tag(key)) { /* calls look for it nowhere else */
+        bring_home(partition(salvage, owner), partition(salvage, home.value), key);
+        (void)store_remove(oracle->places.placed, key);
+        return;
+    }
+    store_put(partition(salvage, home.value)->stubs, key, kv_slice_of(&owner, 1), salvage->cut);
+    if (!store_get(oracle->places.placed, key, &row) || oracle_owner_in(&row).value != owner) {
+        store_put(oracle->places.placed, key, kv_slice_of(&owner, 1), salvage->cut);
+    }
+    oracle->places.counts[owner]++;
+}
+
+void salvage_mend(struct salvage *salvage)
+{
+    struct oracle_machine *oracle = salvage->members[0].machine.state;
+    struct store *away = store_new(); /* keys that are not at home, or are said not to be */
+    struct store_cursor cursor;
+    struct kv_map_row row;
+    mend_homes(salvage, oracle);
+    collect(oracle->places.placed, NULL, away);
+    for (uint32_t g = 1; g <= salvage->partitions; g++) {
+        const struct kv_machine *machine = partition(salvage, g);
+        collect(machine->stubs, NULL, away);
+        collect(machine->rows, machine, away);
+    }
+    memset(oracle->places.counts, 0, sizeof oracle->places.counts);
+    oracle->places.history_count = 0;
+    for (store_seek(away, (kv_slice){0}, &cursor); store_next(&cursor, &row);) {
+        mend_key(salvage, oracle, row.key);
+    }
+    store_destroy(&away);
+}

@@ -1,0 +1,679 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* application: where the driver (bytes, messages) meets the engine (commands, sessions).
+ *
+ * 1. A request's body is checked here, before it is ordered: what is in a log can be executed.
+ * 2. A message that has the oracle among its destinations is taken at the oracle only (docs/decisions/0006-oracle-first.md).
+ * 3. What a step of the engine asks for is carried out before the next one. */
+#include "oracle/kvd/replica/application.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "multicast/base/assert.h"
+#include "multicast/base/problem.h"
+#include "partition/command/command.h"
+#include "multicast/wire/codec.h"
+#include "oracle/kvd/replica/permit.h"
+#include "oracle/kvd/replica/state.h"
+#include "oracle/core/oracle_machine.h"
+#include "partition/engine/engine.h"
+#include "partition/engine/engine_obstacle.h"
+#include "partition/command/footprint.h"
+#include "partition/kv/kv_barriers.h"
+#include "partition/kv/kv_machine.h"
+
+struct application {
+    kv_group_id group;
+    struct engine *engine;
+    struct machine oracle;     /* the engine's machine, if it is that; else zero */
+    struct kv_buffer narrowed; /* scratch for permit_judge */
+    struct engine_effects effects;
+    struct calls_seat seat;
+    struct kv_barriers barriers;
+    struct state *checkpoints;
+    enum status health;          /* OK, or the damage on disk that was met */
+    kv_instant voted_at;         /* when a vote last arrived outside of the log */
+    struct kv_buffer remote;     /* scratch for the body of a REMOTE entry */
+    struct wire_command command; /* scratch for the check of a body */
+};
+
+static struct node_answer answer_of(const struct engine_reply *reply)
+{
+    return (struct node_answer){.id = reply->id,
+                                .timestamp = reply->timestamp,
+                                .index = reply->index,
+                                .body = reply->answer};
+}
+
+static bool is_well_formed(struct application *application, const struct wire_request *request)
+{
+    const bool oracles = kv_group_set_has(request->destinations, KV_GROUP_ORACLE);
+    if (oracles && !kv_group_equal(application->group, KV_GROUP_ORACLE)) {
+        return false;
+    }
+    return request->id.attempt < KV_ATTEMPT_MAX &&
+           engine_fits(application->engine, request->body, request->id, request->destinations);
+}
+
+static bool is_about_calls(struct application *application, const struct wire_request *request)
+{
+    const struct wire_command *command = &application->command;
+    return wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           (wire_op_is_of_calls(command->op) || command->op == WIRE_OP_TAGS);
+}
+
+static bool is_above_level(struct application *application, const struct wire_request *request)
+{
+    const uint16_t level = engine_level(application->engine).number;
+    const struct wire_command *command = &application->command;
+    if (level < WIRE_LEVEL_CALLS && is_about_calls(application, request)) {
+        return true;
+    }
+    return level < WIRE_LEVEL_ELASTIC &&
+           wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           (command->op == WIRE_OP_DIRECTORY || command->home_count > 0 ||
+            (level < WIRE_LEVEL_USERS && command->op == WIRE_OP_USER) ||
+            (level < WIRE_LEVEL_ENDS && wire_command_needs_ends(command)));
+}
+
+static enum node_admission application_admit(void *state, const struct wire_request *request,
+                                             struct node_answer *ret)
+{
+    struct application *application = state;
+    struct engine_reply reply;
+    if (!is_well_formed(application, request) ||
+        (application->seat.host == NULL && is_about_calls(application, request))) {
+        return NODE_MALFORMED;
+    }
+    if (is_above_level(application, request)) {
+        return NODE_BUSY; /* not refused: LEVEL may be on its way, and other groups may have it */
+    }
+    switch (engine_admit(application->engine, request->id, request->floor, &reply)) {
+    case ENGINE_ADMIT:
+        engine_expect(application->engine);
+        return NODE_ADMIT;
+    case ENGINE_RECORDED:
+        *ret = answer_of(&reply);
+        return NODE_RECORDED;
+    case ENGINE_RUNNING:
+        return NODE_RUNNING;
+    case ENGINE_ELSEWHERE:
+        return NODE_ELSEWHERE;
+    case ENGINE_REFUSED:
+        return NODE_REFUSED;
+    case ENGINE_SESSION_UNKNOWN:
+        return NODE_SESSION_UNKNOWN;
+    case ENGINE_SESSION_FULL:
+        return NODE_SESSION_FULL;
+    case ENGINE_BUSY:
+        return NODE_BUSY;
+    }
+    KV_UNREACHABLE();
+}
+
+static void application_permit(void *state, struct node_permit *permit)
+{
+    struct application *application = state;
+    permit_judge(permit, application->oracle.ops == NULL ? NULL : &application->oracle,
+                 &application->command, &application->narrowed);
+}
+
+static const struct wire_users *application_users(const void *state)
+{
+    const struct application *application = state;
+    return application->oracle.ops == NULL ? NULL : oracle_machine_users(&application->oracle);
+}
+
+/* Deletes, and what a client needs to come to them; and whoever holds something may keep it or give it back. */
+static bool application_frees(void *state, const struct wire_request *request)
+{
+    struct application *application = state;
+    struct wire_command *command = &application->command;
+    bool writes = false;
+    if (wire_command_decode(request->body, command) != STATUS_OK) {
+        return false;
+    }
+    const uint32_t steps =
+        command->op != WIRE_OP_TXN
+            ? 0
+            : command->guard_count + command->branch_count[0] + command->branch_count[1];
+    for (uint32_t i = 0; i < steps; i++) {
+        const enum wire_step_kind kind = command->steps[i].kind;
+        writes = writes || (!wire_step_only_reads(kind) && kind != WIRE_STEP_DELETE);
+    }
+    return command->op == WIRE_OP_DELETE || (command->op == WIRE_OP_TXN && !writes) ||
+           command->op == WIRE_OP_SESSION_OPEN || command->op == WIRE_OP_SESSION_CLOSE ||
+           command->op == WIRE_OP_KEEPALIVE || command->op == WIRE_OP_UNLOCK ||
+           command->op == WIRE_OP_USER;
+}
+
+static void carry_out(struct application *application, const struct node_port *port)
+{
+    const struct engine_effects *effects = &application->effects;
+    for (uint32_t i = 0; i < effects->reply_count; i++) {
+        if (effects->replies[i].complete) {
+            const struct node_answer answer = answer_of(&effects->replies[i]);
+            node_port_answer(port, &answer);
+        }
+    }
+    for (uint32_t i = 0; i < effects->read_count; i++) {
+        node_port_answer_read(
+            port, &(struct node_read_answer){
+                      .token = effects->reads[i].token,
+                      .timestamp = effects->reads[i].timestamp,
+                      .body = effects->reads[i].answer,
+                      .leads_at = effects->reads[i].wide ? application->voted_at : (kv_instant){0},
+                  });
+    }
+    for (uint32_t i = 0; i < effects->send_count; i++) {
+        node_port_send(port, &effects->sends[i].message, effects->sends[i].everyone);
+    }
+    for (uint32_t i = 0; i < effects->job_count; i++) {
+        const struct engine_job *job = &effects->jobs[i];
+        node_port_work(port, &(struct node_work){.work = job->work,
+                                                 .drop = job->drop,
+                                                 .job = job->job,
+                                                 .number = job->number,
+                                                 .shard = job->shard});
+    }
+    if (effects->announce) {
+        node_port_announce(port);
+    }
+    for (uint32_t i = 0; i < effects->append_count; i++) {
+        const struct engine_append *append = &effects->appends[i];
+        engine_append_body(append, &application->remote);
+        node_port_append(port, &(struct order_remote){
+                                   .id = append->id,
+                                   .source = append->source,
+                                   .timestamp = append->timestamp,
+                                   .body = kv_buffer_slice(&application->remote),
+                               });
+    }
+    for (uint32_t i = 0; i < effects->submit_count; i++) {
+        node_port_submit(port, &(struct order_submit){
+                                   .id = effects->submits[i].id,
+                                   .destinations = effects->submits[i].destinations,
+                                   .floor = effects->submits[i].floor,
+                                   .body = effects->submits[i].body,
+                                   .by_application = !effects->submits[i].forwarded,
+                               });
+    }
+}
+
+/* Behind each call that may have read rows: what came of it is void otherwise. */
+static bool is_sound(struct application *application)
+{
+    const enum status status = engine_status(application->engine);
+    application->health = application->health == STATUS_OK ? status : application->health;
+    return application->health == STATUS_OK;
+}
+
+/* Of a step that is void: nobody will do them. */
+static void drop_jobs(const struct engine_effects *effects)
+{
+    for (uint32_t i = 0; i < effects->job_count; i++) {
+        effects->jobs[i].drop(effects->jobs[i].job);
+    }
+}
+
+static void step(struct application *application, const struct node_port *port,
+                 struct engine_event event)
+{
+    event.now = port->now;
+    event.leads = port->leads;
+    event.directory = port->directory;
+    event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
+    event.members = port->members;
+    event.batch_held = application->seat.held > 0;
+    calls_seat_enter(&application->seat);
+    engine_step(application->engine, &event, &application->effects);
+    const bool sound = is_sound(application);
+    calls_seat_leave(&application->seat);
+    for (uint32_t i = 0; i < application->effects.batch_count;
+         i++) { /* sound or not: the engine knows of them */
+        calls_seat_add(&application->seat, application->effects.batches[i], node_port_bell(port));
+    }
+    if (sound) {
+        carry_out(application, port);
+    } else {
+        drop_jobs(&application->effects);
+    }
+}
+
+static void application_deliver(void *state, const struct node_port *port, struct wire_entry *entry,
+                                kv_timestamp timestamp, uint64_t position)
+{
+    struct application *application = state;
+    kv_barriers_deliver(&application->barriers, (struct kv_barriers_place){position, timestamp},
+                        engine_cursor(application->engine),
+                        kv_barriers_partners(application->group, entry->destinations,
+                                             wire_entry_body(entry), &application->command));
+    step(state, port,
+         (struct engine_event){.kind = ENGINE_EVENT_DELIVER,
+                               .entry = entry,
+                               .timestamp = timestamp,
+                               .position = position});
+}
+
+static void application_remote(void *state, const struct node_port *port, struct wire_entry *entry)
+{
+    step(state, port, (struct engine_event){.kind = ENGINE_EVENT_REMOTE, .entry = entry});
+}
+
+static void application_forecast(void *state, const struct node_port *port,
+                                 const struct order_forecast *forecast)
+{
+    struct application *application = state;
+    if (kv_timestamp_compare(engine_cursor(application->engine), forecast->cursor) == 0) {
+        step(application, port,
+             (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
+                                   .entry = forecast->entry,
+                                   .timestamp = forecast->timestamp});
+    }
+}
+
+static void application_message(void *state, const struct node_port *port,
+                                const struct wire_message *message)
+{
+    struct application *application = state;
+    if (message->kind == WIRE_MESSAGE_SIGNAL || message->kind == WIRE_MESSAGE_FORECAST) {
+        application->voted_at = port->now;
+    }
+    step(state, port, (struct engine_event){.kind = ENGINE_EVENT_MESSAGE, .message = message});
+}
+
+static void application_worked(void *state, const struct node_port *port, uint64_t number,
+                               void *job)
+{
+    step(state, port,
+         (struct engine_event){.kind = ENGINE_EVENT_WORKED, .token = number, .job = job});
+}
+
+static bool is_read(struct application *application, kv_slice body)
+{
+    return wire_command_decode(body, &application->command) == STATUS_OK &&
+           (wire_op_is_read_only(application->command.op) ||
+            application->command.op == WIRE_OP_TXN); /* perhaps: the engine looks at its steps */
+}
+
+static void application_read(void *state, const struct node_port *port, uint64_t token,
+                             kv_slice body)
+{
+    struct application *application = state;
+    if (is_read(application, body)) {
+        step(application, port,
+             (struct engine_event){.kind = ENGINE_EVENT_READ, .token = token, .body = body});
+    } else {
+        node_port_refuse_read(port, token);
+    }
+}
+
+static void application_drop_read(void *state, uint64_t token)
+{
+    struct application *application = state;
+    engine_drop_read(application->engine, token);
+}
+
+static bool application_stale_read(void *state, kv_slice body, struct node_read_answer *ret)
+{
+    struct application *application = state;
+    if (!is_read(application, body)) {
+        return false;
+    }
+    ret->timestamp = engine_cursor(application->engine);
+    calls_seat_enter(&application->seat);
+    ret->body = engine_read(application->engine, body);
+    calls_seat_leave(&application->seat);
+    return is_sound(application);
+}
+
+static bool application_changes(const void *state, uint64_t position,
+                                const struct node_watching *watching, struct kv_buffer *ret_bytes,
+                                struct node_changes *ret)
+{
+    const struct application *application = state;
+    struct machine_watch watch = {
+        .prefix = watching->prefix, .from = watching->from, .bytes_max = watching->bytes};
+    struct machine_changes changes;
+    if (application->health != STATUS_OK || engine_status(application->engine) != STATUS_OK ||
+        !engine_changes(application->engine, position, &watch, ret_bytes, &changes)) {
+        return false; /* what a damaged store was told is void */
+    }
+    kv_barriers_read(
+        &application->barriers,
+        (struct kv_barriers_place){position, engine_cursor(application->engine)},
+        &(struct kv_barriers_answer){watching->from, watching->passed, &changes, ret_bytes},
+        watching->barriers);
+    *ret = (struct node_changes){
+        .gap = changes.gap, .first = changes.first, .next = changes.next, .more = changes.more};
+    return true;
+}
+
+static void application_tick(void *state, const struct node_port *port)
+{
+    struct application *application = state;
+    for (uint32_t left = application->seat.done; left > 0;
+         left--) { /* not those that follow from them */
+        step(state, port,
+             (struct engine_event){.kind = ENGINE_EVENT_BATCH,
+                                   .job = calls_seat_take(&application->seat)});
+    }
+    step(state, port, (struct engine_event){.kind = ENGINE_EVENT_TICK});
+}
+
+static kv_instant application_deadline(const void *state)
+{
+    const struct application *application = state;
+    return application->seat.done > 0 ? (kv_instant){0} : engine_deadline(application->engine);
+}
+
+static struct node_application_status application_status(const void *state)
+{
+    const struct application *application = state;
+    return (struct node_application_status){
+        .digest = engine_digest(application->engine),
+        .keys = engine_keys(application->engine),
+        .sessions = engine_sessions(application->engine),
+        .waiting = engine_unfinished(application->engine),
+        .level = engine_level(application->engine),
+    };
+}
+
+static const struct wire_directory *application_directory(const void *state)
+{
+    return oracle_machine_directory(&((const struct application *)state)->oracle);
+}
+
+/* As an errand of the oracle to itself. */
+static void application_redirect(void *state, const struct node_port *port,
+                                 const struct wire_directory *next)
+{
+    struct application *application = state;
+    struct kv_buffer value = {0}, body = {0};
+    wire_command_begin_directory(&application->command, next, &value);
+    wire_command_encode(&application->command, &body);
+    application_message(
+        application, port,
+        &(struct wire_message){.kind = WIRE_MESSAGE_FORWARD,
+                               .as.forward = {.id = {.sequence = next->wanted.version},
+                                              .destinations = kv_group_set_of(KV_GROUP_ORACLE),
+                                              .body = kv_buffer_slice(&body)}});
+    kv_buffer_close(&value);
+    kv_buffer_close(&body);
+}
+
+/* Of a key in a sentence, which must fit a note. */
+#define KEY_SHOWN_BYTES_MAX 160
+
+/* A sentence is `before`, the key or tag, and `after`. */
+static const struct {
+    const char *before, *after;
+} obstacle_texts[] = {
+    [ENGINE_OBSTACLE_LOCK] = {"a client has locked",
+                              "; wait until the lock ends, or find its token with 'kvctl locks' "
+                              "and end it with 'kvctl unlock'"},
+    [ENGINE_OBSTACLE_COMMAND] = {"a command on",
+                                 " waits for a lock on another key, or for a partition that is "
+                                 "down; see 'kvctl locks' and 'kvctl status'"},
+    [ENGINE_OBSTACLE_BATCH] = {"a batch of calls on",
+                               " does not finish; see 'kvctl status', and if the batch is set "
+                               "aside, run 'kvctl procedures skip' with this tag"},
+    [ENGINE_OBSTACLE_PIN] = {"the oracle has pinned",
+                             " for a command that waits for a lock, or for a partition that is "
+                             "down; see 'kvctl locks' and 'kvctl status'"},
+    [ENGINE_OBSTACLE_KEYS] = {"it has too many keys (their names may take 3 MiB), such as those of",
+                              "; delete some, or give them several tags"},
+    [ENGINE_OBSTACLE_VALUES] = {"its large values change faster than they are copied, such as",
+                                "; pause their writers for a moment"},
+};
+
+static void note_obstacle(const struct application *application, struct kv_buffer *ret)
+{
+    const struct engine_obstacle *obstacle = engine_obstacle(application->engine);
+    if (obstacle == NULL) {
+        return;
+    }
+    kv_slice key = kv_slice_of(obstacle->key, obstacle->key_size);
+    key = obstacle->kind == ENGINE_OBSTACLE_KEYS && wire_has_tag(key) ? wire_tag_of(key) : key;
+    char shown[KEY_SHOWN_BYTES_MAX + 1] = "";
+    for (size_t i = 0; i < key.size && i < KEY_SHOWN_BYTES_MAX; i++) {
+        shown[i] = (char)(key.data[i] == '\0' ? '?' : key.data[i]); /* node_note does the others */
+    }
+    char subject[sizeof "a key cannot leave retired partition 4294967295"];
+    snprintf(subject, sizeof subject,
+             obstacle->bucket < KV_BUCKETS ? "bucket %u cannot move"
+                                           : "a key cannot leave retired partition %u",
+             obstacle->bucket < KV_BUCKETS ? obstacle->bucket : application->group.value);
+    node_note(ret, "%s=%s: %s %s '%s%s'%s", problem_table[PROBLEM_MOVE_BLOCKED].note, subject,
+              obstacle_texts[obstacle->kind].before, wire_is_tag(key) ? "tag" : "key", shown,
+              key.size > KEY_SHOWN_BYTES_MAX ? "..." : "", obstacle_texts[obstacle->kind].after);
+}
+
+static void application_notes(const void *state, struct kv_buffer *ret)
+{
+    const struct application *application = state;
+    note_obstacle(application, ret);
+    if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
+        const struct engine_pauses pauses = engine_pauses(application->engine);
+        if (engine_outvoted(application->engine) > 0) {
+            node_note(ret, "outvoted.%u=%" PRIu64, (unsigned)application->group.value,
+                      engine_outvoted(application->engine));
+        }
+        if (pauses.count > 0) {
+            node_note(ret, "pause.%u=%" PRIu64 " %" PRIu64, (unsigned)application->group.value,
+                      pauses.median_us, pauses.longest_us);
+        }
+        return;
+    }
+    if (oracle_machine_alarms(&application->oracle) > 0) {
+        node_note(ret,
+                  "%s=the oracle has had to dispatch %" PRIu64
+                  " commands again, which should not happen; they were executed once, but please "
+                  "report it as a bug",
+                  problem_table[PROBLEM_ORACLE_RETRIED].note,
+                  oracle_machine_alarms(&application->oracle));
+    }
+    const struct oracle_rebalance told = oracle_machine_rebalance(&application->oracle);
+    if (told.trials > 0) {
+        node_note(ret,
+                  "rebalance=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+                  " %" PRIu64,
+                  told.trials, told.moved, told.moved_again, told.commands, told.crossing,
+                  told.crossing_after, told.planned);
+    }
+}
+
+static enum status application_open(void *state, const char *directory, struct kv_buffer *ret_mark,
+                                    struct node_error *error)
+{
+    return state_open(((struct application *)state)->checkpoints, directory, ret_mark, error);
+}
+
+static void application_freeze(void *state, kv_slice mark)
+{
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    state_freeze(application->checkpoints, mark);
+    calls_seat_leave(&application->seat);
+}
+
+static enum status application_write(void *state)
+{
+    return state_write(((struct application *)state)->checkpoints);
+}
+
+static enum status application_thaw(void *state, bool written)
+{
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    const enum status status = state_thaw(application->checkpoints, written);
+    calls_seat_leave(&application->seat);
+    return status;
+}
+
+static enum status application_scrub(void *state)
+{
+    return state_scrub(((struct application *)state)->checkpoints);
+}
+
+static enum status application_shrink(void *state)
+{
+    return state_shrink(((struct application *)state)->checkpoints);
+}
+
+static void application_sweep(void *state)
+{
+    state_sweep(((struct application *)state)->checkpoints);
+}
+
+static enum status application_dump(void *state, const char *path, uint64_t *ret_bytes,
+                                    uint64_t *ret_digest)
+{
+    return state_dump(((struct application *)state)->checkpoints, path, ret_bytes, ret_digest);
+}
+
+static enum status application_prepare(void *state, const char *path, uint64_t offset,
+                                       uint64_t digest)
+{
+    return state_prepare(
+        ((struct application *)state)->checkpoints,
+        &(struct state_image_source){
+            .path = path, .offset = offset, .bytes = STATE_IMAGE_TO_THE_END, .digest = digest});
+}
+
+static enum status application_adopt(void *state, struct kv_buffer *ret_mark)
+{
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    const enum status status = state_adopt(application->checkpoints, ret_mark);
+    calls_seat_leave(&application->seat);
+    return status;
+}
+
+static struct node_order_mark application_marked(const void *state)
+{
+    const struct application *application = state;
+    const struct engine_cut cut = engine_cut(application->engine);
+    struct node_order_mark mark = {.state = NODE_MARK_NONE, .timestamp = cut.timestamp};
+    switch (cut.state) {
+    case ENGINE_CUT_NONE:
+    case ENGINE_CUT_TAKEN:
+        break;
+    case ENGINE_CUT_WAITING:
+        mark.state = NODE_MARK_WAITING;
+        break;
+    case ENGINE_CUT_REACHED:
+        mark.state = NODE_MARK_REACHED;
+        break;
+    case ENGINE_CUT_MISSED:
+        mark.state = NODE_MARK_MISSED;
+        break;
+    }
+    return mark;
+}
+
+static void application_pass_mark(void *state, bool taken)
+{
+    struct application *application = state;
+    engine_cut_end(application->engine, taken);
+}
+
+static enum status application_health(const void *state)
+{
+    return ((const struct application *)state)->health;
+}
+
+static void application_destroy(void *state)
+{
+    struct application *application = state;
+    calls_seat_enter(&application->seat);
+    engine_destroy(&application->engine); /* its stores stand on what is closed next */
+    calls_seat_leave(&application->seat);
+    calls_seat_close(&application->seat);
+    state_close(&application->checkpoints);
+    engine_effects_close(&application->effects);
+    kv_barriers_close(&application->barriers);
+    kv_buffer_close(&application->remote);
+    kv_buffer_close(&application->narrowed);
+    kv_free(application);
+}
+
+static const struct node_application_ops application_ops = {
+    .admit = application_admit,
+    .frees = application_frees,
+    .permit = application_permit,
+    .users = application_users,
+    .deliver = application_deliver,
+    .remote = application_remote,
+    .forecast = application_forecast,
+    .message = application_message,
+    .worked = application_worked,
+    .read = application_read,
+    .drop_read = application_drop_read,
+    .stale_read = application_stale_read,
+    .changes = application_changes,
+    .tick = application_tick,
+    .deadline = application_deadline,
+    .status = application_status,
+    .directory = application_directory,
+    .redirect = application_redirect,
+    .notes = application_notes,
+    .destroy = application_destroy,
+    .open = application_open,
+    .freeze = application_freeze,
+    .write = application_write,
+    .thaw = application_thaw,
+    .scrub = application_scrub,
+    .shrink = application_shrink,
+    .sweep = application_sweep,
+    .health = application_health,
+    .dump = application_dump,
+    .prepare = application_prepare,
+    .adopt = application_adopt,
+    .marked = application_marked,
+    .pass_mark = application_pass_mark,
+};
+
+struct node_application application_new(kv_group_id group, void *context)
+{
+    const struct application_context *given = context;
+    const struct node_config *config = given->config;
+    const uint32_t founded = given->founded != 0 ? given->founded : config->partitions;
+    struct application *application = kv_alloc_zero(1, sizeof *application);
+    bool is_oracle = kv_group_equal(group, KV_GROUP_ORACLE);
+    struct machine machine = is_oracle                ? oracle_machine_new(founded, 0)
+                             : given->machine != NULL ? given->machine(group, founded)
+                                                      : kv_machine_new(group, founded);
+    application->group = group;
+    calls_seat_open(&application->seat, given->calls);
+    application->oracle = is_oracle ? machine : (struct machine){0};
+    application->engine = engine_new(group, machine, 0);
+    application->checkpoints = state_new(
+        &(struct state_settings){.cluster = wire_cluster_id(kv_slice_of_text(config->name)),
+                                 .group = group,
+                                 .node = given->self,
+                                 .map_bytes = given->state_bytes},
+        application->engine, machine);
+    return (struct node_application){.ops = &application_ops, .state = application};
+}
+
+static bool host_is_equipped(void *context, const struct wire_wanted *wanted)
+{
+    return calls_host_has(context, &wanted->procedures);
+}
+
+static bool host_can_execute(void *context, const struct wire_entry *entry)
+{
+    return !kv_message_id_is_own(entry->id) || !kv_session_is_none(entry->id.session) ||
+           calls_host_can_run(context, wire_entry_body(entry));
+}
+
+static void host_notes(void *context, struct kv_buffer *ret)
+{
+    calls_host_notes(context, node_note, ret);
+}
+
+struct node_host application_host(struct calls_host *calls)
+{
+    return (struct node_host){host_is_equipped, host_can_execute, host_notes, calls};
+}

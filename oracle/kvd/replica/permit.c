@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* permit: role and prefixes (command/rights.h); whose lock, session or client it is; and what the audit says. */
+#include "oracle/kvd/replica/permit.h"
+
+#include <stdio.h>
+
+#include "oracle/core/oracle_machine.h"
+#include "partition/command/rights.h"
+
+/* The client whose own a command ends or renews; none: it does no such thing. All of them go to the oracle first. */
+static kv_session_id concerned(const struct machine *oracle, const struct wire_command *command)
+{
+    if (command->op == WIRE_OP_SESSION_CLOSE ||
+        (command->op == WIRE_OP_UNLOCK && command->number != 0)) {
+        return (kv_session_id){command->token};
+    }
+    const bool leased = command->op == WIRE_OP_UNLOCK || command->op == WIRE_OP_KEEPALIVE;
+    return leased && oracle != NULL ? oracle_machine_holder(oracle, command->token)
+                                    : (kv_session_id){0};
+}
+
+static void name_deed(const struct wire_command *command, char deed[NODE_DEED_BYTES])
+{
+    enum wire_user_change change;
+    struct wire_user user;
+    if (command->op != WIRE_OP_USER ||
+        !wire_user_change_decode(command->values[0], &change, &user)) {
+        snprintf(deed, NODE_DEED_BYTES, "%s",
+                 command->op == WIRE_OP_MARK ? "backup" : wire_op_name(command->op));
+    } else if (change == WIRE_USER_SET) {
+        snprintf(deed, NODE_DEED_BYTES, "user add %.*s: %s, %u prefixes%s", (int)user.name.size,
+                 (const char *)user.name.data, wire_user_role_name(user.role), user.prefix_count,
+                 user.hash.size > 0 ? ", a password" : "");
+    } else {
+        snprintf(deed, NODE_DEED_BYTES, "user %s %.*s",
+                 change == WIRE_USER_REMOVE ? "remove" : "rotate", (int)user.name.size,
+                 (const char *)user.name.data);
+    }
+}
+
+void permit_judge(struct node_permit *permit, const struct machine *oracle,
+                  struct wire_command *command, struct kv_buffer *room)
+{
+    if (wire_command_decode(permit->body, command) != STATUS_OK) {
+        return; /* nobody can execute it */
+    }
+    const kv_session_id owner = concerned(oracle, command);
+    const bool of_another =
+        !kv_session_is_none(owner) && wire_user_of_session(owner) != permit->number;
+    permit->forbidden = of_another && permit->user->role < WIRE_USER_ADMIN
+                            ? "that lock, session or client is another user's"
+                            : wire_command_forbidden(command, permit->user);
+    /* Clients from before the store was closed seem to be another's: their many unlocks are no deeds. */
+    if (wire_command_needs(command) == WIRE_USER_ADMIN ||
+        (of_another && command->op == WIRE_OP_SESSION_CLOSE)) {
+        name_deed(command, permit->deed);
+    }
+    if (wire_command_narrow(command, permit->user)) {
+        kv_buffer_clear(room);
+        wire_command_encode(command, room);
+        permit->body = kv_buffer_slice(room);
+    }
+}
