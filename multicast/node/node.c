@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -23,39 +22,6 @@
 
 /* The longest sleep: keeps counters and stop requests fresh without load. */
 #define SLEEP_US_MAX 100000
-
-static kv_instant clock_of(clockid_t id)
-{
-    struct timespec now;
-    clock_gettime(id, &now);
-    return (kv_instant){(uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000};
-}
-
-kv_instant node_clock(void)
-{
-    return clock_of(CLOCK_MONOTONIC);
-}
-
-kv_clock node_clock_physical(void)
-{
-    return (kv_clock){clock_of(CLOCK_REALTIME).us};
-}
-
-void node_report(struct node *node, const char *format, ...)
-{
-    char line[NODE_ERROR_BYTES];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
-    va_end(arguments);
-    node_log(node, NODE_INFO, line);
-}
-
-struct node_member *node_member_of(struct node *node, kv_group_id group)
-{
-    uint8_t position = group.value < KV_GROUPS_MAX ? node->member_of[group.value] : 0;
-    return position == 0 ? NULL : &node->members[position - 1];
-}
 
 /* What the configuration says is what the directory was made for: whoever opens a node has compared them. A disk without room for these few
  * bytes is no reason not to start: the next one tries again. */
@@ -248,20 +214,6 @@ enum status node_run(struct node *node, struct node_error *error)
             begin_stop(node);
         }
     }
-}
-
-void node_member_close(struct node_member *member)
-{
-    node_retention_close(&member->retention);
-    node_transfer_close(member);
-    node_backup_forget(member);
-    order_effects_close(&member->effects);
-    order_effects_close(&member->handled);
-    order_destroy(&member->order);
-    member->application.ops->destroy(member->application.state);
-    node_reads_close(member);
-    trace_close(member->trace);
-    kv_free(member->trace);
 }
 
 void node_close(struct node **node)

@@ -142,6 +142,8 @@ struct node {
     struct file_error failure_text;
 };
 
+/* ---- node_base.c ---- */
+
 /* Microseconds of CLOCK_MONOTONIC, and of CLOCK_REALTIME for timestamps. */
 kv_instant node_clock(void);
 kv_clock node_clock_physical(void);
@@ -149,38 +151,49 @@ kv_clock node_clock_physical(void);
 /* One line to the operator. */
 void node_report(struct node *node, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* node_observer.c: the same for what is not NODE_INFO. */
+/* The same for what is not NODE_INFO. */
 void node_complain(struct node *node, enum node_severity severity, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 void node_log(struct node *node, enum node_severity severity, const char *lines);
-void node_on_inspect_request(struct node *node, const struct net_route *route,
-                             const struct wire_inspect_request *request);
 
 /* The member of a group, or NULL. */
 struct node_member *node_member_of(struct node *node, kv_group_id group);
+struct wire_member_status node_member_status(const struct node_member *member);
 
 /* Feed a member one raft event (kind and arguments set; now is filled in). */
 enum status node_step_raft(struct node *node, struct node_member *member, struct raft_event event);
 
+/* Answer with an outcome that is no verdict. */
+void node_answer_outcome(struct node *node, const struct net_route *route, kv_group_id group,
+                         kv_message_id id, enum wire_outcome outcome);
+void node_refuse(struct node *node, const struct net_route *route, enum wire_refusal_reason reason,
+                 const char *text);
+
+/* A random number, not 0. */
+uint64_t node_random(const struct node *node);
+
+/* The member's checkpoint is not to be used again; it is kept under another name. IO: it still has its name. */
+enum status node_set_aside(struct node *node, const struct node_member *member);
+
+/* Nothing that this member says may be believed any more: the node ends. */
+void node_distrust(struct node *node, const struct node_member *member, const char *why);
+
+/* ---- The other files ---- */
+
+/* node_observer.c */
+void node_on_inspect_request(struct node *node, const struct net_route *route,
+                             const struct wire_inspect_request *request);
+
 /* node_recover.c: make the hosted members, and bring them to what the disk says. */
 enum status node_recover(struct node *node, struct node_error *error);
-
-/* node_recover.c: the member's checkpoint is not to be used again; it is kept under another name. IO: it still has its name. */
-enum status node_set_aside(struct node *node, const struct node_member *member);
 
 /* node_recover.c: all of the member's records in the log are void, durably; it has a new tag. */
 enum status node_void_records(struct node *node, struct node_member *member,
                               struct node_error *error);
 
-/* node_recover.c: one more member, a blank one. node.c: free all that a member has. */
+/* node_recover.c: one more member, a blank one; and free all that a member has. */
 enum status node_member_begin(struct node *node, kv_group_id group, struct node_error *error);
 void node_member_close(struct node_member *member);
-
-/* node_recover.c: a random number, not 0. */
-uint64_t node_random(const struct node *node);
-
-/* Nothing that this member says may be believed any more: the node ends. */
-void node_distrust(struct node *node, const struct node_member *member, const char *why);
 
 /* node_turn.c: one turn; returns whether the next one is due at once. */
 bool node_turn(struct node *node);
@@ -216,10 +229,6 @@ void node_tick_application(struct node *node, struct node_member *member);
 void node_on_client(struct node *node, const struct net_route *route,
                     const struct wire_message *message);
 
-/* node_requests.c: answer with an outcome that is no verdict. */
-void node_answer_outcome(struct node *node, const struct net_route *route, kv_group_id group,
-                         kv_message_id id, enum wire_outcome outcome);
-
 /* node_reads.c: start a linearizable read; answer what raft has decided. */
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,
                      const struct wire_request *request);
@@ -239,14 +248,11 @@ void node_problems_hide_keys(struct kv_buffer *notes);                /* PROBLEM
 void node_problems_tick(struct node *node);                           /* every few milliseconds */
 
 /* node_status.c */
-struct wire_member_status node_member_status(const struct node_member *member);
 bool node_refuses_version(struct node *node, const struct net_route *route,
                           uint16_t version); /* a client that would miss keys */
 void node_on_hello(struct node *node, const struct net_route *route,
                    const struct wire_hello *hello);
 void node_on_status_request(struct node *node, const struct net_route *route,
                             const struct wire_status_request *request);
-void node_refuse(struct node *node, const struct net_route *route, enum wire_refusal_reason reason,
-                 const char *text);
 
 #endif

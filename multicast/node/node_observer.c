@@ -7,25 +7,6 @@
 
 #include "multicast/node/node_internal.h"
 
-void node_log(struct node *node, enum node_severity severity, const char *lines)
-{
-    if (node->settings.observer != NULL) {
-        node->settings.observer->log(node->settings.observer, severity, lines);
-    } else {
-        node->settings.report(lines, node->settings.report_context);
-    }
-}
-
-void node_complain(struct node *node, enum node_severity severity, const char *format, ...)
-{
-    char line[NODE_ERROR_BYTES];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
-    va_end(arguments);
-    node_log(node, severity, line);
-}
-
 static struct node_member_facts facts_of(const struct node *node, const struct node_member *member)
 {
     const struct wire_config *config = raft_config(order_raft(member->order));

@@ -13,21 +13,6 @@ static void answer_reply(struct node *node, const struct net_route *route, kv_gr
     node_outbox_answer(&node->outbox, route, &message);
 }
 
-void node_answer_outcome(struct node *node, const struct net_route *route, kv_group_id group,
-                         kv_message_id id, enum wire_outcome outcome)
-{
-    struct node_member *member = node_member_of(node, group);
-    struct wire_reply reply = {.id = id, .outcome = outcome};
-    if (member != NULL) {
-        kv_node_id leader = raft_leader(order_raft(member->order));
-        bool self_but_not_leading =
-            kv_node_equal(leader, node->self) && outcome == WIRE_OUTCOME_NOT_LEADER;
-        reply.leader = self_but_not_leading ? KV_NODE_NONE : leader;
-    }
-    node_meter_turn_away(node, group, id, outcome);
-    answer_reply(node, route, group, &reply);
-}
-
 /* Who has filled the disk of a store must be able to delete. */
 static bool makes_room(const struct node *node, const struct node_member *member,
                        const struct wire_request *request)

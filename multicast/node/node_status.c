@@ -9,19 +9,6 @@
 /* Of a cluster that has never changed; it rises with each change of what is wanted, and each birth. */
 #define MAP_VERSION 1
 
-void node_refuse(struct node *node, const struct net_route *route, enum wire_refusal_reason reason,
-                 const char *text)
-{
-    struct wire_message message = {.kind = WIRE_MESSAGE_REFUSAL};
-    message.as.refusal = (struct wire_refusal){
-        .reason = reason,
-        .version_min = WIRE_VERSION_MIN,
-        .version_max = WIRE_VERSION,
-        .text = kv_slice_of_text(text),
-    };
-    node_outbox_answer(&node->outbox, route, &message);
-}
-
 bool node_refuses_version(struct node *node, const struct net_route *route, uint16_t version)
 {
     const bool refuses = version < WIRE_LEVEL_ELASTIC &&
@@ -84,46 +71,6 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
     };
     node_outbox_answer(&node->outbox, &back, &message);
-}
-
-struct wire_member_status node_member_status(const struct node_member *member)
-{
-    const struct raft *raft = order_raft(member->order);
-    struct node_application_status application =
-        member->application.ops->status(member->application.state);
-    return (struct wire_member_status){
-        .group = member->group,
-        .role = member->doubt.doubted ? WIRE_ROLE_LEARNER : (enum wire_role)raft_role(raft),
-        .term = raft_term(raft),
-        .leader = raft_leader(raft),
-        .last = raft_last(raft),
-        .commit = raft_commit(raft),
-        .applied = order_delivered_index(member->order),
-        .delivered = order_delivered(member->order) -
-                     member->effects.delivery_count, /* those are not in the digest yet */
-        .digest = application.digest,
-        .keys = application.keys,
-        .sessions = application.sessions,
-        .commands = member->commands,
-        .reads = member->reads_served,
-        .messages = member->messages,
-        .waiting = application.waiting,
-        .checkpoint = member->cut.last,
-    };
-}
-
-void node_note(struct kv_buffer *notes, const char *format, ...)
-{
-    char line[NODE_ERROR_BYTES];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
-    va_end(arguments);
-    kv_text_tame(line);
-    if (notes->size + strlen(line) < WIRE_NOTES_BYTES_MAX) {
-        kv_buffer_append(notes, line, strlen(line));
-        kv_buffer_append(notes, "\n", 1);
-    }
 }
 
 void node_on_status_request(struct node *node, const struct net_route *route,

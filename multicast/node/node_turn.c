@@ -14,15 +14,6 @@
 /* Frames taken in one turn: bounds the time between two syncs and two looks at the clock. */
 #define TURN_FRAMES_MAX 256
 
-enum status node_step_raft(struct node *node, struct node_member *member, struct raft_event event)
-{
-    event.now = node->now;
-    struct order_event order_event = {
-        .kind = ORDER_EVENT_RAFT, .raft = event, .physical = node_clock_physical()};
-    member->touched = true;
-    return order_step(member->order, &order_event, &member->effects);
-}
-
 /* What another group's application says to this one. */
 static bool on_application_message(struct node *node, struct node_member *member,
                                    const struct wire_message *message)
@@ -393,19 +384,6 @@ static bool has_work_left(const struct node *node)
         any = any || node->members[i].touched;
     }
     return any;
-}
-
-void node_distrust(struct node *node, const struct node_member *member, const char *why)
-{
-    if (node->failure != STATUS_OK) {
-        return;
-    }
-    node->failure = STATUS_CORRUPT;
-    snprintf(node->failure_text.text, sizeof node->failure_text.text, "ALARM: group %u in %s: %s",
-             (unsigned)member->group.value, node->settings.directory, why);
-    if (member->application.ops->open != NULL && node_set_aside(node, member) != STATUS_OK) {
-        node->failure = STATUS_IO; /* the next life would meet it again */
-    }
 }
 
 /* Damage that an application has met on disk: nothing that it says may be believed any more. */

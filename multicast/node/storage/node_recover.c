@@ -247,43 +247,6 @@ static enum status restore_member(struct node *node, struct node_member *member,
 
 /* ---- Beginning anew ---- */
 
-/* Damaged checkpoints that are kept of one group: evidence must not fill the disk. */
-#define NODE_KEPT_MAX 8
-
-enum status node_set_aside(struct node *node, const struct node_member *member)
-{
-    char kept[NODE_PATH_BYTES + 32];
-    struct file_error error = {"too many are kept already; remove some"};
-    if (access(member->state_path, F_OK) != 0) {
-        return STATUS_OK; /* done before */
-    }
-    for (uint32_t i = 1; i <= NODE_KEPT_MAX; i++) {
-        (void)snprintf(kept, sizeof kept, "%s.damaged-%u", member->state_path, (unsigned)i);
-        if (access(kept, F_OK) == 0) {
-            continue;
-        }
-        if (file_rename(NULL, member->state_path, kept, &error) != STATUS_OK ||
-            file_sync_name(NULL, kept, &error) != STATUS_OK) {
-            break;
-        }
-        node_complain(node, NODE_WARN, "group %u: its checkpoint is kept in %s",
-                      (unsigned)member->group.value, kept);
-        return STATUS_OK;
-    }
-    node_complain(node, NODE_ERROR, "group %u: %s cannot be set aside: %s",
-                  (unsigned)member->group.value, member->state_path, error.text);
-    return STATUS_IO;
-}
-
-uint64_t node_random(const struct node *node)
-{
-    uint64_t tag = 0;
-    if (getrandom(&tag, sizeof tag, 0) != sizeof tag || tag == 0) {
-        tag = log_id(node->log) + node->now.us;
-    }
-    return tag;
-}
-
 enum status node_void_records(struct node *node, struct node_member *member,
                               struct node_error *error)
 {
@@ -392,4 +355,18 @@ enum status node_recover(struct node *node, struct node_error *error)
     }
     kv_free(staging);
     return status;
+}
+
+void node_member_close(struct node_member *member)
+{
+    node_retention_close(&member->retention);
+    node_transfer_close(member);
+    node_backup_forget(member);
+    order_effects_close(&member->effects);
+    order_effects_close(&member->handled);
+    order_destroy(&member->order);
+    member->application.ops->destroy(member->application.state);
+    node_reads_close(member);
+    trace_close(member->trace);
+    kv_free(member->trace);
 }
