@@ -4,6 +4,8 @@
 
 #include <stdio.h>
 
+#include "client/format/parse.h"
+
 bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count)
 {
     *ret_count = 0;

@@ -3,7 +3,7 @@
 #ifndef CLIENT_KVCTL_CHANGE_H
 #define CLIENT_KVCTL_CHANGE_H
 
-#include "client/kvctl/cli/report.h"
+#include "client/format/json.h"
 #include "multicast/base/limits.h"
 
 /* "1:10,2:20" as up to KV_GROUPS_MAX positions. False: it has another form. */

@@ -15,7 +15,9 @@
 
 #include <jansson.h>
 
-#include "client/kvctl/cli/report.h"
+#include "client/format/exit_code.h"
+#include "client/format/json.h"
+#include "client/format/parse.h"
 #include "client/format/txn.h"
 
 /* Bytes of one line: the largest command (4 MiB of keys and values) with every byte as two hex

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "client/kvctl/cli/options.h"
+#include "client/format/parse.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 #include "client/format/input.h"

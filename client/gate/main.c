@@ -10,13 +10,13 @@
 #include <unistd.h>
 
 #include "client/endpoints/endpoints.h"
+#include "client/format/parse.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
 #include "client/gate/redis/server/door.h"
 #include "client/gate/http/http.h"
 #include "client/gate/access/tls.h"
 #include "client/gate/zeromq/zeromq.h"
-#include "client/kvctl/cli/options.h"
 #include "multicast/file/file.h"
 
 #define EXIT_USAGE 2

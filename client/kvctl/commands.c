@@ -599,17 +599,12 @@ const struct kvctl_command *kvctl_commands(uint32_t *ret_count)
     return commands;
 }
 
-static uint32_t words_in(const char *name)
-{
-    return strchr(name, ' ') == NULL ? 1 : 2;
-}
-
 const struct kvctl_command *kvctl_command_find(const char *const *words, uint32_t count)
 {
     for (uint32_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
         const char *name = commands[i].name;
         const size_t first = strcspn(name, " ");
-        if (count < words_in(name) || strlen(words[0]) != first ||
+        if (count < kvctl_command_words(&commands[i]) || strlen(words[0]) != first ||
             strncmp(name, words[0], first) != 0) {
             continue;
         }
@@ -618,13 +613,6 @@ const struct kvctl_command *kvctl_command_find(const char *const *words, uint32_
         }
     }
     return NULL;
-}
-
-struct kvctl_arguments kvctl_arguments_of(const struct kvctl_command *command,
-                                          const struct kvctl_options *options)
-{
-    const uint32_t skip = words_in(command->name);
-    return (struct kvctl_arguments){options->arguments + skip, options->argument_count - skip};
 }
 
 enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
@@ -642,7 +630,9 @@ enum kvctl_exit kvctl_command_run(const struct kvctl_command *command,
                           command->name, command->arguments[0] == '\0' ? "" : " ",
                           command->arguments, command->name);
     }
-    return command->run(command, options);
+    /* Only `get` knows --receipt, and only a service signs its answers. */
+    return kvctl_given(options, KVCTL_BIT(RECEIPT)) ? kvctl_run_service(command, options)
+                                                    : command->run(command, options);
 }
 
 static enum kvctl_exit run(const struct kvctl_options *options, const char *error)

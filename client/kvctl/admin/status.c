@@ -7,7 +7,6 @@
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
-#include "client/kvctl/local/security.h"
 
 /* How long the nodes have for an answer to status; a node on the same continent needs less. */
 #define STATUS_TIMEOUT_MS 1000

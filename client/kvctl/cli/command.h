@@ -19,6 +19,9 @@ struct kvctl_command {
     const char *text;    /* paragraphs and examples */
 };
 
+/* The number of words in its name: 1 or 2. */
+uint32_t kvctl_command_words(const struct kvctl_command *command);
+
 /* The first word behind the name of the command, and how many there are. */
 struct kvctl_arguments {
     const char *const *words;
@@ -121,6 +124,8 @@ enum kvctl_exit kvctl_run_cluster_signal(const struct kvctl_command *command,
                                          const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_cluster_destroy(const struct kvctl_command *command,
                                           const struct kvctl_options *options);
+enum kvctl_exit kvctl_run_trace(const struct kvctl_command *command,
+                                const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_version(const struct kvctl_command *command,
                                   const struct kvctl_options *options);
 enum kvctl_exit kvctl_run_help(const struct kvctl_command *command,

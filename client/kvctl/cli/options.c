@@ -3,10 +3,8 @@
 #include "client/kvctl/cli/options.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "multicast/base/limits.h"
@@ -29,108 +27,12 @@ const struct kvctl_option_text *kvctl_option_text(enum kvctl_option option)
     return &option_texts[option];
 }
 
-bool kvctl_number_parse(const char *text, uint64_t max, uint64_t *ret)
-{
-    if (!isdigit((unsigned char)text[0])) {
-        return false;
-    }
-    char *end;
-    errno = 0;
-    const unsigned long long number = strtoull(text, &end, 10);
-    if (errno != 0 || *end != '\0' || number > max) {
-        return false;
-    }
-    *ret = number;
-    return true;
-}
-
-bool kvctl_integer_parse(const char *text, int64_t *ret)
-{
-    const bool sign = text[0] == '-' || text[0] == '+';
-    if (!isdigit((unsigned char)text[sign ? 1 : 0])) {
-        return false;
-    }
-    char *end;
-    errno = 0;
-    const long long number = strtoll(text, &end, 10);
-    if (errno != 0 || *end != '\0') {
-        return false;
-    }
-    *ret = number;
-    return true;
-}
-
-static bool time_parse(const char *text, uint64_t max_ms, uint64_t *ret_ms)
-{
-    static const struct {
-        const char *unit;
-        uint64_t ms;
-    } units[] = {
-        {"ms", 1}, {"s", 1000}, {"m", 60 * 1000}, {"h", 3600 * 1000}, {"d", KVCTL_TIME_MS_MAX}};
-    if (!isdigit((unsigned char)text[0])) {
-        return false;
-    }
-    char *end;
-    errno = 0;
-    const unsigned long long number = strtoull(text, &end, 10);
-    if (errno != 0 || number == 0 || number > max_ms) {
-        return false;
-    }
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strcmp(end, units[i].unit) == 0 && number * units[i].ms <= max_ms) {
-            *ret_ms = number * units[i].ms;
-            return true;
-        }
-    }
-    return false;
-}
-
-bool kvctl_time_parse(const char *text, uint64_t *ret_ms)
-{
-    return time_parse(text, KVCTL_TIME_MS_MAX, ret_ms);
-}
-
-bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms)
-{
-    return time_parse(text, KVCTL_TTL_MS_MAX, ret_ms);
-}
-
-bool kvctl_token_parse(const char *text, kv_token *ret)
-{
-    char clock[32];
-    uint64_t group;
-    const char *point = strchr(text, '.');
-    if (point == NULL || (size_t)(point - text) >= sizeof(clock)) {
-        return false;
-    }
-    memcpy(clock, text, (size_t)(point - text));
-    clock[point - text] = '\0';
-    if (!kvctl_number_parse(clock, UINT64_MAX, &ret->clock) || ret->clock == 0 ||
-        !kvctl_number_parse(point + 1, KV_GROUPS_MAX - 1, &group)) {
-        return false;
-    }
-    ret->group = (uint32_t)group;
-    return true;
-}
-
 static bool output_parse(const char *text, enum kvctl_output *ret)
 {
     static const char *const names[] = {"plain", "json", "table"};
     for (unsigned i = 0; i < 3; i++) {
         if (strcmp(text, names[i]) == 0) {
             *ret = (enum kvctl_output)i;
-            return true;
-        }
-    }
-    return false;
-}
-
-bool kvctl_policy_parse(const char *text, kv_policy *ret)
-{
-    static const char *const names[] = {NULL, "exchange", "move", "borrow"};
-    for (unsigned i = KV_POLICY_EXCHANGE; i <= KV_POLICY_BORROW; i++) {
-        if (strcmp(text, names[i]) == 0) {
-            *ret = (kv_policy)i;
             return true;
         }
     }

@@ -10,6 +10,7 @@
 
 #include "client/format/encoding.h"
 #include "client/format/exit_code.h"
+#include "client/format/parse.h"
 
 /* X(NAME, "name", short or 0, "ARGUMENT" or NULL, "text") */
 #define KVCTL_OPTION_MAP(X)                                                                        \
@@ -96,10 +97,6 @@ enum kvctl_output {
  * command. */
 #define KVCTL_ARGUMENTS_MAX 2056
 
-/* Longest --timeout and --interval: one day; beyond it someone has mistaken the unit. And longest --ttl. */
-#define KVCTL_TIME_MS_MAX (24U * 3600U * 1000U)
-#define KVCTL_TTL_MS_MAX  (49U * KVCTL_TIME_MS_MAX)
-
 /* Of --prefix that are kept: one more than a user can have, so that too many are refused. */
 #define KVCTL_PREFIXES_MAX 17
 
@@ -151,24 +148,5 @@ static inline bool kvctl_given(const struct kvctl_options *options, uint64_t bit
  * wanted output form above all) and error holds one line. Strings are borrowed from argv. */
 bool kvctl_options_parse(struct kvctl_options *options, int argc, char *const *argv, char *error,
                          size_t error_size);
-
-/* "exchange", "move" or "borrow". */
-bool kvctl_policy_parse(const char *text, kv_policy *ret);
-
-/* "500ms", "5s", "2m", "1h" in milliseconds, 1..KVCTL_TIME_MS_MAX; a number without unit is
- * refused. */
-bool kvctl_time_parse(const char *text, uint64_t *ret_ms);
-
-/* The same up to KVCTL_TTL_MS_MAX. */
-bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms);
-
-/* "1732700000000.1". */
-bool kvctl_token_parse(const char *text, kv_token *ret);
-
-/* A decimal number without sign, at most max. */
-bool kvctl_number_parse(const char *text, uint64_t max, uint64_t *ret);
-
-/* A decimal number of 64 bits with an optional sign. */
-bool kvctl_integer_parse(const char *text, int64_t *ret);
 
 #endif

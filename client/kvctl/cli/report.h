@@ -9,11 +9,8 @@
 
 #include <jansson.h>
 
+#include "client/format/json.h"
 #include "client/kvctl/cli/options.h"
-
-/* Version of the JSON forms of -o json and of kvctl pipe; rises when a field changes its meaning
- * or goes. */
-#define KVCTL_JSON_SCHEMA 2
 
 /* Say on stderr why the command failed, with what to do. Returns code. */
 enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit code,
@@ -25,13 +22,6 @@ void kvctl_note(const struct kvctl_options *options, const char *format, ...)
 
 /* Print one JSON value as a line. Frees value. */
 void kvctl_print_json(FILE *file, json_t *value);
-
-/* Bytes as JSON: a string in the encoding; with utf8, bytes that are not UTF-8 as {"hex":
- * "..."}. */
-json_t *kvctl_bytes_json(enum kvctl_encoding encoding, kv_bytes bytes);
-
-/* A JSON string from "%016llx" and the like. */
-json_t *kvctl_text_json(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* End of a command: code, or FAILURE if stdout could not be written. */
 enum kvctl_exit kvctl_flush(const struct kvctl_options *options, enum kvctl_exit code);

@@ -5,7 +5,6 @@
 
 #include "client/format/operation.h"
 #include "client/kvctl/data/request.h"
-#include "client/kvctl/service/service_commands.h"
 #include "client/format/shown.h"
 
 void kvctl_table_add_rows(struct kvctl_table *table, const struct kvctl_request *request,
@@ -108,9 +107,7 @@ static enum kvctl_exit print_result(const struct kvctl_request *request, kv_stat
 enum kvctl_exit kvctl_run_data(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
-    return kvctl_given(options, KVCTL_BIT(RECEIPT))
-               ? kvctl_run_service(command, options)
-               : kvctl_run_request(command, options, print_result);
+    return kvctl_run_request(command, options, print_result);
 }
 
 static enum kvctl_exit print_ttl(const struct kvctl_request *request, kv_status status,

@@ -76,4 +76,7 @@ enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *reque
 enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_client **client,
                                     kvctl_print_result print);
 
+/* trace.c: wait for any client's command on the key `word`, and print its way through the nodes. */
+enum kvctl_exit kvctl_trace_key(const struct kvctl_options *options, const char *word);
+
 #endif

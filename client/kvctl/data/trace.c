@@ -156,7 +156,7 @@ static enum kvctl_exit await_command(struct tracing *trace, kv_client *client)
                             "trace: no command on this key was answered");
 }
 
-static enum kvctl_exit trace_key(const struct kvctl_options *options, const char *word)
+enum kvctl_exit kvctl_trace_key(const struct kvctl_options *options, const char *word)
 {
     struct tracing trace = {.options = options, .events = json_array()};
     struct kv_buffer key = {0};
@@ -203,29 +203,5 @@ enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_clie
         }
     }
     end(&trace, *client);
-    return code;
-}
-
-enum kvctl_exit kvctl_run_trace(const struct kvctl_command *command,
-                                const struct kvctl_options *options)
-{
-    const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    if (arguments.count == 1) {
-        return trace_key(options, arguments.words[0]);
-    }
-    const struct kvctl_command *inner = kvctl_command_find(arguments.words, arguments.count);
-    if (inner == NULL || (inner->run != kvctl_run_data && inner->run != kvctl_run_delete &&
-                          inner->run != kvctl_run_txn)) {
-        return kvctl_fail(
-            options, KVCTL_EXIT_USAGE,
-            "trace: give one key, or a command that reads or writes keys; see 'kvctl help trace'");
-    }
-    struct kvctl_options *shifted = kv_alloc(sizeof *shifted);
-    *shifted = *options;
-    shifted->traced = true;
-    shifted->argument_count = arguments.count;
-    memcpy(shifted->arguments, arguments.words, arguments.count * sizeof *arguments.words);
-    const enum kvctl_exit code = kvctl_command_run(inner, shifted);
-    kv_free(shifted);
     return code;
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* health: printing a kv_cluster_status. */
 #include "client/kvctl/health/health.h"
-#include "client/kvctl/local/security.h"
 
 #include <stdio.h>
 #include <string.h>

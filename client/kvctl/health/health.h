@@ -21,6 +21,10 @@ void kvctl_health_workers_json(json_t *json, kv_node_status node);
 
 void kvctl_health_print(const kv_cluster_status *status, const struct health *health, FILE *file);
 
+/* health_keys.c: fields of node i; one line on all. */
+void kvctl_health_keys_json(const kv_cluster_status *status, uint32_t i, json_t *node);
+void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file);
+
 /* health_calls.c */
 void kvctl_health_calls_json(const kv_cluster_status *status, uint32_t i, json_t *node);
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/kvctl/local/security.h"
+#include "client/kvctl/health/health.h"
 
 static long long number_of(const kv_cluster_status *status, uint32_t i, const char *name)
 {

@@ -62,7 +62,7 @@ void kvctl_cluster_close(struct kvctl_cluster *cluster);
 /* Start it, and make it first if there is none; wait until it serves, and print what there is. */
 enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster);
 
-/* restore.c: make the data of all nodes of a new cluster from the backup. A failure has been reported. */
+/* cluster_fill.c: make the data of all nodes of a new cluster from the backup. A failure has been reported. */
 enum kvctl_exit kvctl_cluster_fill(struct kvctl_cluster *cluster);
 
 /* cluster_remove.c: ask a person whether to; remove the files of nodes that have ended, and the cluster file. A failure has been reported. */

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* security: the commands on keys (keygen.c, cluster_secure.c) and on users (users.c), and what status says of both (health_keys.c).
+/* security: the commands on keys (keygen.c, cluster_secure.c) and on users (users.c).
  * A failure that is returned has been reported. */
 #ifndef KVCTL_SECURITY_H
 #define KVCTL_SECURITY_H
 
 #include "client/kvctl/local/cluster.h"
-#include "client/kvctl/health/health.h"
 
 /* `detail` of kvctl_run_user. */
 enum kvctl_user_act { KVCTL_USER_ADD, KVCTL_USER_REMOVE, KVCTL_USER_ROTATE };
@@ -30,9 +29,5 @@ enum kvctl_exit kvctl_cluster_secure(struct kvctl_cluster *cluster);
 
 /* Remove its keys, and the links to them in ~/.config/kv. */
 void kvctl_cluster_remove_keys(const struct kvctl_cluster *cluster);
-
-/* Fields of node i; one line on all. */
-void kvctl_health_keys_json(const kv_cluster_status *status, uint32_t i, json_t *node);
-void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file);
 
 #endif

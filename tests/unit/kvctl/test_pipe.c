@@ -15,6 +15,7 @@
 
 #include "client/kvctl/cli/command.h"
 #include "client/format/operation.h"
+#include "client/kvctl/cli/report.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* parse: the values that command lines, transactions and JSON operations write as text.
+ *
+ * Each function borrows its text, and returns false unless the whole text has the form. */
+#ifndef CLIENT_FORMAT_PARSE_H
+#define CLIENT_FORMAT_PARSE_H
+
+#include <stdbool.h>
+
+#include "client/lib/kv.h"
+
+/* The longest timeout or interval is one day: a longer one is probably a mistake in the unit. */
+#define KVCTL_TIME_MS_MAX (24U * 3600U * 1000U)
+#define KVCTL_TTL_MS_MAX  (49U * KVCTL_TIME_MS_MAX)
+
+/* "exchange", "move" or "borrow". */
+bool kvctl_policy_parse(const char *text, kv_policy *ret);
+
+/* "500ms", "5s", "2m", "1h" in milliseconds, 1..KVCTL_TIME_MS_MAX; a number without unit is
+ * refused. */
+bool kvctl_time_parse(const char *text, uint64_t *ret_ms);
+
+/* The same up to KVCTL_TTL_MS_MAX. */
+bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms);
+
+/* "1732700000000.1". */
+bool kvctl_token_parse(const char *text, kv_token *ret);
+
+/* A decimal number without sign, at most max. */
+bool kvctl_number_parse(const char *text, uint64_t max, uint64_t *ret);
+
+/* A decimal number of 64 bits with an optional sign. */
+bool kvctl_integer_parse(const char *text, int64_t *ret);
+
+#endif
