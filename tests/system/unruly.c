@@ -19,8 +19,8 @@ static size_t descend(size_t depth, size_t bottom) // NOLINT(misc-no-recursion)
     return depth == bottom ? 0 : descend(depth + 1, bottom) + frame[0];
 }
 
-/* Ends the process in the way that the argument names. */
-static void fail(kv_call *call)
+/* Ends the process in the way that the argument names; a sanitizer must not step in first. */
+__attribute__((no_sanitize("undefined"))) static void fail(kv_call *call)
 {
     const char *way = kv_call_argument(call).data;
     if (strcmp(way, "null") == 0) {
