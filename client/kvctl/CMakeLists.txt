@@ -3,16 +3,18 @@ pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 # All of kvctl but main, so that the tests can link it with a client of their own.
 kv_library(kvctl_commands
   commands.c completion.c help.c prompt.c trace_command.c
-  admin/elastic.c admin/elastic_nodes.c admin/elastic_partitions.c admin/elastic_rebalance.c admin/placement.c
-  admin/procedures.c admin/procedures_new.c admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
-  backup/backup.c backup/backup_commands.c backup/backup_series.c backup/restore.c backup/salvage.c
   cli/command.c cli/guess.c cli/locked.c cli/options.c cli/progress.c cli/report.c cli/target.c
-  data/data.c data/held.c data/lock.c data/pipe.c data/range.c data/request.c data/request_report.c data/session.c
-  data/trace.c data/txn_command.c data/watch.c
-  health/doctor.c health/health.c health/health_calls.c health/health_keys.c health/inspect.c health/records.c
-  health/upgrade.c
-  local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c local/cluster_remove.c
-  local/cluster_secure.c local/cluster_wait.c local/demo.c local/keygen.c local/process.c
+  health/doctor.c health/health.c health/health_calls.c health/health_commands.c
+  health/health_keys.c health/inspect.c health/records.c health/upgrade.c
+  data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/range.c data/request.c
+  data/request_report.c data/session.c data/trace.c data/txn_command.c data/watch.c
+  local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c
+  local/cluster_remove.c local/cluster_secure.c local/cluster_wait.c local/demo.c local/keygen.c
+  local/local_commands.c local/process.c
+  admin/admin_commands.c admin/elastic.c admin/elastic_nodes.c admin/elastic_partitions.c
+  admin/elastic_rebalance.c admin/placement.c admin/procedures.c admin/procedures_new.c
+  admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
+  backup/backup.c backup/backup_commands.c backup/backup_series.c backup/restore.c backup/salvage.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
 target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
@@ -36,6 +38,9 @@ if(KV_TESTS)
   kv_library(kvctl_fake ${KVCTL_TESTS}/capture.c ${KVCTL_TESTS}/fake_client.c LIBS kvctl_commands)
   kv_test(unit kvctl_encoding ${KVCTL_TESTS}/test_encoding.c LIBS kv_format)
   kv_test(unit kvctl_options ${KVCTL_TESTS}/test_options.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
+  kv_test(unit kvctl_many_options ${KVCTL_TESTS}/test_many_options.c
+    cli/command.c cli/guess.c cli/options.c cli/report.c LIBS kv_format)
+  target_compile_options(test_unit_kvctl_many_options PRIVATE -include ${KVCTL_TESTS}/many_options.h)
   kv_test(unit kvctl_operation ${KVCTL_TESTS}/test_operation.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
   kv_test(unit kvctl_commands ${KVCTL_TESTS}/test_commands.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
   kv_test(unit kvctl_locks ${KVCTL_TESTS}/test_locks.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)

@@ -2,7 +2,7 @@
 /* completion: scripts for zsh and fish, from the tables of commands and options. Each command is offered the options that it knows. */
 #include <string.h>
 
-#include "client/kvctl/cli/command.h"
+#include "client/kvctl/commands.h"
 
 static const char *choices_of(int option)
 {
@@ -11,11 +11,6 @@ static const char *choices_of(int option)
            : option == KVCTL_OPTION_POLICY   ? "exchange move borrow"
            : option == KVCTL_OPTION_ROLE     ? "reader writer admin"
                                              : NULL;
-}
-
-static bool knows(const struct kvctl_command *command, int option)
-{
-    return ((command->options | KVCTL_OPTIONS_ALL) >> option & 1) != 0;
 }
 
 /* Both shells read this as one word that means nothing. */
@@ -47,22 +42,21 @@ static void fish_command(const struct kvctl_command *command, FILE *file)
 
 void kvctl_completion_fish(FILE *file)
 {
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
+    const struct kvctl_command *command;
     fputs("# fish completion for kvctl; use: kvctl completion fish | source\n"
           "function __kvctl_is\n"
           "    commandline -opc | string join ' ' | string match -qr \"^\\S+ ($argv)( |\\$)\"\n"
           "end\n",
           file);
-    for (uint32_t i = 0; i < count; i++) {
-        fish_command(&commands[i], file);
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        fish_command(command, file);
     }
     for (int option = 0; option < KVCTL_OPTIONS; option++) {
         const struct kvctl_option_text *text = kvctl_option_text((enum kvctl_option)option);
         fputs("complete -c kvctl -n '__kvctl_is \"", file);
-        for (uint32_t i = 0; i < count; i++) {
-            if (knows(&commands[i], option)) {
-                fprintf(file, "|%s", commands[i].name);
+        for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+            if (kvctl_command_knows(command, (enum kvctl_option)option)) {
+                fprintf(file, "|%s", command->name);
             }
         }
         fprintf(file, "\"' -l %s%s -d ", text->name, text->argument == NULL ? "" : " -r");
@@ -86,7 +80,7 @@ static void zsh_command(const struct kvctl_command *command, FILE *file)
     put_quoted(command->summary, file);
     fprintf(file, ")\n    [[ \"$words[2,3] \" == '%s '* ]] && known+=(", command->name);
     for (int option = 0; option < KVCTL_OPTIONS; option++) {
-        if (knows(command, option)) {
+        if (kvctl_command_knows(command, (enum kvctl_option)option)) {
             fprintf(file, " --%s", kvctl_option_text((enum kvctl_option)option)->name);
         }
     }
@@ -95,8 +89,7 @@ static void zsh_command(const struct kvctl_command *command, FILE *file)
 
 void kvctl_completion_zsh(FILE *file)
 {
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
+    const struct kvctl_command *command;
     fputs("#compdef kvctl\n# zsh completion for kvctl; use: source <(kvctl completion zsh)\n"
           "_kvctl() {\n    local -aU firsts seconds known\n    case "
           "${words[CURRENT-1]/#%-o/--output} in\n",
@@ -108,8 +101,8 @@ void kvctl_completion_zsh(FILE *file)
         }
     }
     fputs("    esac\n", file);
-    for (uint32_t i = 0; i < count; i++) {
-        zsh_command(&commands[i], file);
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        zsh_command(command, file);
     }
     fputs("    if [[ $PREFIX == -* ]]; then compadd -a known\n"
           "    elif (( CURRENT == 2 )); then _describe command firsts\n"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/kvctl/cli/command.h"
+#include "client/kvctl/commands.h"
 #include "client/kvctl/cli/report.h"
 #include "multicast/base/limits.h"
 #include "client/kvctl/cli/guess.h"
@@ -37,12 +37,13 @@ static void print_text(const char *text, FILE *file)
     }
 }
 
-static void print_options(uint64_t options, FILE *file)
+/* Those of one command, or all if it is NULL. */
+static void print_options(const struct kvctl_command *command, FILE *file)
 {
     struct kvctl_table table = {.columns = 2};
     for (int i = 0; i < KVCTL_OPTIONS; i++) {
         const struct kvctl_option_text *text = kvctl_option_text((enum kvctl_option)i);
-        if ((options & UINT64_C(1) << i) == 0) {
+        if (command != NULL && !kvctl_command_knows(command, (enum kvctl_option)i)) {
             continue;
         }
         char letter[8] = "    ";
@@ -65,22 +66,32 @@ static void print_exit_codes(FILE *file)
 #undef X
 }
 
+/* The summaries of all groups begin in one column. */
+static void print_commands(FILE *file)
+{
+    const struct kvctl_command_group *group;
+    const struct kvctl_command *command;
+    size_t width = 0;
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        const size_t size = strlen(command->name) + strlen(command->arguments);
+        width = size > width ? size : width;
+    }
+    for (uint32_t i = 0; (group = kvctl_command_group_at(i)) != NULL; i++) {
+        fprintf(file, "\n%s:\n", group->heading);
+        for (command = group->commands; command < group->commands + group->count; command++) {
+            fprintf(file, "  %s %-*s  %s\n", command->name, (int)(width - strlen(command->name)),
+                    command->arguments, command->summary);
+        }
+    }
+}
+
 void kvctl_help_all(FILE *file)
 {
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
-    struct kvctl_table table = {.columns = 2};
     fprintf(file, "kvctl - the command line of the key-value store\n\n"
-                  "usage: kvctl COMMAND [ARGUMENT...] [OPTION...]\n\nCommands:\n");
-    uint64_t options = KVCTL_OPTIONS_ALL | KVCTL_BIT(VERSION);
-    for (uint32_t i = 0; i < count; i++) {
-        kvctl_table_add(&table, "  %s %s", commands[i].name, commands[i].arguments);
-        kvctl_table_add(&table, "%s", commands[i].summary);
-        options |= commands[i].options;
-    }
-    kvctl_table_print(&table, file);
+                  "usage: kvctl COMMAND [ARGUMENT...] [OPTION...]\n");
+    print_commands(file);
     fprintf(file, "\nOptions (each command knows some of them, see 'kvctl help COMMAND'):\n");
-    print_options(options, file);
+    print_options(NULL, file);
     fprintf(file,
             "\nResults go to stdout, everything else to stderr. With -o json both are JSON.\n"
             "The cluster is the first given of --endpoints, --cluster, $KV_ENDPOINTS, $KV_CLUSTER\n"
@@ -98,7 +109,7 @@ void kvctl_help_command(const struct kvctl_command *command, FILE *file)
         print_text(command->text, file);
     }
     fprintf(file, "\nOptions:\n");
-    print_options(command->options | KVCTL_OPTIONS_ALL, file);
+    print_options(command, file);
     fputc('\n', file);
     print_exit_codes(file);
 }
@@ -106,20 +117,32 @@ void kvctl_help_command(const struct kvctl_command *command, FILE *file)
 /* The words that can follow a word of a two-word command. */
 static void print_seconds(const char *first, FILE *file)
 {
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
+    const struct kvctl_command *command;
     const size_t size = strlen(first);
-    for (uint32_t i = 0; i < count; i++) {
-        if (strncmp(commands[i].name, first, size) == 0 && commands[i].name[size] == ' ') {
-            fprintf(file, " %s", commands[i].name + size + 1);
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        if (strncmp(command->name, first, size) == 0 && command->name[size] == ' ') {
+            fprintf(file, " %s", command->name + size + 1);
         }
     }
 }
 
+/* Whether no earlier command has the same first word; such a family may span groups. */
+static bool opens_family(uint32_t index)
+{
+    const char *name = kvctl_command_at(index)->name;
+    const size_t size = strcspn(name, " ");
+    for (uint32_t i = 0; i < index; i++) {
+        const char *earlier = kvctl_command_at(i)->name;
+        if (strcspn(earlier, " ") == size && strncmp(earlier, name, size) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void kvctl_completion_bash(FILE *file)
 {
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
+    const struct kvctl_command *command;
     fprintf(file,
             "# bash completion for kvctl; use: source <(kvctl completion bash)\n"
             "_kvctl() {\n"
@@ -129,25 +152,21 @@ void kvctl_completion_bash(FILE *file)
             "    -o|--output) list='plain json table' ;;\n"
             "    --policy) list='exchange move borrow' ;;\n"
             "    --cluster|--dir|--kvd|txn) COMPREPLY=($(compgen -f -- \"$word\")); return ;;\n");
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
         char first[LINE_WIDTH];
-        const size_t size = strcspn(commands[i].name, " ");
-        snprintf(first, sizeof first, "%.*s", (int)size, commands[i].name);
-        if (commands[i].name[size] == ' ' &&
-            (i == 0 || strncmp(commands[i].name, commands[i - 1].name, size + 1) != 0)) {
+        const size_t size = strcspn(command->name, " ");
+        snprintf(first, sizeof first, "%.*s", (int)size, command->name);
+        if (command->name[size] == ' ' && opens_family(i)) {
             fprintf(file, "    %s) list='", first);
             print_seconds(first, file);
             fprintf(file, "' ;;\n");
         }
     }
     fprintf(file, "    completion) list='bash zsh fish' ;;\n    *) list='");
-    const char *last = "";
-    for (uint32_t i = 0; i < count; i++) {
-        const size_t size = strcspn(commands[i].name, " ");
-        if (strncmp(commands[i].name, last, size) != 0 || last[size] != ' ') {
-            fprintf(file, " %.*s", (int)size, commands[i].name);
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        if (opens_family(i)) {
+            fprintf(file, " %.*s", (int)strcspn(command->name, " "), command->name);
         }
-        last = commands[i].name;
     }
     fprintf(file, "' ;;\n    esac\n    [[ $word == -* ]] && list='");
     for (int i = 0; i < KVCTL_OPTIONS; i++) {
@@ -199,15 +218,19 @@ static const char *guess_command(const char *first, const char *both)
         {"set", "put"}, {"mset", "mput"}, {"del", "delete"}, {"rm", "delete"},
         {"ls", "scan"}, {"list", "scan"}, {"keys", "scan"}};
     struct kvctl_guess guess = {0};
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
+    const struct kvctl_command *command;
     for (size_t i = 0; i < sizeof(elsewhere) / sizeof(elsewhere[0]); i++) {
         if (strcasecmp(first, elsewhere[i][0]) == 0) {
             return elsewhere[i][1];
         }
     }
-    for (uint32_t i = 0; i < count; i++) {
-        const char *name = commands[i].name, *space = strchr(name, ' ');
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        if (kvctl_command_words(command) == 1) { /* first, so that these win a tie */
+            kvctl_guess_try(&guess, first, command->name, command->name);
+        }
+    }
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        const char *name = command->name, *space = strchr(name, ' ');
         kvctl_guess_try(&guess, first, space == NULL ? name : space + 1, name);
         kvctl_guess_try(&guess, both, name, name);
     }
@@ -217,15 +240,14 @@ static const char *guess_command(const char *first, const char *both)
 enum kvctl_exit kvctl_help_unknown(const struct kvctl_options *options,
                                    struct kvctl_arguments typed, bool asked)
 {
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
+    const struct kvctl_command *command;
     const char *first = typed.words[0];
     const size_t size = strlen(first);
     struct kvctl_table table = {.columns = 2};
-    for (uint32_t i = 0; i < count; i++) {
-        if (strncmp(commands[i].name, first, size) == 0 && commands[i].name[size] == ' ') {
-            kvctl_table_add(&table, "kvctl %s %s", commands[i].name, commands[i].arguments);
-            kvctl_table_add(&table, "%s", commands[i].summary);
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        if (strncmp(command->name, first, size) == 0 && command->name[size] == ' ') {
+            kvctl_table_add(&table, "kvctl %s %s", command->name, command->arguments);
+            kvctl_table_add(&table, "%s", command->summary);
         }
     }
     const bool family = table.cell_count > 0;
@@ -236,7 +258,7 @@ enum kvctl_exit kvctl_help_unknown(const struct kvctl_options *options,
     if (family && typed.count == 1) {
         kvctl_fail(options, KVCTL_EXIT_USAGE, "%s needs a second word; see 'kvctl help %s'", first,
                    first);
-        if (options->output != KVCTL_OUTPUT_JSON && !kvctl_given(options, KVCTL_BIT(QUIET))) {
+        if (options->output != KVCTL_OUTPUT_JSON && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
             kvctl_table_print(&table, stderr);
         }
         kvctl_table_clear(&table);

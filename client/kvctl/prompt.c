@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "client/endpoints/scout.h"
-#include "client/kvctl/cli/command.h"
+#include "client/kvctl/commands.h"
 #include "client/format/operation.h"
 #include "client/kvctl/local/process.h"
 #include "client/format/shown.h"
@@ -120,10 +120,9 @@ static void offer(struct prompt *prompt, const char *front, const char *text, si
 
 static void offer_commands(struct prompt *prompt)
 {
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
-    for (uint32_t i = 0; i < count; i++) {
-        const char *name = commands[i].name;
+    const struct kvctl_command *command;
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        const char *name = command->name;
         const size_t first = strcspn(name, " ");
         if (prompt->at == 0) {
             offer(prompt, "", name, first);
@@ -137,7 +136,8 @@ static void offer_commands(struct prompt *prompt)
 /* Those that can be typed. */
 static void offer_keys(struct prompt *prompt)
 {
-    const struct kvctl_options silent = {.given = KVCTL_BIT(QUIET), .timeout_ms = OFFER_TIMEOUT_MS};
+    const struct kvctl_options silent = {.given = {KVCTL_WITH(QUIET)},
+                                         .timeout_ms = OFFER_TIMEOUT_MS};
     kv_op op = {
         .code = KV_OP_KEYS, .from = {prompt->typed, strlen(prompt->typed)}, .limit = OFFERS_MAX};
     struct kv_buffer text = {0};
@@ -197,11 +197,13 @@ static unsigned char complete_cb(EditLine *editor, int key)
     if (command == NULL) {
         offer_commands(prompt);
     } else if (prompt->typed[0] == '-') {
-        for (uint64_t left = command->options | KVCTL_OPTIONS_ALL; left != 0; left &= left - 1) {
-            const char *name = kvctl_option_text((enum kvctl_option)__builtin_ctzll(left))->name;
-            offer(prompt, "--", name, strlen(name));
+        for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
+            const char *name = kvctl_option_text(option)->name;
+            if (kvctl_command_knows(command, option)) {
+                offer(prompt, "--", name, strlen(name));
+            }
         }
-    } else if ((command->options & KVCTL_BIT(ENCODING)) != 0) {
+    } else if (kvctl_command_knows(command, KVCTL_OPTION_ENCODING)) {
         offer_keys(prompt);
     }
     if (prompt->offer_count == 0 || insert_common(editor, prompt)) {

@@ -2,6 +2,8 @@
 /* trace_command: `kvctl trace`, which looks up and runs another command. */
 #include <string.h>
 
+#include "client/kvctl/commands.h"
+#include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 
 enum kvctl_exit kvctl_run_trace(const struct kvctl_command *command,

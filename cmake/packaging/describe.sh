@@ -15,7 +15,7 @@ page() {
     { "bin/$1" --help || true; } 2>&1 | verbatim
     if [ "$1" = kvctl ]; then
         echo .SH COMMANDS
-        bin/kvctl help | sed -nE '/^Commands:/,/^$/s/^  ([a-z-]+( [a-z][a-z-]*)?) .*/\1/p' | while read -ra words; do
+        bin/kvctl help | sed -nE '/^usage:/,/^Options/s/^  ([a-z-]+( [a-z][a-z-]*)?) .*/\1/p' | while read -ra words; do
             echo ".SS ${words[*]}"
             bin/kvctl help "${words[@]}" | sed '1,2d; /^Options:/,$d' | verbatim
         done

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/local/cluster.h"
 
 /* Between two looks; between two lines of progress where they cannot replace each other. */
@@ -61,7 +62,7 @@ enum kvctl_exit kvctl_elastic_wait(struct kvctl_elastic *elastic, const char *fo
 {
     const struct kvctl_options *options = elastic->options;
     const bool terminal = isatty(STDERR_FILENO) == 1 && options->output != KVCTL_OUTPUT_JSON &&
-                          !kvctl_given(options, KVCTL_BIT(QUIET));
+                          !kvctl_given(options, KVCTL_OPTION_QUIET);
     char line[256];
     va_list arguments;
     va_start(arguments, format);

@@ -51,9 +51,6 @@ struct kvctl_elastic {
     uint64_t began_us, told_us;
 };
 
-enum kvctl_exit kvctl_run_elastic(const struct kvctl_command *command,
-                                  const struct kvctl_options *options);
-
 #define X(NAME, name) enum kvctl_exit kvctl_##name(struct kvctl_elastic *elastic);
 KVCTL_ELASTIC_MAP(X)
 #undef X
@@ -97,8 +94,5 @@ const char *kvctl_partition_state(const struct wire_directory *directory, kv_gro
 const char *kvctl_procedures_lacked(const struct kvctl_elastic *elastic, kv_node_id node);
 /* procedures_tags.c: have tags count, unless they do. */
 enum kvctl_exit kvctl_tags_ensure(struct kvctl_elastic *elastic);
-/* procedures_new.c */
-enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
-                                         const struct kvctl_options *options);
 
 #endif

@@ -205,7 +205,7 @@ static enum kvctl_exit change_and_watch(struct kvctl_elastic *elastic, kvctl_edi
 static enum kvctl_exit confirm(const struct kvctl_options *options)
 {
     char answer[16] = "";
-    if (isatty(STDIN_FILENO) != 1 || kvctl_given(options, KVCTL_BIT(YES))) {
+    if (isatty(STDIN_FILENO) != 1 || kvctl_given(options, KVCTL_OPTION_YES)) {
         return KVCTL_EXIT_OK;
     }
     (void)fputs("Go on? [y/N] ", stderr);

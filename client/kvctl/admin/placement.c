@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/health/health.h"
 #include "client/format/operation.h"
@@ -41,7 +42,7 @@ static enum kvctl_exit print_where(const struct kvctl_request *request, kv_statu
             kvctl_table_add(&table, "%s", placed ? "yes" : "unknown");
             continue;
         }
-        if (count > 1 || !kvctl_given(options, KVCTL_BIT(QUIET))) {
+        if (count > 1 || !kvctl_given(options, KVCTL_OPTION_QUIET)) {
             kvctl_print_bytes(options, request->keys[i]);
             fputc('\t', stdout);
         }
@@ -149,7 +150,7 @@ static void print_movements(const struct kvctl_request *request, const kv_result
  * is no dry run, move them. */
 static enum kvctl_exit move(struct kvctl_request *request, kv_client **client)
 {
-    const bool dry = kvctl_given(request->options, KVCTL_BIT(DRY_RUN));
+    const bool dry = kvctl_given(request->options, KVCTL_OPTION_DRY_RUN);
     kv_op where = request->op;
     kv_result *places = NULL, *moved = NULL;
     where.code = KV_OP_WHERE;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/admin/elastic.h"
 

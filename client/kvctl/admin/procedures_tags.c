@@ -149,7 +149,7 @@ static enum kvctl_exit switch_on(struct kvctl_elastic *elastic, struct strays *s
 
 enum kvctl_exit kvctl_tags_ensure(struct kvctl_elastic *elastic)
 {
-    struct strays strays = {.moves = kvctl_given(elastic->options, KVCTL_BIT(YES))};
+    struct strays strays = {.moves = kvctl_given(elastic->options, KVCTL_OPTION_YES)};
     enum kvctl_exit code =
         elastic->directory.homes.tags ? KVCTL_EXIT_OK : switch_on(elastic, &strays);
     while (code == KVCTL_EXIT_OK && !elastic->directory.homes.tags) {

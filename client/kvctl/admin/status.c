@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
@@ -63,7 +64,7 @@ enum kvctl_exit kvctl_run_status(const struct kvctl_command *command,
         code = kvctl_connect(options, &target, &client);
     }
     if (client != NULL) {
-        const bool watch = kvctl_given(options, KVCTL_BIT(WATCH));
+        const bool watch = kvctl_given(options, KVCTL_OPTION_WATCH);
         const bool clear = options->output != KVCTL_OUTPUT_JSON && isatty(STDOUT_FILENO) == 1;
         do {
             if (watch && clear) {
@@ -175,7 +176,7 @@ enum kvctl_exit kvctl_run_checkpoint(const struct kvctl_command *command,
             json_object_set_new(json, "status", json_string("ok"));
             json_object_set_new(json, "seconds", json_real(seconds));
             kvctl_print_json(stdout, json);
-        } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+        } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
             printf("OK, %.2f s\n", seconds);
         }
     }

@@ -6,7 +6,8 @@
 #include <unistd.h>
 
 #include "client/format/input.h"
-#include "client/kvctl/local/security.h"
+#include "client/kvctl/admin/admin_commands.h"
+#include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 
 /* Of what stdin has for a password: more is a wrong file. */
@@ -61,7 +62,7 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
     struct kv_buffer text = {0};
     const char *password = NULL;
     kv_client *client = NULL;
-    enum kvctl_exit code = kvctl_given(options, KVCTL_BIT(PASSWORD))
+    enum kvctl_exit code = kvctl_given(options, KVCTL_OPTION_PASSWORD)
                                ? read_password(options, &text, &password)
                                : KVCTL_EXIT_OK;
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &client) : code;
@@ -75,7 +76,7 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
     if (code == KVCTL_EXIT_OK && options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout,
                          json_pack("{ssssss}", "op", command->name, "status", "ok", "user", name));
-    } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         puts("OK");
         if (command->detail != KVCTL_USER_REMOVE) {
             kvctl_note(options, "note: 'kvctl keygen user %s' makes its key", name);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
@@ -68,7 +69,7 @@ static enum kvctl_exit show(const struct kvctl_options *options, kv_client *clie
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
         print_json(status, only);
-    } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
         print_table(status, only);
     }
     kv_cluster_status_free(status);

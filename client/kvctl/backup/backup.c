@@ -219,7 +219,7 @@ static void print_summary(const struct backup *backup)
         json_object_set_new(json, "bytes", json_integer((json_int_t)bytes));
         json_object_set_new(json, "groups", groups);
         kvctl_print_json(backup->summary, json);
-    } else if (!kvctl_given(backup->options, KVCTL_BIT(QUIET))) {
+    } else if (!kvctl_given(backup->options, KVCTL_OPTION_QUIET)) {
         fprintf(backup->summary, "%s: cluster %s, %u partitions, at %llu, %llu bytes\n",
                 backup->path, backup->head.cluster, backup->head.partitions,
                 (unsigned long long)backup->head.cut.clock.value, (unsigned long long)bytes);

@@ -26,7 +26,4 @@ enum kvctl_exit kvctl_backup_series(const struct kvctl_options *options, const c
 enum kvctl_exit kvctl_backup_newest(const struct kvctl_options *options, const char *directory,
                                     struct file_path *ret);
 
-enum kvctl_exit kvctl_run_backup_check(const struct kvctl_command *command,
-                                       const struct kvctl_options *options);
-
 #endif

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/backup/backup.h"
+#include "client/kvctl/backup/backup_commands.h"
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/admin/elastic.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/backup/backup_commands.h"
 #include "client/kvctl/local/cluster.h"
 
 enum kvctl_exit kvctl_run_salvage(const struct kvctl_command *command,

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "client/kvctl/cli/report.h"
+
 uint32_t kvctl_command_words(const struct kvctl_command *command)
 {
     return strchr(command->name, ' ') == NULL ? 1 : 2;
@@ -14,4 +16,30 @@ struct kvctl_arguments kvctl_arguments_of(const struct kvctl_command *command,
 {
     const uint32_t skip = kvctl_command_words(command);
     return (struct kvctl_arguments){options->arguments + skip, options->argument_count - skip};
+}
+
+bool kvctl_command_knows(const struct kvctl_command *command, enum kvctl_option option)
+{
+    static const bool common[KVCTL_OPTIONS] = {KVCTL_WITH(OUTPUT), KVCTL_WITH(QUIET),
+                                               KVCTL_WITH(VERBOSE), KVCTL_WITH(HELP)};
+    return common[option] || command->options[option];
+}
+
+enum kvctl_exit kvctl_command_check(const struct kvctl_command *command,
+                                    const struct kvctl_options *options)
+{
+    for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
+        if (kvctl_given(options, option) && !kvctl_command_knows(command, option)) {
+            return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "%s has no option --%s; see 'kvctl help %s'", command->name,
+                              kvctl_option_text(option)->name, command->name);
+        }
+    }
+    const uint32_t count = kvctl_arguments_of(command, options).count;
+    if (count < command->arguments_min || count > command->arguments_max) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "usage: kvctl %s%s%s; see 'kvctl help %s'",
+                          command->name, command->arguments[0] == '\0' ? "" : " ",
+                          command->arguments, command->name);
+    }
+    return KVCTL_EXIT_OK;
 }

@@ -14,12 +14,11 @@
 #define OPTION_BASE 256
 
 static const struct kvctl_option_text option_texts[KVCTL_OPTIONS] = {
-#define X(name, text, letter, argument, help) {text, letter, argument, help},
+#define X(name, text, letter, argument, value, help) {text, letter, argument, help},
     KVCTL_OPTION_MAP(X)
 #undef X
 };
 
-_Static_assert(KVCTL_OPTIONS <= 64, "a set of options is one 64-bit word");
 _Static_assert(KVCTL_ARGUMENTS_MAX >= 2 * KV_COMMAND_KEYS_MAX + 2, "any mput fits");
 
 const struct kvctl_option_text *kvctl_option_text(enum kvctl_option option)
@@ -27,119 +26,77 @@ const struct kvctl_option_text *kvctl_option_text(enum kvctl_option option)
     return &option_texts[option];
 }
 
-static bool output_parse(const char *text, enum kvctl_output *ret)
+#define FORM_BYTES_MAX 80
+#define TIME_FORM      "a time with its unit, as in 500ms, 5s or 2m, of at most "
+
+/* The argument of one option. The functions that store it return false if it does not have the
+ * form; `form` then says which it must have. */
+struct value {
+    const char *text;
+    char form[FORM_BYTES_MAX];
+};
+
+static bool expect(struct value *value, bool valid, const char *form)
+{
+    snprintf(value->form, sizeof value->form, "%s", form);
+    return valid;
+}
+
+static bool set_text(struct value *value, const char **ret)
+{
+    *ret = value->text;
+    return expect(value, value->text[0] != '\0', "a text that is not empty");
+}
+
+static bool set_number(struct value *value, uint32_t max, uint32_t *ret)
+{
+    uint64_t parsed = 0;
+    snprintf(value->form, sizeof value->form, "a number from 1 to %u", max);
+    const bool valid = kvctl_number_parse(value->text, max, &parsed) && parsed > 0;
+    *ret = (uint32_t)parsed;
+    return valid;
+}
+
+static bool set_output(struct value *value, struct kvctl_options *options)
 {
     static const char *const names[] = {"plain", "json", "table"};
     for (unsigned i = 0; i < 3; i++) {
-        if (strcmp(text, names[i]) == 0) {
-            *ret = (enum kvctl_output)i;
+        if (strcmp(value->text, names[i]) == 0) {
+            options->output = (enum kvctl_output)i;
             return true;
         }
     }
+    return expect(value, false, "plain, json or table");
+}
+
+static bool set_prefix(struct value *value, struct kvctl_options *options)
+{
+    if (options->prefix_count < KVCTL_PREFIXES_MAX) {
+        options->prefixes[options->prefix_count++] = value->text;
+    }
+    options->prefix = value->text;
+    return true;
+}
+
+static bool set_option(struct kvctl_options *options, enum kvctl_option option, struct value *value)
+{
+    options->given[option] = true;
+#define SWITCH                      true
+#define TEXT(field)                 set_text(value, &options->field)
+#define NUMBER(field, max)          set_number(value, max, &options->field)
+#define PARSED(parser, field, form) expect(value, parser(value->text, &options->field), form)
+#define TIME(field)                 PARSED(kvctl_time_parse, field, TIME_FORM "a day")
+#define OWN(name)                   set_##name(value, options)
+#define X(name, text, letter, argument, store, help)                                               \
+    case KVCTL_OPTION_##name:                                                                      \
+        return store;
+    switch (option) {
+        KVCTL_OPTION_MAP(X)
+    case KVCTL_OPTIONS:
+        break;
+    }
+#undef X
     return false;
-}
-
-/* Where an option that is a number from 1 to max goes. False: it is not a number. What --to may be
- * at most is known to the command: a partition or a node. */
-static bool number_of(struct kvctl_options *options, enum kvctl_option option, uint32_t **ret,
-                      uint32_t *ret_max)
-{
-    const struct {
-        enum kvctl_option option;
-        uint32_t *number, max;
-    } numbers[] = {
-        {KVCTL_OPTION_LIMIT, &options->limit, UINT32_MAX},
-        {KVCTL_OPTION_COUNT, &options->count, UINT32_MAX},
-        {KVCTL_OPTION_KEEP, &options->keep, UINT32_MAX},
-        {KVCTL_OPTION_DAYS, &options->days, KVCTL_DAYS_MAX},
-        {KVCTL_OPTION_ON, &options->on, KV_GROUPS_MAX - 1},
-        {KVCTL_OPTION_TO, &options->to, KV_NODES_MAX},
-        {KVCTL_OPTION_NODES, &options->nodes, KV_NODES_MAX},
-        {KVCTL_OPTION_PARTITIONS, &options->partitions, KV_GROUPS_MAX - 1},
-        {KVCTL_OPTION_REPLICAS, &options->replicas, KV_MEMBERS_MAX},
-    };
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
-        if (numbers[i].option == option) {
-            *ret = numbers[i].number;
-            *ret_max = numbers[i].max;
-            return true;
-        }
-    }
-    return false;
-}
-
-static const char **text_of(struct kvctl_options *options, enum kvctl_option option)
-{
-    return option == KVCTL_OPTION_ENDPOINTS  ? &options->endpoints
-           : option == KVCTL_OPTION_IDENTITY ? &options->identity
-           : option == KVCTL_OPTION_ROLE     ? &options->role
-           : option == KVCTL_OPTION_CLUSTER  ? &options->cluster
-           : option == KVCTL_OPTION_PREFIX   ? &options->prefix
-           : option == KVCTL_OPTION_KEYS     ? &options->keys
-           : option == KVCTL_OPTION_LOOKS    ? &options->looks
-           : option == KVCTL_OPTION_AFTER    ? &options->after
-           : option == KVCTL_OPTION_SINCE    ? &options->since
-           : option == KVCTL_OPTION_FROM     ? &options->from
-           : option == KVCTL_OPTION_DIR      ? &options->directory
-           : option == KVCTL_OPTION_NAME     ? &options->name
-           : option == KVCTL_OPTION_KVD      ? &options->kvd
-                                             : NULL;
-}
-
-#define FORM_BYTES_MAX 80
-
-/* Store one option. False: its argument does not have the form; form then says which it must
- * have. */
-static bool set_option(struct kvctl_options *options, enum kvctl_option option, const char *value,
-                       char form[FORM_BYTES_MAX])
-{
-    const char **text = text_of(options, option);
-    uint32_t *number, max;
-    options->given |= UINT64_C(1) << option;
-    if (option == KVCTL_OPTION_PREFIX && options->prefix_count < KVCTL_PREFIXES_MAX) {
-        options->prefixes[options->prefix_count++] = value;
-    }
-    if (text != NULL) {
-        *text = value;
-        snprintf(form, FORM_BYTES_MAX, "a text that is not empty");
-        return value[0] != '\0' || option == KVCTL_OPTION_PREFIX;
-    }
-    if (number_of(options, option, &number, &max)) {
-        uint64_t parsed = 0;
-        snprintf(form, FORM_BYTES_MAX, "a number from 1 to %u", max);
-        const bool valid = kvctl_number_parse(value, max, &parsed) && parsed > 0;
-        *number = (uint32_t)parsed;
-        return valid;
-    }
-    if (option == KVCTL_OPTION_OUTPUT) {
-        snprintf(form, FORM_BYTES_MAX, "plain, json or table");
-        return output_parse(value, &options->output);
-    }
-    if (option == KVCTL_OPTION_ENCODING) {
-        snprintf(form, FORM_BYTES_MAX, "utf8, hex, base64 or escape");
-        return kvctl_encoding_parse(value, &options->encoding);
-    }
-    if (option == KVCTL_OPTION_POLICY) {
-        snprintf(form, FORM_BYTES_MAX, "exchange, move or borrow");
-        return kvctl_policy_parse(value, &options->policy);
-    }
-    if (option == KVCTL_OPTION_TOKEN) {
-        snprintf(form, FORM_BYTES_MAX, "the token of a lock, as in 1732700000000.1");
-        return kvctl_token_parse(value, &options->token);
-    }
-    if (option == KVCTL_OPTION_SESSION) {
-        snprintf(form, FORM_BYTES_MAX, "a session, as in 1732700000000.1");
-        return kvctl_token_parse(value, &options->session);
-    }
-    snprintf(form, FORM_BYTES_MAX, "a time with its unit, as in 500ms, 5s or 2m, of at most %s",
-             option == KVCTL_OPTION_TTL ? "49 days" : "a day");
-    return option == KVCTL_OPTION_TTL        ? kvctl_ttl_parse(value, &options->ttl_ms)
-           : option == KVCTL_OPTION_TIMEOUT  ? kvctl_time_parse(value, &options->timeout_ms)
-           : option == KVCTL_OPTION_SLOW     ? kvctl_time_parse(value, &options->slow_ms)
-           : option == KVCTL_OPTION_EVERY    ? kvctl_time_parse(value, &options->every_ms)
-           : option == KVCTL_OPTION_WAIT     ? kvctl_time_parse(value, &options->wait_ms)
-           : option == KVCTL_OPTION_INTERVAL ? kvctl_time_parse(value, &options->interval_ms)
-                                             : true; /* a switch: its bit says all */
 }
 
 static bool is_negative_number(const char *text)
@@ -231,10 +188,9 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
     int code;
     while ((code = getopt_long(argc, shadow, letters, longs, NULL)) != -1) {
         const char *last = argv[optind - 1];
-        const char *value = optarg == shadow[optind - 1] ? last : optarg;
-        char form[FORM_BYTES_MAX] = "";
+        struct value value = {.text = optarg == shadow[optind - 1] ? last : optarg};
         if (code == 1) {
-            options->arguments[options->argument_count++] = value;
+            options->arguments[options->argument_count++] = value.text;
         } else if (code == '?' && guess_option(last) != NULL) {
             REPORT("unknown option '%s'; did you mean --%s?", last, guess_option(last));
         } else if (code == '?') {
@@ -243,8 +199,9 @@ static void parse(struct kvctl_options *options, int argc, char *const *argv, ch
                    last);
         } else if (code == ':') {
             REPORT("option '%s' needs an argument", last);
-        } else if (!set_option(options, (enum kvctl_option)option_of(code), value, form)) {
-            REPORT("--%s takes %s, not '%s'", option_texts[option_of(code)].name, form, value);
+        } else if (!set_option(options, (enum kvctl_option)option_of(code), &value)) {
+            REPORT("--%s takes %s, not '%s'", option_texts[option_of(code)].name, value.form,
+                   value.text);
         }
     }
     options->behind = options->argument_count;

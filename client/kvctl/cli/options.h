@@ -12,80 +12,111 @@
 #include "client/format/exit_code.h"
 #include "client/format/parse.h"
 
-/* X(NAME, "name", short or 0, "ARGUMENT" or NULL, "text") */
+/* A test puts options in front of the real ones, to show that their number has no limit. */
+#ifndef KVCTL_TEST_OPTIONS
+#define KVCTL_TEST_OPTIONS(X)
+#endif
+
+/* X(NAME, "name", short or 0, "ARGUMENT" or NULL, value, "text")
+ *
+ * The value is a SWITCH, or goes to a field of struct kvctl_options: TEXT(field), TIME(field),
+ * NUMBER(field, max) from 1, PARSED(parser, field, "form"), or OWN(name) for set_name in options.c.
+ * What --to may be at most is known to the command: a partition or a node. */
 #define KVCTL_OPTION_MAP(X)                                                                        \
-    X(OUTPUT, "output", 'o', "FORMAT", "plain (default), json or table")                           \
-    X(QUIET, "quiet", 'q', NULL, "print results only: no OK, no notes, no text of errors")         \
-    X(VERBOSE, "verbose", 'v', NULL, "tell on stderr where and when a command was executed")       \
-    X(HELP, "help", 'h', NULL, "print the help of the command")                                    \
-    X(VERSION, "version", 'V', NULL, "print the version")                                          \
-    X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", "nodes to ask; default: $KV_ENDPOINTS")          \
-    X(CLUSTER, "cluster", 0, "FILE|DIR",                                                           \
+    KVCTL_TEST_OPTIONS(X)                                                                          \
+    X(OUTPUT, "output", 'o', "FORMAT", OWN(output), "plain (default), json or table")              \
+    X(QUIET, "quiet", 'q', NULL, SWITCH, "print results only: no OK, no notes, no text of errors") \
+    X(VERBOSE, "verbose", 'v', NULL, SWITCH,                                                       \
+      "tell on stderr where and when a command was executed")                                      \
+    X(HELP, "help", 'h', NULL, SWITCH, "print the help of the command")                            \
+    X(VERSION, "version", 'V', NULL, SWITCH, "print the version")                                  \
+    X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", TEXT(endpoints),                                 \
+      "nodes to ask; default: $KV_ENDPOINTS")                                                      \
+    X(CLUSTER, "cluster", 0, "FILE|DIR", TEXT(cluster),                                            \
       "cluster file, or the directory of cluster.yaml; default: $KV_CLUSTER")                      \
-    X(IDENTITY, "identity", 0, "FILE",                                                             \
+    X(IDENTITY, "identity", 0, "FILE", TEXT(identity),                                             \
       "key to a closed cluster; default: $KV_IDENTITY, else it is looked for")                     \
-    X(TIMEOUT, "timeout", 0, "TIME", "longest wait, as in 500ms, 5s or 2m; default: 5s")           \
+    X(TIMEOUT, "timeout", 0, "TIME", TIME(timeout_ms),                                             \
+      "longest wait, as in 500ms, 5s or 2m; default: 5s")                                          \
     X(ENCODING, "encoding", 0, "NAME",                                                             \
+      PARSED(kvctl_encoding_parse, encoding, "utf8, hex, base64 or escape"),                       \
       "utf8 (default), hex, base64 or escape: of keys and values, read and written")               \
-    X(LITERAL, "literal", 0, NULL, "take values as they are: '-' and '@' mean nothing")            \
-    X(STALE, "stale", 0, NULL, "read any member's state: fast, may be old")                        \
-    X(RAW, "raw", 0, NULL, "print the value's bytes only, without a line end")                     \
-    X(LIMIT, "limit", 0, "ROWS", "most rows to read; default: 1000")                               \
-    X(PREFIX, "prefix", 0, "TEXT", "only keys that begin with TEXT")                               \
-    X(AFTER, "after", 0, "KEY", "only keys behind KEY: go on where a scan has ended")              \
-    X(STRICT, "strict", 0, NULL, "refuse a line with a field that its operation does not know")    \
-    X(YES, "yes", 'y', NULL, "do not ask")                                                         \
-    X(WATCH, "watch", 'w', NULL, "repeat until interrupted")                                       \
-    X(INTERVAL, "interval", 0, "TIME", "time between repetitions; default: 1s")                    \
-    X(SLOW, "slow", 0, "TIME", "commands that take so long go into the slow log")                  \
-    X(EVERY, "every", 0, "TIME", "go on making backups, so far apart")                             \
-    X(KEEP, "keep", 0, "N", "remove all but the last N backups and those that they need")          \
-    X(SINCE, "since", 0, "FILE", "write only what this backup has not")                            \
-    X(FROM, "from", 0, "GROUP:INDEX,...", "go on where a watch has ended; default: from now on")   \
-    X(COUNT, "count", 0, "N", "end behind so many changes, or screens of top")                     \
-    X(POLICY, "policy", 0, "NAME",                                                                 \
+    X(LITERAL, "literal", 0, NULL, SWITCH, "take values as they are: '-' and '@' mean nothing")    \
+    X(STALE, "stale", 0, NULL, SWITCH, "read any member's state: fast, may be old")                \
+    X(RAW, "raw", 0, NULL, SWITCH, "print the value's bytes only, without a line end")             \
+    X(LIMIT, "limit", 0, "ROWS", NUMBER(limit, UINT32_MAX), "most rows to read; default: 1000")    \
+    X(PREFIX, "prefix", 0, "TEXT", OWN(prefix), "only keys that begin with TEXT")                  \
+    X(AFTER, "after", 0, "KEY", TEXT(after), "only keys behind KEY: go on where a scan has ended") \
+    X(STRICT, "strict", 0, NULL, SWITCH,                                                           \
+      "refuse a line with a field that its operation does not know")                               \
+    X(YES, "yes", 'y', NULL, SWITCH, "do not ask")                                                 \
+    X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
+    X(INTERVAL, "interval", 0, "TIME", TIME(interval_ms), "time between repetitions; default: 1s") \
+    X(SLOW, "slow", 0, "TIME", TIME(slow_ms), "commands that take so long go into the slow log")   \
+    X(EVERY, "every", 0, "TIME", TIME(every_ms), "go on making backups, so far apart")             \
+    X(KEEP, "keep", 0, "N", NUMBER(keep, UINT32_MAX),                                              \
+      "remove all but the last N backups and those that they need")                                \
+    X(SINCE, "since", 0, "FILE", TEXT(since), "write only what this backup has not")               \
+    X(FROM, "from", 0, "GROUP:INDEX,...", TEXT(from),                                              \
+      "go on where a watch has ended; default: from now on")                                       \
+    X(COUNT, "count", 0, "N", NUMBER(count, UINT32_MAX),                                           \
+      "end behind so many changes, or screens of top")                                             \
+    X(POLICY, "policy", 0, "NAME", PARSED(kvctl_policy_parse, policy, "exchange, move or borrow"), \
       "exchange (default), move or borrow: how a command over several partitions is executed")     \
-    X(ON, "on", 0, "PARTITION", "the partition to create on, or where move and borrow execute")    \
-    X(LEAST_LOADED, "least-loaded", 0, NULL, "create where the fewest placed keys live")           \
-    X(TO, "to", 0, "PARTITION|NODE", "the partition to move to; the node that shall lead")         \
-    X(TTL, "ttl", 0, "TIME",                                                                       \
+    X(ON, "on", 0, "PARTITION", NUMBER(on, KV_GROUPS_MAX - 1),                                     \
+      "the partition to create on, or where move and borrow execute")                              \
+    X(LEAST_LOADED, "least-loaded", 0, NULL, SWITCH, "create where the fewest placed keys live")   \
+    X(TO, "to", 0, "PARTITION|NODE", NUMBER(to, KV_NODES_MAX),                                     \
+      "the partition to move to; the node that shall lead")                                        \
+    X(TTL, "ttl", 0, "TIME", PARSED(kvctl_ttl_parse, ttl_ms, TIME_FORM "49 days"),                 \
       "how long it lasts: a key (default: for ever), or a lock or lease whose holder has died "    \
       "(default: 10s); as in 500ms, 10s, 5m, 12h or 7d")                                           \
-    X(SESSION, "session", 0, "TOKEN", "the key lasts as long as this lease, not longer")           \
-    X(SHARED, "shared", 0, NULL, "for reading: others may share the keys")                         \
-    X(NO_WAIT, "no-wait", 0, NULL, "end with exit code 4 instead of waiting for a lock")           \
+    X(SESSION, "session", 0, "TOKEN",                                                              \
+      PARSED(kvctl_token_parse, session, "a session, as in 1732700000000.1"),                      \
+      "the key lasts as long as this lease, not longer")                                           \
+    X(SHARED, "shared", 0, NULL, SWITCH, "for reading: others may share the keys")                 \
+    X(NO_WAIT, "no-wait", 0, NULL, SWITCH, "end with exit code 4 instead of waiting for a lock")   \
     X(TOKEN, "token", 0, "TOKEN",                                                                  \
+      PARSED(kvctl_token_parse, token, "the token of a lock, as in 1732700000000.1"),              \
       "run under this lock; default: $KV_LOCK_TOKEN, as 'kvctl lock' sets it")                     \
-    X(KEYS, "keys", 0, "NAME,...", "the rows that a call may change")                              \
-    X(LOOKS, "looks", 0, "NAME,...", "the rows that it only looks at")                             \
-    X(WAIT, "wait", 0, "TIME", "how long a call may wait for a signal; default: not at all")       \
-    X(ROLE, "role", 0, "ROLE", "reader, writer or admin")                                          \
-    X(PASSWORD, "password", 0, NULL,                                                               \
+    X(KEYS, "keys", 0, "NAME,...", TEXT(keys), "the rows that a call may change")                  \
+    X(LOOKS, "looks", 0, "NAME,...", TEXT(looks), "the rows that it only looks at")                \
+    X(WAIT, "wait", 0, "TIME", TIME(wait_ms),                                                      \
+      "how long a call may wait for a signal; default: not at all")                                \
+    X(ROLE, "role", 0, "ROLE", TEXT(role), "reader, writer or admin")                              \
+    X(PASSWORD, "password", 0, NULL, SWITCH,                                                       \
       "give the user a password; it is read from the terminal or stdin")                           \
-    X(DAYS, "days", 0, "N", "how long a certificate lasts; default: 730")                          \
-    X(SECURE, "secure", 0, NULL, "make keys, and close the cluster to those without one")          \
-    X(DRY_RUN, "dry-run", 0, NULL, "tell what would be done, and change nothing")                  \
-    X(DIR, "dir", 0, "DIR",                                                                        \
+    X(DAYS, "days", 0, "N", NUMBER(days, KVCTL_DAYS_MAX),                                          \
+      "how long a certificate lasts; default: 730")                                                \
+    X(SECURE, "secure", 0, NULL, SWITCH, "make keys, and close the cluster to those without one")  \
+    X(DRY_RUN, "dry-run", 0, NULL, SWITCH, "tell what would be done, and change nothing")          \
+    X(DIR, "dir", 0, "DIR", TEXT(directory),                                                       \
       "directory of the local cluster; default: $KV_CLUSTER, else ./kv-cluster")                   \
-    X(NODES, "nodes", 0, "N", "nodes of a new cluster; default: 3")                                \
-    X(PARTITIONS, "partitions", 0, "N", "partitions of a new cluster; default: 2")                 \
-    X(REPLICAS, "replicas", 0, "N",                                                                \
+    X(NODES, "nodes", 0, "N", NUMBER(nodes, KV_NODES_MAX), "nodes of a new cluster; default: 3")   \
+    X(PARTITIONS, "partitions", 0, "N", NUMBER(partitions, KV_GROUPS_MAX - 1),                     \
+      "partitions of a new cluster; default: 2")                                                   \
+    X(REPLICAS, "replicas", 0, "N", NUMBER(replicas, KV_MEMBERS_MAX),                              \
       "members of each group; default of a new cluster: 3, or as many as there are nodes")         \
-    X(NAME, "name", 0, "NAME", "name of a new cluster; default: demo")                             \
-    X(RECEIPT, "receipt", 0, NULL, "print the signed answer of a service, for 'service verify'")   \
-    X(ANYWAY, "anyway", 0, NULL, "even if the loss of one zone would stop the service")            \
-    X(UNIT, "unit", 0, NULL, "only print a systemd unit that does this")                           \
-    X(KVD, "kvd", 0, "FILE", "the kvd program; default: next to kvctl, else from $PATH")
+    X(NAME, "name", 0, "NAME", TEXT(name), "name of a new cluster; default: demo")                 \
+    X(RECEIPT, "receipt", 0, NULL, SWITCH,                                                         \
+      "print the signed answer of a service, for 'service verify'")                                \
+    X(ANYWAY, "anyway", 0, NULL, SWITCH, "even if the loss of one zone would stop the service")    \
+    X(UNIT, "unit", 0, NULL, SWITCH, "only print a systemd unit that does this")                   \
+    X(KVD, "kvd", 0, "FILE", TEXT(kvd), "the kvd program; default: next to kvctl, else from $PATH")
 
 enum kvctl_option {
-#define X(name, text, letter, argument, help) KVCTL_OPTION_##name,
+#define X(name, text, letter, argument, value, help) KVCTL_OPTION_##name,
     KVCTL_OPTION_MAP(X)
 #undef X
         KVCTL_OPTIONS
 };
 
-/* The bit of an option in a set of options. */
-#define KVCTL_BIT(name) (UINT64_C(1) << KVCTL_OPTION_##name)
+/* The initializer of a set of options, which is a bool[KVCTL_OPTIONS], and one of its members:
+ * KVCTL_SET(KVCTL_WITH(RAW), KVCTL_WITH(STALE)). KVCTL_SET(0) is empty. */
+/* clang-format off */
+#define KVCTL_SET(...) {__VA_ARGS__}
+/* clang-format on */
+#define KVCTL_WITH(name) [KVCTL_OPTION_##name] = true
 
 enum kvctl_output {
     KVCTL_OUTPUT_PLAIN,
@@ -104,7 +135,7 @@ enum kvctl_output {
 #define KVCTL_DAYS_MAX 7300
 
 struct kvctl_options {
-    uint64_t given; /* set of the options on the command line */
+    bool given[KVCTL_OPTIONS]; /* the options on the command line */
     enum kvctl_output output;
     enum kvctl_encoding encoding;
     uint64_t timeout_ms;        /* 0: the default of the command */
@@ -139,9 +170,9 @@ struct kvctl_option_text {
 };
 const struct kvctl_option_text *kvctl_option_text(enum kvctl_option option);
 
-static inline bool kvctl_given(const struct kvctl_options *options, uint64_t bit)
+static inline bool kvctl_given(const struct kvctl_options *options, enum kvctl_option option)
 {
-    return (options->given & bit) != 0;
+    return options->given[option];
 }
 
 /* Parse a command line. False if it is not valid; *options is filled as far as possible (the

@@ -20,7 +20,7 @@ void kvctl_progress_tell(struct kvctl_progress *progress, const char *part, uint
 {
     const uint64_t now_us = kv_now_us();
     const bool ended = done == total;
-    if (kvctl_given(progress->options, KVCTL_BIT(QUIET)) ||
+    if (kvctl_given(progress->options, KVCTL_OPTION_QUIET) ||
         (!ended && (!progress->terminal || now_us - progress->told_us < TELL_US))) {
         return;
     }

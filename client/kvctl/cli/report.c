@@ -100,7 +100,7 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
         json_object_set_new(json, "text", kvctl_bytes_json(KVCTL_ENCODING_UTF8, text));
         json_object_set_new(json, "exit", json_integer((json_int_t)code));
         kvctl_print_json(stderr, json);
-    } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
         say(line);
     }
     return code;
@@ -108,7 +108,7 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
 
 void kvctl_note(const struct kvctl_options *options, const char *format, ...)
 {
-    if (options->output == KVCTL_OUTPUT_JSON || kvctl_given(options, KVCTL_BIT(QUIET))) {
+    if (options->output == KVCTL_OUTPUT_JSON || kvctl_given(options, KVCTL_OPTION_QUIET)) {
         return;
     }
     char line[LINE_BYTES_MAX];

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/format/operation.h"
+#include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 #include "client/format/shown.h"
 
@@ -44,9 +45,9 @@ static void print_text(const struct kvctl_request *request, kv_status status,
         printf("%lld\n", (long long)kv_result_number(result));
     } else if (code == KV_OP_CALL) {
         kvctl_print_bytes(request->options, kv_result_value(result, 0));
-        fputs(kvctl_given(request->options, KVCTL_BIT(RAW)) ? "" : "\n", stdout);
+        fputs(kvctl_given(request->options, KVCTL_OPTION_RAW) ? "" : "\n", stdout);
     } else if (kvctl_is_write(code)) {
-        if (status == KV_OK && !kvctl_given(request->options, KVCTL_BIT(QUIET))) {
+        if (status == KV_OK && !kvctl_given(request->options, KVCTL_OPTION_QUIET)) {
             printf("OK\n");
         }
     } else if (request->options->output == KVCTL_OUTPUT_TABLE) {
@@ -55,7 +56,7 @@ static void print_text(const struct kvctl_request *request, kv_status status,
         kvctl_table_print(&table, stdout);
     } else if (code == KV_OP_GET) {
         kvctl_print_bytes(request->options, kv_result_value(result, 0));
-        if (!kvctl_given(request->options, KVCTL_BIT(RAW))) {
+        if (!kvctl_given(request->options, KVCTL_OPTION_RAW)) {
             fputc('\n', stdout);
         }
     } else {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/held.h"
 #include "client/kvctl/cli/locked.h"
 #include "client/kvctl/cli/report.h"
@@ -40,8 +41,8 @@ static kv_status take(const struct kvctl_options *options, kv_client **client, c
         .keys = keys,
         .count = count,
         .ttl_ms = options->ttl_ms == 0 ? KV_LOCK_TTL_MS_DEFAULT : (uint32_t)options->ttl_ms,
-        .shared = kvctl_given(options, KVCTL_BIT(SHARED)),
-        .no_wait = kvctl_given(options, KVCTL_BIT(NO_WAIT)),
+        .shared = kvctl_given(options, KVCTL_OPTION_SHARED),
+        .no_wait = kvctl_given(options, KVCTL_OPTION_NO_WAIT),
         .deadline_us =
             options->timeout_ms == 0 ? UINT64_MAX : kv_now_us() + options->timeout_ms * 1000};
     kv_result *result = NULL;

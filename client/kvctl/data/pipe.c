@@ -22,6 +22,7 @@
 #include "client/format/flight.h"
 #include "client/kvctl/cli/target.h"
 #include "client/format/input.h"
+#include "client/kvctl/data/data_commands.h"
 
 /* Operations in flight: the most the library takes. */
 #define PIPE_OUTSTANDING_MAX 1024
@@ -84,7 +85,7 @@ static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *opera
     const char *name = kvctl_op_name(operation->op.code);
     for (size_t i = 0; i < json_array_size(operation->ignored); i++) {
         const char *field = json_string_value(json_array_get(operation->ignored, i));
-        if (kvctl_given(pipeline->options, KVCTL_BIT(STRICT))) {
+        if (kvctl_given(pipeline->options, KVCTL_OPTION_STRICT)) {
             snprintf(operation->error, sizeof(operation->error), "%s has no field \"%.60s\"", name,
                      field);
             return false;
@@ -277,7 +278,7 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
             wait_for_something(pipeline, more_lines);
         }
     }
-    if (kvctl_given(options, KVCTL_BIT(VERBOSE))) {
+    if (kvctl_given(options, KVCTL_OPTION_VERBOSE)) {
         fprintf(stderr, "%s\n", kv_client_stats_json(pipeline->client));
     }
     /* Interrupted or unread: everything that has been started still gets its answer, closed or
@@ -298,7 +299,7 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
         return KVCTL_EXIT_INTERRUPTED;
     }
     const bool failed = pipeline->input_broken ||
-                        (pipeline->any_refused && kvctl_given(options, KVCTL_BIT(STRICT)));
+                        (pipeline->any_refused && kvctl_given(options, KVCTL_OPTION_STRICT));
     const enum kvctl_exit code = pipeline->any_in_doubt ? KVCTL_EXIT_IN_DOUBT
                                  : failed               ? KVCTL_EXIT_FAILURE
                                                         : KVCTL_EXIT_OK;

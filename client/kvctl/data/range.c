@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/format/operation.h"
+#include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/target.h"
@@ -158,7 +159,7 @@ static enum kvctl_exit scan(struct range *range)
     kvctl_table_print(&range->table, stdout);
     if (range->json != NULL) {
         kvctl_print_json(stdout, range->json);
-    } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         advise(range);
     }
     return code;
@@ -181,7 +182,7 @@ static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
     kv_result *result = NULL;
     op.keys = request->keys;
     op.count = kv_result_count(page);
-    if (op.count == 0 || kvctl_given(request->options, KVCTL_BIT(DRY_RUN))) {
+    if (op.count == 0 || kvctl_given(request->options, KVCTL_OPTION_DRY_RUN)) {
         range->deleted += op.count;
         return KVCTL_EXIT_OK;
     }
@@ -203,7 +204,7 @@ static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
 static enum kvctl_exit delete_all(struct range *range)
 {
     const struct kvctl_options *options = range->request->options;
-    const bool dry = kvctl_given(options, KVCTL_BIT(DRY_RUN));
+    const bool dry = kvctl_given(options, KVCTL_OPTION_DRY_RUN);
     if (range->request->prefix.size == 0) { /* as a variable that is not set makes it */
         return kvctl_fail(
             options, KVCTL_EXIT_USAGE,
@@ -221,7 +222,7 @@ static enum kvctl_exit delete_all(struct range *range)
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss ss sI sb}", "op", "delete", "status", "ok",
                                            "deleted", count, "dry_run", dry));
-    } else if (dry || !kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (dry || !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         printf("%s %lld key%s\n", dry ? "would delete" : "deleted", count, count == 1 ? "" : "s");
     }
     return KVCTL_EXIT_OK;
@@ -232,7 +233,7 @@ enum kvctl_exit kvctl_run_delete(const struct kvctl_command *command,
 {
     const bool has_keys = kvctl_arguments_of(command, options).count > 0;
     if (has_keys == (options->prefix != NULL) ||
-        (has_keys && kvctl_given(options, KVCTL_BIT(DRY_RUN)))) {
+        (has_keys && kvctl_given(options, KVCTL_OPTION_DRY_RUN))) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "usage: kvctl delete KEY..., or kvctl delete --prefix TEXT [--dry-run]");
     }

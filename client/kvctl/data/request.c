@@ -74,7 +74,7 @@ static enum kvctl_exit read_all(const struct kvctl_request *request, int descrip
 /* A value: "-" is stdin, "@file" a file, anything else is itself. */
 static enum kvctl_exit value_of(struct kvctl_request *request, const char *word, kv_bytes *ret)
 {
-    const bool literal = kvctl_given(request->options, KVCTL_BIT(LITERAL));
+    const bool literal = kvctl_given(request->options, KVCTL_OPTION_LITERAL);
     const bool is_stdin = !literal && strcmp(word, "-") == 0;
     if (literal || (!is_stdin && word[0] != '@')) {
         return decode(request, "value", kv_bytes_of(word, strlen(word)), ret);
@@ -257,7 +257,7 @@ static enum kvctl_exit build_place(struct kvctl_request *request)
     const struct kvctl_options *options = request->options;
     kv_op *op = &request->op;
     op->policy = options->policy;
-    op->least_loaded = kvctl_given(options, KVCTL_BIT(LEAST_LOADED));
+    op->least_loaded = kvctl_given(options, KVCTL_OPTION_LEAST_LOADED);
     op->partition = op->code == KV_OP_MOVE ? options->to : options->on;
     if (op->code == KV_OP_MOVE && (op->partition == 0 || op->partition >= KV_GROUPS_MAX)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -282,14 +282,14 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
     const struct kvctl_arguments arguments = kvctl_arguments_of(request->command, request->options);
     kv_op *op = &request->op;
     op->code = (kv_op_code)request->command->detail;
-    op->stale_ok = kvctl_given(request->options, KVCTL_BIT(STALE));
-    op->no_wait = kvctl_given(request->options, KVCTL_BIT(NO_WAIT));
+    op->stale_ok = kvctl_given(request->options, KVCTL_OPTION_STALE);
+    op->no_wait = kvctl_given(request->options, KVCTL_OPTION_NO_WAIT);
     op->token = request->options->token;
     op->ttl_ms = (uint32_t)request->options->ttl_ms;
     op->session = request->options->session;
     const char *inherited = getenv("KV_LOCK_TOKEN");
     if (op->token.clock == 0 && inherited != NULL && !op->stale_ok && !op->no_wait &&
-        (request->command->options & KVCTL_BIT(TOKEN)) != 0 &&
+        kvctl_command_knows(request->command, KVCTL_OPTION_TOKEN) &&
         !kvctl_token_parse(inherited, &op->token)) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
                           "$KV_LOCK_TOKEN is no token of a lock: '%s'", inherited);

@@ -21,7 +21,7 @@ void kvctl_print_bytes(const struct kvctl_options *options, kv_bytes bytes)
     static int terminal = -1;
     terminal = terminal < 0 ? isatty(STDOUT_FILENO) : terminal;
     if (terminal == 1 && options->encoding == KVCTL_ENCODING_UTF8 &&
-        !kvctl_given(options, KVCTL_BIT(RAW))) {
+        !kvctl_given(options, KVCTL_OPTION_RAW)) {
         kvctl_show(KVCTL_SHOWN_LINES, bytes, &text);
     } else {
         kvctl_encode(options->encoding, bytes, &text);
@@ -119,7 +119,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
 void kvctl_request_tell(const struct kvctl_request *request, const kv_result *result,
                         uint64_t start_us)
 {
-    if (!kvctl_given(request->options, KVCTL_BIT(VERBOSE)) || result == NULL) {
+    if (!kvctl_given(request->options, KVCTL_OPTION_VERBOSE) || result == NULL) {
         return;
     }
     kvctl_note(

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/held.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/data/request.h"

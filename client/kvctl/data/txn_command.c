@@ -2,6 +2,7 @@
 /* txn_command: kvctl txn: its result to stdout. */
 #include <stdio.h>
 
+#include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 
 /* The branch, and a row for each of its steps: the key, and the value if the step has told one. */

@@ -7,6 +7,7 @@
 
 #include "client/format/change.h"
 #include "client/kvctl/cli/command.h"
+#include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/cli/target.h"
 #include "multicast/base/limits.h"

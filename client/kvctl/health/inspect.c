@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/kvctl/health/health_commands.h"
 #include "multicast/base/assert.h"
 
 #define TOP_INTERVAL_MS_DEFAULT 1000

@@ -26,8 +26,6 @@ struct kvctl_inspect {
     struct survey survey;
 };
 
-enum kvctl_exit kvctl_run_inspect(const struct kvctl_command *command,
-                                  const struct kvctl_options *options);
 enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect);
 enum kvctl_exit kvctl_upgrade(struct kvctl_inspect *inspect);
 

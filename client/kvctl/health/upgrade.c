@@ -43,7 +43,7 @@ static enum kvctl_exit raise_to(struct kvctl_inspect *inspect, uint32_t level)
 
 enum kvctl_exit kvctl_upgrade(struct kvctl_inspect *inspect)
 {
-    const bool dry = kvctl_given(inspect->options, KVCTL_BIT(DRY_RUN));
+    const bool dry = kvctl_given(inspect->options, KVCTL_OPTION_DRY_RUN);
     uint32_t to = 0;
     enum kvctl_exit code = kvctl_inspect_ask(inspect, 0, json_pack("{ss}", "ask", "report"));
     code = code == KVCTL_EXIT_OK ? find_common(inspect, &to) : code;

@@ -18,6 +18,7 @@
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/kvctl/cli/target.h"
+#include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
 
 /* How often a new cluster is made on other ports before we give up: two collisions in a row mean
@@ -100,7 +101,7 @@ static void print_result(const struct kvctl_cluster *cluster, bool with_export)
         kvctl_print_json(stdout, json);
         return;
     }
-    if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+    if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
         kvctl_cluster_print_nodes(cluster);
         if (cluster->page[0] != '\0') {
             printf("status page: %s\n", cluster->page);
@@ -130,7 +131,7 @@ static void print_act(const struct kvctl_cluster *cluster, uint32_t node, pid_t 
         json_object_set_new(json, "pid", json_integer(pid));
         json_object_set_new(json, "state", json_string(state));
         kvctl_print_json(stdout, json);
-    } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
         printf("node %u: %s (pid %d)\n", node, state, (int)pid);
     }
 }
@@ -196,7 +197,7 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
                    file->groups[0].count, file->groups[0].count - 1);
     }
     file->security =
-        kvctl_given(options, KVCTL_BIT(SECURE)) ? NODE_SECURITY_KEYS : NODE_SECURITY_UNSAID;
+        kvctl_given(options, KVCTL_OPTION_SECURE) ? NODE_SECURITY_KEYS : NODE_SECURITY_UNSAID;
     cluster->created = true;
     return KVCTL_EXIT_OK;
 }
@@ -325,7 +326,7 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
     if (started && code == KVCTL_EXIT_OK) {
         code = kvctl_cluster_fail_wait(cluster, wait, place);
     }
-    if (code == KVCTL_EXIT_OK && kvctl_given(cluster->options, KVCTL_BIT(SECURE))) {
+    if (code == KVCTL_EXIT_OK && kvctl_given(cluster->options, KVCTL_OPTION_SECURE)) {
         code = kvctl_cluster_secure(cluster);
     }
     if (code == KVCTL_EXIT_OK) {
@@ -415,7 +416,7 @@ enum kvctl_exit kvctl_run_cluster_destroy(const struct kvctl_command *command,
             json_object_set_new(json, "directory", json_string(cluster->local.directory));
             json_object_set_new(json, "state", json_string("destroyed"));
             kvctl_print_json(stdout, json);
-        } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+        } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
             printf("destroyed %s\n", cluster->local.directory);
         }
     }

@@ -184,9 +184,9 @@ enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
         json_t *json = kvctl_gate_json(&cluster->local);
         json_object_set_new(json, "state", json_string(state));
         kvctl_print_json(stdout, json);
-    } else if (!kvctl_given(options, KVCTL_BIT(QUIET)) && signal == 0) {
+    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET) && signal == 0) {
         kvctl_gate_print(&cluster->local);
-    } else if (!kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
         printf("gate: %s (pid %d)\n", state, (int)pid);
     }
     return KVCTL_EXIT_OK;

@@ -96,8 +96,8 @@ enum kvctl_exit kvctl_cluster_confirm(const struct kvctl_cluster *cluster)
     char answer[16] = "";
     /* A script has the terminal, too, and must not be held up. Only a command that was typed leads the job in the foreground. */
     const bool typed = tcgetpgrp(STDIN_FILENO) == getpid() && isatty(STDERR_FILENO) == 1;
-    if (!typed || options->output == KVCTL_OUTPUT_JSON ||
-        kvctl_given(options, KVCTL_BIT(YES) | KVCTL_BIT(QUIET))) {
+    if (!typed || options->output == KVCTL_OUTPUT_JSON || kvctl_given(options, KVCTL_OPTION_YES) ||
+        kvctl_given(options, KVCTL_OPTION_QUIET)) {
         return KVCTL_EXIT_OK;
     }
     fprintf(stderr, "Destroy the cluster in %s, with all its data? [y/N] ",

@@ -9,6 +9,7 @@
 
 #include "client/kvctl/local/cluster_gate.h"
 #include "client/format/input.h"
+#include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
 #include "client/kvctl/cli/target.h"
 #include "multicast/net/keys.h"
@@ -187,7 +188,7 @@ enum kvctl_exit kvctl_run_cluster_secure(const struct kvctl_command *command,
                          json_pack("{ssso}", "security", "keys", "identity",
                                    kvctl_bytes_json(KVCTL_ENCODING_UTF8,
                                                     kv_bytes_of(key.text, strlen(key.text)))));
-    } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_BIT(QUIET))) {
+    } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         printf("closed; the admin's key is %s\n", key.text);
         kvctl_gate_print(&cluster->local);
     }

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "client/kvctl/local/cluster_gate.h"
+#include "client/kvctl/local/local_commands.h"
 
 #define WORDS_MAX 8
 
@@ -65,7 +66,7 @@ enum kvctl_exit kvctl_run_demo(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
     (void)command;
-    const bool waits = isatty(STDIN_FILENO) == 1 && !kvctl_given(options, KVCTL_BIT(YES));
+    const bool waits = isatty(STDIN_FILENO) == 1 && !kvctl_given(options, KVCTL_OPTION_YES);
     const char *temporary = getenv("TMPDIR");
     struct kvctl_local local;
     int code = KVCTL_EXIT_OK;

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
 #include "client/kvctl/cli/target.h"
 #include "multicast/net/keys.h"

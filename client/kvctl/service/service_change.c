@@ -235,7 +235,8 @@ static bool is_founded(const struct service *service)
 bool service_deploy(struct service *service)
 {
     const char *zone = service_crowded_zone(service);
-    if (!is_founded(service) && zone != NULL && !kvctl_given(service->options, KVCTL_BIT(ANYWAY))) {
+    if (!is_founded(service) && zone != NULL &&
+        !kvctl_given(service->options, KVCTL_OPTION_ANYWAY)) {
         return service_fail(
             service, KVCTL_EXIT_CONDITION,
             "the loss of one zone (%s) would stop %s; give places in other zones, or --anyway",
@@ -264,7 +265,7 @@ static bool fits_zone(const struct service *service, const struct service_seat *
     }
     return others == 0 || others < service->faults ||
            (seat->place != NULL && strcmp(seat->place->zone, place->zone) == 0) ||
-           kvctl_given(service->options, KVCTL_BIT(ANYWAY));
+           kvctl_given(service->options, KVCTL_OPTION_ANYWAY);
 }
 
 /* [D3] A place whose member has lied is taken again only when a person says so. */

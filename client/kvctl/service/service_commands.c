@@ -14,7 +14,7 @@ static bool done(const struct service *service, const char *state)
 {
     if (service->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss ss}", "service", service->name, "state", state));
-    } else if (!kvctl_given(service->options, KVCTL_BIT(QUIET))) {
+    } else if (!kvctl_given(service->options, KVCTL_OPTION_QUIET)) {
         printf("%s is %s\n", service->name, state);
     }
     return true;
@@ -91,7 +91,7 @@ static bool everywhere(struct service *service, const char *what)
 
 static bool destroy(struct service *service)
 {
-    if (!kvctl_given(service->options, KVCTL_BIT(YES))) {
+    if (!kvctl_given(service->options, KVCTL_OPTION_YES)) {
         return service_fail(service, KVCTL_EXIT_USAGE,
                             "this removes all data and keys of %s at all places; give --yes",
                             service->name);
@@ -161,7 +161,8 @@ enum kvctl_exit kvctl_run_service(const struct kvctl_command *command,
                                   const struct kvctl_options *options)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
-    if (kvctl_given(options, KVCTL_BIT(RAW) | KVCTL_BIT(STALE) | KVCTL_BIT(TOKEN))) {
+    if (kvctl_given(options, KVCTL_OPTION_RAW) || kvctl_given(options, KVCTL_OPTION_STALE) ||
+        kvctl_given(options, KVCTL_OPTION_TOKEN)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "--receipt does not go with --raw, --stale or --token");
     }
@@ -169,7 +170,7 @@ enum kvctl_exit kvctl_run_service(const struct kvctl_command *command,
     service->options = options;
     service->lock = -1;
     kvctl_catch_signals();
-    const bool good = kvctl_given(options, KVCTL_BIT(RECEIPT))
+    const bool good = kvctl_given(options, KVCTL_OPTION_RECEIPT)
                           ? service_get_receipt(service, arguments.words[0])
                           : act(service, (enum kvctl_service_act)command->detail, arguments);
     const enum kvctl_exit code =
@@ -179,3 +180,58 @@ enum kvctl_exit kvctl_run_service(const struct kvctl_command *command,
     kv_free(service);
     return kvctl_flush(options, code);
 }
+
+#define WITH_CHANGE KVCTL_WITH(TIMEOUT), KVCTL_WITH(KVD), KVCTL_WITH(ANYWAY)
+
+/* name, arguments, least and most of them, options, detail, function, summary, text */
+static const struct kvctl_command commands[] = {
+    {"service plan", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_PLAN, kvctl_run_service,
+     "say who would run where, and what the service survives",
+     "Changes nothing. Further keys of the file: renew, away, security, units, clients, "
+     "partitions, procedures; of a place: zone, dir (docs/services.md).\n\n"
+     "  service: vault\n"
+     "  kind: process      # crash, process or machine: what may go wrong\n"
+     "  faults: 1\n"
+     "  places:\n"
+     "    - {name: berlin, address: 10.0.0.1, run: ssh root@10.0.0.1}\n"
+     "    - {name: paris, address: 10.0.0.2, run: ssh root@10.0.0.2}\n"
+     "    - {name: rome, address: 10.0.0.3, run: ssh root@10.0.0.3}\n\n"
+     "  kvctl service plan vault.yaml\n"},
+    {"service deploy", "FILE", 1, 1, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_DEPLOY,
+     kvctl_run_service, "make a service, or start what is missing of it",
+     "May be repeated from any point. Writes NAME.kvs for clients, and keys into NAME.service, "
+     "beside FILE. Members have --timeout (60s) to come up.\n\n"
+     "  kvctl service deploy vault.yaml\n  kvctl --cluster vault.kvs put a 1\n"},
+    {"service status", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STATUS, kvctl_run_service,
+     "print how the members of a service are",
+     "Exit code 9 if the promise does not hold now.\n\n  kvctl service status vault.yaml\n"},
+    {"service replace", "FILE PLACE", 2, 2, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_REPLACE,
+     kvctl_run_service, "move the member of a place to a spare",
+     "The new member has --timeout (1h) to learn.\n\n  kvctl service replace vault.yaml rome\n"},
+    {"service renew", "FILE [PLACE]", 1, 2, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_RENEW,
+     kvctl_run_service, "give a member fresh programs, data and keys",
+     "Without PLACE all, one after the other: that is an upgrade, too.\n\n"
+     "  kvctl service renew vault.yaml\n"},
+    {"service tend", "FILE", 1, 1, KVCTL_SET(WITH_CHANGE, KVCTL_WITH(INTERVAL), KVCTL_WITH(UNIT)),
+     KVCTL_SERVICE_TEND, kvctl_run_service, "stay, and start, replace and renew members",
+     "Looks every 5s, and may be ended at any time. Run it where no member is.\n\n"
+     "  kvctl service tend vault.yaml --unit >/etc/systemd/system/tend-vault.service\n"},
+    {"service stop", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STOP, kvctl_run_service,
+     "stop all members of a service",
+     "The data stay; 'deploy' starts them again.\n\n  kvctl service stop vault.yaml\n"},
+    {"service destroy", "FILE", 1, 1, KVCTL_SET(KVCTL_WITH(YES)), KVCTL_SERVICE_DESTROY,
+     kvctl_run_service, "remove a service with its data and keys",
+     "Does nothing without --yes.\n\n  kvctl service destroy vault.yaml --yes\n"},
+    {"service keygen", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_KEYGEN, kvctl_run_service,
+     "make a key for a client of a service",
+     "Prints what to write under 'clients:'. The client names FILE in $KV_CLIENT_KEY. A FILE "
+     "that exists is kept.\n\n  kvctl service keygen shop.key\n"},
+    {"service verify", "RECEIPT", 1, 1,
+     KVCTL_SET(KVCTL_WITH(ENDPOINTS), KVCTL_WITH(CLUSTER), KVCTL_WITH(ENCODING)),
+     KVCTL_SERVICE_VERIFY, kvctl_run_service, "check what 'get --receipt' has printed",
+     "Asks nobody. Exit code 4 if the service's key does not confirm it.\n\n"
+     "  kvctl --cluster vault.kvs service verify a.receipt\n"},
+};
+
+const struct kvctl_command_group kvctl_service_commands = {"Managed services", commands,
+                                                           sizeof commands / sizeof commands[0]};

@@ -151,7 +151,7 @@ bool service_tend(struct service *service)
     const struct kvctl_options *options = service->options;
     const struct file_path file = service->file;
     struct memory memory = {0};
-    if (kvctl_given(options, KVCTL_BIT(UNIT))) {
+    if (kvctl_given(options, KVCTL_OPTION_UNIT)) {
         return print_unit(service);
     }
     if (!service_open(service)) {

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/cli/command.h"
+#include "client/kvctl/commands.h"
 
 static char *content_of(FILE *file, size_t *ret_size)
 {

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/cli/command.h"
+#include "client/kvctl/commands.h"
 #include "tests/unit/kvctl/capture.h"
 #include "tests/unit/kvctl/fake_client.h"
 
@@ -228,15 +228,35 @@ static void output_that_cannot_be_written_is_a_failure(void **state)
     assert_int_equal(code, 1);
 }
 
+static void help_lists_each_command_under_the_heading_of_its_group(void **state)
+{
+    (void)state;
+    const struct kvctl_command_group *group;
+    const struct captured got = run("--help");
+    const char *at = got.out;
+    for (uint32_t i = 0; (group = kvctl_command_group_at(i)) != NULL; i++) {
+        char line[128];
+        snprintf(line, sizeof line, "\n\n%s:\n", group->heading);
+        at = strstr(at, line);
+        assert_non_null(at);
+        at += strlen(line) - 1;
+        for (uint32_t k = 0; k < group->count; k++) {
+            snprintf(line, sizeof line, "\n  %s ", group->commands[k].name);
+            assert_memory_equal(at, line, strlen(line));
+            at = strchr(at + 1, '\n');
+        }
+    }
+    assert_memory_equal(at, "\n\nOptions", strlen("\n\nOptions"));
+}
+
 static void help_tells_every_command_option_and_exit_code(void **state)
 {
     (void)state;
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
+    const struct kvctl_command *command;
     struct captured got = run("help");
     assert_int_equal(got.code, 0);
-    for (uint32_t i = 0; i < count; i++) {
-        assert_non_null(strstr(got.out, commands[i].name));
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
+        assert_non_null(strstr(got.out, command->name));
     }
     for (int i = 0; i < KVCTL_OPTIONS; i++) {
         assert_non_null(strstr(got.out, kvctl_option_text((enum kvctl_option)i)->name));
@@ -271,6 +291,7 @@ int main(void)
         cmocka_unit_test_setup(an_empty_value_is_a_value, set_up),
         cmocka_unit_test_setup(the_cluster_is_the_first_that_is_given, set_up),
         cmocka_unit_test_setup(output_that_cannot_be_written_is_a_failure, set_up),
+        cmocka_unit_test_setup(help_lists_each_command_under_the_heading_of_its_group, set_up),
         cmocka_unit_test_setup(help_tells_every_command_option_and_exit_code, set_up),
     };
     const int failed = cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/cli/command.h"
+#include "client/kvctl/commands.h"
 #include "client/kvctl/cli/options.h"
 
 static struct kvctl_options options;
@@ -24,6 +24,9 @@ static bool parse_words(const char *const *words)
 
 #define parse(...) parse_words((const char *const[]){"kvctl", __VA_ARGS__, NULL})
 
+#define assert_given(...)                                                                          \
+    assert_memory_equal(options.given, ((bool[KVCTL_OPTIONS]){__VA_ARGS__}), sizeof options.given)
+
 static void options_may_stand_before_and_behind_arguments(void **state)
 {
     (void)state;
@@ -34,8 +37,7 @@ static void options_may_stand_before_and_behind_arguments(void **state)
     assert_int_equal(options.argument_count, 2);
     assert_string_equal(options.arguments[0], "get");
     assert_string_equal(options.arguments[1], "a");
-    assert_int_equal(options.given, KVCTL_BIT(OUTPUT) | KVCTL_BIT(TIMEOUT) | KVCTL_BIT(STALE) |
-                                        KVCTL_BIT(ENCODING));
+    assert_given(KVCTL_WITH(OUTPUT), KVCTL_WITH(TIMEOUT), KVCTL_WITH(STALE), KVCTL_WITH(ENCODING));
 }
 
 static void nothing_behind_two_dashes_is_an_option(void **state)
@@ -46,7 +48,7 @@ static void nothing_behind_two_dashes_is_an_option(void **state)
     assert_string_equal(options.arguments[1], "-q");
     assert_string_equal(options.arguments[2], "--stale");
     assert_string_equal(options.arguments[3], "--");
-    assert_int_equal(options.given, KVCTL_BIT(QUIET));
+    assert_given(KVCTL_WITH(QUIET));
 }
 
 static void negative_numbers_and_a_single_dash_are_arguments(void **state)
@@ -55,7 +57,7 @@ static void negative_numbers_and_a_single_dash_are_arguments(void **state)
     assert_true(parse("incr", "a", "-5", "-q"));
     assert_int_equal(options.argument_count, 3);
     assert_string_equal(options.arguments[2], "-5");
-    assert_true(kvctl_given(&options, KVCTL_BIT(QUIET)));
+    assert_true(kvctl_given(&options, KVCTL_OPTION_QUIET));
     assert_true(parse("put", "a", "-"));
     assert_string_equal(options.arguments[2], "-");
     assert_true(parse("put", "--", "-7", "-8"));
@@ -151,19 +153,18 @@ static void integers_are_exact_to_64_bits(void **state)
 static void every_command_is_found_by_its_words_and_only_by_them(void **state)
 {
     (void)state;
-    uint32_t count;
-    const struct kvctl_command *commands = kvctl_commands(&count);
-    for (uint32_t i = 0; i < count; i++) {
+    const struct kvctl_command *command;
+    for (uint32_t i = 0; (command = kvctl_command_at(i)) != NULL; i++) {
         char name[64];
         const char *words[2] = {name, ""};
-        strcpy(name, commands[i].name);
+        strcpy(name, command->name);
         char *space = strchr(name, ' ');
         if (space != NULL) {
             *space = '\0';
             words[1] = space + 1;
-            assert_ptr_not_equal(kvctl_command_find(words, 1), &commands[i]);
+            assert_ptr_not_equal(kvctl_command_find(words, 1), command);
         }
-        assert_ptr_equal(kvctl_command_find(words, 2), &commands[i]);
+        assert_ptr_equal(kvctl_command_find(words, 2), command);
     }
     assert_null(kvctl_command_find((const char *const[]){"ge"}, 1));
     assert_null(kvctl_command_find((const char *const[]){"gett"}, 1));

@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "client/kvctl/cli/command.h"
+#include "client/kvctl/commands.h"
 #include "client/format/operation.h"
 #include "client/kvctl/cli/report.h"
 #include "tests/unit/kvctl/capture.h"

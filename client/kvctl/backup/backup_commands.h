@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* backup_commands: the commands that write, check and restore backups. */
+#ifndef CLIENT_KVCTL_BACKUP_BACKUP_COMMANDS_H
+#define CLIENT_KVCTL_BACKUP_BACKUP_COMMANDS_H
+
+#include "client/kvctl/cli/command.h"
+
+extern const struct kvctl_command_group kvctl_backup_commands;
+
+kvctl_run kvctl_run_backup_check;
+kvctl_run kvctl_run_backup;
+kvctl_run kvctl_run_salvage;
+kvctl_run kvctl_run_restore;
+
+#endif

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* data_commands: the commands that read, write, lock and watch keys. */
+#ifndef CLIENT_KVCTL_DATA_DATA_COMMANDS_H
+#define CLIENT_KVCTL_DATA_DATA_COMMANDS_H
+
+#include "client/kvctl/cli/command.h"
+
+/* The options of a command that sets keys. */
+#define KVCTL_WITH_WRITE                                                                           \
+    KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(LITERAL), KVCTL_WITH(TOKEN),               \
+        KVCTL_WITH(NO_WAIT), KVCTL_WITH(TTL), KVCTL_WITH(SESSION)
+
+extern const struct kvctl_command_group kvctl_data_commands;
+
+kvctl_run kvctl_run_data;
+kvctl_run kvctl_run_delete;
+kvctl_run kvctl_run_txn;
+kvctl_run kvctl_run_scan;
+kvctl_run kvctl_run_watch;
+kvctl_run kvctl_run_pipe;
+kvctl_run kvctl_run_ttl;
+kvctl_run kvctl_run_lock;
+kvctl_run kvctl_run_unlock;
+kvctl_run kvctl_run_locks;
+kvctl_run kvctl_run_session_open;
+kvctl_run kvctl_run_session_list;
+kvctl_run kvctl_run_session_end;
+
+#endif

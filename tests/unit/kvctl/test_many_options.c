@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The number of options has no limit: here every real option has a number above 63. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "client/kvctl/cli/command.h"
+
+_Static_assert(KVCTL_OPTION_OUTPUT == 64, "many_options.h comes first");
+
+static struct kvctl_options options;
+
+/* Parse "kvctl try --quiet OPTION [ARGUMENT]". */
+static void parse(char *option, char *argument)
+{
+    char error[256];
+    char *words[] = {"kvctl", "try", "--quiet", option, argument};
+    assert_true(
+        kvctl_options_parse(&options, argument == NULL ? 4 : 5, words, error, sizeof error));
+}
+
+static void each_switch_sets_only_itself(void **state)
+{
+    (void)state;
+    for (enum kvctl_option option = 0; option < KVCTL_OPTIONS; option++) {
+        char word[64];
+        if (kvctl_option_text(option)->argument != NULL) {
+            continue;
+        }
+        snprintf(word, sizeof word, "--%s", kvctl_option_text(option)->name);
+        parse(word, NULL);
+        for (enum kvctl_option other = 0; other < KVCTL_OPTIONS; other++) {
+            assert_int_equal(kvctl_given(&options, other),
+                             other == option || other == KVCTL_OPTION_QUIET);
+        }
+    }
+}
+
+static void a_command_takes_only_the_options_of_its_row(void **state)
+{
+    (void)state;
+    static const struct kvctl_command command = {.name = "try", .options = {KVCTL_WITH(LIMIT)}};
+    parse("--limit", "7");
+    assert_int_equal(options.limit, 7);
+    assert_int_equal(kvctl_command_check(&command, &options), KVCTL_EXIT_OK);
+    parse("--count", "7");
+    assert_int_equal(kvctl_command_check(&command, &options), KVCTL_EXIT_USAGE);
+    for (enum kvctl_option spare = 0; spare < KVCTL_OPTION_OUTPUT; spare++) {
+        assert_false(kvctl_command_knows(&command, spare));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_switch_sets_only_itself),
+        cmocka_unit_test(a_command_takes_only_the_options_of_its_row),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
