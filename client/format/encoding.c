@@ -2,10 +2,11 @@
 /* encoding: the four text forms of bytes. */
 #include "client/format/encoding.h"
 
+#include <ctype.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
-static const char hex_digits[] = "0123456789abcdef";
 static const char base64_digits[] =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
@@ -33,30 +34,22 @@ bool kvctl_encoding_parse(const char *name, enum kvctl_encoding *ret)
     return false;
 }
 
+/* libsodium ends each text with a NUL, which is not counted. */
 static void encode_hex(kv_bytes bytes, struct kv_buffer *text)
 {
-    const uint8_t *data = bytes.data;
-    kv_buffer_reserve(text, 2 * bytes.size);
-    for (size_t i = 0; i < bytes.size; i++) {
-        const char pair[2] = {hex_digits[data[i] >> 4], hex_digits[data[i] & 15]};
-        kv_buffer_append(text, pair, 2);
-    }
+    const size_t size = 2 * bytes.size + 1;
+    kv_buffer_reserve(text, size);
+    sodium_bin2hex((char *)text->data + text->size, size, bytes.data, bytes.size);
+    text->size += size - 1;
 }
 
 static void encode_base64(kv_bytes bytes, struct kv_buffer *text)
 {
-    const uint8_t *data = bytes.data;
-    kv_buffer_reserve(text, (bytes.size + 2) / 3 * 4);
-    for (size_t i = 0; i < bytes.size; i += 3) {
-        const size_t left = bytes.size - i;
-        const uint32_t word = (uint32_t)data[i] << 16 |
-                              (left > 1 ? (uint32_t)data[i + 1] << 8 : 0) |
-                              (left > 2 ? (uint32_t)data[i + 2] : 0);
-        const char quad[4] = {base64_digits[word >> 18], base64_digits[word >> 12 & 63],
-                              left > 1 ? base64_digits[word >> 6 & 63] : '=',
-                              left > 2 ? base64_digits[word & 63] : '='};
-        kv_buffer_append(text, quad, 4);
-    }
+    const size_t size = sodium_base64_encoded_len(bytes.size, sodium_base64_VARIANT_ORIGINAL);
+    kv_buffer_reserve(text, size);
+    sodium_bin2base64((char *)text->data + text->size, size, bytes.data, bytes.size,
+                      sodium_base64_VARIANT_ORIGINAL);
+    text->size += size - 1;
 }
 
 static void encode_escape(kv_bytes bytes, struct kv_buffer *text)
@@ -112,50 +105,40 @@ static bool is_space(char c)
     return c == ' ' || c == '\n' || c == '\r' || c == '\t';
 }
 
-/* 0..15, or -1. */
-static int hex_value(char c)
+bool kvctl_hex_byte(const char *digits, uint8_t *ret)
 {
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    if (c >= 'a' && c <= 'f') {
-        return c - 'a' + 10;
-    }
-    if (c >= 'A' && c <= 'F') {
-        return c - 'A' + 10;
-    }
-    return -1;
+    return sodium_hex2bin(ret, 1, digits, 2, NULL, NULL, NULL) == 0;
 }
 
+/* Byte by byte, because libsodium skips no white space between the two digits of a byte. */
 static bool decode_hex(kv_bytes text, struct kv_buffer *bytes, const char **ret_error)
 {
     const char *c = text.data;
-    int high = -1;
+    char pair[2];
+    unsigned digits = 0;
     kv_buffer_reserve(bytes, text.size / 2);
     for (size_t i = 0; i < text.size; i++) {
         if (is_space(c[i])) {
             continue;
         }
-        const int value = hex_value(c[i]);
-        if (value < 0) {
+        if (!isxdigit((uint8_t)c[i])) {
             *ret_error = "hex has digits 0-9 and a-f only";
             return false;
         }
-        if (high < 0) {
-            high = value;
-            continue;
+        pair[digits++] = c[i];
+        if (digits == 2) {
+            bytes->size += kvctl_hex_byte(pair, bytes->data + bytes->size);
+            digits = 0;
         }
-        const uint8_t byte = (uint8_t)(high << 4 | value);
-        kv_buffer_append(bytes, &byte, 1);
-        high = -1;
     }
-    if (high >= 0) {
+    if (digits != 0) {
         *ret_error = "hex needs two digits for each byte";
         return false;
     }
     return true;
 }
 
+/* Not libsodium's, which refuses spare bits that are not zero, as in "QR==". */
 static bool decode_base64(kv_bytes text, struct kv_buffer *bytes, const char **ret_error)
 {
     const char *c = text.data;
@@ -192,13 +175,10 @@ static bool decode_escape(kv_bytes text, struct kv_buffer *bytes, const char **r
 {
     const char *c = text.data;
     for (size_t i = 0; i < text.size; i++) {
-        char byte = c[i];
+        uint8_t byte = (uint8_t)c[i];
         if (byte == '\\') {
             const char code = i + 1 < text.size ? c[i + 1] : '\0';
-            const int high = code == 'x' && i + 3 < text.size ? hex_value(c[i + 2]) : -1;
-            const int low = high >= 0 ? hex_value(c[i + 3]) : -1;
-            if (low >= 0) {
-                byte = (char)(high << 4 | low);
+            if (code == 'x' && i + 3 < text.size && kvctl_hex_byte(c + i + 2, &byte)) {
                 i += 3;
             } else if (code == 'n' || code == 'r' || code == 't' || code == '\\') {
                 byte = code == 'n' ? '\n' : code == 'r' ? '\r' : code == 't' ? '\t' : '\\';

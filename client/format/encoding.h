@@ -37,4 +37,7 @@ void kvctl_encode(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer
 bool kvctl_decode(enum kvctl_encoding encoding, kv_bytes text, struct kv_buffer *bytes,
                   const char **ret_error);
 
+/* The byte that two hex digits stand for. False if they are none; reads no further than a NUL. */
+bool kvctl_hex_byte(const char *digits, uint8_t *ret);
+
 #endif

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http_exchange: what a request says, and responses. Nothing of a user's goes into a header, and no body is ever a page. */
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,10 +17,9 @@ bool http_decode(const char *text, struct kv_buffer *ret)
     for (; *text != '\0'; text++) {
         uint8_t byte = (uint8_t)*text;
         if (byte == '%') {
-            if (!isxdigit((uint8_t)text[1]) || !isxdigit((uint8_t)text[2])) {
+            if (!kvctl_hex_byte(text + 1, &byte)) {
                 return false;
             }
-            byte = (uint8_t)strtoul((char[]){text[1], text[2], '\0'}, NULL, 16);
             text += 2;
         }
         kv_buffer_append(ret, &byte, 1);

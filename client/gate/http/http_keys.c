@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http_keys: a key as a resource. Its ETag is its version, and a precondition is a guard of the same transaction [RFC 9110, 13]. */
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -16,10 +17,8 @@ static kv_step step_of(const struct http_request *request, kv_step_code code)
 static void etag_of(kv_bytes version, char ret[ETAG_BYTES])
 {
     *ret++ = '"';
-    for (size_t i = 0; i < version.size; i++) {
-        ret += snprintf(ret, sizeof "ff", "%02x", ((const uint8_t *)version.data)[i]);
-    }
-    memcpy(ret, "\"", sizeof "\"");
+    sodium_bin2hex(ret, ETAG_BYTES - 2, version.data, version.size);
+    memcpy(ret + 2 * version.size, "\"", sizeof "\"");
 }
 
 /* With what the last row, of a STAT, says. */

@@ -88,6 +88,7 @@ static void base64_is_that_of_rfc_4648(void **state)
         assert_decodes(KVCTL_ENCODING_BASE64, vectors[i][1], vectors[i][0], strlen(vectors[i][0]));
     }
     assert_encodes(KVCTL_ENCODING_BASE64, "\xfb\xff", 2, "+/8=");
+    assert_decodes(KVCTL_ENCODING_BASE64, "QR==", "A", 1); /* spare bits may be set */
 }
 
 static void base64_that_is_not_whole_is_refused(void **state)
@@ -105,6 +106,7 @@ static void hex_reads_both_cases_and_skips_line_ends(void **state)
     (void)state;
     assert_encodes(KVCTL_ENCODING_HEX, "\x00\xff\x1a", 3, "00ff1a");
     assert_decodes(KVCTL_ENCODING_HEX, "00 fF\n1A\r\n", "\x00\xff\x1a", 3);
+    assert_decodes(KVCTL_ENCODING_HEX, "1\na", "\x1a", 1);
     assert_refuses(KVCTL_ENCODING_HEX, "0");
     assert_refuses(KVCTL_ENCODING_HEX, "0g");
     assert_refuses(KVCTL_ENCODING_HEX, "0x00");
