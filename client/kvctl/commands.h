@@ -32,7 +32,6 @@ void kvctl_help_command(const struct kvctl_command *command, FILE *file);
  * or say what may have been meant. */
 enum kvctl_exit kvctl_help_unknown(const struct kvctl_options *options,
                                    struct kvctl_arguments typed, bool asked);
-void kvctl_completion_bash(FILE *file);
 /* completion.c */
 void kvctl_completion_zsh(FILE *file);
 void kvctl_completion_fish(FILE *file);

@@ -140,7 +140,7 @@ static bool opens_family(uint32_t index)
     return true;
 }
 
-void kvctl_completion_bash(FILE *file)
+static void completion_bash(FILE *file)
 {
     const struct kvctl_command *command;
     fprintf(file,
@@ -279,7 +279,7 @@ enum kvctl_exit kvctl_run_completion(const struct kvctl_command *command,
 {
     const char *shell = kvctl_arguments_of(command, options).words[0];
     if (strcmp(shell, "bash") == 0) {
-        kvctl_completion_bash(stdout);
+        completion_bash(stdout);
     } else if (strcmp(shell, "zsh") == 0) {
         kvctl_completion_zsh(stdout);
     } else if (strcmp(shell, "fish") == 0) {

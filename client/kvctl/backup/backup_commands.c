@@ -10,8 +10,8 @@
 #include "client/kvctl/local/local_commands.h"
 #include "partition/backup/backup_chain.h"
 
-enum kvctl_exit kvctl_run_backup(const struct kvctl_command *command,
-                                 const struct kvctl_options *options)
+static enum kvctl_exit run_backup(const struct kvctl_command *command,
+                                  const struct kvctl_options *options)
 {
     const char *path = kvctl_arguments_of(command, options).words[0];
     const bool to_stdout = strcmp(path, "-") == 0;
@@ -34,8 +34,8 @@ enum kvctl_exit kvctl_run_backup(const struct kvctl_command *command,
     return kvctl_backup_once(options, path, &parent);
 }
 
-enum kvctl_exit kvctl_run_backup_check(const struct kvctl_command *command,
-                                       const struct kvctl_options *options)
+static enum kvctl_exit run_backup_check(const struct kvctl_command *command,
+                                        const struct kvctl_options *options)
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     if (arguments.count == 0) { /* scripts may have a backup of that name */
@@ -67,20 +67,17 @@ enum kvctl_exit kvctl_run_backup_check(const struct kvctl_command *command,
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
     {"backup check", "FILE...", 0, KVCTL_ARGUMENTS_MAX, KVCTL_SET(KVCTL_WITH_CLIENT), 0,
-     kvctl_run_backup_check, "read backups through, and verify their checksums",
+     run_backup_check, "read backups through, and verify their checksums",
      "Needs no cluster. Exit code 1 if one is damaged, or lacks a file that it needs.\n\n"
      "  kvctl backup check backups/*.kvb\n"},
     {"backup", "FILE|DIR|-", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(EVERY), KVCTL_WITH(KEEP), KVCTL_WITH(SINCE)), 0,
-     kvctl_run_backup,
-     "write the state of all groups at one moment into a file, while commands go on",
+     run_backup, "write the state of all groups at one moment into a file, while commands go on",
      "The moment is a point in the order of all commands: what stands before it is in the file, of "
-     "all "
-     "groups, and nothing that stands behind it. FILE is written as FILE.partial and gets its name "
-     "when it is whole; progress is told on stderr. Commands may wait for a moment, two seconds at "
-     "most. Exit code 5 if a group could not be cut in time or its image could not be read "
-     "(--timeout is for the answer of one node, default 30s); try again then.\n"
-     "\n"
+     "all groups, and nothing that stands behind it. FILE is written as FILE.partial and gets its "
+     "name when it is whole; progress is told on stderr. Commands may wait for a moment, two "
+     "seconds at most. Exit code 5 if a group could not be cut in time or its image could not be "
+     "read (--timeout is for the answer of one node, default 30s); try again then.\n\n"
      "  kvctl backup monday.kvb\n"
      "  kvctl backup - | gzip >monday.kvb.gz\n"
      "  kvctl backup --since monday.kvb tuesday.kvb    incremental: keep them side by side\n"
@@ -98,9 +95,7 @@ static const struct kvctl_command commands[] = {
      "and partitions are by default those of the file; with --partitions some are added or retired "
      "afterwards. The file is checked before anything is made: exit code 1 if it is damaged. The "
      "cluster has a new id, so running clients of the old one are refused. Of a DIR it takes the "
-     "newest backup. "
-     "A pipe is first copied into $TMPDIR, or /var/tmp.\n"
-     "\n"
+     "newest backup. A pipe is first copied into $TMPDIR, or /var/tmp.\n\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday\n"
      "  kvctl restore backups --dir /tmp/kv-latest\n"
      "  zcat monday.kvb.gz | kvctl restore - --dir /tmp/kv-monday\n"

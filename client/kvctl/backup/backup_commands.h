@@ -7,8 +7,6 @@
 
 extern const struct kvctl_command_group kvctl_backup_commands;
 
-kvctl_run kvctl_run_backup_check;
-kvctl_run kvctl_run_backup;
 kvctl_run kvctl_run_salvage;
 kvctl_run kvctl_run_restore;
 

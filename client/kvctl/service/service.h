@@ -132,7 +132,6 @@ bool service_connect(struct service *service, kv_client **ret);
 /* service_place.c. A script is lines that call the functions of place.sh; running it frees it, and so does a failure. */
 void service_say(struct kv_buffer *script, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-void service_put(struct kv_buffer *script, const char *path, kv_slice bytes);
 bool service_put_file(struct service *service, struct kv_buffer *script, const char *path,
                       const char *from);
 /* `ret`, which may be NULL, gets its last line. */
@@ -146,8 +145,6 @@ bool service_certify(struct service *service, struct kv_buffer *script, uint32_t
 
 /* service_change.c */
 bool service_deploy(struct service *service);
-/* Look until the view is confirmed and the member with this id serves; 0: all do. */
-bool service_await(struct service *service, uint32_t id, uint64_t until_us);
 /* [rule 21] Retire former members, where that can be done. */
 void service_tidy(struct service *service);
 /* The first one that fits and can be reached; NULL is a failure. */

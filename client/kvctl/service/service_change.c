@@ -14,7 +14,8 @@
 /* How long members have to come up, unless --timeout says otherwise. */
 #define START_MS 60000
 
-bool service_await(struct service *service, uint32_t id, uint64_t until_us)
+/* Look until the view is confirmed and the member with this id serves; 0: all do. */
+static bool service_await(struct service *service, uint32_t id, uint64_t until_us)
 {
     for (;;) {
         const bool confirmed = service->way->look(service);

@@ -224,8 +224,8 @@ static const struct kvctl_command commands[] = {
      "Does nothing without --yes.\n\n  kvctl service destroy vault.yaml --yes\n"},
     {"service keygen", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_KEYGEN, kvctl_run_service,
      "make a key for a client of a service",
-     "Prints what to write under 'clients:'. The client names FILE in $KV_CLIENT_KEY. A FILE "
-     "that exists is kept.\n\n  kvctl service keygen shop.key\n"},
+     "Prints what to write under 'clients:'. The client names FILE in $KV_CLIENT_KEY. A FILE that "
+     "exists is kept.\n\n  kvctl service keygen shop.key\n"},
     {"service verify", "RECEIPT", 1, 1,
      KVCTL_SET(KVCTL_WITH(ENDPOINTS), KVCTL_WITH(CLUSTER), KVCTL_WITH(ENCODING)),
      KVCTL_SERVICE_VERIFY, kvctl_run_service, "check what 'get --receipt' has printed",

@@ -54,7 +54,7 @@ static void quote(struct kv_buffer *script, const char *before, const char *text
     kv_buffer_append(script, "'", 1);
 }
 
-void service_put(struct kv_buffer *script, const char *path, kv_slice bytes)
+static void service_put(struct kv_buffer *script, const char *path, kv_slice bytes)
 {
     quote(script, "put ", path);
     service_say(script, " <<'.'");
