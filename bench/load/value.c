@@ -7,6 +7,7 @@
 #include "bench/load/workload.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
+#include "multicast/base/little_endian.h"
 
 #define MARK_BYTES   8
 #define OFFSET_BYTES 2
@@ -23,23 +24,6 @@ _Static_assert(BENCH_VALUE_OFFSETS <= 1 << (8 * OFFSET_BYTES), "a place in the t
 static size_t mark_size(size_t field_bytes)
 {
     return field_bytes < MARK_BYTES ? field_bytes : MARK_BYTES;
-}
-
-static void put_number(uint8_t *ret, uint64_t number, int bytes)
-{
-    for (int i = 0; i < bytes; i++) {
-        ret[i] = (uint8_t)(number >> (8 * i));
-    }
-}
-
-static uint64_t get_number(const uint8_t *from, int bytes)
-{
-    uint64_t number = 0;
-
-    for (int i = 0; i < bytes; i++) {
-        number |= (uint64_t)from[i] << (8 * i);
-    }
-    return number;
 }
 
 void bench_values_init(struct bench_values *values, uint32_t fields, size_t field_bytes,
@@ -74,9 +58,9 @@ static void make_field(const struct bench_values *values, uint64_t mark, uint64_
     uint8_t head[BENCH_FIELD_HEAD_BYTES];
     size_t size = values->field_bytes;
 
-    put_number(head, mark, MARK_BYTES);
-    put_number(head + MARK_BYTES, offset, OFFSET_BYTES);
-    put_number(head + MARK_BYTES + OFFSET_BYTES, size, 4);
+    kv_le_put(head, mark, MARK_BYTES);
+    kv_le_put(head + MARK_BYTES, offset, OFFSET_BYTES);
+    kv_le_put(head + MARK_BYTES + OFFSET_BYTES, size, 4);
     memcpy(ret, values->text + offset, size);
     memcpy(ret, head, size < sizeof head ? mark_size(size) : sizeof head);
 }
@@ -100,11 +84,11 @@ static bool check_field(const struct bench_values *values, const uint8_t *field,
 {
     uint64_t offset, size, known;
 
-    if (left < BENCH_FIELD_HEAD_BYTES || get_number(field, MARK_BYTES) != mark) {
+    if (left < BENCH_FIELD_HEAD_BYTES || kv_le_get(field, MARK_BYTES) != mark) {
         return false;
     }
-    offset = get_number(field + MARK_BYTES, OFFSET_BYTES);
-    size = get_number(field + MARK_BYTES + OFFSET_BYTES, 4);
+    offset = kv_le_get(field + MARK_BYTES, OFFSET_BYTES);
+    size = kv_le_get(field + MARK_BYTES + OFFSET_BYTES, 4);
     if (offset >= BENCH_VALUE_OFFSETS || size < BENCH_FIELD_HEAD_BYTES || size > left) {
         return false;
     }
@@ -125,7 +109,7 @@ bool bench_value_check(const struct bench_values *values, kv_bytes value, uint64
     if (value.size < BENCH_FIELD_HEAD_BYTES) {
         uint8_t mark[MARK_BYTES];
 
-        put_number(mark, hash, MARK_BYTES);
+        kv_le_put(mark, hash, MARK_BYTES);
         return value.size == 0 || memcmp(bytes, mark, mark_size(value.size)) == 0;
     }
     for (size_t at = 0; at < value.size; at += size, hash += FIELD_STEP) {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "multicast/log/log_format.h"
 
-#include <endian.h>
 #include <string.h>
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
+#include "multicast/base/little_endian.h"
 
 /* "KVLOGMET", "KVLOGSEG" and "KVLB" as little-endian numbers. */
 #define META_MAGIC    UINT64_C(0x54454d474f4c564b)
@@ -19,45 +19,6 @@
 /* A header of any format version has at most a block. */
 #define HEADER_BYTES_MAX LOG_BLOCK_BYTES
 
-static void put_u16(uint8_t *data, uint16_t value)
-{
-    value = htole16(value);
-    memcpy(data, &value, sizeof value);
-}
-
-static void put_u32(uint8_t *data, uint32_t value)
-{
-    value = htole32(value);
-    memcpy(data, &value, sizeof value);
-}
-
-static void put_u64(uint8_t *data, uint64_t value)
-{
-    value = htole64(value);
-    memcpy(data, &value, sizeof value);
-}
-
-static uint16_t get_u16(const uint8_t *data)
-{
-    uint16_t value;
-    memcpy(&value, data, sizeof value);
-    return le16toh(value);
-}
-
-static uint32_t get_u32(const uint8_t *data)
-{
-    uint32_t value;
-    memcpy(&value, data, sizeof value);
-    return le32toh(value);
-}
-
-static uint64_t get_u64(const uint8_t *data)
-{
-    uint64_t value;
-    memcpy(&value, data, sizeof value);
-    return le64toh(value);
-}
-
 bool log_is_zero(const uint8_t *data, size_t size)
 {
     return size == 0 || (data[0] == 0 && memcmp(data, data + 1, size - 1) == 0);
@@ -66,14 +27,14 @@ bool log_is_zero(const uint8_t *data, size_t size)
 static void prefix_encode(uint8_t *data, uint64_t magic, uint32_t bytes)
 {
     memset(data, 0, bytes);
-    put_u64(data, magic);
-    put_u32(data + 8, LOG_FORMAT_VERSION);
-    put_u32(data + 12, bytes);
+    kv_le_put_u64(data, magic);
+    kv_le_put_u32(data + 8, LOG_FORMAT_VERSION);
+    kv_le_put_u32(data + 12, bytes);
 }
 
 static void prefix_finish(uint8_t *data, uint32_t bytes)
 {
-    put_u64(data + bytes - 8, XXH3_64bits(data, bytes - 8));
+    kv_le_put_u64(data + bytes - 8, XXH3_64bits(data, bytes - 8));
 }
 
 /* The checks that META and segment headers share; the checksum before the version: a damaged
@@ -81,15 +42,15 @@ static void prefix_finish(uint8_t *data, uint32_t bytes)
 static enum log_header_state prefix_check(kv_slice data, uint64_t magic, uint32_t expected_bytes,
                                           uint32_t *ret_version)
 {
-    if (data.size < PREFIX_BYTES + 8 || get_u64(data.data) != magic) {
+    if (data.size < PREFIX_BYTES + 8 || kv_le_get_u64(data.data) != magic) {
         return LOG_HEADER_DAMAGED;
     }
-    uint32_t bytes = get_u32(data.data + 12);
+    uint32_t bytes = kv_le_get_u32(data.data + 12);
     if (bytes < PREFIX_BYTES + 8 || bytes > HEADER_BYTES_MAX || bytes > data.size ||
-        get_u64(data.data + bytes - 8) != XXH3_64bits(data.data, bytes - 8)) {
+        kv_le_get_u64(data.data + bytes - 8) != XXH3_64bits(data.data, bytes - 8)) {
         return LOG_HEADER_DAMAGED;
     }
-    *ret_version = get_u32(data.data + 8);
+    *ret_version = kv_le_get_u32(data.data + 8);
     if (*ret_version != LOG_FORMAT_VERSION &&
         !(magic == META_MAGIC && *ret_version == LOG_FORMAT_FENCED)) {
         return LOG_HEADER_VERSION;
@@ -99,16 +60,16 @@ static enum log_header_state prefix_check(kv_slice data, uint64_t magic, uint32_
 
 static void identity_encode(const struct log_identity *identity, uint8_t *data)
 {
-    put_u64(data, identity->cluster.value);
-    put_u64(data + 8, identity->log_id);
-    put_u16(data + 16, identity->node.value);
+    kv_le_put_u64(data, identity->cluster.value);
+    kv_le_put_u64(data + 8, identity->log_id);
+    kv_le_put_u16(data + 16, identity->node.value);
 }
 
 static void identity_decode(const uint8_t *data, struct log_identity *ret)
 {
-    ret->cluster.value = get_u64(data);
-    ret->log_id = get_u64(data + 8);
-    ret->node.value = get_u16(data + 16);
+    ret->cluster.value = kv_le_get_u64(data);
+    ret->log_id = kv_le_get_u64(data + 8);
+    ret->node.value = kv_le_get_u16(data + 16);
 }
 
 void log_meta_encode(const struct log_identity *identity, uint8_t data[LOG_META_BYTES])
@@ -121,7 +82,7 @@ void log_meta_encode(const struct log_identity *identity, uint8_t data[LOG_META_
 void log_meta_encode_fenced(const struct log_identity *identity, uint8_t data[LOG_META_BYTES])
 {
     log_meta_encode(identity, data);
-    put_u32(data + 8, LOG_FORMAT_FENCED);
+    kv_le_put_u32(data + 8, LOG_FORMAT_FENCED);
     prefix_finish(data, LOG_META_BYTES);
 }
 
@@ -140,12 +101,12 @@ void log_segment_header_encode(const struct log_segment_header *header,
 {
     prefix_encode(data, SEGMENT_MAGIC, LOG_SEGMENT_HEADER_BYTES);
     identity_encode(&header->identity, data + 16);
-    put_u64(data + 40, header->number);
-    put_u64(data + 48, header->capacity);
-    put_u64(data + 56, header->incarnation);
-    put_u64(data + 64, header->first_sequence);
-    put_u64(data + 72, header->durable);
-    put_u64(data + 80, header->previous_hash);
+    kv_le_put_u64(data + 40, header->number);
+    kv_le_put_u64(data + 48, header->capacity);
+    kv_le_put_u64(data + 56, header->incarnation);
+    kv_le_put_u64(data + 64, header->first_sequence);
+    kv_le_put_u64(data + 72, header->durable);
+    kv_le_put_u64(data + 80, header->previous_hash);
     prefix_finish(data, LOG_SEGMENT_HEADER_BYTES);
 }
 
@@ -156,12 +117,12 @@ enum log_header_state log_segment_header_decode(kv_slice data, struct log_segmen
         prefix_check(data, SEGMENT_MAGIC, LOG_SEGMENT_HEADER_BYTES, ret_version);
     if (state == LOG_HEADER_GOOD) {
         identity_decode(data.data + 16, &ret->identity);
-        ret->number = get_u64(data.data + 40);
-        ret->capacity = get_u64(data.data + 48);
-        ret->incarnation = get_u64(data.data + 56);
-        ret->first_sequence = get_u64(data.data + 64);
-        ret->durable = get_u64(data.data + 72);
-        ret->previous_hash = get_u64(data.data + 80);
+        ret->number = kv_le_get_u64(data.data + 40);
+        ret->capacity = kv_le_get_u64(data.data + 48);
+        ret->incarnation = kv_le_get_u64(data.data + 56);
+        ret->first_sequence = kv_le_get_u64(data.data + 64);
+        ret->durable = kv_le_get_u64(data.data + 72);
+        ret->previous_hash = kv_le_get_u64(data.data + 80);
     }
     return state;
 }
@@ -170,42 +131,42 @@ void log_batch_header_encode(const struct log_identity *identity, struct log_bat
                              uint8_t data[LOG_BATCH_HEADER_BYTES])
 {
     memset(data, 0, LOG_BATCH_HEADER_BYTES);
-    put_u32(data, BATCH_MAGIC);
-    put_u32(data + 4, header->flags);
-    put_u32(data + 8, header->payload_bytes);
-    put_u32(data + 12, header->record_count);
-    put_u64(data + 16, identity->cluster.value);
-    put_u16(data + 24, identity->node.value);
-    put_u64(data + 32, header->incarnation);
-    put_u64(data + 40, header->sequence);
-    put_u64(data + 48, header->durable);
-    put_u64(data + 56, header->previous_hash);
-    put_u64(data + 64, header->payload_hash);
+    kv_le_put_u32(data, BATCH_MAGIC);
+    kv_le_put_u32(data + 4, header->flags);
+    kv_le_put_u32(data + 8, header->payload_bytes);
+    kv_le_put_u32(data + 12, header->record_count);
+    kv_le_put_u64(data + 16, identity->cluster.value);
+    kv_le_put_u16(data + 24, identity->node.value);
+    kv_le_put_u64(data + 32, header->incarnation);
+    kv_le_put_u64(data + 40, header->sequence);
+    kv_le_put_u64(data + 48, header->durable);
+    kv_le_put_u64(data + 56, header->previous_hash);
+    kv_le_put_u64(data + 64, header->payload_hash);
     header->hash = XXH3_64bits_withSeed(data, LOG_BATCH_HEADER_BYTES - 8, identity->log_id);
-    put_u64(data + 72, header->hash);
+    kv_le_put_u64(data + 72, header->hash);
 }
 
 bool log_batch_header_decode(const struct log_identity *identity, kv_slice data,
                              struct log_batch_header *ret)
 {
-    if (data.size < LOG_BATCH_HEADER_BYTES || get_u32(data.data) != BATCH_MAGIC) {
+    if (data.size < LOG_BATCH_HEADER_BYTES || kv_le_get_u32(data.data) != BATCH_MAGIC) {
         return false;
     }
-    uint64_t hash = get_u64(data.data + 72);
+    uint64_t hash = kv_le_get_u64(data.data + 72);
     if (hash != XXH3_64bits_withSeed(data.data, LOG_BATCH_HEADER_BYTES - 8, identity->log_id) ||
-        get_u64(data.data + 16) != identity->cluster.value ||
-        get_u16(data.data + 24) != identity->node.value) {
+        kv_le_get_u64(data.data + 16) != identity->cluster.value ||
+        kv_le_get_u16(data.data + 24) != identity->node.value) {
         return false;
     }
     *ret = (struct log_batch_header){
-        .flags = get_u32(data.data + 4),
-        .payload_bytes = get_u32(data.data + 8),
-        .record_count = get_u32(data.data + 12),
-        .incarnation = get_u64(data.data + 32),
-        .sequence = get_u64(data.data + 40),
-        .durable = get_u64(data.data + 48),
-        .previous_hash = get_u64(data.data + 56),
-        .payload_hash = get_u64(data.data + 64),
+        .flags = kv_le_get_u32(data.data + 4),
+        .payload_bytes = kv_le_get_u32(data.data + 8),
+        .record_count = kv_le_get_u32(data.data + 12),
+        .incarnation = kv_le_get_u64(data.data + 32),
+        .sequence = kv_le_get_u64(data.data + 40),
+        .durable = kv_le_get_u64(data.data + 48),
+        .previous_hash = kv_le_get_u64(data.data + 56),
+        .payload_hash = kv_le_get_u64(data.data + 64),
         .hash = hash,
     };
     return true;
@@ -229,13 +190,13 @@ void log_record_header_encode(const struct log_record *record,
     KV_ASSERT(record->payload.size <= UINT32_MAX);
     data[0] = (uint8_t)record->kind;
     data[1] = 0;
-    put_u16(data + 2, record->group.value);
-    put_u32(data + 4, (uint32_t)record->payload.size);
+    kv_le_put_u16(data + 2, record->group.value);
+    kv_le_put_u32(data + 4, (uint32_t)record->payload.size);
 }
 
 void log_record_begin_encode(uint64_t first, uint8_t data[LOG_RECORD_BEGIN_BYTES])
 {
-    put_u64(data, first);
+    kv_le_put_u64(data, first);
 }
 
 bool log_record_begin_decode(const struct log_record *record, uint64_t *ret_first)
@@ -244,7 +205,7 @@ bool log_record_begin_decode(const struct log_record *record, uint64_t *ret_firs
         record->payload.size != LOG_RECORD_BEGIN_BYTES) {
         return false;
     }
-    *ret_first = get_u64(record->payload.data);
+    *ret_first = kv_le_get_u64(record->payload.data);
     return true;
 }
 
@@ -254,8 +215,8 @@ bool log_record_decode(kv_slice *payload, struct log_record *ret)
         return false;
     }
     const uint8_t *data = payload->data;
-    uint32_t bytes = get_u32(data + 4);
-    uint16_t group = get_u16(data + 2);
+    uint32_t bytes = kv_le_get_u32(data + 4);
+    uint16_t group = kv_le_get_u16(data + 2);
     if (data[0] < LOG_RECORD_HARD_STATE || data[0] > LOG_RECORD_DISCARD || data[1] != 0 ||
         group >= KV_GROUPS_MAX || bytes > payload->size - LOG_RECORD_HEADER_BYTES) {
         return false;

@@ -6,8 +6,8 @@
  *
  * Facts are volatile and left out; so are uncommitted messages, which are in the log, and the ids of the application's own messages: those
  * of before are asked about. */
+#include "multicast/base/little_endian.h"
 #include "multicast/order/order_internal.h"
-#include "multicast/order/order_bytes.h"
 #include "multicast/wire/codec.h"
 
 #define SAVE_VERSION   1
@@ -24,10 +24,10 @@ static void save_record(const struct order_message *message, struct kv_buffer *r
                      (message->delivered ? FLAG_DELIVERED : 0);
     struct kv_buffer entry = {0};
     wire_entry_encode(message->entry, &entry);
-    order_put_u64(ret, flags);
-    order_put_u64(ret, message->final.clock.value);
-    order_put_u64(ret, message->final.group.value);
-    order_put_u64(ret, entry.size);
+    kv_le_write_u64(ret, flags);
+    kv_le_write_u64(ret, message->final.clock.value);
+    kv_le_write_u64(ret, message->final.group.value);
+    kv_le_write_u64(ret, entry.size);
     kv_buffer_append(ret, entry.data, entry.size);
     kv_buffer_close(&entry);
 }
@@ -38,13 +38,13 @@ void order_save(const struct order *order, struct kv_buffer *ret)
 {
     uint64_t count = 0;
     size_t count_at;
-    order_put_u64(ret, SAVE_VERSION);
-    order_put_u64(ret, order->scanned_reach.value);
-    order_put_u64(ret, order->cursor.clock.value);
-    order_put_u64(ret, order->cursor.group.value);
-    order_put_u64(ret, order->delivered);
+    kv_le_write_u64(ret, SAVE_VERSION);
+    kv_le_write_u64(ret, order->scanned_reach.value);
+    kv_le_write_u64(ret, order->cursor.clock.value);
+    kv_le_write_u64(ret, order->cursor.group.value);
+    kv_le_write_u64(ret, order->delivered);
     count_at = ret->size;
-    order_put_u64(ret, 0);
+    kv_le_write_u64(ret, 0);
     const struct order_message *propose = order->messages.first,
                                *command = order->candidates.earliest;
     for (;;) {
@@ -65,7 +65,7 @@ void order_save(const struct order *order, struct kv_buffer *ret)
         command = take_propose ? command : command->later;
     }
     struct kv_buffer number = {0};
-    order_put_u64(&number, count);
+    kv_le_write_u64(&number, count);
     for (size_t i = 0; i < number.size; i++) {
         ret->data[count_at + i] = number.data[i];
     }
@@ -76,28 +76,28 @@ void order_save(const struct order *order, struct kv_buffer *ret)
 void order_save_clean(kv_timestamp cut, uint64_t delivered, struct kv_buffer *ret)
 {
     const struct order_sessions none = {.dropped = {cut}};
-    order_put_u64(ret, SAVE_VERSION);
-    order_put_u64(ret, cut.clock.value);
-    order_put_u64(ret, cut.clock.value);
-    order_put_u64(ret, cut.group.value);
-    order_put_u64(ret, delivered);
-    order_put_u64(ret, 0);
+    kv_le_write_u64(ret, SAVE_VERSION);
+    kv_le_write_u64(ret, cut.clock.value);
+    kv_le_write_u64(ret, cut.clock.value);
+    kv_le_write_u64(ret, cut.group.value);
+    kv_le_write_u64(ret, delivered);
+    kv_le_write_u64(ret, 0);
     order_sessions_save(&none, ret);
 }
 
 bool order_saved_delivered(kv_slice bytes, uint64_t *ret)
 {
     uint64_t version, reach, clock, group;
-    return order_take_u64(&bytes, &version) && version == SAVE_VERSION &&
-           order_take_u64(&bytes, &reach) && order_take_u64(&bytes, &clock) &&
-           order_take_u64(&bytes, &group) && order_take_u64(&bytes, ret);
+    return kv_le_take_u64(&bytes, &version) && version == SAVE_VERSION &&
+           kv_le_take_u64(&bytes, &reach) && kv_le_take_u64(&bytes, &clock) &&
+           kv_le_take_u64(&bytes, &group) && kv_le_take_u64(&bytes, ret);
 }
 
 static bool load_record(struct order *order, kv_slice *bytes)
 {
     uint64_t flags, clock, group, size;
-    if (!order_take_u64(bytes, &flags) || !order_take_u64(bytes, &clock) ||
-        !order_take_u64(bytes, &group) || !order_take_u64(bytes, &size) || flags > FLAGS_ALL ||
+    if (!kv_le_take_u64(bytes, &flags) || !kv_le_take_u64(bytes, &clock) ||
+        !kv_le_take_u64(bytes, &group) || !kv_le_take_u64(bytes, &size) || flags > FLAGS_ALL ||
         group > UINT16_MAX || size > bytes->size) {
         return false;
     }
@@ -145,10 +145,10 @@ static void forget_everything(struct order *order)
 enum status order_load(struct order *order, kv_slice bytes)
 {
     uint64_t version, reach, clock, group, delivered, count;
-    if (!order_take_u64(&bytes, &version) || version != SAVE_VERSION ||
-        !order_take_u64(&bytes, &reach) || !order_take_u64(&bytes, &clock) ||
-        !order_take_u64(&bytes, &group) || group > UINT16_MAX ||
-        !order_take_u64(&bytes, &delivered) || !order_take_u64(&bytes, &count)) {
+    if (!kv_le_take_u64(&bytes, &version) || version != SAVE_VERSION ||
+        !kv_le_take_u64(&bytes, &reach) || !kv_le_take_u64(&bytes, &clock) ||
+        !kv_le_take_u64(&bytes, &group) || group > UINT16_MAX ||
+        !kv_le_take_u64(&bytes, &delivered) || !kv_le_take_u64(&bytes, &count)) {
         return STATUS_CORRUPT;
     }
     forget_everything(order);

@@ -6,7 +6,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/base/hash_table.h"
-#include "multicast/order/order_bytes.h"
+#include "multicast/base/little_endian.h"
 
 /* Ids above the floor of one session: several times what a client may have in flight (KV_SESSION_OUTSTANDING_MAX), with all its
  * attempts. A client that never moves its floor loses the oldest: they count as below the floor. */
@@ -229,17 +229,17 @@ void order_sessions_start(struct order_sessions *sessions, kv_session_id dropped
 /* dropped, count, then each session from the least recently used: id, floor, count, ids. */
 void order_sessions_save(const struct order_sessions *sessions, struct kv_buffer *ret)
 {
-    order_put_u64(ret, sessions->dropped.registered.clock.value);
-    order_put_u64(ret, sessions->dropped.registered.group.value);
-    order_put_u64(ret, sessions->count);
+    kv_le_write_u64(ret, sessions->dropped.registered.clock.value);
+    kv_le_write_u64(ret, sessions->dropped.registered.group.value);
+    kv_le_write_u64(ret, sessions->count);
     for (const struct order_session *s = sessions->oldest; s != NULL; s = s->newer) {
-        order_put_u64(ret, s->key.clock);
-        order_put_u64(ret, s->key.group);
-        order_put_u64(ret, s->floor);
-        order_put_u64(ret, s->count);
+        kv_le_write_u64(ret, s->key.clock);
+        kv_le_write_u64(ret, s->key.group);
+        kv_le_write_u64(ret, s->floor);
+        kv_le_write_u64(ret, s->count);
         for (uint32_t i = 0; i < s->count; i++) {
-            order_put_u64(ret, s->ids[s->first + i].sequence);
-            order_put_u64(ret, s->ids[s->first + i].attempt);
+            kv_le_write_u64(ret, s->ids[s->first + i].sequence);
+            kv_le_write_u64(ret, s->ids[s->first + i].attempt);
         }
     }
 }
@@ -247,8 +247,8 @@ void order_sessions_save(const struct order_sessions *sessions, struct kv_buffer
 static bool load_session(struct order_sessions *sessions, kv_slice *bytes)
 {
     uint64_t clock, group, floor, count;
-    if (!order_take_u64(bytes, &clock) || !order_take_u64(bytes, &group) ||
-        !order_take_u64(bytes, &floor) || !order_take_u64(bytes, &count) || group > UINT16_MAX ||
+    if (!kv_le_take_u64(bytes, &clock) || !kv_le_take_u64(bytes, &group) ||
+        !kv_le_take_u64(bytes, &floor) || !kv_le_take_u64(bytes, &count) || group > UINT16_MAX ||
         clock == 0 || count > SESSION_IDS_MAX) {
         return false;
     }
@@ -259,7 +259,7 @@ static bool load_session(struct order_sessions *sessions, kv_slice *bytes)
     order_sessions_raise_floor(sessions, id, floor);
     for (uint64_t i = 0; i < count; i++) {
         uint64_t sequence, attempt;
-        if (!order_take_u64(bytes, &sequence) || !order_take_u64(bytes, &attempt) ||
+        if (!kv_le_take_u64(bytes, &sequence) || !kv_le_take_u64(bytes, &attempt) ||
             attempt > UINT32_MAX || sequence <= floor) {
             return false;
         }
@@ -272,8 +272,8 @@ enum status order_sessions_load(struct order_sessions *sessions, kv_slice *bytes
 {
     order_sessions_start(sessions, (kv_session_id){0});
     uint64_t clock, group, count;
-    if (!order_take_u64(bytes, &clock) || !order_take_u64(bytes, &group) ||
-        !order_take_u64(bytes, &count) || group > UINT16_MAX) {
+    if (!kv_le_take_u64(bytes, &clock) || !kv_le_take_u64(bytes, &group) ||
+        !kv_le_take_u64(bytes, &count) || group > UINT16_MAX) {
         return STATUS_CORRUPT;
     }
     for (uint64_t i = 0; i < count; i++) {

@@ -11,13 +11,13 @@
  *    cost a third of one that is fed in pieces. */
 #include "multicast/wire/codec.h"
 
-#include <endian.h>
 #include <string.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/little_endian.h"
 #include "multicast/wire/codec_internal.h"
 
 /* "KVF1", little endian. */
@@ -52,45 +52,6 @@ _Static_assert(KV_APPEND_BYTES_MAX + KV_BODY_BYTES_MAX +
                    KV_FRAME_BYTES_MAX,
                "the largest APPEND fits an empty frame");
 _Static_assert(WIRE_FRAME_MESSAGES_MAX <= UINT16_MAX, "the count is 16 bits");
-
-static void store16(uint8_t *at, uint16_t value)
-{
-    value = htole16(value);
-    memcpy(at, &value, sizeof value);
-}
-
-static void store32(uint8_t *at, uint32_t value)
-{
-    value = htole32(value);
-    memcpy(at, &value, sizeof value);
-}
-
-static void store64(uint8_t *at, uint64_t value)
-{
-    value = htole64(value);
-    memcpy(at, &value, sizeof value);
-}
-
-static uint16_t load16(const uint8_t *at)
-{
-    uint16_t value;
-    memcpy(&value, at, sizeof value);
-    return le16toh(value);
-}
-
-static uint32_t load32(const uint8_t *at)
-{
-    uint32_t value;
-    memcpy(&value, at, sizeof value);
-    return le32toh(value);
-}
-
-static uint64_t load64(const uint8_t *at)
-{
-    uint64_t value;
-    memcpy(&value, at, sizeof value);
-    return le64toh(value);
-}
 
 /* In two steps, because the bytes of a frame that is read cannot be changed. */
 static uint64_t checksum_of(kv_slice frame)
@@ -127,7 +88,7 @@ void wire_frame_set_level(struct wire_frame_writer *writer, struct wire_level le
         return;
     }
     kv_buffer_reserve(&writer->bytes, MESSAGES_AT);
-    store64(writer->bytes.data + EPOCH_AT, level.epoch.value);
+    kv_le_put_u64(writer->bytes.data + EPOCH_AT, level.epoch.value);
     writer->bytes.size = MESSAGES_AT;
     writer->version = level.number;
     writer->stamp = (struct wire_stamp){0};
@@ -198,18 +159,18 @@ kv_slice wire_frame_finish(struct wire_frame_writer *writer)
 {
     KV_ASSERT(writer->bytes.size >= WIRE_FRAME_HEADER_BYTES);
     uint8_t *header = writer->bytes.data;
-    store32(header + MAGIC_AT, FRAME_MAGIC);
-    store16(header + VERSION_AT, writer->version);
-    store16(header + COUNT_AT, (uint16_t)writer->count);
-    store32(header + SIZE_AT, (uint32_t)(writer->bytes.size - WIRE_FRAME_HEADER_BYTES));
-    store64(header + CLUSTER_AT, writer->cluster.value);
-    store16(header + FROM_AT, writer->from.value);
-    store16(header + TO_AT, writer->to.value);
+    kv_le_put_u32(header + MAGIC_AT, FRAME_MAGIC);
+    kv_le_put_u16(header + VERSION_AT, writer->version);
+    kv_le_put_u16(header + COUNT_AT, (uint16_t)writer->count);
+    kv_le_put_u32(header + SIZE_AT, (uint32_t)(writer->bytes.size - WIRE_FRAME_HEADER_BYTES));
+    kv_le_put_u64(header + CLUSTER_AT, writer->cluster.value);
+    kv_le_put_u16(header + FROM_AT, writer->from.value);
+    kv_le_put_u16(header + TO_AT, writer->to.value);
     if (writer->version >= WIRE_LEVEL_EPOCH) {
-        store64(header + START_AT, writer->stamp.start);
-        store64(header + SYNCED_AT, writer->stamp.synced);
+        kv_le_put_u64(header + START_AT, writer->stamp.start);
+        kv_le_put_u64(header + SYNCED_AT, writer->stamp.synced);
     }
-    store64(header + CHECKSUM_AT, checksum_of(kv_buffer_slice(&writer->bytes)));
+    kv_le_put_u64(header + CHECKSUM_AT, checksum_of(kv_buffer_slice(&writer->bytes)));
     return kv_buffer_slice(&writer->bytes);
 }
 
@@ -234,12 +195,14 @@ static bool is_frame(kv_slice frame)
         return false;
     }
     const uint8_t *header = frame.data;
-    return load32(header + MAGIC_AT) == FRAME_MAGIC &&
-           load32(header + SIZE_AT) == frame.size - WIRE_FRAME_HEADER_BYTES &&
-           load16(header + COUNT_AT) <= WIRE_FRAME_MESSAGES_MAX &&
-           load32(header + RESERVED_1_AT) == 0 && load32(header + RESERVED_2_AT) == 0 &&
-           load16(header + FROM_AT) <= KV_NODES_MAX && load16(header + TO_AT) <= KV_NODES_MAX &&
-           load64(header + CHECKSUM_AT) == checksum_of(frame);
+    return kv_le_get_u32(header + MAGIC_AT) == FRAME_MAGIC &&
+           kv_le_get_u32(header + SIZE_AT) == frame.size - WIRE_FRAME_HEADER_BYTES &&
+           kv_le_get_u16(header + COUNT_AT) <= WIRE_FRAME_MESSAGES_MAX &&
+           kv_le_get_u32(header + RESERVED_1_AT) == 0 &&
+           kv_le_get_u32(header + RESERVED_2_AT) == 0 &&
+           kv_le_get_u16(header + FROM_AT) <= KV_NODES_MAX &&
+           kv_le_get_u16(header + TO_AT) <= KV_NODES_MAX &&
+           kv_le_get_u64(header + CHECKSUM_AT) == checksum_of(frame);
 }
 
 enum status wire_frame_open(struct wire_frame_reader *reader, kv_slice frame)
@@ -251,10 +214,10 @@ enum status wire_frame_open(struct wire_frame_reader *reader, kv_slice frame)
     if (!is_frame(frame)) {
         return STATUS_CORRUPT;
     }
-    reader->version = load16(frame.data + VERSION_AT);
-    reader->cluster.value = load64(frame.data + CLUSTER_AT);
-    reader->from.value = load16(frame.data + FROM_AT);
-    reader->to.value = load16(frame.data + TO_AT);
+    reader->version = kv_le_get_u16(frame.data + VERSION_AT);
+    reader->cluster.value = kv_le_get_u64(frame.data + CLUSTER_AT);
+    reader->from.value = kv_le_get_u16(frame.data + FROM_AT);
+    reader->to.value = kv_le_get_u16(frame.data + TO_AT);
     if (reader->version < WIRE_VERSION_MIN || reader->version > WIRE_VERSION) {
         return STATUS_VERSION;
     }
@@ -266,12 +229,12 @@ enum status wire_frame_open(struct wire_frame_reader *reader, kv_slice frame)
         if (frame.size < at) {
             return STATUS_CORRUPT;
         }
-        reader->epoch.value = load64(frame.data + EPOCH_AT);
-        reader->stamp =
-            (struct wire_stamp){load64(frame.data + START_AT), load64(frame.data + SYNCED_AT)};
+        reader->epoch.value = kv_le_get_u64(frame.data + EPOCH_AT);
+        reader->stamp = (struct wire_stamp){kv_le_get_u64(frame.data + START_AT),
+                                            kv_le_get_u64(frame.data + SYNCED_AT)};
     }
     reader->body = kv_slice_of(frame.data + at, frame.size - at);
-    reader->left = load16(frame.data + COUNT_AT);
+    reader->left = kv_le_get_u16(frame.data + COUNT_AT);
     return STATUS_OK;
 }
 

@@ -13,11 +13,11 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/base/hash_table.h"
+#include "multicast/base/little_endian.h"
 #include "oracle/core/oracle_elastic.h"
 #include "oracle/core/oracle_leases.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/store/store.h"
-#include "partition/engine/state_bytes.h"
 #include "partition/placement/placement.h"
 #include "partition/command/rights.h"
 
@@ -249,7 +249,7 @@ void oracle_users_execute(struct oracle_machine *machine, struct wire_answer *re
 /* Until the first USER they add nothing to digest and bytes: those are as below their level. */
 uint64_t oracle_users_digest(const struct wire_users *users);
 void oracle_users_save(const struct wire_users *users, struct kv_buffer *ret);
-bool oracle_users_load(struct wire_users *users, struct state_reader *reader);
+bool oracle_users_load(struct wire_users *users, struct kv_le_reader *reader);
 
 /* ---- oracle_save.c ---- */
 

@@ -513,32 +513,32 @@ void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)
 
 void oracle_leases_save(const struct oracle_leases *leases, struct kv_buffer *ret)
 {
-    state_write_u64(ret, leases->now);
-    state_write_timestamp(ret, leases->seen);
-    state_write_u32(ret, leases->held);
+    kv_le_write_u64(ret, leases->now);
+    kv_le_write_timestamp(ret, leases->seen);
+    kv_le_write_u32(ret, leases->held);
     for (const struct oracle_lease *lease = leases->by_token; lease != NULL;
          lease = lease->hh.next) {
         if (lease->held) {
-            state_write_timestamp(ret, token_of(lease));
-            state_write_timestamp(ret, lease->session.registered);
-            state_write_u64(ret, lease->renewals);
-            state_write_u8(ret, lease->unlocked ? 1 : 0);
-            state_write_u32(ret, (uint32_t)lease->asked.size);
+            kv_le_write_timestamp(ret, token_of(lease));
+            kv_le_write_timestamp(ret, lease->session.registered);
+            kv_le_write_u64(ret, lease->renewals);
+            kv_le_write_u8(ret, lease->unlocked ? 1 : 0);
+            kv_le_write_u32(ret, (uint32_t)lease->asked.size);
             kv_buffer_append(ret, lease->asked.data, lease->asked.size);
         }
     }
 }
 
-static bool lease_load(struct oracle_machine *machine, struct state_reader *reader)
+static bool lease_load(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
     struct oracle_leases *leases = &machine->leases;
-    const kv_timestamp token = state_read_timestamp(reader);
+    const kv_timestamp token = kv_le_read_timestamp(reader);
     kv_session_id session;
-    session.registered = state_read_timestamp(reader);
-    const uint64_t renewals = state_read_u64(reader);
-    const uint8_t unlocked = state_read_u8(reader);
-    const uint32_t size = state_read_u32(reader);
-    const kv_slice asked = kv_slice_of(state_read_bytes(reader, size), size);
+    session.registered = kv_le_read_timestamp(reader);
+    const uint64_t renewals = kv_le_read_u64(reader);
+    const uint8_t unlocked = kv_le_read_u8(reader);
+    const uint32_t size = kv_le_read_u32(reader);
+    const kv_slice asked = kv_slice_of(kv_le_read_bytes(reader, size), size);
     if (reader->failed || token.clock.value == 0 || token.group.value >= KV_GROUPS_MAX ||
         session.registered.group.value >= KV_GROUPS_MAX || lease_find(leases, token) != NULL ||
         unlocked > 1 || renewals > INT64_MAX / 4 ||
@@ -560,11 +560,11 @@ static bool lease_load(struct oracle_machine *machine, struct state_reader *read
     return true;
 }
 
-bool oracle_leases_load(struct oracle_machine *machine, struct state_reader *reader)
+bool oracle_leases_load(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    machine->leases.now = state_read_u64(reader);
-    machine->leases.seen = state_read_timestamp(reader);
-    const uint32_t count = state_read_u32(reader);
+    machine->leases.now = kv_le_read_u64(reader);
+    machine->leases.seen = kv_le_read_timestamp(reader);
+    const uint32_t count = kv_le_read_u32(reader);
     for (uint32_t i = 0; i < count; i++) {
         if (!lease_load(machine, reader)) {
             return false;

@@ -6,8 +6,8 @@
 #include <sys/queue.h>
 
 #include "multicast/base/hash_table.h"
+#include "multicast/base/little_endian.h"
 #include "partition/engine/machine.h"
-#include "partition/engine/state_bytes.h"
 
 struct oracle_machine;
 
@@ -99,6 +99,6 @@ bool oracle_lease_tick(struct oracle_machine *machine, uint64_t us, kv_timestamp
 /* LOCKS, or SESSIONS: behind them the clients that are registered. */
 void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret);
 void oracle_leases_save(const struct oracle_leases *leases, struct kv_buffer *ret);
-bool oracle_leases_load(struct oracle_machine *machine, struct state_reader *reader);
+bool oracle_leases_load(struct oracle_machine *machine, struct kv_le_reader *reader);
 
 #endif

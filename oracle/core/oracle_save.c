@@ -26,17 +26,17 @@ static void oracle_save_directory(const struct oracle_machine *machine, struct k
 {
     struct kv_buffer bytes = {0};
     wire_directory_encode(&machine->directory, &bytes);
-    state_write_timestamp(ret, machine->elastic_since);
-    state_write_u32(ret, (uint32_t)bytes.size);
+    kv_le_write_timestamp(ret, machine->elastic_since);
+    kv_le_write_u32(ret, (uint32_t)bytes.size);
     kv_buffer_append(ret, bytes.data, bytes.size);
     kv_buffer_close(&bytes);
 }
 
-static bool oracle_load_directory(struct oracle_machine *machine, struct state_reader *reader)
+static bool oracle_load_directory(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    machine->elastic_since = state_read_timestamp(reader);
-    const uint32_t size = state_read_u32(reader);
-    const kv_slice bytes = kv_slice_of(state_read_bytes(reader, size), size);
+    machine->elastic_since = kv_le_read_timestamp(reader);
+    const uint32_t size = kv_le_read_u32(reader);
+    const kv_slice bytes = kv_slice_of(kv_le_read_bytes(reader, size), size);
     return !reader->failed && oracle_is_elastic(machine) &&
            wire_directory_decode(bytes, &machine->directory) == STATUS_OK &&
            machine->directory.founded == machine->partitions;
@@ -44,7 +44,7 @@ static bool oracle_load_directory(struct oracle_machine *machine, struct state_r
 
 static void oracle_save_key(kv_slice key, struct kv_buffer *ret)
 {
-    state_write_u16(ret, (uint16_t)key.size);
+    kv_le_write_u16(ret, (uint16_t)key.size);
     kv_buffer_append(ret, key.data, key.size);
 }
 
@@ -52,65 +52,65 @@ static void oracle_save_placed(const struct oracle_places *places, struct kv_buf
 {
     struct store_cursor cursor;
     struct kv_map_row row;
-    state_write_u64(ret, store_count(places->placed));
+    kv_le_write_u64(ret, store_count(places->placed));
     store_seek(places->placed, kv_slice_of(NULL, 0), &cursor);
     while (store_next(&cursor, &row)) {
         oracle_save_key(row.key, ret);
-        state_write_timestamp(ret, row.version);
-        state_write_u8(ret, row.value.data[0]);
+        kv_le_write_timestamp(ret, row.version);
+        kv_le_write_u8(ret, row.value.data[0]);
     }
 }
 
 static void oracle_save_counts(const struct oracle_machine *machine, struct kv_buffer *ret)
 {
-    state_write_u64(ret, store_count(machine->places.placed));
-    state_write_u64(ret, store_digest(machine->places.placed));
+    kv_le_write_u64(ret, store_count(machine->places.placed));
+    kv_le_write_u64(ret, store_digest(machine->places.placed));
     for (uint32_t p = 1; p <= oracle_last_partition(machine); p++) {
-        state_write_u64(ret, machine->places.counts[p]);
+        kv_le_write_u64(ret, machine->places.counts[p]);
     }
 }
 
 static void oracle_save_history(const struct oracle_places *places, struct kv_buffer *ret)
 {
-    state_write_u32(ret, places->history_count);
+    kv_le_write_u32(ret, places->history_count);
     for (uint32_t i = 0; i < places->history_count; i++) {
         const struct oracle_change *change = oracle_change_at(places, i);
         oracle_save_key(kv_slice_of(change->key, change->key_size), ret);
-        state_write_timestamp(ret, change->version);
-        state_write_u16(ret, change->from.value);
-        state_write_u16(ret, change->to.value);
+        kv_le_write_timestamp(ret, change->version);
+        kv_le_write_u16(ret, change->from.value);
+        kv_le_write_u16(ret, change->to.value);
     }
 }
 
 static void oracle_save_pins(const struct oracle_pins *pins, struct kv_buffer *ret)
 {
     const struct oracle_exec *exec;
-    state_write_u32(ret, HASH_COUNT(pins->by_id));
+    kv_le_write_u32(ret, HASH_COUNT(pins->by_id));
     TAILQ_FOREACH(exec, &pins->execs, link)
     {
-        state_write_timestamp(ret, exec->id.session.registered);
-        state_write_u64(ret, exec->id.sequence);
-        state_write_u32(ret, exec->id.attempt);
-        state_write_u64(ret, exec->floor);
-        state_write_u32(ret, exec->dispatches);
-        state_write_u32(ret, (uint32_t)exec->asked.size);
+        kv_le_write_timestamp(ret, exec->id.session.registered);
+        kv_le_write_u64(ret, exec->id.sequence);
+        kv_le_write_u32(ret, exec->id.attempt);
+        kv_le_write_u64(ret, exec->floor);
+        kv_le_write_u32(ret, exec->dispatches);
+        kv_le_write_u32(ret, (uint32_t)exec->asked.size);
         kv_buffer_append(ret, exec->asked.data, exec->asked.size);
     }
 }
 
 void oracle_save(const struct oracle_machine *machine, bool rows, struct kv_buffer *ret)
 {
-    state_write_u8(ret, (uint8_t)((rows ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD) +
+    kv_le_write_u8(ret, (uint8_t)((rows ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD) +
                                   (oracle_is_elastic(machine) ? ORACLE_SAVE_FORM_ELASTIC : 0)));
-    state_write_u32(ret, machine->partitions);
+    kv_le_write_u32(ret, machine->partitions);
     if (oracle_is_elastic(machine)) {
         oracle_save_directory(machine, ret);
     }
-    state_write_u32(ret, machine->sessions.count);
+    kv_le_write_u32(ret, machine->sessions.count);
     for (const struct oracle_session *session = machine->sessions.by_id; session != NULL;
          session = session->by_id.next) {
-        state_write_timestamp(ret, oracle_session_id(session).registered);
-        state_write_u64(ret, session->nonce);
+        kv_le_write_timestamp(ret, oracle_session_id(session).registered);
+        kv_le_write_u64(ret, session->nonce);
     }
     if (rows) {
         oracle_save_placed(&machine->places, ret);
@@ -124,12 +124,12 @@ void oracle_save(const struct oracle_machine *machine, bool rows, struct kv_buff
 }
 
 /* Ids are the timestamps of the openings: they ascend. */
-static bool oracle_load_session(struct oracle_machine *machine, struct state_reader *reader,
+static bool oracle_load_session(struct oracle_machine *machine, struct kv_le_reader *reader,
                                 kv_session_id *before)
 {
     kv_session_id id;
-    id.registered = state_read_timestamp(reader);
-    const uint64_t nonce = state_read_u64(reader);
+    id.registered = kv_le_read_timestamp(reader);
+    const uint64_t nonce = kv_le_read_u64(reader);
     if (reader->failed || kv_session_is_none(id) || kv_session_compare(id, *before) <= 0 ||
         id.registered.group.value >= KV_GROUPS_MAX ||
         oracle_session_by_nonce(&machine->sessions, nonce) != NULL) {
@@ -140,9 +140,9 @@ static bool oracle_load_session(struct oracle_machine *machine, struct state_rea
     return true;
 }
 
-static bool oracle_load_sessions(struct oracle_machine *machine, struct state_reader *reader)
+static bool oracle_load_sessions(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    const uint32_t count = state_read_u32(reader);
+    const uint32_t count = kv_le_read_u32(reader);
     if (reader->failed || count > machine->sessions.max) {
         return false;
     }
@@ -155,10 +155,10 @@ static bool oracle_load_sessions(struct oracle_machine *machine, struct state_re
     return true;
 }
 
-static kv_slice oracle_load_key(struct state_reader *reader)
+static kv_slice oracle_load_key(struct kv_le_reader *reader)
 {
-    const uint16_t size = state_read_u16(reader);
-    const kv_slice key = kv_slice_of(state_read_bytes(reader, size), size);
+    const uint16_t size = kv_le_read_u16(reader);
+    const kv_slice key = kv_slice_of(kv_le_read_bytes(reader, size), size);
     reader->failed = reader->failed || size == 0 || size > KV_KEY_BYTES_MAX;
     return key;
 }
@@ -168,14 +168,14 @@ static bool oracle_is_partition(const struct oracle_machine *machine, uint16_t n
     return number >= 1 && number <= oracle_last_partition(machine);
 }
 
-static bool oracle_load_placed(struct oracle_machine *machine, struct state_reader *reader)
+static bool oracle_load_placed(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    const uint64_t count = state_read_u64(reader);
+    const uint64_t count = kv_le_read_u64(reader);
     kv_slice before = {NULL, 0};
     for (uint64_t i = 0; i < count; i++) {
         const kv_slice key = oracle_load_key(reader);
-        const kv_timestamp version = state_read_timestamp(reader);
-        const uint8_t entry = state_read_u8(reader);
+        const kv_timestamp version = kv_le_read_timestamp(reader);
+        const uint8_t entry = kv_le_read_u8(reader);
         const uint8_t group = (uint8_t)(entry & ~ORACLE_PLACED_OWN);
         if (reader->failed || kv_slice_compare(before, key) >= 0 ||
             !oracle_is_partition(machine, group) || oracle_home_of(machine, key).value == group) {
@@ -190,13 +190,13 @@ static bool oracle_load_placed(struct oracle_machine *machine, struct state_read
 
 /* The base has what was there when the bytes were saved. */
 static bool oracle_load_counts(struct oracle_machine *machine, const struct store_base *base,
-                               struct state_reader *reader)
+                               struct kv_le_reader *reader)
 {
-    const uint64_t count = state_read_u64(reader);
-    const uint64_t digest = state_read_u64(reader);
+    const uint64_t count = kv_le_read_u64(reader);
+    const uint64_t digest = kv_le_read_u64(reader);
     uint64_t sum = 0;
     for (uint32_t p = 1; p <= oracle_last_partition(machine); p++) {
-        machine->places.counts[p] = state_read_u64(reader);
+        machine->places.counts[p] = kv_le_read_u64(reader);
         if (machine->places.counts[p] > count - sum) {
             return false;
         }
@@ -207,16 +207,16 @@ static bool oracle_load_counts(struct oracle_machine *machine, const struct stor
            digest == base->sum.digest;
 }
 
-static bool oracle_load_history(struct oracle_machine *machine, struct state_reader *reader)
+static bool oracle_load_history(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    const uint32_t count = state_read_u32(reader);
+    const uint32_t count = kv_le_read_u32(reader);
     kv_timestamp before = {0};
     for (uint32_t i = 0; i < count; i++) {
         struct oracle_change change = {.key_size = 0};
         const kv_slice key = oracle_load_key(reader);
-        change.version = state_read_timestamp(reader);
-        change.from.value = state_read_u16(reader);
-        change.to.value = state_read_u16(reader);
+        change.version = kv_le_read_timestamp(reader);
+        change.from.value = kv_le_read_u16(reader);
+        change.to.value = kv_le_read_u16(reader);
         if (reader->failed || kv_timestamp_compare(change.version, before) < 0 ||
             change.from.value > oracle_last_partition(machine) ||
             change.to.value > oracle_last_partition(machine)) {
@@ -230,18 +230,18 @@ static bool oracle_load_history(struct oracle_machine *machine, struct state_rea
     return count <= ORACLE_HISTORY_MAX;
 }
 
-static bool oracle_load_pins(struct oracle_machine *machine, struct state_reader *reader)
+static bool oracle_load_pins(struct oracle_machine *machine, struct kv_le_reader *reader)
 {
-    const uint32_t count = state_read_u32(reader);
+    const uint32_t count = kv_le_read_u32(reader);
     for (uint32_t i = 0; i < count; i++) {
         kv_message_id id;
-        id.session.registered = state_read_timestamp(reader);
-        id.sequence = state_read_u64(reader);
-        id.attempt = state_read_u32(reader);
-        const uint64_t floor = state_read_u64(reader);
-        const uint32_t dispatches = state_read_u32(reader);
-        const uint32_t size = state_read_u32(reader);
-        const kv_slice asked = kv_slice_of(state_read_bytes(reader, size), size);
+        id.session.registered = kv_le_read_timestamp(reader);
+        id.sequence = kv_le_read_u64(reader);
+        id.attempt = kv_le_read_u32(reader);
+        const uint64_t floor = kv_le_read_u64(reader);
+        const uint32_t dispatches = kv_le_read_u32(reader);
+        const uint32_t size = kv_le_read_u32(reader);
+        const kv_slice asked = kv_slice_of(kv_le_read_bytes(reader, size), size);
         if (reader->failed || id.session.registered.group.value >= KV_GROUPS_MAX ||
             !oracle_exec_load(machine, id, floor, dispatches, asked)) {
             return false;
@@ -252,10 +252,10 @@ static bool oracle_load_pins(struct oracle_machine *machine, struct state_reader
 
 bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct store_base *base)
 {
-    struct state_reader reader = {bytes, false};
+    struct kv_le_reader reader = {bytes, false};
     const int more =
-        state_read_u8(&reader) - (base == NULL ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD);
-    if (state_read_u32(&reader) != machine->partitions ||
+        kv_le_read_u8(&reader) - (base == NULL ? ORACLE_SAVE_FORM : ORACLE_SAVE_FORM_HEAD);
+    if (kv_le_read_u32(&reader) != machine->partitions ||
         (more != 0 &&
          (more != ORACLE_SAVE_FORM_ELASTIC || !oracle_load_directory(machine, &reader)))) {
         return false;
@@ -265,5 +265,5 @@ bool oracle_load(struct oracle_machine *machine, kv_slice bytes, const struct st
                          : oracle_load_counts(machine, base, &reader)) &&
            oracle_load_history(machine, &reader) && oracle_load_pins(machine, &reader) &&
            oracle_leases_load(machine, &reader) && oracle_users_load(&machine->users, &reader) &&
-           state_reader_is_done(&reader);
+           kv_le_reader_is_done(&reader);
 }

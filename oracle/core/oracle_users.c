@@ -31,20 +31,20 @@ uint64_t oracle_users_digest(const struct wire_users *users)
 void oracle_users_save(const struct wire_users *users, struct kv_buffer *ret)
 {
     if (users->version > 0) {
-        state_write_u8(ret, USERS_TAG);
-        state_write_u32(ret, (uint32_t)users->bytes.size);
+        kv_le_write_u8(ret, USERS_TAG);
+        kv_le_write_u32(ret, (uint32_t)users->bytes.size);
         kv_buffer_append(ret, users->bytes.data, users->bytes.size);
     }
 }
 
-bool oracle_users_load(struct wire_users *users, struct state_reader *reader)
+bool oracle_users_load(struct wire_users *users, struct kv_le_reader *reader)
 {
     if (reader->rest.size == 0 || reader->rest.data[0] != USERS_TAG) {
         return true;
     }
-    (void)state_read_u8(reader);
-    const uint32_t size = state_read_u32(reader);
-    const uint8_t *bytes = state_read_bytes(reader, size);
+    (void)kv_le_read_u8(reader);
+    const uint32_t size = kv_le_read_u32(reader);
+    const uint8_t *bytes = kv_le_read_bytes(reader, size);
     return bytes != NULL && size > 0 && wire_users_load(users, kv_slice_of(bytes, size));
 }
 

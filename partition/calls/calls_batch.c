@@ -4,8 +4,8 @@
 
 #include <xxhash.h>
 
+#include "multicast/base/little_endian.h"
 #include "multicast/wire/packer.h"
-#include "partition/engine/state_bytes.h"
 
 void calls_batch_free(struct calls_batch *batch)
 {
@@ -38,7 +38,7 @@ void calls_outcome_add_row(struct kv_buffer *ret, struct wire_row row)
 
 void calls_outcome_seal(struct kv_buffer *ret)
 {
-    state_write_u64(ret, XXH3_64bits(ret->data, ret->size));
+    kv_le_write_u64(ret, XXH3_64bits(ret->data, ret->size));
 }
 
 bool calls_outcome_next_row(struct wire_reader *rows, struct wire_row *ret)
@@ -60,9 +60,9 @@ bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct cal
         return false;
     }
     bytes.size -= sizeof(uint64_t);
-    struct state_reader seal = {{bytes.data + bytes.size, sizeof(uint64_t)}, false};
+    struct kv_le_reader seal = {{bytes.data + bytes.size, sizeof(uint64_t)}, false};
     struct wire_reader reader = wire_reader_of(bytes);
-    wire_reader_require(&reader, state_read_u64(&seal) == XXH3_64bits(bytes.data, bytes.size));
+    wire_reader_require(&reader, kv_le_read_u64(&seal) == XXH3_64bits(bytes.data, bytes.size));
     wire_reader_require(&reader, wire_read_uint(&reader, count) == count);
     for (struct calls_end *end = ret->ends; end < ret->ends + count; end++) {
         end->call = (uint32_t)wire_read_uint(&reader, count - 1);

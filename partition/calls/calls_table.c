@@ -191,14 +191,14 @@ static void save_entry(kv_slice tag, const struct calls_entry *entry, struct kv_
     const struct wire_call *asked = &entry->call.asked;
     const kv_slice texts[] = {tag, asked->procedure, asked->argument, asked->names,
                               kv_buffer_slice(&entry->text)};
-    state_write_timestamp(ret, entry->id.session.registered);
-    state_write_u64(ret, entry->id.sequence);
-    state_write_u32(ret, entry->id.attempt);
-    state_write_timestamp(ret, entry->call.timestamp);
-    state_write_u64(ret, entry->until_us);
-    state_write_u8(ret, entry->parked);
+    kv_le_write_timestamp(ret, entry->id.session.registered);
+    kv_le_write_u64(ret, entry->id.sequence);
+    kv_le_write_u32(ret, entry->id.attempt);
+    kv_le_write_timestamp(ret, entry->call.timestamp);
+    kv_le_write_u64(ret, entry->until_us);
+    kv_le_write_u8(ret, entry->parked);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        state_write_u32(ret, (uint32_t)texts[i].size);
+        kv_le_write_u32(ret, (uint32_t)texts[i].size);
         kv_buffer_append(ret, texts[i].data, texts[i].size);
     }
 }
@@ -217,7 +217,7 @@ void calls_table_save(const struct calls_table *table, struct kv_buffer *ret)
         sorted[tags++] = tag;
     }
     qsort(sorted, tags, sizeof *sorted, compare_tags);
-    state_write_u32(ret, table->count);
+    kv_le_write_u32(ret, table->count);
     for (size_t i = 0; i < tags; i++) {
         const struct calls_tag *tag = sorted[i];
         const struct calls_entry *entry;
@@ -229,22 +229,22 @@ void calls_table_save(const struct calls_table *table, struct kv_buffer *ret)
     kv_free(sorted);
 }
 
-static kv_slice load_text(struct state_reader *reader, size_t most)
+static kv_slice load_text(struct kv_le_reader *reader, size_t most)
 {
-    const uint32_t size = state_read_u32(reader);
+    const uint32_t size = kv_le_read_u32(reader);
     reader->failed = reader->failed || size > most;
-    return kv_slice_of(state_read_bytes(reader, size), size);
+    return kv_slice_of(kv_le_read_bytes(reader, size), size);
 }
 
-bool calls_table_load(struct calls_table *table, struct state_reader *reader)
+bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader)
 {
-    for (uint32_t left = state_read_u32(reader); left > 0; left--) {
-        kv_message_id id = {.session = {state_read_timestamp(reader)}};
-        id.sequence = state_read_u64(reader);
-        id.attempt = state_read_u32(reader);
-        struct calls_call call = {.timestamp = state_read_timestamp(reader)};
-        const uint64_t until_us = state_read_u64(reader);
-        const bool parked = state_read_u8(reader) != 0;
+    for (uint32_t left = kv_le_read_u32(reader); left > 0; left--) {
+        kv_message_id id = {.session = {kv_le_read_timestamp(reader)}};
+        id.sequence = kv_le_read_u64(reader);
+        id.attempt = kv_le_read_u32(reader);
+        struct calls_call call = {.timestamp = kv_le_read_timestamp(reader)};
+        const uint64_t until_us = kv_le_read_u64(reader);
+        const bool parked = kv_le_read_u8(reader) != 0;
         const kv_slice name = load_text(reader, WIRE_TAG_BYTES_MAX);
         call.asked.procedure = load_text(reader, WIRE_NAME_BYTES_MAX);
         call.asked.argument = load_text(reader, KV_VALUE_BYTES_MAX);

@@ -5,8 +5,8 @@
 #define PARTITION_CALLS_CALLS_TABLE_H
 
 #include "multicast/base/hash_table.h"
+#include "multicast/base/little_endian.h"
 #include "partition/calls/calls_batch.h"
-#include "partition/engine/state_bytes.h"
 
 /* Beyond these a leader says BUSY: all of it is in memory, and in the head of each checkpoint. */
 #define CALLS_MAX       4096
@@ -80,6 +80,6 @@ const struct calls_entry *calls_table_next_ended(struct calls_table *table);
 
 /* Equal tables give equal bytes. False: they are none, and the table has a part of them. */
 void calls_table_save(const struct calls_table *table, struct kv_buffer *ret);
-bool calls_table_load(struct calls_table *table, struct state_reader *reader);
+bool calls_table_load(struct calls_table *table, struct kv_le_reader *reader);
 
 #endif

@@ -9,9 +9,9 @@
  *    field is found out at once. */
 #include <string.h>
 
+#include "multicast/base/little_endian.h"
 #include "multicast/wire/codec.h"
 #include "partition/engine/engine_saved.h"
-#include "partition/engine/state_bytes.h"
 
 static void engine_free_all(struct engine *engine, struct engine_run_list *list)
 {
@@ -69,26 +69,26 @@ static bool engine_load_is_verdict(uint8_t number)
     }
 }
 
-static kv_slice engine_load_bytes(struct state_reader *reader)
+static kv_slice engine_load_bytes(struct kv_le_reader *reader)
 {
-    const uint32_t size = state_read_u32(reader);
-    return kv_slice_of(state_read_bytes(reader, size), size);
+    const uint32_t size = kv_le_read_u32(reader);
+    return kv_slice_of(kv_le_read_bytes(reader, size), size);
 }
 
 /* ---- Sessions ---- */
 
 /* Records come by ascending sequence: `above` is the one before, or the floor. */
 static bool engine_load_record(struct engine *engine, struct engine_session *session,
-                               struct state_reader *reader, uint64_t above)
+                               struct kv_le_reader *reader, uint64_t above)
 {
     struct engine_reply reply = {.id = {.session = engine_session_id(session)}};
-    reply.id.sequence = state_read_u64(reader);
-    reply.id.attempt = state_read_u32(reader);
-    const uint8_t verdict = state_read_u8(reader);
-    const uint8_t complete = state_read_u8(reader);
-    reply.timestamp = state_read_timestamp(reader);
-    reply.index.value = state_read_u64(reader);
-    const uint64_t newer = state_read_u64(reader);
+    reply.id.sequence = kv_le_read_u64(reader);
+    reply.id.attempt = kv_le_read_u32(reader);
+    const uint8_t verdict = kv_le_read_u8(reader);
+    const uint8_t complete = kv_le_read_u8(reader);
+    reply.timestamp = kv_le_read_timestamp(reader);
+    reply.index.value = kv_le_read_u64(reader);
+    const uint64_t newer = kv_le_read_u64(reader);
     reply.answer = engine_load_bytes(reader);
     const bool running = verdict == 0;
     if (reader->failed || (running ? reply.answer.size > 0 : !engine_load_is_verdict(verdict)) ||
@@ -109,15 +109,15 @@ static bool engine_load_record(struct engine *engine, struct engine_session *ses
 }
 
 /* Sessions come in the order of their last deliveries: `before` is the one of the session before. */
-static bool engine_load_session(struct engine *engine, struct state_reader *reader,
+static bool engine_load_session(struct engine *engine, struct kv_le_reader *reader,
                                 kv_timestamp *before)
 {
     struct engine_sessions *sessions = &engine->sessions;
     kv_session_id id;
-    id.registered = state_read_timestamp(reader);
-    const uint64_t floor = state_read_u64(reader);
-    const kv_timestamp last = state_read_timestamp(reader);
-    const uint32_t records = state_read_u32(reader);
+    id.registered = kv_le_read_timestamp(reader);
+    const uint64_t floor = kv_le_read_u64(reader);
+    const kv_timestamp last = kv_le_read_timestamp(reader);
+    const uint32_t records = kv_le_read_u32(reader);
     if (reader->failed || kv_session_is_none(id) || engine_session_find(sessions, id) != NULL ||
         kv_timestamp_compare(last, *before) < 0 || /* one may end another */
         kv_timestamp_compare(last, engine->cursor) > 0 || records > KV_SESSION_OUTSTANDING_MAX) {
@@ -136,17 +136,17 @@ static bool engine_load_session(struct engine *engine, struct state_reader *read
     return true;
 }
 
-static bool engine_load_sessions(struct engine *engine, uint32_t magic, struct state_reader *reader)
+static bool engine_load_sessions(struct engine *engine, uint32_t magic, struct kv_le_reader *reader)
 {
-    if (state_read_u32(reader) != magic || state_read_u16(reader) != engine->group.value) {
+    if (kv_le_read_u32(reader) != magic || kv_le_read_u16(reader) != engine->group.value) {
         return false;
     }
-    engine->cursor = state_read_timestamp(reader);
-    engine->clock.now_us = state_read_u64(reader);
-    engine->clock.last = state_read_timestamp(reader);
-    engine->clock.before_last = state_read_timestamp(reader);
-    const kv_timestamp floor = state_read_timestamp(reader);
-    const uint32_t count = state_read_u32(reader);
+    engine->cursor = kv_le_read_timestamp(reader);
+    engine->clock.now_us = kv_le_read_u64(reader);
+    engine->clock.last = kv_le_read_timestamp(reader);
+    engine->clock.before_last = kv_le_read_timestamp(reader);
+    const kv_timestamp floor = kv_le_read_timestamp(reader);
+    const uint32_t count = kv_le_read_u32(reader);
     if (reader->failed || count > engine->sessions.max) {
         return false;
     }
@@ -170,11 +170,11 @@ struct saved_vote {
     kv_slice payload;
 };
 
-static bool engine_load_vote(struct state_reader *reader, struct saved_vote *ret)
+static bool engine_load_vote(struct kv_le_reader *reader, struct saved_vote *ret)
 {
-    ret->group.value = state_read_u16(reader);
-    ret->flags = state_read_u8(reader);
-    ret->verdict = state_read_u8(reader);
+    ret->group.value = kv_le_read_u16(reader);
+    ret->flags = kv_le_read_u8(reader);
+    ret->verdict = kv_le_read_u8(reader);
     ret->payload = engine_load_bytes(reader);
     return !reader->failed && ret->group.value < KV_GROUPS_MAX &&
            ret->flags <= ENGINE_SAVED_VOTE_FLAGS && ret->payload.size < KV_BODY_BYTES_MAX &&
@@ -182,10 +182,10 @@ static bool engine_load_vote(struct state_reader *reader, struct saved_vote *ret
 }
 
 static bool engine_load_votes(const struct engine *engine, struct engine_run *run,
-                              struct state_reader *reader)
+                              struct kv_le_reader *reader)
 {
     struct saved_vote vote;
-    const uint8_t signals = state_read_u8(reader);
+    const uint8_t signals = kv_le_read_u8(reader);
     for (uint32_t i = 0; i < signals; i++) {
         if (!engine_load_vote(reader, &vote) || engine_signal_of(run, vote.group) != NULL) {
             return false;
@@ -196,7 +196,7 @@ static bool engine_load_votes(const struct engine *engine, struct engine_run *ru
         signal->verdict = vote.verdict;
         kv_buffer_append(&signal->payload, vote.payload.data, vote.payload.size);
     }
-    const uint8_t owed_count = state_read_u8(reader);
+    const uint8_t owed_count = kv_le_read_u8(reader);
     if (reader->failed || owed_count >= KV_GROUPS_MAX) {
         return false;
     }
@@ -321,20 +321,20 @@ static bool engine_load_settle(struct engine *engine, struct engine_run *run,
     return false;
 }
 
-static bool engine_load_run(struct engine *engine, struct state_reader *reader)
+static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
 {
-    const uint8_t state = state_read_u8(reader);
-    const uint8_t refusal = state_read_u8(reader);
-    const uint8_t verdict = state_read_u8(reader);
-    const uint8_t flags = state_read_u8(reader);
-    const kv_timestamp timestamp = state_read_timestamp(reader);
-    const uint64_t index = state_read_u64(reader);
-    const uint64_t time_us = state_read_u64(reader);
+    const uint8_t state = kv_le_read_u8(reader);
+    const uint8_t refusal = kv_le_read_u8(reader);
+    const uint8_t verdict = kv_le_read_u8(reader);
+    const uint8_t flags = kv_le_read_u8(reader);
+    const kv_timestamp timestamp = kv_le_read_timestamp(reader);
+    const uint64_t index = kv_le_read_u64(reader);
+    const uint64_t time_us = kv_le_read_u64(reader);
     kv_message_id id;
-    id.session.registered = state_read_timestamp(reader);
-    id.sequence = state_read_u64(reader);
-    id.attempt = state_read_u32(reader);
-    const uint64_t destinations = state_read_u64(reader);
+    id.session.registered = kv_le_read_timestamp(reader);
+    id.sequence = kv_le_read_u64(reader);
+    id.attempt = kv_le_read_u32(reader);
+    const uint64_t destinations = kv_le_read_u64(reader);
     const kv_slice entry = engine_load_bytes(reader);
     const kv_slice no = engine_load_bytes(reader);
     if (reader->failed || (state > ENGINE_RUN_FINISHED && state != ENGINE_RUN_HELD) ||
@@ -359,9 +359,9 @@ static bool engine_load_run(struct engine *engine, struct state_reader *reader)
            engine_load_settle(engine, run, (enum engine_run_state)state, entry);
 }
 
-static bool engine_load_runs(struct engine *engine, struct state_reader *reader)
+static bool engine_load_runs(struct engine *engine, struct kv_le_reader *reader)
 {
-    const uint32_t count = state_read_u32(reader);
+    const uint32_t count = kv_le_read_u32(reader);
     for (uint32_t i = 0; i < count; i++) {
         if (!engine_load_run(engine, reader)) {
             return false;
@@ -372,14 +372,14 @@ static bool engine_load_runs(struct engine *engine, struct state_reader *reader)
 
 /* ---- All of it ---- */
 
-static bool engine_load_level(struct engine *engine, struct state_reader *reader)
+static bool engine_load_level(struct engine *engine, struct kv_le_reader *reader)
 {
-    struct state_reader behind = *reader;
-    if (state_read_u32(&behind) != ENGINE_SAVE_MAGIC_LEVEL) {
+    struct kv_le_reader behind = *reader;
+    if (kv_le_read_u32(&behind) != ENGINE_SAVE_MAGIC_LEVEL) {
         return true;
     }
-    engine->level.number = state_read_u16(&behind);
-    engine->level.epoch.value = state_read_u64(&behind);
+    engine->level.number = kv_le_read_u16(&behind);
+    engine->level.epoch.value = kv_le_read_u64(&behind);
     *reader = behind;
     return engine->level.number > WIRE_LEVEL_FIRST && engine->level.number <= WIRE_VERSION;
 }
@@ -391,17 +391,17 @@ static bool engine_load_all(struct engine *engine, kv_slice bytes, const struct 
         return false;
     }
     const size_t size = bytes.size - sizeof(uint64_t);
-    struct state_reader trailer = {{bytes.data + size, sizeof(uint64_t)}, false};
-    if (state_read_u64(&trailer) != engine_hash(bytes.data, size)) {
+    struct kv_le_reader trailer = {{bytes.data + size, sizeof(uint64_t)}, false};
+    if (kv_le_read_u64(&trailer) != engine_hash(bytes.data, size)) {
         return false;
     }
-    struct state_reader reader = {{bytes.data, size}, false};
+    struct kv_le_reader reader = {{bytes.data, size}, false};
     if (!engine_load_level(engine, &reader) || !engine_load_sessions(engine, magic, &reader) ||
         !engine_load_runs(engine, &reader)) {
         return false;
     }
-    const uint64_t digest = state_read_u64(&reader);
-    const uint64_t machine = state_read_u64(&reader);
+    const uint64_t digest = kv_le_read_u64(&reader);
+    const uint64_t machine = kv_le_read_u64(&reader);
     if (reader.failed || machine != reader.rest.size ||
         engine->machine.ops->load(engine->machine.state, reader.rest, bases) != STATUS_OK) {
         return false;

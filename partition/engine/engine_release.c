@@ -2,8 +2,8 @@
 /* engine_release: see the header. */
 #include "partition/engine/engine_release.h"
 
+#include "multicast/base/little_endian.h"
 #include "partition/engine/engine_internal.h"
-#include "partition/engine/state_bytes.h"
 
 /* A trim that is not delivered after this time was lost. */
 #define AGAIN_US 200000
@@ -20,17 +20,17 @@ enum release_kind {
 static kv_slice encode(enum release_kind kind, kv_timestamp timestamp, struct kv_buffer *room)
 {
     kv_buffer_clear(room);
-    state_write_u8(room, (uint8_t)kind);
-    state_write_timestamp(room, timestamp);
+    kv_le_write_u8(room, (uint8_t)kind);
+    kv_le_write_timestamp(room, timestamp);
     return kv_buffer_slice(room);
 }
 
 /* Returns the kind; 0: the body is no RELEASE. */
 static uint8_t decode(kv_slice body, kv_timestamp *ret)
 {
-    struct state_reader reader = {body, false};
-    const uint8_t kind = state_read_u8(&reader);
-    *ret = state_read_timestamp(&reader);
+    struct kv_le_reader reader = {body, false};
+    const uint8_t kind = kv_le_read_u8(&reader);
+    *ret = kv_le_read_timestamp(&reader);
     return reader.failed || reader.rest.size > 0 ? 0 : kind;
 }
 

@@ -22,31 +22,31 @@
  * 2. Votes of others that are not in the log are saved, too: they are facts. */
 #include <string.h>
 
+#include "multicast/base/little_endian.h"
 #include "multicast/wire/codec.h"
 #include "partition/engine/engine_saved.h"
-#include "partition/engine/state_bytes.h"
 
 static void engine_save_record(const struct engine_record *record, struct kv_buffer *ret)
 {
     const kv_slice answer = record->running ? (kv_slice){0} : engine_record_answer(record);
-    state_write_u64(ret, record->sequence);
-    state_write_u32(ret, record->attempt);
-    state_write_u8(ret, record->running ? 0 : (uint8_t)record->verdict);
-    state_write_u8(ret, record->complete ? 1 : 0);
-    state_write_timestamp(ret, record->timestamp);
-    state_write_u64(ret, record->index.value);
-    state_write_u64(ret, record->newer_bytes);
-    state_write_u32(ret, (uint32_t)answer.size);
+    kv_le_write_u64(ret, record->sequence);
+    kv_le_write_u32(ret, record->attempt);
+    kv_le_write_u8(ret, record->running ? 0 : (uint8_t)record->verdict);
+    kv_le_write_u8(ret, record->complete ? 1 : 0);
+    kv_le_write_timestamp(ret, record->timestamp);
+    kv_le_write_u64(ret, record->index.value);
+    kv_le_write_u64(ret, record->newer_bytes);
+    kv_le_write_u32(ret, (uint32_t)answer.size);
     kv_buffer_append(ret, answer.data, answer.size);
 }
 
 static void engine_save_session(const struct engine_session *session, struct kv_buffer *ret)
 {
     const struct engine_records *records = &session->records;
-    state_write_timestamp(ret, engine_session_id(session).registered);
-    state_write_u64(ret, session->floor);
-    state_write_timestamp(ret, session->last);
-    state_write_u32(ret, records->count);
+    kv_le_write_timestamp(ret, engine_session_id(session).registered);
+    kv_le_write_u64(ret, session->floor);
+    kv_le_write_timestamp(ret, session->last);
+    kv_le_write_u32(ret, records->count);
     uint32_t left = records->count;
     for (uint64_t sequence = session->floor + 1; left > 0; sequence++) {
         const struct engine_record *record = engine_record_find(session, sequence);
@@ -60,16 +60,16 @@ static void engine_save_session(const struct engine_session *session, struct kv_
 static void engine_save_vote(kv_group_id group, uint8_t flags, uint8_t verdict, kv_slice payload,
                              struct kv_buffer *ret)
 {
-    state_write_u16(ret, group.value);
-    state_write_u8(ret, flags);
-    state_write_u8(ret, verdict);
-    state_write_u32(ret, (uint32_t)payload.size);
+    kv_le_write_u16(ret, group.value);
+    kv_le_write_u8(ret, flags);
+    kv_le_write_u8(ret, verdict);
+    kv_le_write_u32(ret, (uint32_t)payload.size);
     kv_buffer_append(ret, payload.data, payload.size);
 }
 
 static void engine_save_votes(const struct engine_run *run, struct kv_buffer *ret)
 {
-    state_write_u8(ret, (uint8_t)run->signal_count);
+    kv_le_write_u8(ret, (uint8_t)run->signal_count);
     for (uint32_t i = 0; i < run->signal_count; i++) {
         const struct engine_signal *signal = &run->signals[i];
         const unsigned flags = (signal->present ? ENGINE_SAVED_PRESENT : 0u) |
@@ -77,7 +77,7 @@ static void engine_save_votes(const struct engine_run *run, struct kv_buffer *re
         engine_save_vote(signal->group, (uint8_t)flags, signal->verdict,
                          kv_buffer_slice(&signal->payload), ret);
     }
-    state_write_u8(ret, (uint8_t)run->owed_count);
+    kv_le_write_u8(ret, (uint8_t)run->owed_count);
     for (uint32_t i = 0; i < run->owed_count; i++) {
         const struct engine_owed *owed = &run->owed[i];
         const unsigned flags = (owed->ready ? ENGINE_SAVED_PRESENT : 0u) |
@@ -90,28 +90,28 @@ static void engine_save_votes(const struct engine_run *run, struct kv_buffer *re
 static void engine_save_run(const struct engine_run *run, struct kv_buffer *scratch,
                             struct kv_buffer *ret)
 {
-    state_write_u8(ret,
+    kv_le_write_u8(ret,
                    (uint8_t)(run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state));
-    state_write_u8(ret, (uint8_t)run->refusal);
-    state_write_u8(ret, (uint8_t)run->verdict);
-    state_write_u8(ret, (uint8_t)((run->has_session ? ENGINE_SAVED_HAS_SESSION : 0u) |
+    kv_le_write_u8(ret, (uint8_t)run->refusal);
+    kv_le_write_u8(ret, (uint8_t)run->verdict);
+    kv_le_write_u8(ret, (uint8_t)((run->has_session ? ENGINE_SAVED_HAS_SESSION : 0u) |
                                   (run->answers ? ENGINE_SAVED_ANSWERS : 0u) |
                                   (run->known ? ENGINE_SAVED_KNOWN : 0u) |
                                   (run->yields ? ENGINE_SAVED_YIELDS : 0u)));
-    state_write_timestamp(ret, run->timestamp);
-    state_write_u64(ret, run->index.value);
-    state_write_u64(ret, run->time_us);
-    state_write_timestamp(ret, run->id.session.registered);
-    state_write_u64(ret, run->id.sequence);
-    state_write_u32(ret, run->id.attempt);
-    state_write_u64(ret, run->destinations.bits);
+    kv_le_write_timestamp(ret, run->timestamp);
+    kv_le_write_u64(ret, run->index.value);
+    kv_le_write_u64(ret, run->time_us);
+    kv_le_write_timestamp(ret, run->id.session.registered);
+    kv_le_write_u64(ret, run->id.sequence);
+    kv_le_write_u32(ret, run->id.attempt);
+    kv_le_write_u64(ret, run->destinations.bits);
     kv_buffer_clear(scratch);
     if (run->entry != NULL) {
         wire_entry_encode(run->entry, scratch);
     }
-    state_write_u32(ret, (uint32_t)scratch->size);
+    kv_le_write_u32(ret, (uint32_t)scratch->size);
     kv_buffer_append(ret, scratch->data, scratch->size);
-    state_write_u32(ret, (uint32_t)run->no.size);
+    kv_le_write_u32(ret, (uint32_t)run->no.size);
     kv_buffer_append(ret, run->no.data, run->no.size);
     engine_save_votes(run, ret);
 }
@@ -121,7 +121,7 @@ static void engine_save_runs(const struct engine *engine, struct kv_buffer *ret)
     const struct engine_run_list *lists[] = {&engine->held, &engine->waiting, &engine->done,
                                              &engine->expected};
     struct kv_buffer scratch = {0};
-    state_write_u32(ret, engine->run_count);
+    kv_le_write_u32(ret, engine->run_count);
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
         const struct engine_run *run;
         TAILQ_FOREACH(run, lists[i], link)
@@ -137,31 +137,31 @@ static void engine_save_state(const struct engine *engine, bool rows, struct kv_
     const struct engine_sessions *sessions = &engine->sessions;
     const size_t start = ret->size;
     if (engine->level.number > WIRE_LEVEL_FIRST) {
-        state_write_u32(ret, ENGINE_SAVE_MAGIC_LEVEL);
-        state_write_u16(ret, engine->level.number);
-        state_write_u64(ret, engine->level.epoch.value);
+        kv_le_write_u32(ret, ENGINE_SAVE_MAGIC_LEVEL);
+        kv_le_write_u16(ret, engine->level.number);
+        kv_le_write_u64(ret, engine->level.epoch.value);
     }
-    state_write_u32(ret, rows ? ENGINE_SAVE_MAGIC : ENGINE_SAVE_MAGIC_HEAD);
-    state_write_u16(ret, engine->group.value);
-    state_write_timestamp(ret, engine->cursor);
-    state_write_u64(ret, engine->clock.now_us);
-    state_write_timestamp(ret, engine->clock.last);
-    state_write_timestamp(ret, engine->clock.before_last);
-    state_write_timestamp(ret, sessions->floor.registered);
-    state_write_u32(ret, sessions->count);
+    kv_le_write_u32(ret, rows ? ENGINE_SAVE_MAGIC : ENGINE_SAVE_MAGIC_HEAD);
+    kv_le_write_u16(ret, engine->group.value);
+    kv_le_write_timestamp(ret, engine->cursor);
+    kv_le_write_u64(ret, engine->clock.now_us);
+    kv_le_write_timestamp(ret, engine->clock.last);
+    kv_le_write_timestamp(ret, engine->clock.before_last);
+    kv_le_write_timestamp(ret, sessions->floor.registered);
+    kv_le_write_u32(ret, sessions->count);
     const struct engine_session *session;
     TAILQ_FOREACH(session, &sessions->by_age, by_age)
     {
         engine_save_session(session, ret);
     }
     engine_save_runs(engine, ret);
-    state_write_u64(ret, engine_digest(engine));
+    kv_le_write_u64(ret, engine_digest(engine));
     const size_t size_at = ret->size;
-    state_write_u64(ret, 0);
+    kv_le_write_u64(ret, 0);
     engine->machine.ops->save(engine->machine.state, rows, ret);
     const uint64_t size = htole64(ret->size - size_at - sizeof(uint64_t));
     memcpy(ret->data + size_at, &size, sizeof(size));
-    state_write_u64(ret, engine_hash(ret->data + start, ret->size - start));
+    kv_le_write_u64(ret, engine_hash(ret->data + start, ret->size - start));
 }
 
 void engine_save(const struct engine *engine, struct kv_buffer *ret)

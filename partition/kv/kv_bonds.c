@@ -10,7 +10,7 @@
 
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
-#include "partition/engine/state_bytes.h"
+#include "multicast/base/little_endian.h"
 #include "partition/kv/kv_bonds.h"
 
 enum kind { KIND_ALIVE = 'A', KIND_SESSION = 'S', KIND_TIME = 'T', KIND_END = 'U' };
@@ -110,15 +110,15 @@ static kv_timestamp session_in(kv_slice name)
 
 static struct kv_bond bond_in(kv_slice value)
 {
-    struct state_reader reader = {value, false};
+    struct kv_le_reader reader = {value, false};
     struct kv_bond bond = KV_BOND_NONE;
-    const uint8_t kind = state_read_u8(&reader);
+    const uint8_t kind = kv_le_read_u8(&reader);
     if (kind == KIND_SESSION) {
-        bond.session = state_read_timestamp(&reader);
+        bond.session = kv_le_read_timestamp(&reader);
     } else if (kind == KIND_TIME) {
-        bond.until_us = state_read_u64(&reader);
+        bond.until_us = kv_le_read_u64(&reader);
     } else if (kind == KIND_END) {
-        bond.end_ms = state_read_u64(&reader);
+        bond.end_ms = kv_le_read_u64(&reader);
     }
     return reader.failed ? KV_BOND_NONE : bond;
 }

@@ -18,7 +18,7 @@
  * Once tags count they are 8 and 9, and behind that stand the calls (calls_table.c).
  *
  * The engine wraps it in a checksum; the checks here hold against bytes that were made to harm. */
-#include "partition/engine/state_bytes.h"
+#include "multicast/base/little_endian.h"
 #include "partition/kv/kv_internal.h"
 
 #define KV_SAVE_FORM         4
@@ -30,21 +30,21 @@ static void kv_save_store(struct store *store, struct kv_buffer *ret)
 {
     struct store_cursor cursor;
     struct kv_map_row row;
-    state_write_u64(ret, store_count(store));
+    kv_le_write_u64(ret, store_count(store));
     store_seek(store, kv_slice_of(NULL, 0), &cursor);
     while (store_next(&cursor, &row)) {
-        state_write_u16(ret, (uint16_t)row.key.size);
+        kv_le_write_u16(ret, (uint16_t)row.key.size);
         kv_buffer_append(ret, row.key.data, row.key.size);
-        state_write_timestamp(ret, row.version);
-        state_write_u32(ret, (uint32_t)row.value.size);
+        kv_le_write_timestamp(ret, row.version);
+        kv_le_write_u32(ret, (uint32_t)row.value.size);
         kv_buffer_append(ret, row.value.data, row.value.size);
     }
 }
 
 static void kv_save_sum(const struct store *store, struct kv_buffer *ret)
 {
-    state_write_u64(ret, store_count(store));
-    state_write_u64(ret, store_digest(store));
+    kv_le_write_u64(ret, store_count(store));
+    kv_le_write_u64(ret, store_digest(store));
 }
 
 static void kv_save_elastic(const struct kv_machine *machine, const kv_timestamp *left,
@@ -56,30 +56,30 @@ static void kv_save_elastic(const struct kv_machine *machine, const kv_timestamp
     for (uint16_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         count += machine->homes.of[bucket] != first.of[bucket];
     }
-    state_write_u32(ret, count);
+    kv_le_write_u32(ret, count);
     for (uint16_t bucket = 0; bucket < KV_BUCKETS; bucket++) {
         if (machine->homes.of[bucket] != first.of[bucket]) {
-            state_write_u16(ret, bucket);
-            state_write_u8(ret, machine->homes.of[bucket]);
+            kv_le_write_u16(ret, bucket);
+            kv_le_write_u8(ret, machine->homes.of[bucket]);
         }
     }
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
-        state_write_timestamp(ret, left[g]);
+        kv_le_write_timestamp(ret, left[g]);
     }
 }
 
-static bool kv_load_elastic(struct kv_machine *machine, struct state_reader *reader)
+static bool kv_load_elastic(struct kv_machine *machine, struct kv_le_reader *reader)
 {
-    for (uint32_t count = state_read_u32(reader); count > 0; count--) {
-        const uint16_t bucket = state_read_u16(reader);
-        const kv_group_id home = {state_read_u8(reader)};
+    for (uint32_t count = kv_le_read_u32(reader); count > 0; count--) {
+        const uint16_t bucket = kv_le_read_u16(reader);
+        const kv_group_id home = {kv_le_read_u8(reader)};
         if (bucket >= KV_BUCKETS || home.value == 0 || home.value >= KV_GROUPS_MAX) {
             return false;
         }
         kv_set_home(machine, bucket, home);
     }
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
-        machine->left.any[g] = state_read_timestamp(reader);
+        machine->left.any[g] = kv_le_read_timestamp(reader);
         if (machine->left.any[g].group.value >= KV_GROUPS_MAX) {
             return false;
         }
@@ -92,12 +92,12 @@ void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
     kv_timestamp left[KV_GROUPS_MAX];
     const bool elastic = kv_left_last(&machine->left, (kv_slice){0}, (kv_slice){0}, left) ||
                          machine->homes_digest != 0;
-    state_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) +
+    kv_le_write_u8(ret, (uint8_t)((rows ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD) +
                                   (machine->homes.tags ? KV_SAVE_FORM_TAGS
                                    : elastic           ? KV_SAVE_FORM_ELASTIC
                                                        : 0)));
-    state_write_u16(ret, machine->group.value);
-    state_write_u32(ret, machine->partitions);
+    kv_le_write_u16(ret, machine->group.value);
+    kv_le_write_u32(ret, machine->partitions);
     if (elastic) {
         kv_save_elastic(machine, left, ret);
     }
@@ -118,13 +118,13 @@ void kv_save(const struct kv_machine *machine, bool rows, struct kv_buffer *ret)
 }
 
 /* `before` is the key of the row before. */
-static bool kv_load_row(struct state_reader *reader, kv_slice *before, struct kv_map_row *ret)
+static bool kv_load_row(struct kv_le_reader *reader, kv_slice *before, struct kv_map_row *ret)
 {
-    const uint16_t key_size = state_read_u16(reader);
-    ret->key = kv_slice_of(state_read_bytes(reader, key_size), key_size);
-    ret->version = state_read_timestamp(reader);
-    const uint32_t value_size = state_read_u32(reader);
-    ret->value = kv_slice_of(state_read_bytes(reader, value_size), value_size);
+    const uint16_t key_size = kv_le_read_u16(reader);
+    ret->key = kv_slice_of(kv_le_read_bytes(reader, key_size), key_size);
+    ret->version = kv_le_read_timestamp(reader);
+    const uint32_t value_size = kv_le_read_u32(reader);
+    ret->value = kv_slice_of(kv_le_read_bytes(reader, value_size), value_size);
     if (reader->failed || ret->key.size == 0 || ret->key.size > KV_KEY_BYTES_MAX ||
         ret->value.size > KV_VALUE_BYTES_MAX || kv_slice_compare(*before, ret->key) >= 0) {
         return false;
@@ -144,9 +144,9 @@ static bool kv_is_stub(const struct kv_machine *machine, const struct kv_map_row
 }
 
 static bool kv_load_store(struct kv_machine *machine, struct store *store,
-                          struct state_reader *reader)
+                          struct kv_le_reader *reader)
 {
-    const uint64_t rows = state_read_u64(reader);
+    const uint64_t rows = kv_le_read_u64(reader);
     kv_slice before = {NULL, 0};
     for (uint64_t i = 0; i < rows; i++) {
         struct kv_map_row row;
@@ -162,26 +162,26 @@ static bool kv_load_store(struct kv_machine *machine, struct store *store,
 
 /* The base has what was there when the bytes were saved. */
 static bool kv_load_sum(struct store *store, const struct store_base *base,
-                        struct state_reader *reader)
+                        struct kv_le_reader *reader)
 {
-    const uint64_t count = state_read_u64(reader);
-    const uint64_t digest = state_read_u64(reader);
+    const uint64_t count = kv_le_read_u64(reader);
+    const uint64_t digest = kv_le_read_u64(reader);
     store_clear(store, base);
     return !reader->failed && count == base->sum.count && digest == base->sum.digest;
 }
 
 bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base *bases)
 {
-    struct state_reader reader = {bytes, false};
+    struct kv_le_reader reader = {bytes, false};
     const uint8_t form = bases == NULL ? KV_SAVE_FORM : KV_SAVE_FORM_HEAD;
-    const uint8_t found = state_read_u8(&reader);
+    const uint8_t found = kv_le_read_u8(&reader);
     const bool tags = found == form + KV_SAVE_FORM_TAGS;
     if (tags) {
         kv_tags_begin(machine);
     }
     const bool elastic = tags || found == form + KV_SAVE_FORM_ELASTIC;
-    if ((found != form && !elastic) || state_read_u16(&reader) != machine->group.value ||
-        state_read_u32(&reader) != machine->partitions ||
+    if ((found != form && !elastic) || kv_le_read_u16(&reader) != machine->group.value ||
+        kv_le_read_u32(&reader) != machine->partitions ||
         (elastic && !kv_load_elastic(machine, &reader)) ||
         (tags && !calls_table_load(&machine->calls.table, &reader))) {
         return false;
@@ -195,5 +195,5 @@ bool kv_load(struct kv_machine *machine, kv_slice bytes, const struct store_base
                                   kv_load_sum(machine->stubs, &bases[1], &reader) &&
                                   kv_load_sum(machine->bonds.of_keys, &bases[2], &reader) &&
                                   kv_load_sum(machine->bonds.ends, &bases[3], &reader);
-    return loaded && state_reader_is_done(&reader);
+    return loaded && kv_le_reader_is_done(&reader);
 }

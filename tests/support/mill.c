@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
-#include "partition/engine/state_bytes.h"
+#include "multicast/base/little_endian.h"
 
 #define ROW_BYTES_MAX 65536
 
@@ -30,28 +30,28 @@ struct mill_job {
 
 void mill_encode(const struct mill_command *command, struct kv_buffer *ret)
 {
-    state_write_u8(ret, (uint8_t)command->kind);
-    state_write_u32(ret, command->rounds);
-    state_write_u32(ret, command->bytes);
-    state_write_u8(ret, (uint8_t)command->count);
+    kv_le_write_u8(ret, (uint8_t)command->kind);
+    kv_le_write_u32(ret, command->rounds);
+    kv_le_write_u32(ret, command->bytes);
+    kv_le_write_u8(ret, (uint8_t)command->count);
     for (uint32_t i = 0; i < command->count; i++) {
-        state_write_u16(ret, command->cells[i]);
+        kv_le_write_u16(ret, command->cells[i]);
     }
 }
 
 static bool decode(kv_slice body, struct mill_command *ret)
 {
-    struct state_reader reader = {body, false};
-    ret->kind = (enum mill_kind)state_read_u8(&reader);
-    ret->rounds = state_read_u32(&reader);
-    ret->bytes = state_read_u32(&reader);
-    ret->count = state_read_u8(&reader);
+    struct kv_le_reader reader = {body, false};
+    ret->kind = (enum mill_kind)kv_le_read_u8(&reader);
+    ret->rounds = kv_le_read_u32(&reader);
+    ret->bytes = kv_le_read_u32(&reader);
+    ret->count = kv_le_read_u8(&reader);
     if (reader.failed || ret->kind > MILL_GRIND || ret->bytes > ROW_BYTES_MAX || ret->count == 0 ||
         ret->count > MILL_CELLS_EACH) {
         return false;
     }
     for (uint32_t i = 0; i < ret->count; i++) {
-        ret->cells[i] = state_read_u16(&reader);
+        ret->cells[i] = kv_le_read_u16(&reader);
         if (ret->cells[i] >= MILL_CELLS) {
             return false;
         }
@@ -127,7 +127,7 @@ static void mill_payload(void *state, kv_group_id to, struct kv_buffer *ret)
     (void)to;
     for (uint32_t i = 0; i < mill->command.count; i++) {
         if (is_mine(mill, mill->command.cells[i])) {
-            state_write_u64(ret, mill->cells[mill->command.cells[i]]);
+            kv_le_write_u64(ret, mill->cells[mill->command.cells[i]]);
         }
     }
 }
@@ -144,11 +144,11 @@ static void gather(const struct mill *mill, const struct machine_vote *votes, ui
         }
     }
     for (uint32_t v = 0; v < count; v++) {
-        struct state_reader reader = {votes[v].payload, false};
+        struct kv_le_reader reader = {votes[v].payload, false};
         for (uint32_t i = 0; i < mill->command.count; i++) {
             if (kv_group_equal(group_of(mill->command.cells[i], mill->partitions),
                                votes[v].group)) {
-                ret->before[i] = state_read_u64(&reader);
+                ret->before[i] = kv_le_read_u64(&reader);
             }
         }
         KV_ASSERT(!reader.failed);

@@ -2,10 +2,10 @@
 /* node_checkpoint: see the header. */
 #include "multicast/node/storage/node_checkpoint.h"
 
-#include <endian.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "multicast/base/little_endian.h"
 #include "multicast/node/node_internal.h"
 #include "multicast/node/storage/node_stagger.h"
 #include "multicast/wire/codec.h"
@@ -29,28 +29,15 @@
 
 #define MARK_HEAD_BYTES 28
 
-static void append_number(struct kv_buffer *ret, uint64_t number, size_t bytes)
-{
-    const uint64_t little = htole64(number);
-    kv_buffer_append(ret, &little, bytes);
-}
-
-static uint64_t number_at(kv_slice bytes, size_t at, size_t size)
-{
-    uint64_t little = 0;
-    memcpy(&little, bytes.data + at, size);
-    return le64toh(little);
-}
-
 void node_mark_encode(const struct raft_snapshot_point *point, kv_slice order,
                       struct kv_buffer *ret)
 {
     struct kv_buffer config = {0};
     wire_config_encode(&point->config, &config);
-    append_number(ret, point->index.value, 8);
-    append_number(ret, point->term.value, 8);
-    append_number(ret, point->reach.value, 8);
-    append_number(ret, config.size, 4);
+    kv_le_write(ret, point->index.value, 8);
+    kv_le_write(ret, point->term.value, 8);
+    kv_le_write(ret, point->reach.value, 8);
+    kv_le_write(ret, config.size, 4);
     kv_buffer_append(ret, config.data, config.size);
     kv_buffer_append(ret, order.data, order.size);
     kv_buffer_close(&config);
@@ -61,10 +48,10 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
     if (mark.size < MARK_HEAD_BYTES) {
         return false;
     }
-    ret_point->index.value = number_at(mark, 0, 8);
-    ret_point->term.value = number_at(mark, 8, 8);
-    ret_point->reach.value = number_at(mark, 16, 8);
-    const size_t config = (size_t)number_at(mark, 24, 4);
+    ret_point->index.value = kv_le_get(mark.data, 8);
+    ret_point->term.value = kv_le_get(mark.data + 8, 8);
+    ret_point->reach.value = kv_le_get(mark.data + 16, 8);
+    const size_t config = (size_t)kv_le_get(mark.data + 24, 4);
     const size_t left = mark.size - MARK_HEAD_BYTES;
     if (config > left || wire_config_decode(kv_slice_of(mark.data + MARK_HEAD_BYTES, config),
                                             &ret_point->config) != STATUS_OK) {

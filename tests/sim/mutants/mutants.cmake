@@ -332,8 +332,8 @@ mutate(partition/engine/engine_execute.c
 
 # runs_not_saved
 mutate(partition/engine/engine_save.c
-  "    state_write_u32(ret, engine->run_count);"
-  "    state_write_u32(ret, PLANTED(RUNS_NOT_SAVED) ? 0 : engine->run_count);
+  "    kv_le_write_u32(ret, engine->run_count);"
+  "    kv_le_write_u32(ret, PLANTED(RUNS_NOT_SAVED) ? 0 : engine->run_count);
     if (PLANTED(RUNS_NOT_SAVED)) {
         return;
     }")
@@ -620,8 +620,8 @@ mutate(partition/engine/engine_batch.c
 
 # calls_seal_unchecked
 mutate(partition/calls/calls_batch.c
-  "state_read_u64(&seal) =="
-  "PLANTED(CALLS_SEAL_UNCHECKED) || state_read_u64(&seal) ==")
+  "kv_le_read_u64(&seal) =="
+  "PLANTED(CALLS_SEAL_UNCHECKED) || kv_le_read_u64(&seal) ==")
 
 # calls_second_verdict
 mutate(partition/engine/engine_batch.c

@@ -12,8 +12,8 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/little_endian.h"
 #include "multicast/base/prng.h"
-#include "partition/engine/state_bytes.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/unit/kv/script.h"
 #include "tests/support/memory_checkpoint.h"
@@ -424,19 +424,19 @@ static enum status load_two(struct script *script, const char *first, const char
 {
     struct kv_buffer saved = {0};
     const char *const keys[] = {first, second};
-    state_write_u8(&saved, 4);
-    state_write_u16(&saved, 1);
-    state_write_u32(&saved, 1);
-    state_write_u64(&saved, 2);
+    kv_le_write_u8(&saved, 4);
+    kv_le_write_u16(&saved, 1);
+    kv_le_write_u32(&saved, 1);
+    kv_le_write_u64(&saved, 2);
     for (uint32_t i = 0; i < 2; i++) {
-        state_write_u16(&saved, (uint16_t)strlen(keys[i]));
+        kv_le_write_u16(&saved, (uint16_t)strlen(keys[i]));
         kv_buffer_append(&saved, keys[i], strlen(keys[i]));
-        state_write_timestamp(&saved, (kv_timestamp){{1}, {1}});
-        state_write_u32(&saved, 0);
+        kv_le_write_timestamp(&saved, (kv_timestamp){{1}, {1}});
+        kv_le_write_u32(&saved, 0);
     }
-    state_write_u64(&saved, 0); /* stubs */
-    state_write_u64(&saved, 0); /* bonds */
-    state_write_u64(&saved, 0); /* ends */
+    kv_le_write_u64(&saved, 0); /* stubs */
+    kv_le_write_u64(&saved, 0); /* bonds */
+    kv_le_write_u64(&saved, 0); /* ends */
     const struct machine *machine = &script->machine;
     const enum status status =
         machine->ops->load(machine->state, kv_buffer_slice(&saved), /* bases */ NULL);

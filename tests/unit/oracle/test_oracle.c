@@ -7,11 +7,11 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "multicast/base/little_endian.h"
 #include "multicast/base/prng.h"
 #include "partition/command/footprint.h"
 #include "oracle/core/oracle_leases.h"
 #include "oracle/core/oracle_machine.h"
-#include "partition/engine/state_bytes.h"
 #include "tests/support/fixture.h"
 #include "tests/support/memory_checkpoint.h"
 
@@ -458,19 +458,19 @@ static enum status load_two(const struct machine *machine, kv_timestamp first, u
                             kv_timestamp second, uint64_t second_nonce)
 {
     struct kv_buffer saved = {0};
-    state_write_u8(&saved, 4);
-    state_write_u32(&saved, PARTITIONS);
-    state_write_u32(&saved, 2);
-    state_write_timestamp(&saved, first);
-    state_write_u64(&saved, first_nonce);
-    state_write_timestamp(&saved, second);
-    state_write_u64(&saved, second_nonce);
-    state_write_u64(&saved, 0); /* placed keys, changes, EXECs */
-    state_write_u32(&saved, 0);
-    state_write_u32(&saved, 0);
-    state_write_u64(&saved, 0); /* time, locks */
-    state_write_timestamp(&saved, (kv_timestamp){0});
-    state_write_u32(&saved, 0);
+    kv_le_write_u8(&saved, 4);
+    kv_le_write_u32(&saved, PARTITIONS);
+    kv_le_write_u32(&saved, 2);
+    kv_le_write_timestamp(&saved, first);
+    kv_le_write_u64(&saved, first_nonce);
+    kv_le_write_timestamp(&saved, second);
+    kv_le_write_u64(&saved, second_nonce);
+    kv_le_write_u64(&saved, 0); /* placed keys, changes, EXECs */
+    kv_le_write_u32(&saved, 0);
+    kv_le_write_u32(&saved, 0);
+    kv_le_write_u64(&saved, 0); /* time, locks */
+    kv_le_write_timestamp(&saved, (kv_timestamp){0});
+    kv_le_write_u32(&saved, 0);
     const enum status status =
         machine->ops->load(machine->state, kv_buffer_slice(&saved), /* bases */ NULL);
     kv_buffer_close(&saved);
