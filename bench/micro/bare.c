@@ -152,17 +152,17 @@ int main(int argc, char **argv)
     (void)hear(leader); /* the files are made */
     size_t count = 0;
     double spent_us = 0;
-    while (count < TRIPS_MAX && spent_us < seconds * NET_US_PER_S) {
-        const uint64_t began_us = net_now_us();
+    while (count < TRIPS_MAX && spent_us < seconds * KV_US_PER_S) {
+        const uint64_t began_us = kv_monotonic_us();
         say(leader, MESSAGE_BYTES);
         (void)hear(leader);
-        times_us[count] = (uint32_t)(net_now_us() - began_us);
+        times_us[count] = (uint32_t)(kv_monotonic_us() - began_us);
         spent_us += times_us[count++];
     }
     (void)close(leader);
     (void)wait(NULL);
     qsort(times_us, count, sizeof *times_us, compare_times);
-    printf("{\"throughput\": %.0f, \"p50_us\": %u}\n", (double)count * NET_US_PER_S / spent_us,
+    printf("{\"throughput\": %.0f, \"p50_us\": %u}\n", (double)count * KV_US_PER_S / spent_us,
            times_us[count / 2]);
     return 0;
 }

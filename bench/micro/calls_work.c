@@ -4,13 +4,12 @@
 #include <time.h>
 
 #include "bench/micro/calls.h"
+#include "multicast/base/clock.h"
 #include "partition/calls/kv_procedure.h"
 
 static int64_t used_us(void)
 {
-    struct timespec used;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    return (int64_t)used.tv_sec * 1000000 + used.tv_nsec / 1000;
+    return (int64_t)kv_time_us(CLOCK_THREAD_CPUTIME_ID);
 }
 
 static void take_time(const struct calls_order *order)

@@ -18,10 +18,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 #include "multicast/base/prng.h"
 #include "multicast/workers/node_workers.h"
 #include "multicast/wire/entry.h"
@@ -63,26 +63,14 @@ struct load {
     uint64_t delivered, answered;
 };
 
-static uint64_t time_ns(clockid_t id)
-{
-    struct timespec now;
-    clock_gettime(id, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
-
-static uint64_t now_ns(void)
-{
-    return time_ns(CLOCK_MONOTONIC);
-}
-
 /* Rounds of a mill in a microsecond. */
 static uint32_t rounds_per_us(void)
 {
     uint64_t best = UINT64_MAX, value = 1;
     for (uint32_t i = 0; i < 20; i++) {
-        const uint64_t begin = now_ns();
+        const uint64_t begin = kv_monotonic_ns();
         value = mill_rounds(value, 1000000);
-        const uint64_t taken = now_ns() - begin;
+        const uint64_t taken = kv_monotonic_ns() - begin;
         best = taken < best ? taken : best;
     }
     KV_ASSERT(value != 0);
@@ -175,16 +163,16 @@ static struct figures measure(uint32_t workers, uint32_t rounds, uint64_t span_m
     for (uint32_t i = 0; i < TURNS_BEFORE; i++) {
         workers_turn(&load, UINT64_MAX);
     }
-    const uint64_t begin = now_ns(), before = load.answered,
-                   cpu = time_ns(CLOCK_PROCESS_CPUTIME_ID);
+    const uint64_t begin = kv_monotonic_ns(), before = load.answered,
+                   cpu = kv_time_ns(CLOCK_PROCESS_CPUTIME_ID);
     uint64_t end = begin;
     while (end - begin < span_ms * 1000000) {
         workers_turn(&load, UINT64_MAX);
-        end = now_ns();
+        end = kv_monotonic_ns();
     }
     const struct figures figures = {
         .rate = (double)(load.answered - before) * 1e9 / (double)(end - begin),
-        .cores = (double)(time_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu) / (double)(end - begin)};
+        .cores = (double)(kv_time_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu) / (double)(end - begin)};
     close_load(&load);
     return figures;
 }
@@ -251,11 +239,11 @@ static void measure_latency(const char *name, uint32_t workers, uint32_t jobs_ma
     load.window = 1;
     for (uint64_t i = 0; i < commands; i++) {
         usleep(PAUSE_US);
-        const uint64_t begin = now_ns();
+        const uint64_t begin = kv_monotonic_ns();
         while (load.answered <= i) {
             workers_turn(&load, i + 1);
         }
-        times[i] = now_ns() - begin;
+        times[i] = kv_monotonic_ns() - begin;
     }
     qsort(times, commands, sizeof *times, compare_times);
     printf("| %s | %.1f us | %.1f us |\n", name, (double)times[commands / 2] / 1000,

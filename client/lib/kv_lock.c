@@ -10,10 +10,10 @@
  * 4. Time is that of CLOCK_BOOTTIME, which goes on while the machine sleeps, as the cluster does. */
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "client/lib/kv_internal.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 
 /* Renewals within one ttl, each of which waits so long for its answer, but not less than this. */
 #define LOCK_RENEWALS      3
@@ -42,9 +42,7 @@ struct kv_held {
 
 static uint64_t kv_lock_now_us(void)
 {
-    struct timespec now;
-    (void)clock_gettime(CLOCK_BOOTTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    return kv_time_us(CLOCK_BOOTTIME);
 }
 
 static struct kv_held *kv_held_find(const kv_client *client, kv_token token)

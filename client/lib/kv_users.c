@@ -3,9 +3,9 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "client/lib/kv_internal.h"
+#include "multicast/base/clock.h"
 #include "multicast/wire/users.h"
 
 /* How often, and how long each time, the nodes are asked whether they obey a change: a second in all. */
@@ -104,7 +104,6 @@ static kv_status change_user(kv_client *client, struct change change, const char
                              const char *password)
 {
     char hash[crypto_pwhash_STRBYTES] = "";
-    struct timespec now;
     kv_result *result = NULL;
     if (name == NULL || !wire_user_is_name(kv_slice_of_text(name))) {
         return invalid(
@@ -118,11 +117,9 @@ static kv_status change_user(kv_client *client, struct change change, const char
     if (status != KV_OK || (password != NULL && !hash_password(client, password, hash))) {
         return status != KV_OK ? status : KV_CLOSED;
     }
-    (void)clock_gettime(CLOCK_REALTIME,
-                        &now); /* the admin's clock, which also dates certificates */
     change.user.name = kv_slice_of_text(name);
     change.user.hash = kv_slice_of_text(hash);
-    change.user.since_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    change.user.since_us = kv_unix_us(); /* the admin's clock, which also dates certificates */
     status =
         kv_try(client, prepare_change, &change) ? execute_prepared(client, &result) : KV_CLOSED;
     if (status == KV_OK) {

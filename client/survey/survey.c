@@ -4,17 +4,10 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "client/lib/kv_inspect.h"
 #include "multicast/base/bytes.h"
-
-uint64_t survey_clock_us(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-}
+#include "multicast/base/clock.h"
 
 double survey_number(const json_t *object, const char *name)
 {
@@ -76,7 +69,7 @@ static void answer_cb(void *context, uint32_t node, kv_bytes bytes)
 {
     struct survey *survey = context;
     json_t *answer = json_loadb((const char *)bytes.data, bytes.size, 0, NULL);
-    if (json_object_set_new(answer, "heard_us", json_integer((json_int_t)survey_clock_us())) == 0) {
+    if (json_object_set_new(answer, "heard_us", json_integer((json_int_t)kv_unix_us())) == 0) {
         survey->answers[node] = answer;
     } else {
         json_decref(answer);
@@ -88,7 +81,7 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
     char *text = json_dumps(question, JSON_COMPACT);
     json_decref(question);
     forget_answers(survey);
-    survey->asked_us = survey_clock_us();
+    survey->asked_us = kv_unix_us();
     const kv_status status = text == NULL ? KV_INVALID
                                           : kv_inspect(client, survey->status, node, text,
                                                        survey->timeout_ms, answer_cb, survey);

@@ -55,7 +55,4 @@ const char *survey_word(const json_t *object, const char *name);
 /* Any bytes as a JSON string: as they are if they are printable UTF-8, else with \xNN. */
 json_t *survey_text(const void *bytes, size_t size);
 
-/* Microseconds since 1970. */
-uint64_t survey_clock_us(void);
-
 #endif

@@ -7,6 +7,7 @@
 #include <sys/eventfd.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 #include "multicast/base/hash_table.h"
 #include "multicast/base/prng.h"
 #include "multicast/turns/turns_choice.h"
@@ -150,10 +151,10 @@ static void run_call(struct turns_task *task)
 static void run_batch(void *context)
 {
     struct api_calls *calls = context;
-    const uint64_t began_ns = turns_now_ns();
+    const uint64_t began_ns = kv_monotonic_ns();
     (void)turns_runner_run(&calls->runner, TURNS_TURNS, calls->running.width, calls->tasks,
                            calls->running.count);
-    calls->took_ns = turns_now_ns() - began_ns;
+    calls->took_ns = kv_monotonic_ns() - began_ns;
     atomic_store(&calls->over, true);
     (void)eventfd_write(calls->bell_fd, 1);
     sem_post(&calls->left);
@@ -291,11 +292,11 @@ static void order_close(struct api_calls *calls, const struct node_port *port)
     calls->admitted -= calls->admitted < setting.count ? calls->admitted : setting.count;
     calls->closing++;
     calls->lost_at = kv_instant_add(port->now, CLOSE_AGAIN_US);
-    node_port_submit(
-        port, &(struct order_submit){.id = {.sequence = turns_now_ns(), .attempt = KV_ATTEMPT_OWN},
-                                     .destinations = kv_group_set_of(calls->group),
-                                     .body = kv_slice_of(body, sizeof body),
-                                     .by_application = true});
+    node_port_submit(port, &(struct order_submit){
+                               .id = {.sequence = kv_monotonic_ns(), .attempt = KV_ATTEMPT_OWN},
+                               .destinations = kv_group_set_of(calls->group),
+                               .body = kv_slice_of(body, sizeof body),
+                               .by_application = true});
 }
 
 void api_calls_tick(struct api_calls *calls, const struct node_port *port)

@@ -9,10 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <time.h>
 
 #include "multicast/api/api_client.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 
 /* First and longest pause before a sending that nobody answered is repeated: longer than an election of default settings would be
  * impolite, shorter would be a storm. */
@@ -27,13 +27,11 @@
 
 static void new_session(struct multicast_client *client)
 {
-    struct timespec now;
+    const uint64_t ns = kv_time_ns(CLOCK_REALTIME), us = ns / KV_NS_PER_US;
     uint32_t bits = 0;
-    clock_gettime(CLOCK_REALTIME, &now);
     if (getrandom(&bits, sizeof bits, 0) != sizeof bits) {
-        bits = (uint32_t)now.tv_nsec; /* no entropy: better than nothing */
+        bits = (uint32_t)ns; /* no entropy: better than nothing */
     }
-    uint64_t us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
     client->session.registered.clock.value =
         us << SESSION_CLOCK_BITS | (bits & ((1u << SESSION_CLOCK_BITS) - 1));
     client->session.registered.group.value = (uint16_t)((bits >> 16) % KV_GROUPS_MAX);

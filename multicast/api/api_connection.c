@@ -5,19 +5,17 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "multicast/api/api_client.h"
 #include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
 
 /* Pause before the endpoints are asked again who is there. */
 #define HELLO_PAUSE_US 200000
 
 kv_instant api_now(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (kv_instant){(uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000};
+    return (kv_instant){kv_monotonic_us()};
 }
 
 void api_fail(struct multicast_client *client, const char *format, ...)

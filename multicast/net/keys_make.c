@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/file/file_writer.h"
 #include "multicast/net/keys_internal.h"
 
@@ -20,13 +21,12 @@
 
 struct keys_who keys_who_new(enum keys_kind kind, const char *name, uint32_t days)
 {
-    struct timespec now;
-    (void)clock_gettime(CLOCK_REALTIME, &now);
+    const uint64_t now_us = kv_unix_us();
+    const int64_t now_s = (int64_t)(now_us / KV_US_PER_S);
     struct keys_who who = {.kind = kind,
-                           .made_us =
-                               (uint64_t)now.tv_sec * KEYS_US_PER_S + (uint64_t)now.tv_nsec / 1000,
-                           .begins_s = now.tv_sec - EARLIER_S,
-                           .ends_s = now.tv_sec + (int64_t)days * DAY_S};
+                           .made_us = now_us,
+                           .begins_s = now_s - EARLIER_S,
+                           .ends_s = now_s + (int64_t)days * DAY_S};
     (void)snprintf(who.name, sizeof who.name, "%s", name);
     return who;
 }

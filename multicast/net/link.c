@@ -67,7 +67,7 @@ void link_set_state(struct link *link, enum link_state state, uint64_t time_us)
         set->greeting_count -= from == &set->greeting;
         set->greeting_count += to == &set->greeting;
     }
-    link->due_us = time_us == 0 ? UINT64_MAX : net_now_us() + time_us;
+    link->due_us = time_us == 0 ? UINT64_MAX : kv_monotonic_us() + time_us;
     link_set_wake_at(set, link->due_us);
 }
 

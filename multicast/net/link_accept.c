@@ -21,7 +21,7 @@
 #define ACCEPT_PAUSE_US 100000
 
 /* One line for each address, user and reason in this time. */
-#define STRANGER_QUIET_US (60 * NET_US_PER_S)
+#define STRANGER_QUIET_US (60 * KV_US_PER_S)
 
 /* Bytes of such a line: a host and a sentence. */
 #define LINE_BYTES (NAMES_HOST_BYTES + 2 * TLS_WHY_BYTES)

@@ -16,7 +16,7 @@
 #define LINK_READ_BYTES ((size_t)128 * 1024)
 
 /* A link on which no byte has moved for so long is not slow but stuck: TCP has tried twice by then. */
-#define LINK_STALL_US NET_US_PER_S
+#define LINK_STALL_US KV_US_PER_S
 
 /* Strangers that are told of in one minute: a scan from many addresses must not fill the log. */
 #define LINK_STRANGERS_MAX 64

@@ -248,6 +248,7 @@ struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame)
 
 bool link_is_arriving(const struct link *link)
 {
-    return link->unfinished_us != 0 && net_now_us() - link->unfinished_us >= NET_BEHIND_US / 2 &&
-           net_now_us() - link->read_us < LINK_STALL_US;
+    return link->unfinished_us != 0 &&
+           kv_monotonic_us() - link->unfinished_us >= NET_BEHIND_US / 2 &&
+           kv_monotonic_us() - link->read_us < LINK_STALL_US;
 }

@@ -158,11 +158,11 @@ void link_shake(struct link *link)
 
 void link_shake_on_time(struct link_set *set)
 {
-    const uint64_t began_us = net_now_us();
+    const uint64_t began_us = kv_monotonic_us();
     if (!TAILQ_EMPTY(&set->queued) && began_us >= set->shake_us) {
-        const uint64_t spent_us = net_thread_us();
+        const uint64_t spent_us = kv_time_us(CLOCK_THREAD_CPUTIME_ID);
         link_step_tls(TAILQ_FIRST(&set->queued));
-        set->shake_us = net_now_us() + net_thread_us() - spent_us;
+        set->shake_us = kv_monotonic_us() + kv_time_us(CLOCK_THREAD_CPUTIME_ID) - spent_us;
     }
     if (!TAILQ_EMPTY(&set->queued)) {
         link_set_wake_at(set, set->shake_us);

@@ -53,7 +53,7 @@ struct link_set *link_set_new(const struct link_settings *settings)
         TAILQ_INIT(lists[i]);
     }
     set->settings = *settings;
-    set->now_us = net_now_us();
+    set->now_us = kv_monotonic_us();
     kv_prng_init(&set->prng, set->now_us ^ (uintptr_t)set);
     set->buffer = (uint8_t *)(set + 1);
     set->timer_us = UINT64_MAX;
@@ -168,7 +168,7 @@ static bool on_events(struct link_set *set, const struct epoll_event *events, in
 {
     bool woken = false;
     bool timer = false;
-    set->now_us = net_now_us();
+    set->now_us = kv_monotonic_us();
     set->looked = count < EVENTS_MAX;
     set->reads = 0;
     for (int i = 0; i < count; i++) {
@@ -202,7 +202,7 @@ static bool has_news(const struct link_set *set)
 bool link_set_wait(struct link_set *set, uint64_t timeout_us)
 {
     struct epoll_event events[EVENTS_MAX];
-    const uint64_t until_us = net_now_us() + timeout_us;
+    const uint64_t until_us = kv_monotonic_us() + timeout_us;
     for (;;) {
         const int count = await_events(set, events, has_news(set) ? 0 : timeout_us);
         const bool woken = on_events(set, events, count);

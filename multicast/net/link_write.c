@@ -205,7 +205,7 @@ static void renew_if_closed(struct link *link)
 
 bool link_send(struct link *link, enum net_lane lane, kv_slice frame)
 {
-    const uint64_t now_us = net_now_us();
+    const uint64_t now_us = kv_monotonic_us();
     if (link->state == LINK_OPEN && now_us - link->set->now_us >= REST_US) {
         renew_if_closed(link);
     }
@@ -232,7 +232,7 @@ static bool has_old_bytes(const struct link_output *output)
 bool link_is_behind(struct link *link)
 {
     struct link_output *output = &link->output;
-    const uint64_t now_us = net_now_us();
+    const uint64_t now_us = kv_monotonic_us();
     int unconfirmed = 0;
     note_time(output, now_us);
     if (link->state != LINK_OPEN || !has_old_bytes(output) ||

@@ -13,7 +13,7 @@
 #include "multicast/net/net_internal.h"
 
 /* The longest wait: a day is as good as for ever, and fits every type of time. */
-#define WAIT_US_MAX (86400 * NET_US_PER_S)
+#define WAIT_US_MAX (86400 * KV_US_PER_S)
 
 struct net_server {
     const struct net_server_transport *transport;
@@ -119,7 +119,7 @@ static uint64_t release_due(struct net_server *server)
 {
     uint64_t rest_us = WAIT_US_MAX;
     if (server->faults != NULL) {
-        const uint64_t now_us = net_now_us();
+        const uint64_t now_us = kv_monotonic_us();
         for (uint32_t peer = 1; peer <= KV_NODES_MAX; peer++) {
             rest_us = net_min(rest_us, release_held(server, peer, now_us) - now_us);
         }
@@ -216,7 +216,7 @@ void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_l
         count_sent(server, server->transport->send(server->self, slot, lane, frame), frame.size);
         return;
     }
-    const uint64_t now_us = net_now_us();
+    const uint64_t now_us = kv_monotonic_us();
     count_sent(server, net_faults_hold(&server->faults[slot], now_us, lane, frame), frame.size);
     (void)release_held(server, slot, now_us);
 }
@@ -245,7 +245,7 @@ struct net_flow net_server_flow(struct net_server *server, kv_node_id peer)
         const struct net_faults *faults = &server->faults[slot_of(peer)];
         flow.arriving = flow.arriving && !faults->fault.cut_in;
         flow.behind = flow.behind || (faults->first != NULL && faults->fault.bytes_per_second > 0 &&
-                                      net_now_us() - faults->first->sent_us >= NET_BEHIND_US);
+                                      kv_monotonic_us() - faults->first->sent_us >= NET_BEHIND_US);
     }
     return flow;
 }

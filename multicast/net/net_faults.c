@@ -18,7 +18,7 @@ bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_lane l
     }
     faults->busy_until_us = faults->busy_until_us > now_us ? faults->busy_until_us : now_us;
     if (fault->bytes_per_second > 0) {
-        faults->busy_until_us += frame.size * NET_US_PER_S / fault->bytes_per_second;
+        faults->busy_until_us += frame.size * KV_US_PER_S / fault->bytes_per_second;
     }
     struct net_held *held = kv_alloc(sizeof *held + frame.size);
     *held = (struct net_held){.sent_us = now_us,

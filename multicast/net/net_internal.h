@@ -6,6 +6,7 @@
 
 #include <time.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/net/net.h"
 
 /* The kernel asks after a silent host, and gives up when no byte is confirmed for so long: soon
@@ -34,7 +35,6 @@
 #define NET_BEHIND_US 200000
 
 #define NET_US_PER_MS UINT64_C(1000)
-#define NET_US_PER_S  UINT64_C(1000000)
 
 /* What a transport can tell of the link in a slot, or to a peer, if it sees its connections. */
 struct net_insight {
@@ -82,26 +82,10 @@ struct link *direct_link_of(const void *self, const struct net_route *route);
 struct link *direct_link_in(const void *self, uint32_t slot);
 struct net_route direct_route_of(const struct link *link);
 
-/* Microseconds of CLOCK_MONOTONIC. */
-static inline uint64_t net_now_us(void)
-{
-    struct timespec now;
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * NET_US_PER_S + (uint64_t)now.tv_nsec / 1000;
-}
-
-/* Microseconds that this thread has run. */
-static inline uint64_t net_thread_us(void)
-{
-    struct timespec spent;
-    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &spent);
-    return (uint64_t)spent.tv_sec * NET_US_PER_S + (uint64_t)spent.tv_nsec / 1000;
-}
-
 static inline struct timespec net_timespec(uint64_t us)
 {
-    return (struct timespec){.tv_sec = (time_t)(us / NET_US_PER_S),
-                             .tv_nsec = (long)(us % NET_US_PER_S) * 1000};
+    return (struct timespec){.tv_sec = (time_t)(us / KV_US_PER_S),
+                             .tv_nsec = (long)(us % KV_US_PER_S) * 1000};
 }
 
 static inline uint64_t net_min(uint64_t a, uint64_t b)

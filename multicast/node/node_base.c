@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/file/file.h"
 #include "multicast/node/node_internal.h"
 #include "multicast/wire/codec.h"
@@ -15,21 +15,14 @@
 /* Damaged checkpoints that are kept of one group: evidence must not fill the disk. */
 #define NODE_KEPT_MAX 8
 
-static kv_instant clock_of(clockid_t id)
-{
-    struct timespec now;
-    clock_gettime(id, &now);
-    return (kv_instant){(uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000};
-}
-
 kv_instant node_clock(void)
 {
-    return clock_of(CLOCK_MONOTONIC);
+    return (kv_instant){kv_monotonic_us()};
 }
 
 kv_clock node_clock_physical(void)
 {
-    return (kv_clock){clock_of(CLOCK_REALTIME).us};
+    return (kv_clock){kv_unix_us()};
 }
 
 uint64_t node_random(const struct node *node)

@@ -12,6 +12,5 @@ void turns_pool_run(void (*work)(void *context), void *context);
 
 /* Cores that this process may use; and a monotonic clock. */
 uint32_t turns_cores(void);
-uint64_t turns_now_ns(void);
 
 #endif

@@ -2,6 +2,7 @@
 /* turns_runner: see the header. */
 #include "multicast/turns/turns_runner.h"
 
+#include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
 
 /* Between two locks of a row: less than it costs to pass the turn to a thread that sleeps. */
@@ -118,11 +119,11 @@ void turns_runner_close(struct turns_runner *runner)
 
 void turns_row_before(struct turns_row *row)
 {
-    row->count = turns_now_ns() - row->last_ns < ROW_GAP_NS ? row->count + 1 : 1;
+    row->count = kv_monotonic_ns() - row->last_ns < ROW_GAP_NS ? row->count + 1 : 1;
     row->longest = row->count > row->longest ? row->count : row->longest;
 }
 
 void turns_row_behind(struct turns_row *row)
 {
-    row->last_ns = turns_now_ns();
+    row->last_ns = kv_monotonic_ns();
 }

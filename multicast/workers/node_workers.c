@@ -9,11 +9,11 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <sys/eventfd.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
+#include "multicast/base/clock.h"
 
 /* So many jobs more than another one, and a worker is passed over: below that the shard's caches count. */
 #define SHARD_PREFERENCE 2
@@ -72,13 +72,6 @@ struct node_workers {
     uint8_t own_line[CACHE_LINE];
     atomic_bool rests;
 };
-
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
 
 static void relax(void)
 {
@@ -162,14 +155,14 @@ static void work_through(struct worker *worker)
     struct ring *in = &worker->in;
     unsigned at = atomic_load_explicit(&in->emptied, memory_order_relaxed);
     const unsigned end = atomic_load_explicit(&in->filled, memory_order_acquire);
-    uint64_t now = now_ns();
+    uint64_t now = kv_monotonic_ns();
     while (at != end && !atomic_load(&worker->quits)) {
         struct item item = in->items[at % NODE_WORKER_JOBS_MAX];
         at++;
         atomic_store_explicit(&in->emptied, at, memory_order_release);
         item.began_ns = now;
         item.work.work(item.work.job);
-        now = now_ns();
+        now = kv_monotonic_ns();
         item.ended_ns = now;
         give_result(worker, &item);
     }
@@ -382,7 +375,7 @@ void node_workers_flush(struct node_workers *workers)
     if (workers->backlog.count == 0) {
         return;
     }
-    const uint64_t now = now_ns();
+    const uint64_t now = kv_monotonic_ns();
     for (uint32_t i = workers->backlog.count; i > 0; i--) {
         struct backlog *backlog = &workers->backlog;
         struct item *item = &backlog->items[(backlog->first + i - 1) % backlog->capacity];
@@ -442,9 +435,9 @@ static bool take_any(struct node_workers *workers, struct item *ret)
 static void do_it_here(struct node_workers *workers, struct item *ret)
 {
     *ret = backlog_pop(&workers->backlog);
-    ret->began_ns = now_ns();
+    ret->began_ns = kv_monotonic_ns();
     ret->work.work(ret->work.job);
-    ret->ended_ns = now_ns();
+    ret->ended_ns = kv_monotonic_ns();
     workers->out--;
     workers->measure.jobs++;
     workers->measure.wait_ns += ret->added_ns == 0 ? 0 : ret->began_ns - ret->added_ns;

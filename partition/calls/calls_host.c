@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_modules.h"
@@ -236,7 +237,7 @@ static void keep(void *context)
     struct calls_host *host = context;
     pthread_mutex_lock(&host->mutex);
     while (!host->ending) {
-        const uint64_t at_ns = turns_now_ns() + 1000000000 / ROUNDS_PER_SECOND;
+        const uint64_t at_ns = kv_monotonic_ns() + 1000000000 / ROUNDS_PER_SECOND;
         const struct timespec at = {(time_t)(at_ns / 1000000000), (long)(at_ns % 1000000000)};
         while (!host->ending && pthread_cond_timedwait(&host->changed, &host->mutex, &at) ==
                                     0) { /* it was for somebody else */
@@ -312,7 +313,7 @@ static bool has_file(struct calls_host *host, uint64_t hash, const char *name)
     if (calls_modules_find(&host->modules, hash) != NULL) {
         return true;
     }
-    host->missing = (struct missing_file){.hash = hash, .asked_ns = turns_now_ns()};
+    host->missing = (struct missing_file){.hash = hash, .asked_ns = kv_monotonic_ns()};
     snprintf(host->missing.name, sizeof host->missing.name, "%s", name);
     return false;
 }
@@ -346,7 +347,7 @@ static void note_missing(struct calls_host *host,
                          struct kv_buffer *ret)
 {
     const struct missing_file *missing = &host->missing;
-    if (missing->asked_ns == 0 || turns_now_ns() - missing->asked_ns > MISSING_NS ||
+    if (missing->asked_ns == 0 || kv_monotonic_ns() - missing->asked_ns > MISSING_NS ||
         calls_modules_find(&host->modules, missing->hash) != NULL) {
         return;
     }

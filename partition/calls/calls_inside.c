@@ -2,6 +2,7 @@
 /* calls_inside: the functions of kv_procedure.h. What a call changes is its own until it has ended, so it can be left at any point. [Q4] */
 #include <unistd.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
 #include "multicast/wire/packer.h"
 #include "partition/calls/calls_crash.h"
@@ -71,7 +72,7 @@ static void lock(struct calls_task *task, struct calls_row *row, bool alone)
 {
     const struct turns_event event = {.kind = TURNS_LOCK, .lock = &row->lock, .shared = !alone};
     if (task->attempt->setting->dawdles && HASH_COUNT(task->touches) < TURNS_WIDTH_MAX) {
-        usleep((useconds_t)(turns_now_ns() % DAWDLE_US_MAX));
+        usleep((useconds_t)(kv_monotonic_ns() % DAWDLE_US_MAX));
     }
     if (task->attempt->mode != TURNS_ORDER && !turns_ask(&task->task, event)) {
         leave(task, CALLS_PUT_OFF, (kv_text){0});

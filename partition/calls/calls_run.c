@@ -3,6 +3,7 @@
  * of several such reasons a member meets first. */
 #include <sys/param.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
 #include "partition/calls/calls_internal.h"
 
@@ -227,11 +228,11 @@ static bool run_as(enum turns_mode mode, struct calls_batch *batch,
 
 void calls_run(struct calls_batch *batch, const struct calls_setting *setting)
 {
-    const uint64_t began_ns = turns_now_ns();
+    const uint64_t began_ns = kv_monotonic_ns();
     batch->redone = !run_as(
         batch->in_order || batch->plan.count == 1 ? TURNS_ORDER : batch->plan.mode, batch, setting);
     if (batch->redone) {
         (void)run_as(TURNS_ORDER, batch, setting);
     }
-    batch->took_ns = turns_now_ns() - began_ns;
+    batch->took_ns = kv_monotonic_ns() - began_ns;
 }

@@ -8,9 +8,9 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include <time.h>
 #include <unistd.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/file/file.h"
 
 /* The thread goes on so long behind a portion, which makes the next one about 256 KiB; and so long when it had written nothing. */
@@ -29,13 +29,6 @@ static _Thread_local struct {
     timer_t timer;
 } trickle;
 
-static int64_t now_ns(void)
-{
-    struct timespec time;
-    (void)clock_gettime(CLOCK_MONOTONIC, &time);
-    return time.tv_sec * INT64_C(1000000000) + time.tv_nsec;
-}
-
 static void wind(long ns)
 {
     (void)timer_settime(trickle.timer, 0, &(struct itimerspec){.it_value.tv_nsec = ns}, NULL);
@@ -46,9 +39,9 @@ static void on_timer(int number)
     const int error = errno;
     (void)number;
     if (atomic_load(&trickle.on)) {
-        const int64_t began_ns = now_ns();
+        const int64_t began_ns = (int64_t)kv_monotonic_ns();
         (void)sync_file_range(trickle.fd, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
-        wind(now_ns() - began_ns < PORTION_NS_MIN ? COMPUTING_NS : WRITING_NS);
+        wind((int64_t)kv_monotonic_ns() - began_ns < PORTION_NS_MIN ? COMPUTING_NS : WRITING_NS);
     }
     errno = error;
 }

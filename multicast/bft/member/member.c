@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdarg.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/bft/counter/counter_socket.h"
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/member/member_internal.h"
@@ -19,9 +19,7 @@
 
 static kv_instant now(void)
 {
-    struct timespec time;
-    clock_gettime(CLOCK_MONOTONIC, &time);
-    return (kv_instant){(uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_nsec / 1000};
+    return (kv_instant){kv_monotonic_us()};
 }
 
 void member_say(const struct member *member, const char *format, ...)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* member_requests: packets of clients from their arrival to their entry [rules 1, 2, 7]. Any member takes them, and answers. */
-#include <time.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/bft/member/member_internal.h"
 
 /* [rule 7] What a leader orders well within the patience of the others. More are dropped, and their clients send them again. */
@@ -116,11 +116,8 @@ void member_pass_requests(struct member *member)
 /* An entry of packets: its kind, the leader's clock, each packet as a slice. */
 static void gather(struct member *member, struct member_request *request, struct kv_buffer *ret)
 {
-    struct timespec time;
-    clock_gettime(CLOCK_REALTIME, &time);
     kv_buffer_append(ret, &(uint8_t){SEALED_ENTRY_PACKETS}, 1);
-    coder_u64(CODER_TO(ret),
-              &(uint64_t){(uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_nsec / 1000});
+    coder_u64(CODER_TO(ret), &(uint64_t){kv_unix_us()});
     for (uint32_t count = 0; request != NULL && count < SEALED_PACKETS_MAX &&
                              (count == 0 || ret->size + request->size <= SEALED_BYTES_WANTED);
          count++) {

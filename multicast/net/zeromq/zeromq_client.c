@@ -197,9 +197,9 @@ static void zeromq_client_wait(void *self, uint64_t timeout_us)
 {
     struct zeromq_client *client = self;
     struct pollfd descriptor = {.fd = client->epoll_fd, .events = POLLIN};
-    const uint64_t until = net_now_us() + timeout_us;
+    const uint64_t until = kv_monotonic_us() + timeout_us;
     while (!zeromq_client_readable(client)) {
-        const uint64_t now = net_now_us();
+        const uint64_t now = kv_monotonic_us();
         const struct timespec rest = net_timespec(until > now ? until - now : 0);
         if (ppoll(&descriptor, 1, &rest, NULL) <= 0) {
             return;

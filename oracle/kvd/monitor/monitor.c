@@ -8,6 +8,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/wire/reader.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 
@@ -147,7 +148,7 @@ static void on_answered(struct node_observer *self, kv_group_id group,
         return;
     }
     struct monitor_slow *slow = &monitor->slow[monitor->slow_count++ % MONITOR_SLOW_MAX];
-    *slow = (struct monitor_slow){.time_us = survey_clock_us(), .group = group, .label = *named};
+    *slow = (struct monitor_slow){.time_us = kv_unix_us(), .group = group, .label = *named};
     memcpy(slow->phases_us, phases_us, sizeof slow->phases_us);
     if (kv_instant_reached(monitor->slow_line_at, monitor->now)) {
         monitor->slow_line_at = kv_instant_add(monitor->now, SLOW_LINE_US);
@@ -236,7 +237,7 @@ enum status monitor_new(const struct monitor_settings *settings, struct monitor 
                                                .inspect = monitor_inspect,
                                                .notes = notes};
     monitor->settings = *settings;
-    monitor->started_us = survey_clock_us();
+    monitor->started_us = kv_unix_us();
     monitor->slow_us =
         (settings->slow_ms == 0 ? MONITOR_SLOW_MS_DEFAULT : settings->slow_ms) * 1000;
     pthread_mutex_init(&monitor->snapshot_lock, NULL);

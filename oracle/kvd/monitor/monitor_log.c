@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "client/survey/survey.h"
+#include "multicast/base/clock.h"
 
 enum format { FORMAT_TEXT, FORMAT_LOGFMT, FORMAT_JSON };
 
@@ -106,7 +107,7 @@ void monitor_log(enum node_severity severity, const char *message, json_t *field
         json_decref(fields);
         return;
     }
-    const uint64_t now_ms = survey_clock_us() / 1000;
+    const uint64_t now_ms = kv_unix_us() / 1000;
     struct kv_buffer line = {0};
     struct tm calendar;
     char time[sizeof "2000-01-01T00:00:00.000Z"];

@@ -7,6 +7,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "multicast/base/clock.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 
 /* Of one trace; later ones are not followed. On a busy key others get ahead of the command that is meant, by what is in flight. */
@@ -87,7 +88,7 @@ void monitor_passed(struct node_observer *self, const struct node_passage *passa
                                            : command_of(monitor, trace, passage);
         if (command != NULL) {
             trace->events[trace->event_count++] =
-                (struct event){survey_clock_us(), command, passage->station, passage->group,
+                (struct event){kv_unix_us(), command, passage->station, passage->group,
                                is_of(trace, passage->route)};
         }
     }

@@ -17,7 +17,7 @@
 
 #include "multicast/net/link_internal.h"
 
-#define PATIENCE_US (20 * NET_US_PER_S)
+#define PATIENCE_US (20 * KV_US_PER_S)
 #define LARGE       ((size_t)1024 * 1024)
 
 static struct link_set *set;
@@ -66,7 +66,7 @@ static int begin(void **state)
     settings.report = count_report;
     set = link_set_new(&settings);
     frames = reports = 0;
-    until_us = net_now_us() + PATIENCE_US;
+    until_us = kv_monotonic_us() + PATIENCE_US;
     return 0;
 }
 
@@ -80,7 +80,7 @@ static int end(void **state)
 static void step(void)
 {
     kv_slice frame;
-    assert_true(net_now_us() < until_us);
+    assert_true(kv_monotonic_us() < until_us);
     (void)link_set_wait(set, NET_US_PER_MS);
     for (struct link *link; (link = link_set_receive(set, &frame)) != NULL; frames++) {
         last_link = link_id(link);
@@ -353,7 +353,7 @@ static void links_that_fail_together_do_not_come_back_in_step(void **state)
         struct link *link = link_connect(set, &endpoint, i);
         link->target->pause_us = NET_RECONNECT_MS_MAX * NET_US_PER_MS;
         link_fail(link, "by the test");
-        const uint64_t pause_us = link->due_us - net_now_us();
+        const uint64_t pause_us = link->due_us - kv_monotonic_us();
         shortest = net_min(shortest, pause_us);
         longest = pause_us > longest ? pause_us : longest;
     }
