@@ -9,41 +9,20 @@
 
 #include "client/endpoints/endpoints_internal.h"
 #include "client/lib/service_card.h"
-
-#define SCHEME     "tcp://"
-#define SCHEME_LEN (sizeof SCHEME - 1)
+#include "multicast/base/address.h"
 
 /* Bytes of "host:port": a DNS name has at most 253, a port 5. */
 #define ENDPOINT_BYTES_MAX 260
-
-/* 1..65535 in decimal, without sign or blanks. */
-static bool is_port(const char *text, size_t size)
-{
-    uint32_t port = 0;
-
-    if (size == 0 || size > 5) {
-        return false;
-    }
-    for (size_t i = 0; i < size; i++) {
-        if (text[i] < '0' || text[i] > '9') {
-            return false;
-        }
-        port = port * 10 + (uint32_t)(text[i] - '0');
-    }
-    return port >= 1 && port <= 65535;
-}
+#define PORT_DIGITS_MAX    5
 
 /* Letters, digits and what stands in host names and addresses; colons only inside of brackets. */
-static bool is_host(const char *text, size_t size)
+static bool is_host(kv_slice host)
 {
-    bool bracketed = size > 2 && text[0] == '[' && text[size - 1] == ']';
+    const kv_slice name = kv_address_unbracket(host);
+    const bool bracketed = name.size < host.size;
 
-    if (bracketed) {
-        text++;
-        size -= 2;
-    }
-    for (size_t i = 0; i < size; i++) {
-        char c = text[i];
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t c = name.data[i];
         bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
                      c == '.' || c == '-' || c == '_';
 
@@ -51,7 +30,7 @@ static bool is_host(const char *text, size_t size)
             return false;
         }
     }
-    return size > 0;
+    return name.size > 0;
 }
 
 /* Whether the list holds exactly these bytes between its commas. */
@@ -74,23 +53,21 @@ static bool has_endpoint(const struct kv_buffer *list, const char *text, size_t 
 enum status endpoints_add(struct endpoints_builder *builder, const char *text, size_t size,
                           const char **ret_why)
 {
-    const char *colon;
+    const struct kv_address address = kv_address_parse(kv_slice_of(text, size));
 
     *ret_why = NULL;
-    if (size >= SCHEME_LEN && memcmp(text, SCHEME, SCHEME_LEN) == 0) {
-        text += SCHEME_LEN;
-        size -= SCHEME_LEN;
-    }
-    colon = memrchr(text, ':', size);
+    text = (const char *)address.text.data;
+    size = address.text.size;
     if (size == 0) {
         *ret_why = "is empty";
     } else if (size > ENDPOINT_BYTES_MAX) {
         *ret_why = "is too long";
-    } else if (colon == NULL) {
+    } else if (address.form == KV_PORT_MISSING) {
         *ret_why = "has no port: write host:port";
-    } else if (!is_port(colon + 1, (size_t)(text + size - colon - 1))) {
+    } else if (address.form != KV_PORT_DIGITS || address.port == 0 ||
+               address.port_text.size > PORT_DIGITS_MAX) {
         *ret_why = "has no port between 1 and 65535";
-    } else if (!is_host(text, (size_t)(colon - text))) {
+    } else if (!is_host(address.host)) {
         *ret_why = "has no valid host (an IPv6 address stands in brackets)";
     } else if (has_endpoint(&builder->text, text, size)) {
         *ret_why = "is there twice";

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "client/lib/kv_internal.h"
+#include "multicast/base/address.h"
 #include "multicast/base/clock.h"
 
 uint64_t kv_now_us(void)
@@ -50,25 +51,14 @@ const char *kv_client_error(const kv_client *client)
 
 bool kv_read_endpoint(const char *text, size_t size, char ret[WIRE_ENDPOINT_BYTES_MAX])
 {
-    static const char scheme[] = "tcp://";
-    const size_t scheme_size = sizeof scheme - 1;
-    if (size >= scheme_size && memcmp(text, scheme, scheme_size) == 0) {
-        text += scheme_size;
-        size -= scheme_size;
-    }
-    const char *colon = memrchr(text, ':', size);
-    if (colon == NULL || colon == text || size + scheme_size >= WIRE_ENDPOINT_BYTES_MAX) {
+    const struct kv_address address = kv_address_parse(kv_slice_of(text, size));
+    if (address.form != KV_PORT_DIGITS || address.port == 0 || address.host.size == 0 ||
+        sizeof KV_ADDRESS_SCHEME + address.text.size > WIRE_ENDPOINT_BYTES_MAX) {
         return false;
     }
-    uint32_t port = 0;
-    for (const char *at = colon + 1; at < text + size; at++) {
-        if (*at < '0' || *at > '9' || port > UINT16_MAX) {
-            return false;
-        }
-        port = port * 10 + (uint32_t)(*at - '0');
-    }
-    (void)snprintf(ret, WIRE_ENDPOINT_BYTES_MAX, "%s%.*s", scheme, (int)size, text);
-    return port >= 1 && port <= UINT16_MAX && strpbrk(ret, " \t\r\n;") == NULL;
+    (void)snprintf(ret, WIRE_ENDPOINT_BYTES_MAX, KV_ADDRESS_SCHEME "%.*s", (int)address.text.size,
+                   (const char *)address.text.data);
+    return strpbrk(ret, " \t\r\n;") == NULL;
 }
 
 struct kv_endpoint_texts {

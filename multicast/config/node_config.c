@@ -16,6 +16,8 @@
 
 #include <yaml.h>
 
+#include "multicast/base/address.h"
+
 /* Bytes of a cluster file: many times the largest cluster; a wrong file is not read into memory. */
 #define CONFIG_FILE_BYTES_MAX (1024 * 1024)
 
@@ -84,14 +86,12 @@ static enum status read_endpoint(struct reader *reader, const yaml_node_t *node,
                                  char ret[WIRE_ENDPOINT_BYTES_MAX])
 {
     const char *text = text_of(node);
-    const char *colon = text == NULL ? NULL : strrchr(text, ':');
-    if (text == NULL || strncmp(text, "tcp://", 6) != 0 || colon <= text + 6 ||
-        strlen(text) >= WIRE_ENDPOINT_BYTES_MAX) {
+    const struct kv_address address = kv_address_parse(kv_slice_of_text(text == NULL ? "" : text));
+    if (text == NULL || !address.has_scheme || address.form == KV_PORT_MISSING ||
+        address.host.size == 0 || strlen(text) >= WIRE_ENDPOINT_BYTES_MAX) {
         return fail(reader, node, "%s must look like tcp://127.0.0.1:7401", what);
     }
-    char *end = NULL;
-    long port = strtol(colon + 1, &end, 10);
-    if (*end != '\0' || end == colon + 1 || port < 1 || port > 65535) {
+    if (address.port == 0 || address.form == KV_PORT_NEGATED) {
         return fail(reader, node, "the port of %s must be 1..65535", text);
     }
     snprintf(ret, WIRE_ENDPOINT_BYTES_MAX, "%s", text);

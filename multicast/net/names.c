@@ -15,10 +15,9 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "multicast/base/address.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/bytes.h"
-
-#define SCHEME "tcp://"
 
 struct names_lookup {
     atomic_int owners;
@@ -31,34 +30,22 @@ struct names_lookup {
 
 bool names_parse(const char *text, struct names_endpoint *ret)
 {
-    if (strncmp(text, SCHEME, strlen(SCHEME)) != 0) {
+    const struct kv_address address = kv_address_parse(kv_slice_of_text(text));
+    const kv_slice host = kv_address_unbracket(address.host);
+    if (!address.has_scheme || address.form == KV_PORT_MISSING || address.form == KV_PORT_INVALID ||
+        host.size == 0 || host.size >= sizeof ret->host) {
         return false;
     }
-    const char *host = text + strlen(SCHEME);
-    const char *colon = strrchr(host, ':');
-    if (colon == NULL) {
-        return false;
-    }
-    size_t size = (size_t)(colon - host);
-    if (size >= 2 && host[0] == '[' && host[size - 1] == ']') {
-        host++;
-        size -= 2;
-    }
-    char *end = NULL;
-    const unsigned long port = strtoul(colon + 1, &end, 10);
-    const bool has_port = strcmp(colon, ":*") == 0 || (end != colon + 1 && *end == '\0');
-    if (size == 0 || size >= sizeof ret->host || !has_port || port > UINT16_MAX) {
-        return false;
-    }
-    (void)snprintf(ret->host, sizeof ret->host, "%.*s", (int)size, host);
-    ret->port = (uint16_t)port;
+    (void)snprintf(ret->host, sizeof ret->host, "%.*s", (int)host.size, (const char *)host.data);
+    ret->port = address.port;
     return true;
 }
 
 void names_format(const struct names_endpoint *endpoint, char ret[NAMES_ENDPOINT_BYTES])
 {
     const bool brackets = strchr(endpoint->host, ':') != NULL;
-    (void)snprintf(ret, NAMES_ENDPOINT_BYTES, brackets ? SCHEME "[%s]:%hu" : SCHEME "%s:%hu",
+    (void)snprintf(ret, NAMES_ENDPOINT_BYTES,
+                   brackets ? KV_ADDRESS_SCHEME "[%s]:%hu" : KV_ADDRESS_SCHEME "%s:%hu",
                    endpoint->host, endpoint->port);
 }
 
