@@ -2,7 +2,7 @@
 /* level: see the header. */
 #include "multicast/wire/level.h"
 
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 
 #define LEVEL_FIELDS 2
 

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 
 #define USER_FIELDS 6
 

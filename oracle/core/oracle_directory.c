@@ -4,7 +4,7 @@
  * Members finish commands in different orders, so each part has its own guard. What is wanted changes at the delivery of DIRECTORY, and no
  * vote depends on it but through a decision in the log. A home changes behind a fence; the number of partitions under the variable of
  * births. */
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 #include "oracle/core/oracle_internal.h"
 
 enum wire_verdict oracle_directory_change(struct oracle_machine *machine)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 
 kv_slice wire_tag_of(kv_slice key)
 {

@@ -6,7 +6,7 @@
  * 1. BIRTH, if the group is the next to be born.
  * 2. A COPY without rows, to itself, for copies of a bucket that is not wanted here any more.
  * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays has its turn in the next round. */
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 #include "partition/kv/kv_internal.h"
 
 /* Between two stretches of a walk, while clients are served. */

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 #include "partition/kv/kv_internal.h"
 
 /* Of values in a decision: what no COPY was full for, and one row that has changed since its own. */

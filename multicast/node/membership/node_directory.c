@@ -10,7 +10,7 @@
 #include "multicast/file/file_stamp.h"
 #include "multicast/node/node_host.h"
 #include "multicast/node/node_internal.h"
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 
 #define FILE_NAME "DIRECTORY"
 #define FILE_FORM 1

@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 #include "multicast/wire/codec.h"
-#include "multicast/wire/codec_internal.h"
+#include "multicast/wire/fields.h"
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "partition/calls/calls_modules.h"
 #include "partition/calls/calls_run.h"
