@@ -195,55 +195,23 @@ static bool client_is_answer_sound(struct client *client, const struct client_op
     if (answer->verdict != WIRE_VERDICT_OK) {
         return answer->row_count <= 1;
     }
-    switch (operation->op) {
-    case WIRE_OP_GET:
-    case WIRE_OP_MGET:
+    switch ((enum wire_rows)wire_op_row(operation->op)->rows) {
+    case WIRE_ROWS_KEYS:
         return client_name_rows(client, operation);
-    case WIRE_OP_TXN:
+    case WIRE_ROWS_STEPS:
         return client_name_steps(client, operation);
-    case WIRE_OP_WHERE:
-    case WIRE_OP_LOCK:
+    case WIRE_ROWS_PLACES:
         return answer->row_count == 0 &&
                answer->place_count == client_decode(client, client_body_of(operation))->key_count;
-    case WIRE_OP_USERS:
-    case WIRE_OP_CALL:
+    case WIRE_ROWS_ONE:
         return answer->row_count == 1;
-    case WIRE_OP_HISTORY:
+    case WIRE_ROWS_PLACED:
         return answer->place_count == answer->row_count;
-    case WIRE_OP_PARTITIONS:
-    case WIRE_OP_LOCKS:
-    case WIRE_OP_SESSIONS:
+    case WIRE_ROWS_ANY:
         return true;
-    case WIRE_OP_PUT:
-    case WIRE_OP_PUT_IF_ABSENT:
-    case WIRE_OP_CAS:
-    case WIRE_OP_INCR:
-    case WIRE_OP_APPEND:
-    case WIRE_OP_MPUT:
-    case WIRE_OP_DELETE:
-    case WIRE_OP_CREATE:
-    case WIRE_OP_MOVE:
-    case WIRE_OP_MAP:
-    case WIRE_OP_USER:
-    case WIRE_OP_MARK:
-    case WIRE_OP_DIRECTORY:
-    case WIRE_OP_TAGS:
-    case WIRE_OP_SETTLE:
-    case WIRE_OP_UNLOCK:
-    case WIRE_OP_KEEPALIVE:
-    case WIRE_OP_SESSION_BEGIN:
-    case WIRE_OP_SESSION_CLOSE:
+    case WIRE_ROWS_NONE:
         return answer->row_count == 0;
-    case WIRE_OP_SCAN: /* its parts are answered */
-    case WIRE_OP_SESSION_OPEN:
-    case WIRE_OP_REVOKE: /* groups' own */
-    case WIRE_OP_TICK:
-    case WIRE_OP_EXPIRE:
-    case WIRE_OP_HANDOVER:
-    case WIRE_OP_COPY:
-    case WIRE_OP_BIRTH:
-    case WIRE_OP_CLOSE:
-    case WIRE_OP_SESSION_END:
+    case WIRE_ROWS_NEVER: /* the parts of a SCAN are answered; groups' own */
         break;
     }
     KV_UNREACHABLE();
@@ -312,9 +280,8 @@ static void client_on_verdict(struct client *client, struct client_operation *op
 
 static const char *client_why_unsupported(enum wire_op op)
 {
-    return op == WIRE_OP_MOVE || op == WIRE_OP_CREATE
-               ? "a key with a tag stays at the home of its tag"
-               : "the cluster does not know the operation";
+    return wire_op_has(op, WIRE_TRAIT_TARGET) ? "a key with a tag stays at the home of its tag"
+                                              : "the cluster does not know the operation";
 }
 
 static void client_on_answered(struct client *client, struct client_operation *operation,

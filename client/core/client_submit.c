@@ -64,8 +64,7 @@ static bool client_only_reads(const struct wire_command *command)
     if (command->op != WIRE_OP_TXN) {
         return wire_op_is_read_only(command->op);
     }
-    const uint32_t count = command->guard_count + command->branch_count[WIRE_BRANCH_THEN] +
-                           command->branch_count[WIRE_BRANCH_ELSE];
+    const uint32_t count = wire_command_step_count(command);
     for (uint32_t i = 0; i < count; i++) {
         if (!wire_step_only_reads(command->steps[i].kind)) {
             return false;

@@ -306,21 +306,20 @@ static uint32_t kv_limit_of(const kv_op *op)
 static kv_status kv_add_one(kv_client *client, const kv_op *op)
 {
     kv_status status = kv_add_key(client, op->key);
-    if (status == KV_OK && op->code == KV_OP_CAS) {
+    const uint32_t values = wire_op_row(client->command.op)->values_per_key;
+    if (status == KV_OK && values == 2) {
         status = kv_add_value(client, op->expect);
     }
-    const bool has_value = op->code == KV_OP_PUT || op->code == KV_OP_PUT_IF_ABSENT ||
-                           op->code == KV_OP_CAS || op->code == KV_OP_APPEND;
-    if (status == KV_OK && has_value) {
+    if (status == KV_OK && values >= 1) {
         status = kv_add_value(client, op->value);
     }
     if (op->code == KV_OP_TTL && (op->token.clock != 0 || op->no_wait)) {
         kv_set_error(client, "a ttl is asked for without token and no_wait");
         return KV_INVALID;
     }
-    client->command.number = op->code == KV_OP_INCR  ? op->number
-                             : op->code == KV_OP_TTL ? WIRE_GET_TTL
-                                                     : 0;
+    client->command.number = wire_op_has(client->command.op, WIRE_TRAIT_SIGNED) ? op->number
+                             : op->code == KV_OP_TTL                            ? WIRE_GET_TTL
+                                                                                : 0;
     return status;
 }
 
@@ -418,8 +417,7 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
 static kv_status kv_check_total(kv_client *client)
 {
     const struct wire_command *command = &client->command;
-    const uint32_t steps = command->guard_count + command->branch_count[WIRE_BRANCH_THEN] +
-                           command->branch_count[WIRE_BRANCH_ELSE];
+    const uint32_t steps = wire_command_step_count(command);
     size_t size = KV_COMMAND_HEAD_BYTES;
     for (uint32_t i = 0; i < command->key_count; i++) {
         size += KV_COMMAND_ITEM_BYTES + command->keys[i].size;
@@ -445,7 +443,7 @@ static bool kv_read_lock(kv_client *client, const kv_op *op)
     const enum wire_op code = client->command.op;
     const bool about =
         op->code == KV_OP_UNLOCK || op->code == KV_OP_KEEPALIVE || op->code == KV_OP_CLIENT_END;
-    const bool under = (wire_op_is_access(code) || op->code == KV_OP_DELETE) &&
+    const bool under = wire_op_runs_under_lock(code) &&
                        (op->policy == KV_POLICY_DEFAULT || op->policy == KV_POLICY_EXCHANGE);
     const bool waits =
         wire_op_is_access(code) || wire_op_is_per_key(code) || op->code == KV_OP_LOCK;
@@ -469,7 +467,7 @@ static bool kv_read_lock(kv_client *client, const kv_op *op)
 static bool kv_read_life(kv_client *client, const kv_op *op)
 {
     struct wire_command *command = &client->command;
-    if (op->code == KV_OP_LOCK || op->code == KV_OP_SESSION) {
+    if (wire_op_has(command->op, WIRE_TRAIT_GRANTS)) {
         command->ttl_ms = op->ttl_ms;
         if (op->ttl_ms == 0 || op->ttl_ms > KV_LOCK_TTL_MS_MAX) {
             kv_set_error(client, "it lasts for 1 to %d ms (a day) without being renewed",
@@ -531,7 +529,7 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
         [KV_OP_SESSIONS] = WIRE_OP_SESSIONS,
         [KV_OP_CLIENT_END] = WIRE_OP_SESSION_CLOSE,
     };
-    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code > KV_OP_CALL) {
+    if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code >= sizeof ops / sizeof ops[0]) {
         kv_set_error(client, "there is no operation %d", (int)op->code);
         return KV_INVALID;
     }

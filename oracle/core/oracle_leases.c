@@ -12,12 +12,6 @@
 
 #include "oracle/core/oracle_internal.h"
 
-/* What a lease begins with. */
-static bool begins(enum wire_op op)
-{
-    return op == WIRE_OP_LOCK || op == WIRE_OP_SESSION_BEGIN;
-}
-
 static struct oracle_session_key key_of(kv_timestamp token)
 {
     return (struct oracle_session_key){token.clock.value, token.group.value};
@@ -118,17 +112,19 @@ void oracle_leases_close(struct oracle_leases *leases)
 
 bool oracle_lease_is_full(const struct oracle_machine *machine)
 {
-    return begins(machine->command.op) && HASH_COUNT(machine->leases.by_token) >= ORACLE_LEASES_MAX;
+    return wire_op_has(machine->command.op, WIRE_TRAIT_GRANTS) &&
+           HASH_COUNT(machine->leases.by_token) >= ORACLE_LEASES_MAX;
 }
 
 void oracle_lease_footprint(struct oracle_machine *machine, struct machine_footprint *ret)
 {
     struct oracle_leases *leases = &machine->leases;
-    const kv_timestamp token =
-        begins(machine->command.op) ? machine->context.timestamp : machine->command.token;
+    const kv_timestamp token = wire_op_has(machine->command.op, WIRE_TRAIT_GRANTS)
+                                   ? machine->context.timestamp
+                                   : machine->command.token;
     const struct oracle_session_key key = key_of(token);
     memcpy(leases->variable, &key, sizeof(key));
-    if (!begins(machine->command.op)) {
+    if (!wire_op_has(machine->command.op, WIRE_TRAIT_GRANTS)) {
         ret->count = 0; /* [L6] others may wait at the oracle for the keys that it holds */
     }
     ret->variables[ret->count++] = (struct machine_variable){
@@ -209,7 +205,7 @@ enum wire_verdict oracle_lease_vote(struct oracle_machine *machine)
 {
     const struct wire_command *command = &machine->command;
     struct oracle_leases *leases = &machine->leases;
-    if (begins(command->op)) {
+    if (wire_op_has(command->op, WIRE_TRAIT_GRANTS)) {
         if (lease_find(leases, machine->context.timestamp) == NULL) {
             lease_new(leases, machine->context.timestamp, machine->context.id.session, command->op,
                       machine->body)
@@ -229,7 +225,7 @@ enum wire_verdict oracle_lease_vote(struct oracle_machine *machine)
 void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verdict)
 {
     struct oracle_leases *leases = &machine->leases;
-    if (begins(machine->command.op)) {
+    if (wire_op_has(machine->command.op, WIRE_TRAIT_GRANTS)) {
         struct oracle_lease *lease = lease_find(leases, machine->context.timestamp);
         if (verdict != WIRE_VERDICT_OK) {
             if (lease != NULL) {
@@ -543,7 +539,7 @@ static bool lease_load(struct oracle_machine *machine, struct kv_le_reader *read
         session.registered.group.value >= KV_GROUPS_MAX || lease_find(leases, token) != NULL ||
         unlocked > 1 || renewals > INT64_MAX / 4 ||
         wire_command_decode(asked, &machine->dispatch) != STATUS_OK ||
-        !begins(machine->dispatch.op) || machine->dispatch.exec ||
+        !wire_op_has(machine->dispatch.op, WIRE_TRAIT_GRANTS) || machine->dispatch.exec ||
         !wire_command_fits(&machine->dispatch,
                            wire_command_destinations(&machine->dispatch, machine->partitions),
                            false, machine->partitions)) {

@@ -35,18 +35,10 @@ static void oracle_machine_close_session(struct oracle_machine *machine, struct 
     oracle_session_close(&machine->sessions, session);
 }
 
-static bool is_question(enum wire_op op)
-{
-    return op == WIRE_OP_MAP || op == WIRE_OP_WHERE || op == WIRE_OP_PARTITIONS ||
-           op == WIRE_OP_HISTORY || op == WIRE_OP_LOCKS || op == WIRE_OP_SESSIONS ||
-           op == WIRE_OP_USERS;
-}
-
 /* Commands about a lock or a session: they stand in the line of its token. */
 static bool is_about_lease(enum wire_op op)
 {
-    return wire_op_is_lock(op) || wire_op_is_session(op) || op == WIRE_OP_UNLOCK ||
-           op == WIRE_OP_KEEPALIVE;
+    return wire_op_is_lock(op) || wire_op_is_session(op) || wire_op_is(op, WIRE_KIND_LEASE);
 }
 
 /* What an EXEC or a WHERE touches: all of its keys. */
@@ -77,7 +69,7 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
         take_all_keys(command, false, ret);
         ret->everything = wire_op_reads_everything(command->op);
         ret->view.kind = MACHINE_VIEW_PLACES;
-        return is_question(command->op);
+        return wire_op_is(command->op, WIRE_KIND_QUESTION);
     }
     if (!wire_command_fits(command, context->destinations, kv_message_id_is_execution(context->id),
                            machine->partitions) ||
@@ -180,7 +172,7 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         oracle_machine_open_session(machine, ret);
     } else if (machine->command.op == WIRE_OP_DIRECTORY) {
         ret->verdict = oracle_directory_change(machine);
-    } else if (machine->command.op == WIRE_OP_UNLOCK || machine->command.op == WIRE_OP_KEEPALIVE ||
+    } else if (wire_op_is(machine->command.op, WIRE_KIND_LEASE) ||
                machine->command.op == WIRE_OP_TICK) {
         oracle_lease_alone(machine, ret);
     } else if (machine->command.op == WIRE_OP_USER) {

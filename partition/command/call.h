@@ -39,11 +39,6 @@ static inline uint32_t wire_bucket_in(const struct wire_homes *homes, kv_slice k
 /* Whether it is the key's bucket, with tags or without. */
 bool wire_may_be_in(uint32_t bucket, kv_slice key);
 
-static inline bool wire_op_is_of_calls(enum wire_op op)
-{
-    return op >= WIRE_OP_CALL && op <= WIRE_OP_SETTLE;
-}
-
 struct wire_call {
     kv_slice procedure, argument, names;
 };

@@ -1,52 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* command: names and properties of operations and verdicts from their tables, and where a key
+/* command: names and properties of steps and verdicts from their tables, and where a key
  * lives. */
 #include "partition/command/command.h"
 
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
-#include "partition/command/command_internal.h"
-
-const struct wire_op_shape *wire_op_shape_of(uint64_t op)
-{
-#define X(NAME, name, number, min, max, values, read_only, meaning)                                \
-    static const struct wire_op_shape shape_##name = {#name, min, max, values, read_only};
-    WIRE_OP_MAP(X)
-#undef X
-    switch (op) {
-#define X(NAME, name, number, min, max, values, read_only, meaning)                                \
-    case WIRE_OP_##NAME:                                                                           \
-        return &shape_##name;
-        WIRE_OP_MAP(X)
-#undef X
-    default:
-        return NULL; /* a number, not an enum: any is possible */
-    }
-}
-
-const char *wire_op_name(enum wire_op op)
-{
-    const struct wire_op_shape *shape = wire_op_shape_of(op);
-    return shape == NULL ? "unknown" : shape->name;
-}
-
-bool wire_op_is_read_only(enum wire_op op)
-{
-    const struct wire_op_shape *shape = wire_op_shape_of(op);
-    KV_ASSERT(shape != NULL);
-    return shape->read_only;
-}
+#include "multicast/wire/level.h"
 
 const char *wire_step_name(enum wire_step_kind kind)
 {
     switch (kind) {
-#define X(NAME, name, number, operands, meaning)                                                   \
+#define X(NAME, name, number, operands, ...)                                                       \
     case WIRE_GUARD_##NAME:                                                                        \
         return #name;
         WIRE_GUARD_MAP(X)
 #undef X
-#define X(NAME, name, number, operands, meaning)                                                   \
+#define X(NAME, name, number, operands, ...)                                                       \
     case WIRE_STEP_##NAME:                                                                         \
         return #name;
         WIRE_STEP_MAP(X)
@@ -58,12 +28,12 @@ const char *wire_step_name(enum wire_step_kind kind)
 enum wire_operands wire_step_operands(enum wire_step_kind kind)
 {
     switch (kind) {
-#define X(NAME, name, number, operands, meaning)                                                   \
+#define X(NAME, name, number, operands, ...)                                                       \
     case WIRE_GUARD_##NAME:                                                                        \
         return WIRE_OPERANDS_##operands;
         WIRE_GUARD_MAP(X)
 #undef X
-#define X(NAME, name, number, operands, meaning)                                                   \
+#define X(NAME, name, number, operands, ...)                                                       \
     case WIRE_STEP_##NAME:                                                                         \
         return WIRE_OPERANDS_##operands;
         WIRE_STEP_MAP(X)
@@ -84,10 +54,10 @@ unsigned wire_step_by_name(kv_slice name, bool guard)
         unsigned kind;
         bool guard;
     } kinds[] = {
-#define X(NAME, name_, number, operands, meaning) {#name_, number, true},
+#define X(NAME, name_, number, operands, ...) {#name_, number, true},
         WIRE_GUARD_MAP(X)
 #undef X
-#define X(NAME, name_, number, operands, meaning) {#name_, number, false},
+#define X(NAME, name_, number, operands, ...) {#name_, number, false},
             WIRE_STEP_MAP(X)
 #undef X
     };
@@ -109,8 +79,7 @@ static uint8_t use_of_step(enum wire_step_kind kind)
 
 void wire_command_mark_uses(struct wire_command *command)
 {
-    const uint32_t count =
-        command->guard_count + command->branch_count[0] + command->branch_count[1];
+    const uint32_t count = wire_command_step_count(command);
     for (uint32_t i = 0; i < command->key_count; i++) {
         command->uses[i] = 0;
     }
@@ -119,17 +88,37 @@ void wire_command_mark_uses(struct wire_command *command)
     }
 }
 
-bool wire_command_needs_ends(const struct wire_command *command)
+static uint16_t level_of_step(enum wire_step_kind kind)
 {
-    const uint32_t count =
-        command->guard_count + command->branch_count[0] + command->branch_count[1];
-    for (uint32_t i = 0; i < count; i++) {
-        const enum wire_step_kind kind = command->steps[i].kind;
-        if (kind == WIRE_GUARD_VERSION || (kind >= WIRE_STEP_STAT && kind <= WIRE_STEP_REPLACE)) {
-            return true;
-        }
+    static const uint8_t levels[] = {
+#define X(NAME, name, number, operands, LEVEL, meaning) [number] = WIRE_LEVEL_##LEVEL,
+        WIRE_GUARD_MAP(X) WIRE_STEP_MAP(X)
+#undef X
+    };
+    return levels[kind];
+}
+
+uint16_t wire_command_level(const struct wire_command *command)
+{
+    uint16_t level = wire_op_row(command->op)->level;
+    if (command->home_count > 0 && level < WIRE_LEVEL_ELASTIC) {
+        level = WIRE_LEVEL_ELASTIC;
     }
-    return false;
+    for (uint32_t i = 0; i < wire_command_step_count(command); i++) {
+        const uint16_t needed = level_of_step(command->steps[i].kind);
+        level = needed > level ? needed : level;
+    }
+    return level;
+}
+
+bool wire_command_frees(const struct wire_command *command)
+{
+    bool frees = wire_op_row(command->op)->full_disk != WIRE_FULL_DISK_NO;
+    for (uint32_t i = 0; i < wire_command_step_count(command); i++) {
+        const enum wire_step_kind kind = command->steps[i].kind;
+        frees = frees && (wire_step_only_reads(kind) || kind == WIRE_STEP_DELETE);
+    }
+    return frees;
 }
 
 void wire_command_begin(struct wire_command *command, enum wire_op op)

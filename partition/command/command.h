@@ -11,87 +11,7 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/status.h"
-#include "partition/command/step.h"
-
-/* X(NAME, name, number, keys min, keys max, values per key, READ_ONLY, "meaning")
- * values: how many values accompany each key. */
-#define WIRE_OP_MAP(X)                                                                             \
-    X(GET, get, 1, 1, 1, 0, true, "the value of a key")                                            \
-    X(PUT, put, 2, 1, 1, 1, false, "set a key")                                                    \
-    X(PUT_IF_ABSENT, put_if_absent, 3, 1, 1, 1, false,                                             \
-      "set a key that does not exist, else EXISTS with its value")                                 \
-    X(DELETE, delete, 4, 1, KV_COMMAND_KEYS_MAX, 0, false,                                         \
-      "remove keys; of each NOT_FOUND if there is none")                                           \
-    X(CAS, cas, 5, 1, 1, 2, false, "values: expected, new; MISMATCH with the present value")       \
-    X(INCR, incr, 6, 1, 1, 0, false,                                                               \
-      "add number to a decimal 64-bit value; an absent key counts as 0")                           \
-    X(APPEND, append, 7, 1, 1, 1, false, "append to a value; an absent key counts as empty")       \
-    X(MGET, mget, 8, 1, KV_COMMAND_KEYS_MAX, 0, true, "several values at one moment")              \
-    X(MPUT, mput, 9, 1, KV_COMMAND_KEYS_MAX, 1, false, "set several keys at one moment")           \
-    X(SCAN, scan, 10, 2, 2, 0, true,                                                               \
-      "keys: from (inclusive, may be empty), to (exclusive, empty: no end); limit rows")           \
-    X(TXN, txn, 11, 1, KV_COMMAND_KEYS_MAX, 0, false,                                              \
-      "if all guards hold do the one list of steps, else the other; all of it or nothing")         \
-    X(CREATE, create, 12, 1, KV_COMMAND_KEYS_MAX, 1, false,                                        \
-      "set keys that do not exist, at partition target; of each EXISTS if there is one")           \
-    X(MOVE, move, 13, 1, KV_COMMAND_KEYS_MAX, 0, false,                                            \
-      "bring keys to partition target; of each NOT_FOUND if there is none")                        \
-    X(LOCK, lock, 14, 1, KV_COMMAND_KEYS_MAX, 0, false,                                            \
-      "hold keys, for ttl_ms or until it is renewed; the token is its timestamp")                  \
-    X(UNLOCK, unlock, 15, 0, 0, 0, false, "oracle: end the lock or session of this token")         \
-    X(KEEPALIVE, keepalive, 16, 0, 0, 0, false,                                                    \
-      "oracle: the lock or session of this token lasts for its ttl from now")                      \
-    X(REVOKE, revoke, 17, 1, KV_COMMAND_KEYS_MAX, 0, false,                                        \
-      "by the oracle alone: a lock ends, unless it was renewed more than `number` times")          \
-    X(TICK, tick, 18, 0, 0, 0, false, "by a group to itself: `number` us of ordered time")         \
-    X(EXPIRE, expire, 19, 1, 1, 0, false,                                                          \
-      "by a partition alone: a key goes, if its version is `token` and its life is over")          \
-    X(SESSION_OPEN, session_open, 20, 0, 0, 0, false,                                              \
-      "oracle: register a client; the id of its messages is the timestamp")                        \
-    X(SESSION_CLOSE, session_close, 21, 0, 0, 0, false,                                            \
-      "oracle: the client of this message is gone; to all groups: the one of `token`")             \
-    X(MAP, map, 22, 0, 0, 0, true, "oracle: bucket map version and partitions")                    \
-    X(WHERE, where, 23, 1, KV_COMMAND_KEYS_MAX, 0, true,                                           \
-      "oracle: the partition that each key is in, if it exists")                                   \
-    X(PARTITIONS, partitions, 24, 0, 0, 0, true,                                                   \
-      "oracle: a row for each partition: how many keys live there away from home")                 \
-    X(HISTORY, history, 25, 0, 0, 0, true,                                                         \
-      "oracle: the last changes of placement, newest first; limit rows")                           \
-    X(LOCKS, locks, 26, 0, 0, 0, true,                                                             \
-      "oracle: a row for each key that is locked, by its holders; limit rows")                     \
-    X(SESSION_BEGIN, session_begin, 27, 0, 0, 0, false,                                            \
-      "to all groups: a session for keys, for ttl_ms or until it is renewed; its timestamp is "    \
-      "the token")                                                                                 \
-    X(SESSION_END, session_end, 28, 0, 0, 0, false,                                                \
-      "by the oracle alone, to all groups: it ends, unless it was renewed more than `number` "     \
-      "times")                                                                                     \
-    X(SESSIONS, sessions, 29, 0, 0, 0, true,                                                       \
-      "oracle: a row for each session, then one for each client; limit rows")                      \
-    X(USER, user, 50, 1, 1, 1, false, "oracle: change the user of this name")                      \
-    X(USERS, users, 51, 0, 0, 0, true, "oracle: one row, the table of users")                      \
-    X(MARK, mark, 30, 0, 0, 0, false,                                                              \
-      "to all groups: a cut between what stands before it and what behind; changes nothing")       \
-    X(DIRECTORY, directory, 40, 1, 1, 1, false,                                                    \
-      "oracle: want what the directory in the value wants; MISMATCH unless it is the next "        \
-      "version")                                                                                   \
-    X(HANDOVER, handover, 41, 0, 0, 0, false, "by a partition alone: a bucket gets another home")  \
-    X(COPY, copy, 42, 0, WIRE_COPY_ROWS_MAX, 2, false,                                             \
-      "by a partition alone: rows ahead of their bucket; values: value, version; none: drop them") \
-    X(CALL, call, 60, 1, 1, 3, false, "run a procedure on the keys of a tag (call.h)")             \
-    X(CLOSE, close, 61, 1, KV_COMMAND_KEYS_MAX, 0, false,                                          \
-      "by a partition to itself: open calls of a tag are a batch")                                 \
-    X(SETTLE, settle, 62, 1, 1, 1, false, "what has come of the batch of `token`")                 \
-    X(TAGS, tags, 63, 0, 0, 0, false,                                                              \
-      "to all groups: keys with a tag have the home of their tag from now on")                     \
-    X(BIRTH, birth, 43, 0, 0, 0, false, "by a new group alone: it is a partition from now on")
-
-#define WIRE_COPY_ROWS_MAX (KV_COMMAND_KEYS_MAX / 2)
-
-enum wire_op {
-#define X(NAME, name, number, min, max, values, read_only, meaning) WIRE_OP_##NAME = number,
-    WIRE_OP_MAP(X)
-#undef X
-};
+#include "partition/command/op_row.h"
 
 /* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered. The answer's is ms, or one of the other two. */
 enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
@@ -113,9 +33,6 @@ enum wire_policy {
     WIRE_POLICY_BORROW =
         2 /* [DynaStar] their values are lent to `target`, which executes and returns them */
 };
-
-/* What is done to a key by a command: bits. */
-enum wire_use { WIRE_USE_READ = 1, WIRE_USE_WRITE = 2, WIRE_USE_REMOVE = 4 };
 
 struct wire_command {
     enum wire_op op;
@@ -230,8 +147,18 @@ KV_MUST_CHECK enum status wire_command_decode(kv_slice bytes, struct wire_comman
 void wire_answer_encode(const struct wire_answer *answer, struct kv_buffer *ret);
 KV_MUST_CHECK enum status wire_answer_decode(kv_slice bytes, struct wire_answer *ret);
 
-/* Whether it may be ordered only from WIRE_LEVEL_ENDS on. */
-bool wire_command_needs_ends(const struct wire_command *command);
+/* The feature level from which it may be ordered: the highest of its operation, steps and fields. */
+uint16_t wire_command_level(const struct wire_command *command);
+
+/* Whether it may be ordered when a disk is full. */
+bool wire_command_frees(const struct wire_command *command);
+
+/* The guards and the steps of both branches; 0 unless it is a TXN. */
+static inline uint32_t wire_command_step_count(const struct wire_command *command)
+{
+    return command->guard_count + command->branch_count[WIRE_BRANCH_THEN] +
+           command->branch_count[WIRE_BRANCH_ELSE];
+}
 
 /* Fill command->uses of a TXN from its steps. */
 void wire_command_mark_uses(struct wire_command *command);
@@ -248,8 +175,6 @@ void wire_answer_begin(struct wire_answer *answer, enum wire_verdict verdict);
 /* A command of this op without keys and everything else. */
 void wire_command_begin(struct wire_command *command, enum wire_op op);
 
-const char *wire_op_name(enum wire_op op); /* "get" */
-bool wire_op_is_read_only(enum wire_op op);
 bool wire_is_verdict(uint64_t number);
 const char *wire_verdict_name(enum wire_verdict verdict); /* "NOT_FOUND" */
 const char *wire_verdict_text(enum wire_verdict verdict);

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 
 #include "multicast/base/assert.h"
-#include "partition/command/command_internal.h"
 #include "partition/command/footprint.h"
 #include "partition/command/rights.h"
 #include "multicast/wire/packer.h"
@@ -81,7 +80,7 @@ static bool keys_differ(const struct wire_command *command)
     return differ;
 }
 
-static bool values_fit(const struct wire_command *command, const struct wire_op_shape *shape)
+static bool values_fit(const struct wire_command *command, const struct wire_op_row *shape)
 {
     if (command->op == WIRE_OP_CLOSE) {
         return command->value_count == 1;
@@ -93,13 +92,9 @@ static bool values_fit(const struct wire_command *command, const struct wire_op_
 /* Numbers that an operation does not use are zero: equal commands have equal bytes. */
 static bool numbers_fit(const struct wire_command *command)
 {
-    const bool limited = command->op == WIRE_OP_SCAN || command->op == WIRE_OP_HISTORY ||
-                         command->op == WIRE_OP_LOCKS || command->op == WIRE_OP_SESSIONS;
-    const bool counts = command->op == WIRE_OP_TICK || command->op == WIRE_OP_REVOKE ||
-                        command->op == WIRE_OP_SESSION_END || command->op == WIRE_OP_UNLOCK ||
-                        wire_op_is_passage(command->op) || wire_op_is_of_calls(command->op);
-    return (command->number == 0 || command->op == WIRE_OP_INCR ||
-            (counts && command->number > 0) ||
+    const bool limited = wire_op_has(command->op, WIRE_TRAIT_LIMIT);
+    return (command->number == 0 || wire_op_has(command->op, WIRE_TRAIT_SIGNED) ||
+            (wire_op_has(command->op, WIRE_TRAIT_COUNTS) && command->number > 0) ||
             (command->op == WIRE_OP_SCAN && command->number == WIRE_SCAN_KEYS) ||
             (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN) ||
             (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
@@ -121,7 +116,7 @@ static bool has_tail(const struct wire_command *command)
 static bool life_fits(const struct wire_command *command)
 {
     const bool has_session = wire_command_has_session(command);
-    if (command->op == WIRE_OP_LOCK || command->op == WIRE_OP_SESSION_BEGIN) {
+    if (wire_op_has(command->op, WIRE_TRAIT_GRANTS)) {
         return command->ttl_ms >= 1 && command->ttl_ms <= KV_LOCK_TTL_MS_MAX && !has_session;
     }
     const bool sets =
@@ -136,11 +131,8 @@ static bool lock_fits(const struct wire_command *command)
 {
     const enum wire_op op = command->op;
     const bool on_keys = wire_op_is_access(op) || wire_op_is_per_key(op);
-    const bool about = wire_op_is_in(
-        op, WIRE_OP_BIT(UNLOCK) | WIRE_OP_BIT(KEEPALIVE) | WIRE_OP_BIT(REVOKE) | WIRE_OP_BIT(TICK) |
-                WIRE_OP_BIT(EXPIRE) | WIRE_OP_BIT(SESSION_END) | WIRE_OP_BIT(SETTLE));
-    const bool under =
-        (wire_op_is_access(op) || op == WIRE_OP_DELETE) && command->policy == WIRE_POLICY_EXCHANGE;
+    const bool about = wire_op_has(op, WIRE_TRAIT_TOKEN);
+    const bool under = wire_op_runs_under_lock(op) && command->policy == WIRE_POLICY_EXCHANGE;
     const bool may_have = about || under || op == WIRE_OP_SESSION_CLOSE;
     const bool has_token = wire_command_has_token(command);
     return (has_token ? may_have : !about && command->token.group.value == 0) &&
@@ -157,10 +149,9 @@ static bool has_placement(const struct wire_command *command)
 /* Who names a target has a use for it; owners and the oracle's search for them exclude each other. */
 static bool placement_fits(const struct wire_command *command)
 {
-    const bool on_keys = wire_op_is_access(command->op) || wire_op_is_per_key(command->op) ||
-                         wire_op_is_lock(command->op);
-    const bool needs_target = command->op == WIRE_OP_CREATE || command->op == WIRE_OP_MOVE ||
-                              command->policy != WIRE_POLICY_EXCHANGE;
+    const bool on_keys = wire_op_is_on_keys(command->op);
+    const bool needs_target =
+        wire_op_has(command->op, WIRE_TRAIT_TARGET) || command->policy != WIRE_POLICY_EXCHANGE;
     return (on_keys || !has_placement(command)) &&
            (command->policy == WIRE_POLICY_EXCHANGE || wire_op_is_access(command->op)) &&
            needs_target == (command->target.value != 0) &&
@@ -169,19 +160,13 @@ static bool placement_fits(const struct wire_command *command)
             (command->owner_count == command->key_count && !command->exec));
 }
 
-static uint32_t step_count(const struct wire_command *command)
-{
-    return command->guard_count + command->branch_count[WIRE_BRANCH_THEN] +
-           command->branch_count[WIRE_BRANCH_ELSE];
-}
-
 /* A TXN does something, and to each of its keys. */
 static bool txn_fits(const struct wire_command *command)
 {
     if (command->op != WIRE_OP_TXN) {
-        return step_count(command) == 0;
+        return wire_command_step_count(command) == 0;
     }
-    bool fits = step_count(command) >= 1;
+    bool fits = wire_command_step_count(command) >= 1;
     for (uint32_t i = 0; i < command->key_count; i++) {
         fits = fits && command->uses[i] != 0;
     }
@@ -248,8 +233,8 @@ static void pack_txn(struct kv_buffer *packer, const struct wire_command *comman
     wire_pack_array(packer, TXN_FIELDS);
     wire_pack_uint(packer, command->guard_count);
     wire_pack_uint(packer, command->branch_count[WIRE_BRANCH_THEN]);
-    wire_pack_array(packer, step_count(command));
-    for (uint32_t i = 0; i < step_count(command); i++) {
+    wire_pack_array(packer, wire_command_step_count(command));
+    for (uint32_t i = 0; i < wire_command_step_count(command); i++) {
         const struct wire_step *step = &command->steps[i];
         KV_ASSERT(step->key < command->key_count);
         KV_ASSERT(wire_step_is_guard(step->kind) == (i < command->guard_count));
@@ -271,13 +256,13 @@ static void pack_lock(struct kv_buffer *packer, const struct wire_command *comma
 
 void wire_command_encode(const struct wire_command *command, struct kv_buffer *ret)
 {
-    const struct wire_op_shape *shape = wire_op_shape_of(command->op);
+    const struct wire_op_row *shape = wire_op_find(command->op);
     KV_ASSERT(shape != NULL);
     KV_ASSERT(command->key_count >= shape->keys_min && command->key_count <= shape->keys_max);
     KV_ASSERT(values_fit(command, shape));
     KV_ASSERT(numbers_fit(command) && command->limit <= KV_SCAN_ROWS_MAX);
-    KV_ASSERT(placement_fits(command) && step_count(command) <= KV_TXN_STEPS_MAX);
-    KV_ASSERT((command->op == WIRE_OP_TXN) == (step_count(command) > 0));
+    KV_ASSERT(placement_fits(command) && wire_command_step_count(command) <= KV_TXN_STEPS_MAX);
+    KV_ASSERT((command->op == WIRE_OP_TXN) == (wire_command_step_count(command) > 0));
     KV_ASSERT(!has_placement(command) || keys_differ(command));
     KV_ASSERT(lock_fits(command));
     const bool lock = has_lock(command);
@@ -311,7 +296,7 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
 
 /* ---- Decoding ---- */
 
-static void read_keys(struct wire_reader *reader, const struct wire_op_shape *shape,
+static void read_keys(struct wire_reader *reader, const struct wire_op_row *shape,
                       struct wire_command *ret)
 {
     ret->key_count = wire_read_array(reader, KV_COMMAND_KEYS_MAX);
@@ -353,10 +338,10 @@ static void read_placement(struct wire_reader *reader, struct wire_command *ret)
 static bool is_step(uint64_t number)
 {
     switch ((enum wire_step_kind)number) {
-#define X(NAME, name, number_, operands, meaning) case WIRE_GUARD_##NAME:
+#define X(NAME, name, ...) case WIRE_GUARD_##NAME:
         WIRE_GUARD_MAP(X)
 #undef X
-#define X(NAME, name, number_, operands, meaning) case WIRE_STEP_##NAME:
+#define X(NAME, name, ...) case WIRE_STEP_##NAME:
         WIRE_STEP_MAP(X)
 #undef X
         return true;
@@ -440,7 +425,7 @@ enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
     const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_LOCK);
     wire_reader_require(&reader, fields == COMMAND_FIELDS || fields >= COMMAND_FIELDS_ALL);
     uint64_t op = wire_read_uint(&reader, UINT8_MAX);
-    const struct wire_op_shape *shape = wire_op_shape_of(op);
+    const struct wire_op_row *shape = wire_op_find(op);
     if (shape == NULL) {
         return STATUS_CORRUPT;
     }

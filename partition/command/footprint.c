@@ -1,83 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* footprint: one row per operation for what it is, one function per question. */
+/* footprint: one function per question. */
 #include "partition/command/footprint.h"
 
 #include "multicast/base/assert.h"
 
-bool wire_op_is_session(enum wire_op op)
-{
-    return op == WIRE_OP_SESSION_BEGIN || op == WIRE_OP_SESSION_END;
-}
-
-bool wire_op_is_lock(enum wire_op op)
-{
-    return op == WIRE_OP_LOCK || op == WIRE_OP_REVOKE;
-}
-
 bool wire_command_is_inside(const struct wire_command *command)
 {
     return wire_command_has_token(command) &&
-           (wire_op_is_access(command->op) || command->op == WIRE_OP_DELETE ||
-            command->op == WIRE_OP_REVOKE);
-}
-
-bool wire_op_reads_everything(enum wire_op op)
-{
-    return op == WIRE_OP_SCAN || op == WIRE_OP_PARTITIONS || op == WIRE_OP_HISTORY;
+           (wire_op_runs_under_lock(command->op) || command->op == WIRE_OP_REVOKE);
 }
 
 unsigned wire_command_use(const struct wire_command *command, uint32_t i)
 {
-    switch (command->op) {
-    case WIRE_OP_GET:
-    case WIRE_OP_MGET:
-    case WIRE_OP_SCAN:
-    case WIRE_OP_WHERE:
-        return WIRE_USE_READ;
-    case WIRE_OP_PUT:
-    case WIRE_OP_PUT_IF_ABSENT:
-    case WIRE_OP_CAS:
-    case WIRE_OP_INCR:
-    case WIRE_OP_APPEND:
-    case WIRE_OP_MPUT:
-    case WIRE_OP_CREATE:
-    case WIRE_OP_MOVE:
-        return WIRE_USE_WRITE;
-    case WIRE_OP_REVOKE:
-        return WIRE_USE_WRITE;
-    case WIRE_OP_LOCK:
-        return command->shared ? WIRE_USE_READ : WIRE_USE_WRITE;
-    case WIRE_OP_DELETE:
-    case WIRE_OP_EXPIRE:
-        return WIRE_USE_WRITE | WIRE_USE_REMOVE;
-    case WIRE_OP_TXN:
+    if (command->op == WIRE_OP_TXN) {
         return command->uses[i];
-    case WIRE_OP_SESSION_OPEN:
-    case WIRE_OP_SESSION_CLOSE:
-    case WIRE_OP_MAP:
-    case WIRE_OP_PARTITIONS:
-    case WIRE_OP_HISTORY:
-    case WIRE_OP_UNLOCK:
-    case WIRE_OP_KEEPALIVE:
-    case WIRE_OP_TICK:
-    case WIRE_OP_LOCKS:
-    case WIRE_OP_SESSION_BEGIN:
-    case WIRE_OP_SESSION_END:
-    case WIRE_OP_SESSIONS:
-    case WIRE_OP_USER:
-    case WIRE_OP_USERS:
-    case WIRE_OP_MARK:
-    case WIRE_OP_DIRECTORY:
-    case WIRE_OP_HANDOVER:
-    case WIRE_OP_COPY:
-    case WIRE_OP_BIRTH:
-    case WIRE_OP_CALL:
-    case WIRE_OP_CLOSE:
-    case WIRE_OP_SETTLE:
-    case WIRE_OP_TAGS:
-        break;
     }
-    KV_UNREACHABLE(); /* has no keys */
+    const unsigned use = wire_op_row(command->op)->use;
+    KV_ASSERT(use != 0); /* has no keys */
+    return command->op == WIRE_OP_LOCK && command->shared ? WIRE_USE_READ : use;
 }
 
 uint32_t wire_command_steps(const struct wire_command *command, enum wire_branch branch)
@@ -87,61 +27,6 @@ uint32_t wire_command_steps(const struct wire_command *command, enum wire_branch
         return command->branch_count[branch];
     }
     return branch == WIRE_BRANCH_THEN ? command->key_count : 0;
-}
-
-/* The step that an operation other than TXN does to each of its keys. */
-static enum wire_step_kind step_of(enum wire_op op)
-{
-    switch (op) {
-    case WIRE_OP_GET:
-    case WIRE_OP_MGET:
-        return WIRE_STEP_GET;
-    case WIRE_OP_PUT:
-    case WIRE_OP_MPUT:
-        return WIRE_STEP_PUT;
-    case WIRE_OP_PUT_IF_ABSENT:
-        return WIRE_STEP_PUT_IF_ABSENT;
-    case WIRE_OP_CAS:
-        return WIRE_STEP_CAS;
-    case WIRE_OP_INCR:
-        return WIRE_STEP_INCR;
-    case WIRE_OP_APPEND:
-        return WIRE_STEP_APPEND;
-    case WIRE_OP_DELETE:
-    case WIRE_OP_CREATE:
-    case WIRE_OP_MOVE:
-    case WIRE_OP_TXN:
-    case WIRE_OP_SCAN:
-    case WIRE_OP_SESSION_OPEN:
-    case WIRE_OP_SESSION_CLOSE:
-    case WIRE_OP_MAP:
-    case WIRE_OP_WHERE:
-    case WIRE_OP_PARTITIONS:
-    case WIRE_OP_HISTORY:
-    case WIRE_OP_UNLOCK:
-    case WIRE_OP_KEEPALIVE:
-    case WIRE_OP_TICK:
-    case WIRE_OP_LOCKS:
-    case WIRE_OP_LOCK:
-    case WIRE_OP_REVOKE:
-    case WIRE_OP_EXPIRE:
-    case WIRE_OP_SESSION_BEGIN:
-    case WIRE_OP_SESSION_END:
-    case WIRE_OP_SESSIONS:
-    case WIRE_OP_USER:
-    case WIRE_OP_USERS:
-    case WIRE_OP_MARK:
-    case WIRE_OP_DIRECTORY:
-    case WIRE_OP_HANDOVER:
-    case WIRE_OP_COPY:
-    case WIRE_OP_BIRTH:
-    case WIRE_OP_CALL:
-    case WIRE_OP_CLOSE:
-    case WIRE_OP_SETTLE:
-    case WIRE_OP_TAGS:
-        break;
-    }
-    KV_UNREACHABLE();
 }
 
 struct wire_step wire_command_step(const struct wire_command *command, enum wire_branch branch,
@@ -154,8 +39,10 @@ struct wire_step wire_command_step(const struct wire_command *command, enum wire
             (branch == WIRE_BRANCH_ELSE ? command->branch_count[WIRE_BRANCH_THEN] : 0);
         return command->steps[first + i];
     }
-    struct wire_step step = {.kind = step_of(command->op), .key = i, .number = command->number};
-    if (command->op == WIRE_OP_CAS) {
+    struct wire_step step = {.kind = (enum wire_step_kind)wire_op_row(command->op)->step,
+                             .key = i,
+                             .number = command->number};
+    if (wire_op_row(command->op)->values_per_key == 2) {
         step.expected = command->values[0];
         step.value = command->values[1];
     } else if (command->value_count > 0) {
@@ -176,8 +63,8 @@ kv_group_id wire_command_owner(const struct wire_command *command, uint32_t i,
 /* The partition that key i is brought to, if the command brings it anywhere: else 0. */
 static kv_group_id moves_to(const struct wire_command *command)
 {
-    const bool moves = command->op == WIRE_OP_MOVE || command->op == WIRE_OP_CREATE ||
-                       command->policy == WIRE_POLICY_MOVE;
+    const bool moves =
+        wire_op_has(command->op, WIRE_TRAIT_TARGET) || command->policy == WIRE_POLICY_MOVE;
     return moves ? command->target : KV_GROUP_ORACLE;
 }
 
@@ -298,8 +185,7 @@ static bool fits_passage(const struct wire_command *command, kv_group_set destin
 
 bool wire_command_goes_to_all(const struct wire_command *command)
 {
-    return command->op == WIRE_OP_MARK || command->op == WIRE_OP_TAGS ||
-           wire_op_is_session(command->op) ||
+    return wire_op_has(command->op, WIRE_TRAIT_TO_ALL) ||
            (command->op == WIRE_OP_SESSION_CLOSE && wire_command_has_token(command));
 }
 
@@ -376,9 +262,8 @@ static bool fits_oracle(const struct wire_command *command, bool on_keys, kv_gro
     if (wire_op_is_of_calls(command->op)) {
         return wire_call_fits(command, destinations, execution);
     }
-    const bool only_read = wire_op_reads_everything(command->op) || command->op == WIRE_OP_LOCKS ||
-                           command->op == WIRE_OP_SESSIONS || command->op == WIRE_OP_USERS;
-    const bool own = command->op == WIRE_OP_REVOKE || command->op == WIRE_OP_EXPIRE;
+    const bool only_read = wire_op_has(command->op, WIRE_TRAIT_UNORDERED);
+    const bool own = wire_op_has(command->op, WIRE_TRAIT_OWN);
     return destinations.bits == kv_group_set_of(KV_GROUP_ORACLE).bits &&
            (!execution || command->op == WIRE_OP_DIRECTORY) &&
            (command->exec ? on_keys && !own : !only_read);
@@ -388,8 +273,7 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
                        bool execution, uint32_t partitions)
 {
     const kv_group_set oracle = kv_group_set_of(KV_GROUP_ORACLE);
-    const bool on_keys = wire_op_is_access(command->op) || wire_op_is_per_key(command->op) ||
-                         wire_op_is_lock(command->op);
+    const bool on_keys = wire_op_is_on_keys(command->op);
     const bool expires = command->op == WIRE_OP_EXPIRE;
     if ((command->target.value != 0 && !is_partition(command, command->target, partitions)) ||
         (command->op == WIRE_OP_GET && command->number != 0)) {
@@ -399,12 +283,12 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
         /* All that there were at some time: the oracle judges whether there are more [B9]. */
         return (destinations.bits & (destinations.bits + 1)) == 0 &&
                destinations.bits >= kv_group_set_up_to(partitions).bits &&
-               execution == (command->op == WIRE_OP_SESSION_END);
+               execution == wire_op_has(command->op, WIRE_TRAIT_OWN);
     }
     if (!on_keys || command->exec) {
         return fits_oracle(command, on_keys, destinations, execution);
     }
-    if ((command->op == WIRE_OP_REVOKE || expires) && !execution) {
+    if (wire_op_has(command->op, WIRE_TRAIT_OWN) && !execution) {
         return false; /* nobody but a group itself */
     }
     for (uint32_t i = 0; i < command->owner_count; i++) {

@@ -23,46 +23,8 @@ enum wire_duty {
 /* Bits of enum wire_use: what the command does to key i, whichever branch it takes. */
 unsigned wire_command_use(const struct wire_command *command, uint32_t i);
 
-/* Sets of operations as bits: every command is asked several times what it is. */
-#define WIRE_OP_BIT(NAME) (UINT64_C(1) << WIRE_OP_##NAME)
-#define WIRE_OPS_THAT_WRITE                                                                        \
-    (WIRE_OP_BIT(PUT) | WIRE_OP_BIT(PUT_IF_ABSENT) | WIRE_OP_BIT(CAS) | WIRE_OP_BIT(INCR) |        \
-     WIRE_OP_BIT(APPEND) | WIRE_OP_BIT(MPUT) | WIRE_OP_BIT(TXN))
-
-static inline bool wire_op_is_in(enum wire_op op, uint64_t set)
-{
-    return (set >> op & 1) != 0;
-}
-
-/* Commands that read and write keys where they are: GET, PUT, PUT_IF_ABSENT, CAS, INCR, APPEND, MGET, MPUT, TXN. A policy
- * concerns only these. CREATE, DELETE, MOVE and EXPIRE give a verdict for each key; a NO to one of them does not touch the others. */
-static inline bool wire_op_is_access(enum wire_op op)
-{
-    return wire_op_is_in(op, WIRE_OP_BIT(GET) | WIRE_OP_BIT(MGET) | WIRE_OPS_THAT_WRITE);
-}
-static inline bool wire_op_is_per_key(enum wire_op op)
-{
-    return wire_op_is_in(op, WIRE_OP_BIT(CREATE) | WIRE_OP_BIT(DELETE) | WIRE_OP_BIT(MOVE) |
-                                 WIRE_OP_BIT(EXPIRE));
-}
-
-/* Commands that may give keys a value: it can have a ttl, or be bound to a session. */
-static inline bool wire_op_sets(enum wire_op op)
-{
-    return wire_op_is_in(op, WIRE_OP_BIT(CREATE) | WIRE_OPS_THAT_WRITE);
-}
-
-/* SESSION_BEGIN and SESSION_END: to all groups [locks.md, K1]. */
-bool wire_op_is_session(enum wire_op op);
-
-/* LOCK and REVOKE: to the owners of their keys and the oracle [locks.md, L1]. */
-bool wire_op_is_lock(enum wire_op op);
-
 /* Whether it has its place inside of the lock of its token [locks.md, L4, L5]. */
 bool wire_command_is_inside(const struct wire_command *command);
-
-/* What is always a read, never ordered: it has no queues to wait in, so it waits for whatever was delivered before it. */
-bool wire_op_reads_everything(enum wire_op op);
 
 /* Steps of an ACCESS command that is no TXN are made up: GET of each key of an MGET, and so on. */
 uint32_t wire_command_steps(const struct wire_command *command, enum wire_branch branch);
@@ -112,11 +74,6 @@ struct wire_passage {
     kv_group_id from, to;
 };
 
-static inline bool wire_op_is_passage(enum wire_op op)
-{
-    return wire_op_is_in(op, WIRE_OP_BIT(HANDOVER) | WIRE_OP_BIT(COPY) | WIRE_OP_BIT(BIRTH));
-}
-
 void wire_command_begin_passage(struct wire_command *command, enum wire_op op,
                                 struct wire_passage passage);
 struct wire_passage wire_command_passage(const struct wire_command *command);
@@ -124,9 +81,7 @@ struct wire_passage wire_command_passage(const struct wire_command *command);
 /* Whether only a group itself may send it. */
 static inline bool wire_command_is_own(const struct wire_command *command)
 {
-    return wire_op_is_in(command->op, WIRE_OP_BIT(TICK) | WIRE_OP_BIT(EXPIRE) |
-                                          WIRE_OP_BIT(REVOKE) | WIRE_OP_BIT(SESSION_END)) ||
-           wire_op_is_passage(command->op) ||
+    return wire_op_has(command->op, WIRE_TRAIT_OWN) ||
            (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN);
 }
 

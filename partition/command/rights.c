@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* rights: one row for each operation. Every key that a command touches is among its `keys`, those of guards and steps too. */
+/* rights: the role comes from the table of operations. Every key that a command touches is among
+ * its `keys`, those of guards and steps too; the key of a CALL is the tag, which reaches all that
+ * the procedure can touch. A shared lock is for writers because it holds writers up. */
 #include "partition/command/rights.h"
 
 static bool changes_anything(const struct wire_command *command)
@@ -13,54 +15,10 @@ static bool changes_anything(const struct wire_command *command)
 
 enum wire_user_role wire_command_needs(const struct wire_command *command)
 {
-    switch (command->op) {
-    case WIRE_OP_GET:
-    case WIRE_OP_MGET:
-    case WIRE_OP_TXN:
-        return changes_anything(command) ? WIRE_USER_WRITER : WIRE_USER_READER;
-    case WIRE_OP_SCAN:
-    case WIRE_OP_SESSION_OPEN:
-    case WIRE_OP_SESSION_CLOSE:
-    case WIRE_OP_MAP:
-    case WIRE_OP_WHERE:
-    case WIRE_OP_PARTITIONS:
-    case WIRE_OP_HISTORY:
-    case WIRE_OP_LOCKS:
-    case WIRE_OP_SESSIONS:
-        return WIRE_USER_READER;
-    case WIRE_OP_PUT:
-    case WIRE_OP_PUT_IF_ABSENT:
-    case WIRE_OP_DELETE:
-    case WIRE_OP_CAS:
-    case WIRE_OP_INCR:
-    case WIRE_OP_APPEND:
-    case WIRE_OP_MPUT:
-    case WIRE_OP_CREATE:
-    case WIRE_OP_MOVE:
-    case WIRE_OP_CALL: /* its key is the tag: who reaches that reaches all that it can touch */
-    case WIRE_OP_LOCK:
-    case WIRE_OP_UNLOCK:
-    case WIRE_OP_KEEPALIVE:
-    case WIRE_OP_SESSION_BEGIN:
-        return WIRE_USER_WRITER; /* a shared lock, too: it holds writers up */
-    case WIRE_OP_USER:
-    case WIRE_OP_USERS:
-    case WIRE_OP_MARK:
-    case WIRE_OP_DIRECTORY:
-    case WIRE_OP_TAGS:
-    case WIRE_OP_SETTLE:
-        return WIRE_USER_ADMIN;
-    case WIRE_OP_REVOKE:
-    case WIRE_OP_TICK:
-    case WIRE_OP_HANDOVER:
-    case WIRE_OP_COPY:
-    case WIRE_OP_BIRTH:
-    case WIRE_OP_CLOSE:
-    case WIRE_OP_EXPIRE:
-    case WIRE_OP_SESSION_END:
-        break;
-    }
-    return WIRE_USER_NODE;
+    const enum wire_user_role role = (enum wire_user_role)wire_op_row(command->op)->role;
+    const bool writes =
+        role == WIRE_USER_READER && wire_op_is_access(command->op) && changes_anything(command);
+    return writes ? WIRE_USER_WRITER : role;
 }
 
 const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)

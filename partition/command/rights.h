@@ -13,15 +13,9 @@ enum wire_user_role wire_command_needs(const struct wire_command *command);
 const char *wire_command_forbidden(const struct wire_command *command,
                                    const struct wire_user *user);
 
-/* Reads that list or count keys which they do not name. Their values are prefixes: with any, they show only keys that begin so, and
- * count none. */
-static inline bool wire_op_lists_keys(enum wire_op op)
-{
-    return wire_op_is_in(op, WIRE_OP_BIT(SCAN) | WIRE_OP_BIT(HISTORY) | WIRE_OP_BIT(LOCKS) |
-                                 WIRE_OP_BIT(PARTITIONS));
-}
-
-/* Give such a read the prefixes of the user, from whom it then borrows. False: there was nothing to change. */
+/* The values of a read with WIRE_TRAIT_LISTS are prefixes: with any, it shows only keys that begin
+ * so, and counts none. Give such a read the prefixes of the user, from whom it then borrows.
+ * False: there was nothing to change. */
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user);
 
 static inline bool wire_command_shows(const struct wire_command *command, kv_slice key)

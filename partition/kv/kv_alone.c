@@ -111,8 +111,7 @@ void kv_alone_execute(struct kv_machine *machine, struct wire_answer *ret)
             kv_expires_done(machine);
         }
         placement_answer_keys(&machine->tally, machine->context.timestamp, ret);
-    } else if (command->op == WIRE_OP_TXN || command->op == WIRE_OP_MGET ||
-               command->op == WIRE_OP_MPUT) {
+    } else if (wire_op_is_access(command->op) && wire_op_row(command->op)->keys_max > 1) {
         alone_several(machine, ret);
     } else {
         alone_single(machine, ret);

@@ -79,7 +79,7 @@ static void execute_key(struct kv_machine *machine, uint32_t i)
     const struct placement_key *known = &machine->tally.keys[i];
     const unsigned duties = duties_here(machine, i);
     const kv_slice key = command->keys[i];
-    if (command->op == WIRE_OP_DELETE || command->op == WIRE_OP_EXPIRE) {
+    if ((wire_op_row(command->op)->use & WIRE_USE_REMOVE) != 0) {
         if ((duties & WIRE_DUTY_OWNER) != 0) {
             (void)kv_remove_row(machine, key);
         }

@@ -35,7 +35,7 @@ static uint64_t time_after(const struct kv_machine *machine, uint64_t us)
 /* All but what replaces a value where it is, whatever it was. */
 static bool keeps_bonds(const struct wire_command *command)
 {
-    return !wire_op_is_in(command->op, WIRE_OP_BIT(PUT) | WIRE_OP_BIT(MPUT)) ||
+    return wire_op_row(command->op)->step != WIRE_STEP_PUT ||
            command->policy != WIRE_POLICY_EXCHANGE;
 }
 

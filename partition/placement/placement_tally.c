@@ -165,7 +165,7 @@ bool placement_present_after(const struct placement_tally *tally, uint32_t i)
     const struct wire_command *command = tally->command;
     bool present = tally->keys[i].present;
     if (!wire_op_is_access(command->op)) {
-        return command->op != WIRE_OP_DELETE && command->op != WIRE_OP_EXPIRE;
+        return (wire_op_row(command->op)->use & WIRE_USE_REMOVE) == 0;
     }
     const enum wire_branch branch = placement_branch_of(tally);
     const uint32_t steps = wire_command_steps(command, branch);

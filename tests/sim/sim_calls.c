@@ -198,9 +198,9 @@ bool sim_calls_draw(struct sim *sim)
 
 static bool can_be_mimicked(const struct wire_command *command)
 {
-    bool can = wire_op_is_in(command->op, WIRE_OP_BIT(GET) | WIRE_OP_BIT(MGET) | WIRE_OP_BIT(PUT) |
-                                              WIRE_OP_BIT(MPUT) | WIRE_OP_BIT(APPEND) |
-                                              WIRE_OP_BIT(INCR)) &&
+    const unsigned step = wire_op_row(command->op)->step;
+    bool can = (step == WIRE_STEP_GET || step == WIRE_STEP_PUT || step == WIRE_STEP_APPEND ||
+                step == WIRE_STEP_INCR) &&
                !wire_command_has_token(command);
     for (uint32_t i = 0; i < command->key_count && can; i++) {
         const kv_slice tag = wire_tag_of(command->keys[i]);

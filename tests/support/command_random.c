@@ -120,8 +120,7 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
         enum wire_op op;
         uint32_t min, max, values;
     } rows[] = {
-#define X(NAME, name, number, min, max, values, read_only, meaning)                                \
-    {WIRE_OP_##NAME, min, max, values},
+#define X(NAME, name, number, min, max, values, ...) {WIRE_OP_##NAME, min, max, values},
         WIRE_OP_MAP(X)
 #undef X
     };

@@ -98,13 +98,8 @@ static kv_timestamp open_session(struct sealed_store *store, uint64_t nonce, sea
 
 static bool is_served(const struct wire_command *command)
 {
-    const bool is_session =
-        command->op == WIRE_OP_SESSION_OPEN || command->op == WIRE_OP_SESSION_CLOSE;
-    const uint32_t steps =
-        command->op == WIRE_OP_TXN
-            ? command->guard_count + command->branch_count[0] + command->branch_count[1]
-            : 0;
-    bool served = (command->op <= WIRE_OP_CREATE || is_session) && !command->exec &&
+    const uint32_t steps = wire_command_step_count(command);
+    bool served = wire_op_has(command->op, WIRE_TRAIT_BFT) && !command->exec &&
                   command->policy == WIRE_POLICY_EXCHANGE && command->ttl_ms == 0 &&
                   command->home_count == 0 && !wire_command_has_token(command) &&
                   !wire_command_has_session(command);

@@ -65,15 +65,9 @@ static bool is_about_calls(struct application *application, const struct wire_re
 static bool is_above_level(struct application *application, const struct wire_request *request)
 {
     const uint16_t level = engine_level(application->engine).number;
-    const struct wire_command *command = &application->command;
-    if (level < WIRE_LEVEL_CALLS && is_about_calls(application, request)) {
-        return true;
-    }
-    return level < WIRE_LEVEL_ELASTIC &&
+    return level < WIRE_VERSION &&
            wire_command_decode(request->body, &application->command) == STATUS_OK &&
-           (command->op == WIRE_OP_DIRECTORY || command->home_count > 0 ||
-            (level < WIRE_LEVEL_USERS && command->op == WIRE_OP_USER) ||
-            (level < WIRE_LEVEL_ENDS && wire_command_needs_ends(command)));
+           level < wire_command_level(&application->command);
 }
 
 static enum node_admission application_admit(void *state, const struct wire_request *request,
@@ -124,27 +118,11 @@ static const struct wire_users *application_users(const void *state)
     return application->oracle.ops == NULL ? NULL : oracle_machine_users(&application->oracle);
 }
 
-/* Deletes, and what a client needs to come to them; and whoever holds something may keep it or give it back. */
 static bool application_frees(void *state, const struct wire_request *request)
 {
     struct application *application = state;
-    struct wire_command *command = &application->command;
-    bool writes = false;
-    if (wire_command_decode(request->body, command) != STATUS_OK) {
-        return false;
-    }
-    const uint32_t steps =
-        command->op != WIRE_OP_TXN
-            ? 0
-            : command->guard_count + command->branch_count[0] + command->branch_count[1];
-    for (uint32_t i = 0; i < steps; i++) {
-        const enum wire_step_kind kind = command->steps[i].kind;
-        writes = writes || (!wire_step_only_reads(kind) && kind != WIRE_STEP_DELETE);
-    }
-    return command->op == WIRE_OP_DELETE || (command->op == WIRE_OP_TXN && !writes) ||
-           command->op == WIRE_OP_SESSION_OPEN || command->op == WIRE_OP_SESSION_CLOSE ||
-           command->op == WIRE_OP_KEEPALIVE || command->op == WIRE_OP_UNLOCK ||
-           command->op == WIRE_OP_USER;
+    return wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           wire_command_frees(&application->command);
 }
 
 static void carry_out(struct application *application, const struct node_port *port)

@@ -14,7 +14,7 @@ static kv_session_id concerned(const struct machine *oracle, const struct wire_c
         (command->op == WIRE_OP_UNLOCK && command->number != 0)) {
         return (kv_session_id){command->token};
     }
-    const bool leased = command->op == WIRE_OP_UNLOCK || command->op == WIRE_OP_KEEPALIVE;
+    const bool leased = wire_op_is(command->op, WIRE_KIND_LEASE);
     return leased && oracle != NULL ? oracle_machine_holder(oracle, command->token)
                                     : (kv_session_id){0};
 }
