@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/kv_simple.h"
 #include "partition/command/footprint.h"
 #include "client/lib/kv_internal.h"
 
@@ -369,11 +370,8 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
     switch (op->code) {
     case KV_OP_GET:
     case KV_OP_TTL:
-    case KV_OP_PUT:
-    case KV_OP_PUT_IF_ABSENT:
-    case KV_OP_CAS:
     case KV_OP_INCR:
-    case KV_OP_APPEND:
+        KV_SIMPLE_MAP(KV_SIMPLE_CASE)
         return kv_add_one(client, op);
     case KV_OP_DELETE:
         return kv_add_each(client, op, false);
@@ -500,34 +498,32 @@ static bool kv_read_life(kv_client *client, const kv_op *op)
 
 kv_status kv_read_op(kv_client *client, const kv_op *op)
 {
-    static const enum wire_op ops[] = {
-        [KV_OP_GET] = WIRE_OP_GET,
-        [KV_OP_TTL] = WIRE_OP_GET,
-        [KV_OP_PUT] = WIRE_OP_PUT,
-        [KV_OP_DELETE] = WIRE_OP_DELETE,
-        [KV_OP_PUT_IF_ABSENT] = WIRE_OP_PUT_IF_ABSENT,
-        [KV_OP_CAS] = WIRE_OP_CAS,
-        [KV_OP_INCR] = WIRE_OP_INCR,
-        [KV_OP_APPEND] = WIRE_OP_APPEND,
-        [KV_OP_MGET] = WIRE_OP_MGET,
-        [KV_OP_MPUT] = WIRE_OP_MPUT,
-        [KV_OP_SCAN] = WIRE_OP_SCAN,
-        [KV_OP_KEYS] = WIRE_OP_SCAN,
-        [KV_OP_CALL] = WIRE_OP_CALL,
-        [KV_OP_TXN] = WIRE_OP_TXN,
-        [KV_OP_CREATE] = WIRE_OP_CREATE,
-        [KV_OP_MOVE] = WIRE_OP_MOVE,
-        [KV_OP_WHERE] = WIRE_OP_WHERE,
-        [KV_OP_PARTITIONS] = WIRE_OP_PARTITIONS,
-        [KV_OP_HISTORY] = WIRE_OP_HISTORY,
-        [KV_OP_MARK] = WIRE_OP_MARK,
-        [KV_OP_LOCK] = WIRE_OP_LOCK,
-        [KV_OP_UNLOCK] = WIRE_OP_UNLOCK,
-        [KV_OP_KEEPALIVE] = WIRE_OP_KEEPALIVE,
-        [KV_OP_LOCKS] = WIRE_OP_LOCKS,
-        [KV_OP_SESSION] = WIRE_OP_SESSION_BEGIN,
-        [KV_OP_SESSIONS] = WIRE_OP_SESSIONS,
-        [KV_OP_CLIENT_END] = WIRE_OP_SESSION_CLOSE,
+    static const enum wire_op ops[] = {[KV_OP_GET] = WIRE_OP_GET,
+                                       [KV_OP_TTL] = WIRE_OP_GET,
+                                       [KV_OP_DELETE] = WIRE_OP_DELETE,
+                                       [KV_OP_INCR] = WIRE_OP_INCR,
+                                       [KV_OP_MGET] = WIRE_OP_MGET,
+                                       [KV_OP_MPUT] = WIRE_OP_MPUT,
+                                       [KV_OP_SCAN] = WIRE_OP_SCAN,
+                                       [KV_OP_KEYS] = WIRE_OP_SCAN,
+                                       [KV_OP_CALL] = WIRE_OP_CALL,
+                                       [KV_OP_TXN] = WIRE_OP_TXN,
+                                       [KV_OP_CREATE] = WIRE_OP_CREATE,
+                                       [KV_OP_MOVE] = WIRE_OP_MOVE,
+                                       [KV_OP_WHERE] = WIRE_OP_WHERE,
+                                       [KV_OP_PARTITIONS] = WIRE_OP_PARTITIONS,
+                                       [KV_OP_HISTORY] = WIRE_OP_HISTORY,
+                                       [KV_OP_MARK] = WIRE_OP_MARK,
+                                       [KV_OP_LOCK] = WIRE_OP_LOCK,
+                                       [KV_OP_UNLOCK] = WIRE_OP_UNLOCK,
+                                       [KV_OP_KEEPALIVE] = WIRE_OP_KEEPALIVE,
+                                       [KV_OP_LOCKS] = WIRE_OP_LOCKS,
+                                       [KV_OP_SESSION] = WIRE_OP_SESSION_BEGIN,
+                                       [KV_OP_SESSIONS] = WIRE_OP_SESSIONS,
+                                       [KV_OP_CLIENT_END] = WIRE_OP_SESSION_CLOSE,
+#define X(NAME) [KV_OP_##NAME] = WIRE_OP_##NAME,
+                                       KV_SIMPLE_MAP(X)
+#undef X
     };
     if ((unsigned)op->code < KV_OP_GET || (unsigned)op->code >= sizeof ops / sizeof ops[0]) {
         kv_set_error(client, "there is no operation %d", (int)op->code);
