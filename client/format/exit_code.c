@@ -2,6 +2,8 @@
 /* exit_code: from statuses to exit codes and hints. */
 #include "client/format/exit_code.h"
 
+#include "client/lib/kv_simple.h"
+
 const char *kvctl_exit_name(enum kvctl_exit code)
 {
     switch (code) {
@@ -75,17 +77,14 @@ bool kvctl_is_write(kv_op_code code)
     case KV_OP_CALL:
     case KV_OP_CREATE:
     case KV_OP_MOVE:
-    case KV_OP_PUT:
-    case KV_OP_PUT_IF_ABSENT:
     case KV_OP_DELETE:
-    case KV_OP_CAS:
     case KV_OP_INCR:
-    case KV_OP_APPEND:
     case KV_OP_MPUT:
     case KV_OP_LOCK:
     case KV_OP_UNLOCK:
     case KV_OP_SESSION:
     case KV_OP_CLIENT_END:
+        KV_SIMPLE_MAP(KV_SIMPLE_CASE)
         return true;
     }
     return true;

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "client/lib/kv_simple.h"
 #include "multicast/base/limits.h"
 
 #include "partition/command/call.h"
@@ -351,9 +352,10 @@ static bool fields_parse(struct kvctl_operation *operation)
 
 static bool sets_keys(kv_op_code code)
 {
-    return code == KV_OP_PUT || code == KV_OP_PUT_IF_ABSENT || code == KV_OP_CAS ||
-           code == KV_OP_INCR || code == KV_OP_APPEND || code == KV_OP_MPUT || code == KV_OP_TXN ||
+#define X(NAME) code == KV_OP_##NAME ||
+    return KV_SIMPLE_MAP(X) code == KV_OP_INCR || code == KV_OP_MPUT || code == KV_OP_TXN ||
            code == KV_OP_CREATE;
+#undef X
 }
 
 /* {"ttl": "5m"} as --ttl; a mere number is seconds, as in other stores. */

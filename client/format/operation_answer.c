@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/format/operation.h"
+#include "client/lib/kv_simple.h"
 
 const char *kvctl_outcome(kv_op_code code, kv_status status)
 {
@@ -150,11 +151,7 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
     case KV_OP_HISTORY:
         return history_json(result, encoding);
     case KV_OP_TXN:
-    case KV_OP_PUT:
-    case KV_OP_PUT_IF_ABSENT:
     case KV_OP_DELETE:
-    case KV_OP_CAS:
-    case KV_OP_APPEND:
     case KV_OP_MPUT:
     case KV_OP_CREATE:
     case KV_OP_MOVE:
@@ -167,6 +164,7 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
     case KV_OP_CLIENT_END:
+        KV_SIMPLE_MAP(KV_SIMPLE_CASE)
         return json_true();
     }
     return json_null();

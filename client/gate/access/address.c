@@ -11,19 +11,26 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "multicast/base/address.h"
+
 /* Returns the port, "" if there is none; NULL: it is no address. */
 static const char *split(const char *address, char host[GATE_ADDRESS_BYTES])
 {
+    const kv_slice text = kv_slice_of_text(address);
     const bool brackets = address[0] == '[';
-    const size_t size = strcspn(address + brackets, brackets ? "]" : ":");
-    const char *rest = address + brackets + size;
-    if (size >= GATE_ADDRESS_BYTES || (brackets && *rest++ != ']') ||
-        (*rest != '\0' && *rest++ != ':')) {
+    /* The port is optional here, so the last colon of "[::1]" belongs to the host. */
+    const struct kv_address parsed = brackets && address[text.size - 1] == ']'
+                                         ? (struct kv_address){.host = text}
+                                         : kv_address_parse(text);
+    const kv_slice name = kv_address_unbracket(parsed.host);
+    if (parsed.has_scheme || name.size >= GATE_ADDRESS_BYTES ||
+        brackets != (name.size < parsed.host.size) ||
+        memchr(name.data, brackets ? ']' : ':', name.size) != NULL ||
+        (parsed.port_text.size > 0 && parsed.form != KV_PORT_DIGITS)) {
         return NULL;
     }
-    snprintf(host, GATE_ADDRESS_BYTES, "%.*s", (int)size, address + brackets);
-    return rest[strspn(rest, "0123456789")] == '\0' && strtoul(rest, NULL, 10) <= UINT16_MAX ? rest
-                                                                                             : NULL;
+    snprintf(host, GATE_ADDRESS_BYTES, "%.*s", (int)name.size, (const char *)name.data);
+    return address + text.size - parsed.port_text.size;
 }
 
 bool gate_is_loopback(const char *address)

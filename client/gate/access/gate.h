@@ -10,10 +10,10 @@
 #define CLIENT_GATE_GATE_H
 
 #include <stdatomic.h>
-#include <time.h>
 
 #include "client/lib/kv.h"
 #include "multicast/base/bytes.h"
+#include "multicast/base/clock.h"
 
 /* Set before the first door opens; any thread reads it. */
 struct gate {
@@ -44,9 +44,7 @@ static inline kv_slice gate_slice(kv_bytes bytes)
 
 static inline int64_t gate_unix_us(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+    return (int64_t)kv_unix_us();
 }
 
 #endif

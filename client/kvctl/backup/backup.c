@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "client/kvctl/backup/backup.h"
@@ -11,6 +10,7 @@
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_directory.h"
+#include "multicast/base/clock.h"
 #include "partition/backup/backup_chain.h"
 
 /* How long the leaders may take until no checkpoint is under way; and all groups until the mark is ordered. */
@@ -121,7 +121,6 @@ static enum kvctl_exit make_mark(struct backup *backup)
 {
     kv_result *result = NULL;
     const kv_op op = {.code = KV_OP_MARK, .deadline_us = kv_now_us() + MARK_MS * 1000};
-    struct timespec now;
     const kv_status prepared = prepare(backup);
     if (prepared == KV_REFUSED) {
         return kvctl_fail_status(backup->options, backup->client, prepared, "backup");
@@ -133,8 +132,7 @@ static enum kvctl_exit make_mark(struct backup *backup)
     if (status != KV_OK) {
         return fail_status(backup, status, "the mark could not be ordered");
     }
-    clock_gettime(CLOCK_REALTIME, &now);
-    backup->head.created_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    backup->head.created_us = kv_unix_us();
     backup->head.cut.clock.value = kv_result_timestamp(result);
     if (kv_result_partitions(result) > backup->head.partitions) {
         backup->head.partitions = kv_result_partitions(result); /* born meanwhile */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/kvctl/cli/target.h"
+#include "client/lib/kv_simple.h"
 
 /* Between two looks at a lock, and how long an answer about locks is waited for. */
 #define LOOK_MS     20
@@ -45,13 +46,10 @@ bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
 static bool is_write_on_keys(const kv_op *op)
 {
     switch (op->code) {
-    case KV_OP_PUT:
-    case KV_OP_PUT_IF_ABSENT:
-    case KV_OP_CAS:
     case KV_OP_INCR:
-    case KV_OP_APPEND:
     case KV_OP_MPUT:
     case KV_OP_TXN:
+        KV_SIMPLE_MAP(KV_SIMPLE_CASE)
         return true;
     case KV_OP_DELETE:
     case KV_OP_CREATE:

@@ -10,6 +10,7 @@
 
 #include "client/format/operation.h"
 #include "client/format/input.h"
+#include "client/lib/kv_simple.h"
 
 /* Bytes read from a file or stdin as one value: the largest value in the longest encoding
  * (\xNN), plus line ends. */
@@ -331,12 +332,9 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
         return KVCTL_EXIT_OK;
     case KV_OP_GET:
     case KV_OP_TTL:
-    case KV_OP_PUT:
-    case KV_OP_PUT_IF_ABSENT:
-    case KV_OP_CAS:
     case KV_OP_INCR:
-    case KV_OP_APPEND:
     case KV_OP_CREATE:
+        KV_SIMPLE_MAP(KV_SIMPLE_CASE)
         return build_one(request, arguments);
     }
     return KVCTL_EXIT_USAGE;
