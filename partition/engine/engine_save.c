@@ -159,8 +159,7 @@ static void engine_save_state(const struct engine *engine, bool rows, struct kv_
     const size_t size_at = ret->size;
     kv_le_write_u64(ret, 0);
     engine->machine.ops->save(engine->machine.state, rows, ret);
-    const uint64_t size = htole64(ret->size - size_at - sizeof(uint64_t));
-    memcpy(ret->data + size_at, &size, sizeof(size));
+    kv_le_put_u64(ret->data + size_at, ret->size - size_at - sizeof(uint64_t));
     kv_le_write_u64(ret, engine_hash(ret->data + start, ret->size - start));
 }
 

@@ -141,15 +141,12 @@ static void put_bond(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
     bytes[0] = (uint8_t)kind_of(bond);
     size_t size = 1;
     if (timed) {
-        const uint64_t until = htole64(time_of(bond));
-        memcpy(bytes + size, &until, sizeof(until));
-        size += sizeof(until);
+        kv_le_put_u64(bytes + size, time_of(bond));
+        size += sizeof(uint64_t);
     } else {
-        const uint64_t clock = htole64(bond->session.clock.value);
-        const uint16_t group = htole16(bond->session.group.value);
-        memcpy(bytes + size, &clock, sizeof(clock));
-        memcpy(bytes + size + sizeof(clock), &group, sizeof(group));
-        size += sizeof(clock) + sizeof(group);
+        kv_le_put_u64(bytes + size, bond->session.clock.value);
+        kv_le_put_u16(bytes + size + sizeof(uint64_t), bond->session.group.value);
+        size += sizeof(uint64_t) + sizeof(uint16_t);
     }
     store_put(bonds->of_keys, key, kv_slice_of(bytes, size), version);
     store_put(bonds->ends, slice_of(&name), key, version);

@@ -5,16 +5,17 @@
 #include <endian.h>
 #include <string.h>
 
+#include "multicast/base/little_endian.h"
 #include "partition/store/store_lmdb_internal.h"
+
+enum { CLOCK_AT = 8, GROUP_AT = 16 };
+_Static_assert(GROUP_AT + sizeof(uint16_t) == STORE_LMDB_RECORD_OVERHEAD, "as the limit says");
 
 void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice value, uint8_t *ret)
 {
-    const uint64_t words[] = {htole64(hash), htole64(version.clock.value)};
-    const uint16_t group = htole16(version.group.value);
-    _Static_assert(sizeof(words) + sizeof(group) == STORE_LMDB_RECORD_OVERHEAD,
-                   "as the limit says");
-    memcpy(ret, words, sizeof(words));
-    memcpy(ret + sizeof(words), &group, sizeof(group));
+    kv_le_put_u64(ret, hash);
+    kv_le_put_u64(ret + CLOCK_AT, version.clock.value);
+    kv_le_put_u16(ret + GROUP_AT, version.group.value);
     if (value.size > 0) {
         memcpy(ret + STORE_LMDB_RECORD_OVERHEAD, value.data, value.size);
     }
@@ -22,20 +23,17 @@ void store_lmdb_record_encode(uint64_t hash, kv_timestamp version, kv_slice valu
 
 enum status store_lmdb_record_decode(kv_slice key, kv_slice record, struct kv_map_row *ret)
 {
-    uint64_t words[2];
-    uint16_t group;
     if (key.size == 0 || key.size > KV_KEY_BYTES_MAX || record.size < STORE_LMDB_RECORD_OVERHEAD ||
         record.size - STORE_LMDB_RECORD_OVERHEAD > KV_VALUE_BYTES_MAX) {
         return STATUS_CORRUPT;
     }
-    memcpy(words, record.data, sizeof(words));
-    memcpy(&group, record.data + sizeof(words), sizeof(group));
     *ret = (struct kv_map_row){
         .key = key,
         .value = kv_slice_of(record.data + STORE_LMDB_RECORD_OVERHEAD,
                              record.size - STORE_LMDB_RECORD_OVERHEAD),
-        .version = {{le64toh(words[1])}, {le16toh(group)}},
-        .hash = le64toh(words[0]),
+        .version = {{kv_le_get_u64(record.data + CLOCK_AT)},
+                    {kv_le_get_u16(record.data + GROUP_AT)}},
+        .hash = kv_le_get_u64(record.data),
     };
     return kv_map_row_hash(ret->key, ret->value, ret->version) == ret->hash ? STATUS_OK
                                                                             : STATUS_CORRUPT;

@@ -4,7 +4,6 @@
  * 1. The log is read once; what it says of each member is put together (node_staging.h).
  * 2. Each member goes on from its last checkpoint and the entries behind it.
  * 3. One whose checkpoint is damaged, or does not fit the log, is not guessed at: what it has is set aside, and it begins anew. */
-#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "multicast/base/little_endian.h"
 #include "multicast/file/file.h"
 #include "multicast/node/node_internal.h"
 
@@ -82,14 +82,12 @@ static void note_restored(struct node_member *member, const struct raft_persist 
 static enum status stage_discard(struct node_member *member, struct node_staging *staging,
                                  const struct log_record *record, struct node_error *error)
 {
-    uint64_t tag;
-    if (record->payload.size != sizeof tag) {
+    if (record->payload.size != sizeof(uint64_t)) {
         snprintf(error->text, sizeof error->text, "a record of group %u in the log is malformed",
                  (unsigned)member->group.value);
         return STATUS_CORRUPT;
     }
-    memcpy(&tag, record->payload.data, sizeof tag);
-    member->tag.value = le64toh(tag);
+    member->tag.value = kv_le_get_u64(record->payload.data);
     member->lost = true;
     node_staging_close(staging);
     node_retention_close(&member->retention);
@@ -252,10 +250,11 @@ enum status node_void_records(struct node *node, struct node_member *member,
 {
     member->tag.value = node_random(node);
     member->lost = true;
-    const uint64_t tag = htole64(member->tag.value);
+    uint8_t tag[sizeof(uint64_t)];
+    kv_le_put_u64(tag, member->tag.value);
     const struct log_record record = {.kind = LOG_RECORD_DISCARD,
                                       .group = member->group,
-                                      .payload = kv_slice_of(&tag, sizeof tag)};
+                                      .payload = kv_slice_of(tag, sizeof tag)};
     return append_now(node, &record, error);
 }
 
