@@ -105,8 +105,7 @@ struct kv_client {
     uint32_t place_of[KV_COMMAND_KEYS_MAX];    /* then, where the caller's key i is */
     kv_place places[KV_COMMAND_KEYS_MAX];      /* of `result` */
     struct wire_row rows[KV_COMMAND_KEYS_MAX]; /* of `result`, if the keys were reordered */
-    struct wire_row row_none;
-    struct kv_result result; /* given to callbacks */
+    struct kv_result result;                   /* given to callbacks */
     struct kv_call *calls, *free_calls;
     uint32_t flying;          /* of the calls */
     bool spent;               /* it has found no memory: kv_memory.c */

@@ -45,7 +45,6 @@ struct log_scan {
     size_t segment_count;
     struct log_chain chain; /* the last good batch */
     uint32_t last_flags;    /* of it */
-    uint32_t last_records;  /* of it */
     size_t last;            /* index of the segment that holds it, and will hold the next one */
     uint64_t position;      /* in that segment, behind it */
     uint64_t file_bytes;    /* of that segment */

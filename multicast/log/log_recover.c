@@ -200,7 +200,6 @@ static enum status walk_segment(const struct log_directory *directory, struct lo
         }
         scan->chain = (struct log_chain){header.incarnation, header.sequence, header.hash};
         scan->last_flags = header.flags;
-        scan->last_records = header.record_count;
         scan->batches++;
         scan->bytes += log_batch_space(header.payload_bytes);
         segment->position = end;

@@ -32,7 +32,6 @@ void node_facts(struct node *node, struct node_facts *ret)
         .stopping = node->stop_by.us != KV_INSTANT_NEVER.us,
         .level = level,
         .level_max = node->settings.level_max > level ? node->settings.level_max : level,
-        .uptime_us = node->now.us - node->started.us,
         .disk_free_bytes = node->space.free_bytes,
         .reserve_bytes = node->settings.reserve_bytes,
         .log_written_bytes = log_counters(node->log).bytes,

@@ -93,7 +93,6 @@ struct node_facts {
     bool stopping;
     bool problems[PROBLEMS];
     uint16_t level, level_max;
-    uint64_t uptime_us;
     uint64_t disk_free_bytes, reserve_bytes;
     uint64_t log_written_bytes, log_held_bytes, log_held_bytes_max;
     uint64_t received_bytes, sent_bytes, frames_dropped, refusals;

@@ -76,15 +76,3 @@ uint32_t node_tuner_step(struct node_tuner *tuner, const struct node_tuner_sampl
     KV_ASSERT(tuner->workers <= tuner->workers_max); /* T1 */
     return tuner->workers;
 }
-
-const char *node_tuner_state_text(enum node_tuner_state state)
-{
-    switch (state) {
-#define X(NAME, number, text)                                                                      \
-    case NODE_TUNER_##NAME:                                                                        \
-        return text;
-        NODE_TUNER_STATE_MAP(X)
-#undef X
-    }
-    return "?";
-}

@@ -63,6 +63,4 @@ void node_tuner_init(struct node_tuner *tuner, uint32_t cores, uint32_t workers)
 /* Returns how many there are to be from now on. */
 uint32_t node_tuner_step(struct node_tuner *tuner, const struct node_tuner_sample *sample);
 
-const char *node_tuner_state_text(enum node_tuner_state state);
-
 #endif

@@ -47,28 +47,6 @@ bool wire_step_is_guard(enum wire_step_kind kind)
     return kind >= WIRE_GUARD_EXISTS;
 }
 
-unsigned wire_step_by_name(kv_slice name, bool guard)
-{
-    static const struct {
-        const char *name;
-        unsigned kind;
-        bool guard;
-    } kinds[] = {
-#define X(NAME, name_, number, operands, ...) {#name_, number, true},
-        WIRE_GUARD_MAP(X)
-#undef X
-#define X(NAME, name_, number, operands, ...) {#name_, number, false},
-            WIRE_STEP_MAP(X)
-#undef X
-    };
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        if (kinds[i].guard == guard && kv_slice_equal(kv_slice_of_text(kinds[i].name), name)) {
-            return kinds[i].kind;
-        }
-    }
-    return 0;
-}
-
 static uint8_t use_of_step(enum wire_step_kind kind)
 {
     if (wire_step_only_reads(kind)) {
@@ -184,18 +162,6 @@ const char *wire_verdict_name(enum wire_verdict verdict)
 #undef X
     }
     return "UNKNOWN";
-}
-
-const char *wire_verdict_text(enum wire_verdict verdict)
-{
-    switch (verdict) {
-#define X(NAME, number, text)                                                                      \
-    case WIRE_VERDICT_##NAME:                                                                      \
-        return text;
-        WIRE_VERDICT_MAP(X)
-#undef X
-    }
-    return "no verdict of this version";
 }
 
 uint32_t wire_bucket_of(kv_slice key)

@@ -177,13 +177,9 @@ void wire_command_begin(struct wire_command *command, enum wire_op op);
 
 bool wire_is_verdict(uint64_t number);
 const char *wire_verdict_name(enum wire_verdict verdict); /* "NOT_FOUND" */
-const char *wire_verdict_text(enum wire_verdict verdict);
-const char *wire_step_name(enum wire_step_kind kind); /* "at_least" */
+const char *wire_step_name(enum wire_step_kind kind);     /* "at_least" */
 enum wire_operands wire_step_operands(enum wire_step_kind kind);
 bool wire_step_is_guard(enum wire_step_kind kind);
-
-/* The kind of this name among the guards, or among the steps; 0: there is none. */
-unsigned wire_step_by_name(kv_slice name, bool guard);
 
 /* The bucket of a key: XXH3-64 of it, modulo KV_BUCKETS. The same in every version. */
 uint32_t wire_bucket_of(kv_slice key);

@@ -443,12 +443,8 @@ static void names_and_properties_are_those_of_the_tables(void **state)
     assert_true(wire_op_is_read_only(WIRE_OP_SCAN));
     assert_false(wire_op_is_read_only(WIRE_OP_CAS));
     assert_string_equal(wire_verdict_name(WIRE_VERDICT_NOT_FOUND), "NOT_FOUND");
-    assert_string_equal(wire_verdict_text(WIRE_VERDICT_NOT_FOUND), "no such key");
     assert_string_equal(wire_verdict_name((enum wire_verdict)99), "UNKNOWN");
     assert_string_equal(wire_step_name(WIRE_GUARD_AT_LEAST), "at_least");
-    assert_int_equal(wire_step_by_name(kv_slice_of_text("at_least"), true), WIRE_GUARD_AT_LEAST);
-    assert_int_equal(wire_step_by_name(kv_slice_of_text("at_least"), false), 0);
-    assert_int_equal(wire_step_by_name(kv_slice_of_text("put"), false), WIRE_STEP_PUT);
     assert_int_equal(WIRE_STEP_APPEND, WIRE_OP_APPEND);
 }
 
