@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cluster_fill: `kvd restore` makes the data of each node of a new local cluster from a backup. */
 #include <stdio.h>
-#include <time.h>
 
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/local/cluster.h"
+#include "multicast/base/clock.h"
 
 enum kvctl_exit kvctl_cluster_fill(struct kvctl_cluster *cluster)
 {
     struct kvctl_progress progress;
-    struct timespec now;
     char error[2048];
     char part[32];
-    clock_gettime(CLOCK_REALTIME, &now);
-    const uint64_t clock = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    const uint64_t clock = kv_unix_us();
     const uint32_t count = cluster->file.node_count;
     kvctl_progress_begin(&progress, cluster->options, "restore");
     for (uint32_t i = 0; i < count; i++) {
