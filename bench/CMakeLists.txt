@@ -94,7 +94,7 @@ if(KV_TESTS AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL
   add_test(NAME unit.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripts/budget.sh ${PROJECT_BINARY_DIR}/bin --check)
   set_tests_properties(unit.budget PROPERTIES LABELS unit TIMEOUT 300)
   add_test(NAME system.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripts/budget_calls.sh ${PROJECT_BINARY_DIR}/bin --check)
-  set_tests_properties(system.budget PROPERTIES LABELS system TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
+  set_tests_properties(system.budget PROPERTIES LABELS "system;direct" TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()
 
 kv_program(kvcalls micro/calls.c micro/calls_store.c micro/calls_work.c LIBS kv_calls_host kv_client)

@@ -5,6 +5,8 @@
 #   kv_program(NAME sources... LIBS ...)  an executable in build/bin
 #   kv_test(RING NAME sources... LIBS ...) a cmocka program, run by ctest as RING.NAME with label RING
 #   kv_fuzzer(NAME sources... LIBS ...)   a libFuzzer program (clang and KV_FUZZ=ON only)
+#   kv_script(RING NAME SCRIPT [ARGS ...] [ENV ...] [TIMEOUT s])  a test in bash, with the programs in KV_BIN; exit status 77: skipped
+#   kv_label(LABEL tests...)              one more label; CONTRIBUTING.md says what each label means
 
 add_library(kv_flags INTERFACE)
 target_compile_definitions(kv_flags INTERFACE _GNU_SOURCE)
@@ -102,4 +104,20 @@ function(kv_fuzzer name)
   set_target_properties(fuzz_${name} PROPERTIES
     RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/fuzz)
   set_property(GLOBAL APPEND PROPERTY KV_FUZZERS fuzz_${name})
+endfunction()
+
+function(kv_label label)
+  if(KV_TESTS)
+    set_property(TEST ${ARGN} APPEND PROPERTY LABELS ${label})
+  endif()
+endfunction()
+
+function(kv_script ring name script)
+  cmake_parse_arguments(KV "" TIMEOUT "ARGS;ENV" ${ARGN})
+  if(NOT KV_TIMEOUT)
+    set(KV_TIMEOUT 300)
+  endif()
+  list(APPEND KV_ENV KV_BIN=${PROJECT_BINARY_DIR}/bin)
+  add_test(NAME ${ring}.${name} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${KV_ARGS})
+  set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT ${KV_TIMEOUT} SKIP_RETURN_CODE 77 ENVIRONMENT "${KV_ENV}")
 endfunction()

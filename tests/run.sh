@@ -17,7 +17,8 @@ mkdir -p "$build"
 mv "$build.log" "$build/build.log"
 
 report="$build/ctest.xml"
-ctest --test-dir "$build" -j "$jobs" --output-on-failure --output-junit "$(realpath "$build")/ctest.xml" "${chosen[@]}"
+# Tests of real processes mostly wait for timers, so more of them run than there are cores.
+ctest --test-dir "$build" -j $((jobs * 3 / 2)) --output-on-failure --output-junit "$(realpath "$build")/ctest.xml" "${chosen[@]}"
 counts="$(grep -m1 -o '<testsuite[^>]*' -z "$report" | tr -d '\0' | tr '\n\t' '  ')"
 number() { sed -n "s/.* $1=\"\([0-9]*\)\".*/\1/p" <<<"$counts"; }
 total="$(number tests)" failed="$(number failures)" skipped="$(number skipped)" disabled="$(number disabled)"

@@ -97,6 +97,6 @@ if(KV_TESTS)
   target_compile_definitions(test_unit_client_lib PRIVATE CLIENT_HELLO="$<TARGET_FILE:client_hello>")
   if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # whose libraries other programs would need, too
     add_test(NAME unit.client_installed COMMAND ${tests}/installed.sh ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR})
-    set_tests_properties(unit.client_installed PROPERTIES LABELS unit TIMEOUT 600 RESOURCE_LOCK install)
+    set_tests_properties(unit.client_installed PROPERTIES LABELS "unit;slow" TIMEOUT 600 RESOURCE_LOCK install)
   endif()
 endif()

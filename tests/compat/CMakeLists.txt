@@ -5,7 +5,7 @@ function(kv_compat version)
   add_test(NAME compat.build_${version}
     COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${version} ${released})
   set_tests_properties(compat.build_${version} PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77
-    FIXTURES_SETUP released_${version} COST 1000)
+    FIXTURES_SETUP released_${version} COST 1000 PROCESSORS 2)
   foreach(test ${ARGN})
     add_test(NAME compat.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
     set_tests_properties(compat.${test} PROPERTIES LABELS compat TIMEOUT 600 SKIP_RETURN_CODE 77
@@ -14,8 +14,7 @@ function(kv_compat version)
   endforeach()
 endfunction()
 
-add_test(NAME compat.abbreviations COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/abbreviations.sh)
-set_tests_properties(compat.abbreviations PROPERTIES LABELS compat ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+kv_script(compat abbreviations abbreviations.sh)
 
 kv_compat(0.1 data programs upgrade secure recycled tags)
 kv_compat(0.2 data_0.2 upgrade_0.2)

@@ -58,6 +58,9 @@ if(KV_TESTS)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.
   set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.calls sim.elastic sim.driver_mutants_are_found
     sim.parked_read_across_image sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.calls sim.elastic
+    sim.driver_mutants_are_found sim.core_mutants_are_found PROPERTIES PROCESSORS 2)
+  kv_label(check sim.same_seeds)
 endif()
 
 set(sim_tests ${PROJECT_SOURCE_DIR}/tests/unit/sim)

@@ -9,7 +9,8 @@ endforeach()
 file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.sh)
 foreach(script ${scripts})
   get_filename_component(name ${script} NAME_WE)
-  add_test(NAME story.${name} COMMAND bash ${script})
-  set_tests_properties(story.${name} PROPERTIES LABELS story TIMEOUT 300 SKIP_RETURN_CODE 77
-    ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
+  kv_script(story ${name} ${name}.sh)
 endforeach()
+
+kv_label(check story.sync_before_answer story.lock_waiters)
+kv_label(direct story.clients_outlive_nodes story.replaced_nodes)

@@ -92,8 +92,9 @@ expect 0 kvctl --cluster "$work/today.yaml" scan
 same "values" "a 5 b 6 c 7 d 8" "$(xargs <<<"$out")"
 expect 1 grep ALARM "$work/joined.log"
 
-say "a closed cluster grows, too"
 end 4
+rest_needs_tls
+say "a closed cluster grows, too"
 expect 0 kvctl cluster destroy -q
 start --nodes 1
 expect 0 kvctl cluster secure

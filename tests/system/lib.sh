@@ -76,6 +76,9 @@ await() {
     done
 }
 
+# Ends the test here if its transport is libzmq, which has no TLS.
+rest_needs_tls() { [ "${KV_TRANSPORT:-}" != zeromq ] || done_; }
+
 # status_is FILTER: whether jq finds it true of the status, whatever the exit code of that is.
 status_is() { { kvctl status -o json || true; } | jq -en "input | $1"; }
 

@@ -124,6 +124,7 @@ expect 0 kvctl restore "$work/backup"
 start
 expect 0 call '{bank}' transfer 'ann bob 1'; same "behind it" 88 "$out"
 
+rest_needs_tls
 say "who may"
 expect 0 kvctl cluster secure
 for user in "teller --role writer --prefix {bank}" "ann --role writer --prefix {bank}ann" "auditor --role reader"; do
