@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# The includes of the source follow the dependency order in docs/architecture.md, that page describes
+# every source folder, and no such folder has more than 50 files.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+. tests/tidy/files.sh
+page=docs/architecture.md
+status=0
+complain() { echo "check_layers: $*"; status=1; }
+mapfile -t files < <(project_files '*.c' '*.h' | grep -vE '^(tests|docs)/')
+
+while read -r folder; do
+    count="$(find "$folder" -maxdepth 1 -type f | wc -l)"
+    [ "$count" -le 50 ] || complain "$folder has $count files; a folder has at most 50"
+    grep -qF "| \`$folder\` |" "$page" || complain "$page does not describe $folder"
+done < <(dirname "${files[@]}" | sort -u)
+
+awk -v page="$page" '
+    # The folder of the order that a path lies in.
+    function unit_of(path) {
+        if (path == "multicast/multicast.h") return "multicast/api"
+        while (sub(/\/[^\/]*$/, "", path)) if (path in row) return path
+        return ""
+    }
+    function may_use(from, to, header) {
+        if (header ~ /^tests\//) return from == "bench/micro" && header ~ /^tests\/support\//
+        if (from == "" || to == "") return 0
+        if (from == to) return 1
+        if (header ~ /_internal\.h$/ && from != "oracle/kvd/offline" && from != "bench/micro") return 0
+        if (from ~ /^(client|multicast\/bft)/ && to ~ /^(multicast\/(node|raft|order)|oracle)/) return 0
+        return row[to] == row[from] ? rank[to] < rank[from] : row[to] < row[from] && !is_program[to]
+    }
+    FILENAME == page {
+        if (/^<!-- (libraries|programs) -->$/) kind = $2
+        else if (/^[^ ]/) kind = ""
+        else if (kind != "" && NF > 1) {
+            rows++
+            ranks = 0
+            for (i = 2; i <= NF; i++) {
+                if ($i == "<") { ranks++; continue }
+                unit = $1 "/" $i
+                sub(/(,|\/\.)$/, "", unit)
+                row[unit] = rows; rank[unit] = ranks; is_program[unit] = kind == "programs"
+            }
+        }
+        next
+    }
+    /^#include "[a-z]+\// {
+        split($0, parts, "\"")
+        if (!may_use(unit_of(FILENAME), unit_of(parts[2]), parts[2])) {
+            print "check_layers: " FILENAME ":" FNR " includes " parts[2] ", which " page " does not allow"
+            failed = 1
+        }
+    }
+    END { exit failed }' "$page" "${files[@]}" || status=1
+
+[ "$status" = 0 ] && echo "check_layers: ok"
+exit "$status"
