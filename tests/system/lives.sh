@@ -15,6 +15,9 @@ await_gone() { # KEY...: all of them
     for key in "$@"; do await 10 gone "$key"; done
 }
 
+# has_left KEY MS: so much of its ttl is left, or less.
+has_left() { kvctl ttl "$1" -o json | jq -en "input | .ttl_ms <= $2"; }
+
 # lasted WHAT BEGIN LEAST MOST: a time in ms since BEGIN.
 lasted() {
     local took=$(($(now_ms) - $2))
@@ -118,7 +121,7 @@ no_sessions() { kvctl session list -o json | jq -e 'all(.[]; .kind == "client")'
 await 5 no_sessions
 
 say "killed leaders do not end sessions, nor does time stand still for what is to go"
-kvctl session open --ttl 3s -- sh -c "kvctl put l1 v --session \$KV_SESSION && kvctl put l2 v --session \$KV_SESSION; touch $work/lasts; sleep 12; touch $work/over" &
+kvctl session open --ttl 3s -- sh -c "kvctl put l1 v --session \$KV_SESSION && kvctl put l2 v --session \$KV_SESSION; touch $work/lasts; while [ -e $work/lasts ]; do sleep 0.05; done" &
 owner=$!
 await 5 test -f "$work/lasts"
 expect 0 kvctl put l3 v --ttl 6s
@@ -132,7 +135,8 @@ for round in 1 2 3; do
     expect 0 kvctl cluster restart "$node" --timeout 20s
 done
 await_gone l3
-[ -f "$work/over" ] || expect 0 kvctl mget l1 l2 l4
+expect 0 kvctl mget l1 l2 l4
+rm "$work/lasts"
 wait "$owner"
 await_gone l1 l2
 expect 0 kvctl get l4
@@ -143,7 +147,7 @@ expect 0 kvctl put r2 v --ttl 1h
 session="$(kvctl session open --ttl 3s)"
 expect 0 kvctl put r3 v --session "$session"
 begin="$(now_ms)"
-sleep 2
+await 5 has_left r1 2000
 for node in 1 2 3; do expect 0 kvctl cluster kill "$node"; done
 for node in 1 2 3; do kvctl cluster restart "$node" --timeout 20s >/dev/null 2>&1 & restarts="${restarts:-} $!"; done
 for pid in $restarts; do wait "$pid"; done
@@ -187,8 +191,7 @@ if [ -n "$shim" ]; then
         begin="$(now_ms)"
         expect 0 kvctl put "w$jump" v --ttl 2s
         write_clock "$jump"
-        sleep 1
-        expect 0 kvctl get "w$jump"
+        await 5 has_left "w$jump" 1000
         await_gone "w$jump"
         lasted "a jump of $jump s" "$begin" 2000 $((2000 + late_ms))
     done

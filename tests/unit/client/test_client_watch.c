@@ -69,7 +69,9 @@ static void what_has_come_is_taken_before_a_node_is_called_silent(void **state)
     }
     /* A question is out, and is answered while this thread does something else, for longer than an answer may take. */
     assert_int_equal(kv_watch_positions(watch, &at, 1), 1);
-    (void)poll(NULL, 0, 2100);
+    while (kv_watch_silence_ms(watch, 1) <= 2000) {
+        (void)poll(NULL, 0, 10);
+    }
     assert_true(kv_watch_next(watch, 0, &change));
     assert_int_equal(change.kind, KV_CHANGE_PUT + at.index % 2);
     assert_int_equal(change.index, at.index);
