@@ -44,6 +44,7 @@ struct kv_client {
     struct flight flights[FLIGHT_MAX];
     uint32_t count;
     struct kv_prng prng;
+    bool observes; /* it has asked for a status: its thread does not move the clock */
 };
 
 struct kv_cluster_status {
@@ -309,7 +310,7 @@ static int complete(kv_client *client)
 int kv_client_run(kv_client *client, int timeout_ms)
 {
     (void)timeout_ms;
-    if (!script.real_clock) {
+    if (!script.real_clock && !client->observes) {
         clock_us += CLOCK_STEP;
     }
     return complete(client);
@@ -365,7 +366,7 @@ kv_bytes kv_result_value(const kv_result *result, uint32_t row)
 
 kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_cluster_status **ret)
 {
-    (void)client;
+    client->observes = true;
     (void)timeout_ms;
     *ret = NULL;
     if (script.status_status != KV_OK) {

@@ -105,8 +105,7 @@ static void a_search_ends_with_a_run_at_three_quarters_of_what_it_found(void **s
     fixture->settings.bound_per_myriad = 9900;
     fixture->settings.bound_us = 40000;
     assert_int_equal(run_scripted(fixture, &result, error), BENCH_END_OK);
-    /* In a run this short, a rate just above 400 builds up less delay than the bound. */
-    assert_in_range(result->search.low, 300, 410);
+    assert_in_range(result->search.low, 300, 400);
     assert_true(result->run.rate == result->search.low * BENCH_RATE_SHARE);
     assert_int_equal(result->run.measures.operations, 1000);
     bench_result_free(result);
