@@ -20,7 +20,7 @@ if(PROJECT_IS_TOP_LEVEL) # other projects may have other compilers, with other w
 endif()
 if(KV_SANITIZE)
   # Instrumented code misleads gcc's flow analysis about these: plain builds are their judges.
-  target_compile_options(kv_flags INTERFACE "$<$<C_COMPILER_ID:GNU>:-Wno-restrict;-Wno-format-truncation;-Wno-maybe-uninitialized>")
+  target_compile_options(kv_flags INTERFACE "$<$<C_COMPILER_ID:GNU>:-Wno-restrict;-Wno-format-truncation;-Wno-maybe-uninitialized;-Wno-array-bounds>")
   target_compile_options(kv_flags INTERFACE -fsanitize=${KV_SANITIZE} -fno-omit-frame-pointer
     -fno-sanitize-recover=all)
   target_link_options(kv_flags INTERFACE -fsanitize=${KV_SANITIZE})
