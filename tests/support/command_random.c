@@ -141,10 +141,11 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
         ret->key_count = sort_keys(ret);
         ret->value_count = ret->key_count * rows[row].values;
     }
+    size_t value_max = ret->value_count > 2 ? 3000 : KV_VALUE_BYTES_MAX;
     if (ret->op == WIRE_OP_CLOSE) {
         ret->value_count = 1;
+        value_max = KV_KEY_BYTES_MAX;
     }
-    size_t value_max = ret->value_count > 2 ? 3000 : KV_VALUE_BYTES_MAX;
     for (uint32_t i = 0; i < ret->value_count; i++) {
         ret->values[i] = wire_random_bytes(random, value_max);
     }
