@@ -19,7 +19,8 @@ class Habits(Case):
         kvctl("mput", "user:ann ä", "first", "user:bob", "second")
         pid, terminal = pty.fork()
         if pid == 0:
-            os.execve(program("kvctl"), ["kvctl"], {**os.environ, "TERM": "xterm"})
+            # libedit never frees the names of the functions that are added to it.
+            os.execve(program("kvctl"), ["kvctl"], {**os.environ, "TERM": "xterm", "LSAN_OPTIONS": "detect_leaks=0"})
         type_until("", "kv> ")
         type_until("mg\t", "KEY...")
         type_until("u\t\t", "user:ann ä  user:bob")

@@ -66,6 +66,7 @@ static void what_has_come_is_taken_before_a_node_is_called_silent(void **state)
     fake_server_watch(server, "cccccccccccccccc");
     assert_int_equal(kv_watch_open(client, kv_bytes_of("k", 1), NULL, 0, 5000, &watch), KV_OK);
     while (kv_watch_next(watch, 0, &change)) {
+        fake_server_watch(server, "cc"); /* a quick server would come to the end of its script */
     }
     /* A question is out, and is answered while this thread does something else, for longer than an answer may take. */
     assert_int_equal(kv_watch_positions(watch, &at, 1), 1);
