@@ -37,7 +37,7 @@ static const struct kvctl_command commands[] = {
      "Exit code 9 as with 'kvctl status'.\n\n"
      "  kvctl cluster status -o json\n"},
     {"cluster kill", "NODE...", 1, KV_NODES_MAX, KVCTL_SET(KVCTL_WITH(DIR)), SIGKILL,
-     kvctl_run_cluster_signal, "kill nodes as a power cut would (SIGKILL)",
+     kvctl_run_cluster_signal, "kill nodes without a shutdown (SIGKILL)",
      "\n  kvctl cluster kill 2\n"},
     {"cluster restart", "NODE...", 1, KV_NODES_MAX, KVCTL_SET(KVCTL_WITH_LOCAL, KVCTL_WITH(KVD)), 0,
      kvctl_run_cluster_restart, "stop nodes if they run, and start them",
