@@ -14,9 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <yaml.h>
-
 #include "multicast/base/address.h"
+#include "multicast/config/config_yaml.h"
 
 /* Bytes of a cluster file: many times the largest cluster; a wrong file is not read into memory. */
 #define CONFIG_FILE_BYTES_MAX (1024 * 1024)
@@ -26,7 +25,6 @@ struct reader {
     yaml_document_t document;
     struct node_config *config;
     struct node_config_error *error;
-    bool seen_groups;
 };
 
 __attribute__((format(printf, 3, 4))) static enum status
@@ -43,24 +41,29 @@ fail(struct reader *reader, const yaml_node_t *at, const char *format, ...)
     return STATUS_INVALID;
 }
 
-static yaml_node_t *node_at(struct reader *reader, yaml_node_item_t item)
+/* `where` completes the message. */
+static enum status read_map(struct reader *reader, const yaml_node_t *map, const char *const *keys,
+                            const char *where, const yaml_node_t **values)
 {
-    return yaml_document_get_node(&reader->document, item);
+    const yaml_node_t *key = config_yaml_map(&reader->document, map, keys, values);
+    return key == NULL ? STATUS_OK
+                       : fail(reader, key, "unknown or repeated key '%.40s'%s",
+                              key->type == YAML_SCALAR_NODE ? config_yaml_text(key) : "?", where);
 }
 
-static const char *text_of(const yaml_node_t *node)
-{
-    return node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : NULL;
-}
+/* These leave their result as it is without a node. */
 
 static enum status read_number(struct reader *reader, const yaml_node_t *node, const char *what,
                                uint64_t low, uint64_t high, uint64_t *ret)
 {
-    const char *text = text_of(node);
+    if (node == NULL) {
+        return STATUS_OK;
+    }
+    const char *text = config_yaml_text(node);
     char *end = NULL;
     errno = 0;
-    unsigned long long value = text == NULL ? 0 : strtoull(text, &end, 10);
-    if (text == NULL || *text < '0' || *text > '9' || *end != '\0' || errno != 0) {
+    unsigned long long value = strtoull(text, &end, 10);
+    if (*text < '0' || *text > '9' || *end != '\0' || errno != 0) {
         return fail(reader, node, "%s must be a number", what);
     }
     if (value < low || value > high) {
@@ -73,8 +76,11 @@ static enum status read_number(struct reader *reader, const yaml_node_t *node, c
 
 static enum status read_name(struct reader *reader, const yaml_node_t *node)
 {
-    const char *text = text_of(node);
-    if (text == NULL || *text == '\0' || strlen(text) > NODE_CONFIG_NAME_BYTES_MAX) {
+    if (node == NULL) {
+        return STATUS_OK;
+    }
+    const char *text = config_yaml_text(node);
+    if (*text == '\0' || strlen(text) > NODE_CONFIG_NAME_BYTES_MAX) {
         return fail(reader, node, "cluster must be a name of 1..%d bytes",
                     NODE_CONFIG_NAME_BYTES_MAX);
     }
@@ -85,10 +91,13 @@ static enum status read_name(struct reader *reader, const yaml_node_t *node)
 static enum status read_endpoint(struct reader *reader, const yaml_node_t *node, const char *what,
                                  char ret[WIRE_ENDPOINT_BYTES_MAX])
 {
-    const char *text = text_of(node);
-    const struct kv_address address = kv_address_parse(kv_slice_of_text(text == NULL ? "" : text));
-    if (text == NULL || !address.has_scheme || address.form == KV_PORT_MISSING ||
-        address.host.size == 0 || strlen(text) >= WIRE_ENDPOINT_BYTES_MAX) {
+    if (node == NULL) {
+        return STATUS_OK;
+    }
+    const char *text = config_yaml_text(node);
+    const struct kv_address address = kv_address_parse(kv_slice_of_text(text));
+    if (!address.has_scheme || address.form == KV_PORT_MISSING || address.host.size == 0 ||
+        strlen(text) >= WIRE_ENDPOINT_BYTES_MAX) {
         return fail(reader, node, "%s must look like tcp://127.0.0.1:7401", what);
     }
     if (address.port == 0 || address.form == KV_PORT_NEGATED) {
@@ -107,28 +116,18 @@ static enum status read_node(struct reader *reader, const yaml_node_t *node)
     if (config->node_count == KV_NODES_MAX) {
         return fail(reader, node, "more than %d nodes", KV_NODES_MAX);
     }
+    enum { ID, ENDPOINT, LISTEN, KEYS };
+    static const char *const keys[] = {"id", "endpoint", "listen", NULL};
+    const yaml_node_t *values[KEYS] = {0};
     struct node_config_node read = {0};
-    for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
-         pair < node->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = node_at(reader, pair->key), *value = node_at(reader, pair->value);
-        const char *name = text_of(key);
-        enum status status = STATUS_OK;
-        uint64_t number = 0;
-        if (name != NULL && strcmp(name, "id") == 0 && read.node.value == 0) {
-            status = read_number(reader, value, "a node's id", 1, KV_NODES_MAX, &number);
-            read.node.value = (uint16_t)number;
-        } else if (name != NULL && strcmp(name, "endpoint") == 0 && read.endpoint[0] == '\0') {
-            status = read_endpoint(reader, value, name, read.endpoint);
-        } else if (name != NULL && strcmp(name, "listen") == 0 && read.listen[0] == '\0') {
-            status = read_endpoint(reader, value, name, read.listen);
-        } else {
-            return fail(reader, key, "unknown or repeated key '%.40s' in a node",
-                        name == NULL ? "?" : name);
-        }
-        if (status != STATUS_OK) {
-            return status;
-        }
+    uint64_t id = 0;
+    if (read_map(reader, node, keys, " in a node", values) != STATUS_OK ||
+        read_number(reader, values[ID], "a node's id", 1, KV_NODES_MAX, &id) != STATUS_OK ||
+        read_endpoint(reader, values[ENDPOINT], "endpoint", read.endpoint) != STATUS_OK ||
+        read_endpoint(reader, values[LISTEN], "listen", read.listen) != STATUS_OK) {
+        return STATUS_INVALID;
     }
+    read.node.value = (uint16_t)id;
     if (read.node.value == 0 || read.endpoint[0] == '\0') {
         return fail(reader, node, "a node needs id and endpoint");
     }
@@ -146,9 +145,8 @@ static enum status read_members(struct reader *reader, const yaml_node_t *node,
         return fail(reader, node, "members must be a list of node ids");
     }
     *ret = (struct wire_config){0};
-    for (yaml_node_item_t *item = node->data.sequence.items.start;
-         item < node->data.sequence.items.top; item++) {
-        const yaml_node_t *member = node_at(reader, *item);
+    const yaml_node_t *member;
+    while ((member = config_yaml_item(&reader->document, node, ret->count)) != NULL) {
         uint64_t id = 0;
         enum status status = read_number(reader, member, "a member", 1, KV_NODES_MAX, &id);
         if (status != STATUS_OK) {
@@ -173,24 +171,15 @@ static enum status read_group(struct reader *reader, const yaml_node_t *node)
     if (node->type != YAML_MAPPING_NODE) {
         return fail(reader, node, "a group must be a mapping with id and members");
     }
+    enum { ID, MEMBERS, KEYS };
+    static const char *const keys[] = {"id", "members", NULL};
+    const yaml_node_t *values[KEYS] = {0};
     uint64_t id = UINT64_MAX;
     struct wire_config members = {0};
-    for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
-         pair < node->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = node_at(reader, pair->key), *value = node_at(reader, pair->value);
-        const char *name = text_of(key);
-        enum status status = STATUS_OK;
-        if (name != NULL && strcmp(name, "id") == 0 && id == UINT64_MAX) {
-            status = read_number(reader, value, "a group's id", 0, KV_GROUPS_MAX - 1, &id);
-        } else if (name != NULL && strcmp(name, "members") == 0 && members.count == 0) {
-            status = read_members(reader, value, &members);
-        } else {
-            return fail(reader, key, "unknown or repeated key '%.40s' in a group",
-                        name == NULL ? "?" : name);
-        }
-        if (status != STATUS_OK) {
-            return status;
-        }
+    if (read_map(reader, node, keys, " in a group", values) != STATUS_OK ||
+        read_number(reader, values[ID], "a group's id", 0, KV_GROUPS_MAX - 1, &id) != STATUS_OK ||
+        (values[MEMBERS] != NULL && read_members(reader, values[MEMBERS], &members) != STATUS_OK)) {
+        return STATUS_INVALID;
     }
     if (id == UINT64_MAX || members.count == 0) {
         return fail(reader, node, "a group needs id and members");
@@ -207,12 +196,15 @@ typedef enum status (*read_item)(struct reader *reader, const yaml_node_t *node)
 static enum status read_list(struct reader *reader, const yaml_node_t *node, const char *what,
                              read_item read)
 {
+    if (node == NULL) {
+        return STATUS_OK;
+    }
     if (node->type != YAML_SEQUENCE_NODE) {
         return fail(reader, node, "%s must be a list", what);
     }
-    for (yaml_node_item_t *item = node->data.sequence.items.start;
-         item < node->data.sequence.items.top; item++) {
-        enum status status = read(reader, node_at(reader, *item));
+    const yaml_node_t *item;
+    for (ptrdiff_t i = 0; (item = config_yaml_item(&reader->document, node, i)) != NULL; i++) {
+        enum status status = read(reader, item);
         if (status != STATUS_OK) {
             return status;
         }
@@ -239,36 +231,27 @@ enum node_security node_security_named(const char *name)
 static enum status read_root(struct reader *reader, const yaml_node_t *root)
 {
     struct node_config *config = reader->config;
-    for (yaml_node_pair_t *pair = root->data.mapping.pairs.start;
-         pair < root->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = node_at(reader, pair->key), *value = node_at(reader, pair->value);
-        const char *name = text_of(key);
-        enum status status = STATUS_OK;
-        uint64_t number = 0;
-        if (name != NULL && strcmp(name, "cluster") == 0 && config->name[0] == '\0') {
-            status = read_name(reader, value);
-        } else if (name != NULL && strcmp(name, "security") == 0 &&
-                   config->security == NODE_SECURITY_UNSAID) {
-            config->security = node_security_named(text_of(value));
-            if (config->security == NODE_SECURITY_UNSAID) {
-                return fail(reader, value, "security must be none, both or keys");
-            }
-        } else if (name != NULL && strcmp(name, "partitions") == 0 && config->partitions == 0) {
-            status = read_number(reader, value, "partitions", 1, KV_GROUPS_MAX - 1, &number);
-            config->partitions = (uint32_t)number;
-        } else if (name != NULL && strcmp(name, "nodes") == 0 && config->node_count == 0) {
-            status = read_list(reader, value, "nodes", read_node);
-        } else if (name != NULL && strcmp(name, "groups") == 0 && !reader->seen_groups) {
-            reader->seen_groups = true;
-            status = read_list(reader, value, "groups", read_group);
-        } else {
-            return fail(reader, key, "unknown or repeated key '%.40s'", name == NULL ? "?" : name);
-        }
-        if (status != STATUS_OK) {
-            return status;
-        }
+    enum { CLUSTER, SECURITY, PARTITIONS, NODES, GROUPS, KEYS };
+    static const char *const keys[] = {"cluster", "security", "partitions",
+                                       "nodes",   "groups",   NULL};
+    const yaml_node_t *values[KEYS] = {0};
+    uint64_t partitions = 0;
+    if (read_map(reader, root, keys, "", values) != STATUS_OK ||
+        read_name(reader, values[CLUSTER]) != STATUS_OK ||
+        read_number(reader, values[PARTITIONS], "partitions", 1, KV_GROUPS_MAX - 1, &partitions) !=
+            STATUS_OK ||
+        read_list(reader, values[NODES], "nodes", read_node) != STATUS_OK ||
+        read_list(reader, values[GROUPS], "groups", read_group) != STATUS_OK) {
+        return STATUS_INVALID;
     }
-    return STATUS_OK;
+    config->partitions = (uint32_t)partitions;
+    if (values[SECURITY] == NULL) {
+        return STATUS_OK;
+    }
+    config->security = node_security_named(config_yaml_text(values[SECURITY]));
+    return config->security != NODE_SECURITY_UNSAID
+               ? STATUS_OK
+               : fail(reader, values[SECURITY], "security must be none, both or keys");
 }
 
 void node_config_spread(struct node_config *config)

@@ -2,10 +2,10 @@
 /* service_file: the YAML file of a service, read and checked. What gets into scripts unquoted has only harmless letters. */
 #include <ctype.h>
 #include <stdlib.h>
-#include <yaml.h>
 
 #include "client/format/input.h"
 #include "client/kvctl/service/service.h"
+#include "multicast/config/config_yaml.h"
 #include "multicast/net/names.h"
 
 #define FILE_BYTES_MAX  (64 * 1024)
@@ -24,25 +24,6 @@ struct reader {
     service_fail((reader)->service, KVCTL_EXIT_USAGE, "%s:%zu: " format, (reader)->path,           \
                  (node)->start_mark.line + 1, __VA_ARGS__)
 
-static yaml_node_t *node_of(struct reader *reader, int index)
-{
-    return yaml_document_get_node(&reader->document, index);
-}
-
-static const char *text_of(const yaml_node_t *node)
-{
-    return node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : "";
-}
-
-static uint32_t index_of(const char *const *words, const char *word)
-{
-    uint32_t i = 0;
-    while (words[i] != NULL && strcmp(words[i], word) != 0) {
-        i++;
-    }
-    return i;
-}
-
 /* The values of a mapping by the places of their keys; the first `needed` must be there. */
 static bool read_map(struct reader *reader, const yaml_node_t *map, const char *const *keys,
                      uint32_t needed, const yaml_node_t **ret)
@@ -50,16 +31,12 @@ static bool read_map(struct reader *reader, const yaml_node_t *map, const char *
     if (map->type != YAML_MAPPING_NODE) {
         return WRONG(reader, map, "'%s: ...' is expected here", keys[0]);
     }
-    for (const yaml_node_pair_t *pair = map->data.mapping.pairs.start;
-         pair < map->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = node_of(reader, pair->key);
-        const uint32_t i = index_of(keys, text_of(key));
-        if (keys[i] == NULL || ret[i] != NULL) {
-            return WRONG(reader, key, "'%s' %s", text_of(key),
-                         keys[i] == NULL ? "is not known here; see 'kvctl help service plan'"
-                                         : "is there twice");
-        }
-        ret[i] = node_of(reader, pair->value);
+    const yaml_node_t *key = config_yaml_map(&reader->document, map, keys, ret);
+    if (key != NULL) {
+        return WRONG(reader, key, "'%s' %s", config_yaml_text(key),
+                     keys[config_yaml_word(key, keys)] == NULL
+                         ? "is not known here; see 'kvctl help service plan'"
+                         : "is there twice");
     }
     for (uint32_t i = 0; i < needed; i++) {
         if (ret[i] == NULL) {
@@ -76,9 +53,9 @@ static bool read_text(struct reader *reader, const yaml_node_t *node, char *ret,
     if (node == NULL) {
         return true;
     }
-    snprintf(ret, size, "%s", text_of(node));
+    snprintf(ret, size, "%s", config_yaml_text(node));
     kv_text_tame(ret);
-    return (ret[0] != '\0' && strcmp(ret, text_of(node)) == 0) ||
+    return (ret[0] != '\0' && strcmp(ret, config_yaml_text(node)) == 0) ||
            WRONG(reader, node, "one line of 1 to %zu bytes is expected", size - 1);
 }
 
@@ -97,17 +74,19 @@ static bool read_word(struct reader *reader, const yaml_node_t *node, const char
     if (node == NULL) {
         return true;
     }
-    *ret = index_of(words, text_of(node));
-    return words[*ret] != NULL || WRONG(reader, node, "write %s, not '%s'", all, text_of(node));
+    *ret = config_yaml_word(node, words);
+    return words[*ret] != NULL ||
+           WRONG(reader, node, "write %s, not '%s'", all, config_yaml_text(node));
 }
 
 static bool read_number(struct reader *reader, const yaml_node_t *node, uint32_t min, uint32_t max,
                         uint32_t *ret)
 {
     uint64_t number = *ret;
-    if (node != NULL && (!kvctl_number_parse(text_of(node), max, &number) || number < min)) {
+    if (node != NULL &&
+        (!kvctl_number_parse(config_yaml_text(node), max, &number) || number < min)) {
         return WRONG(reader, node, "write a number from %u to %u, not '%s'", min, max,
-                     text_of(node));
+                     config_yaml_text(node));
     }
     *ret = (uint32_t)number;
     return true;
@@ -119,9 +98,10 @@ static bool read_time(struct reader *reader, const yaml_node_t *node, uint64_t *
         return true;
     }
     *ret_ms = 0;
-    return strcmp(text_of(node), "0") == 0 || kvctl_ttl_parse(text_of(node), ret_ms) ||
+    return strcmp(config_yaml_text(node), "0") == 0 ||
+           kvctl_ttl_parse(config_yaml_text(node), ret_ms) ||
            WRONG(reader, node, "write a time like 10m or 7d, up to 49d, or 0 for never, not '%s'",
-                 text_of(node));
+                 config_yaml_text(node));
 }
 
 static bool read_address(struct reader *reader, const yaml_node_t *node,
@@ -205,10 +185,10 @@ static bool read_place(struct reader *reader, const yaml_node_t *node)
 
 static bool read_client(struct reader *reader, const yaml_node_t *node)
 {
-    return seal_key_parse(kv_slice_of_text(text_of(node)),
+    return seal_key_parse(kv_slice_of_text(config_yaml_text(node)),
                           &reader->service->clients[reader->service->client_count++]) ||
            WRONG(reader, node, "'%s' is not a public key as 'kvctl service keygen' prints it",
-                 text_of(node));
+                 config_yaml_text(node));
 }
 
 static bool read_list(struct reader *reader, const yaml_node_t *node, int max,
@@ -217,13 +197,12 @@ static bool read_list(struct reader *reader, const yaml_node_t *node, int max,
     if (node == NULL) {
         return true;
     }
-    const ptrdiff_t count = node->type == YAML_SEQUENCE_NODE
-                                ? node->data.sequence.items.top - node->data.sequence.items.start
-                                : 0;
-    bool good =
-        (count >= 1 && count <= max) || WRONG(reader, node, "a list of 1 to %d is expected", max);
-    for (ptrdiff_t i = 0; good && i < count; i++) {
-        good = read(reader, node_of(reader, node->data.sequence.items.start[i]));
+    yaml_document_t *document = &reader->document;
+    const yaml_node_t *item = config_yaml_item(document, node, 0);
+    bool good = (item != NULL && config_yaml_item(document, node, max) == NULL) ||
+                WRONG(reader, node, "a list of 1 to %d is expected", max);
+    for (int i = 0; good && (item = config_yaml_item(document, node, i)) != NULL; i++) {
+        good = read(reader, item);
     }
     return good;
 }
