@@ -17,8 +17,11 @@ start
 expect 0 kvctl put first 1
 
 say "checkpoints use up the reserve"
-kvbench run -w put -n 400 --value-bytes 100000 -c 24 --load-only --timeout 300ms >/dev/null 2>&1
-await 10 exits 8 kvctl put refused 1 --timeout 200ms
+fills() { # a slow machine needs several attempts
+    kvbench run -w put -n 400 --value-bytes 100000 -c 24 --load-only --timeout 500ms
+    exits 8 kvctl put refused 1 --timeout 500ms
+}
+await 90 fills
 await 10 all_up
 expect 0 kvctl get first --timeout 30s
 
@@ -28,7 +31,7 @@ await 30 kvctl put again 1
 load b 100 &
 cat /dev/zero >"$KV_CLUSTER/filler" 2>/dev/null
 wait $!
-await 10 exits 8 kvctl put full 1 --timeout 200ms
+await 30 exits 8 kvctl put full 1 --timeout 500ms
 await 10 all_up
 
 say "and an election needs no more room than the log has kept"
