@@ -142,7 +142,6 @@ static void step(struct history *history)
     } else if (kind < 200) {
         step_reload(history);
     } else if (kind < 225) {
-        const kv_timestamp cursor = {{history->clock}, group};
         const kv_slice bytes = take_body(history);
         struct kv_buffer first = {0};
         const kv_slice read = engine_read(history->reloaded, bytes);

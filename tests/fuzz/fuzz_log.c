@@ -45,9 +45,9 @@ static void make_good(void)
     enum status status = log_open(&settings, &log, NULL);
     KV_ASSERT(status == STATUS_OK);
     for (unsigned i = 0; i < 12; i++) {
-        const struct log_record record = {(enum log_record_kind)(1 + i % 3),
-                                          {(uint16_t)i},
-                                          kv_slice_of(payload, sizeof payload - i * 70)};
+        const struct log_record record = {.kind = (enum log_record_kind)(1 + i % 3),
+                                          .group = {(uint16_t)i},
+                                          .payload = kv_slice_of(payload, sizeof payload - i * 70)};
         status = log_append(log, &record);
         KV_ASSERT(status == STATUS_OK);
         status = i % 2 == 1 ? log_sync(log, NULL) : STATUS_OK;
