@@ -1,16 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_users: users, logins and the audit. Passwords are hashed and checked here: none ever reaches a node. */
+#include "client/lib/kv_users.h"
+
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/lib/kv_internal.h"
 #include "multicast/base/clock.h"
-#include "multicast/wire/users.h"
 
 /* How often, and how long each time, the nodes are asked whether they obey a change: a second in all. */
 #define OBEY_LOOKS   20
 #define OBEY_LOOK_MS 50
+
+/* Of the digest in a hash that libsodium makes. */
+#define HASH_BYTES 32
 
 _Static_assert(crypto_pwhash_STRBYTES == WIRE_USER_HASH_BYTES_MAX + 1, "a hash fits");
 
@@ -186,8 +191,7 @@ static void load_fetched(kv_client *client, void *context)
     fetched->sound = wire_users_load(fetched->users, fetched->result->rows[0].value);
 }
 
-/* The caller closes *ret in any case. */
-static kv_status fetch(kv_client *client, struct wire_users *ret)
+kv_status kv_users_fetch(kv_client *client, struct wire_users *ret)
 {
     struct fetched fetched = {.users = ret};
     kv_status status = begin(client);
@@ -209,7 +213,7 @@ kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_u
 {
     struct wire_users users = {0};
     const struct wire_user *user;
-    const kv_status status = each == NULL ? KV_INVALID : fetch(client, &users);
+    const kv_status status = each == NULL ? KV_INVALID : kv_users_fetch(client, &users);
     for (uint32_t number = 1; status == KV_OK && (user = wire_users_at(&users, number)) != NULL;
          number++) {
         char name[WIRE_USER_NAME_BYTES_MAX + 1] = "";
@@ -227,6 +231,41 @@ kv_status kv_user_list(kv_client *client, void (*each)(void *context, const kv_u
     return status;
 }
 
+static bool is_base64_of(const char *text, uint8_t *ret, size_t size)
+{
+    size_t found = 0;
+    return sodium_base642bin(ret, size, text, strlen(text), NULL, &found, NULL,
+                             sodium_base64_VARIANT_ORIGINAL_NO_PADDING) == 0 &&
+           found == size;
+}
+
+/* crypto_pwhash_str_verify reports a lack of memory as a mismatch. So a hash with the parameters of
+ * hash_password is computed here, where the two can be told apart. */
+static bool matches_hash(kv_client *client, const char *hash, const char *password)
+{
+    char front[crypto_pwhash_STRBYTES];
+    char rest[crypto_pwhash_STRBYTES];
+    uint8_t salt[crypto_pwhash_SALTBYTES];
+    uint8_t wanted[HASH_BYTES];
+    uint8_t found[HASH_BYTES];
+    const size_t size = (size_t)snprintf(front, sizeof front, "$argon2id$v=19$m=%u,t=%u,p=1$",
+                                         crypto_pwhash_MEMLIMIT_INTERACTIVE / 1024,
+                                         crypto_pwhash_OPSLIMIT_INTERACTIVE);
+    char *digest = rest;
+    (void)snprintf(rest, sizeof rest, "%s", strncmp(hash, front, size) == 0 ? hash + size : "");
+    if (!is_base64_of(strsep(&digest, "$"), salt, sizeof salt) || digest == NULL ||
+        !is_base64_of(digest, wanted, sizeof wanted)) {
+        return crypto_pwhash_str_verify(hash, password, strlen(password)) == 0;
+    }
+    if (crypto_pwhash(found, sizeof found, password, strlen(password), salt,
+                      crypto_pwhash_OPSLIMIT_INTERACTIVE, crypto_pwhash_MEMLIMIT_INTERACTIVE,
+                      crypto_pwhash_ALG_ARGON2ID13) != 0) {
+        kv_spend(client);
+        return false;
+    }
+    return sodium_memcmp(found, wanted, sizeof found) == 0;
+}
+
 static bool is_password_of(kv_client *client, const struct wire_user *user, const char *password)
 {
     char hash[crypto_pwhash_STRBYTES] = "";
@@ -237,7 +276,7 @@ static bool is_password_of(kv_client *client, const struct wire_user *user, cons
         return false;
     }
     memcpy(hash, user->hash.data, user->hash.size);
-    return sodium_init() >= 0 && crypto_pwhash_str_verify(hash, password, strlen(password)) == 0;
+    return sodium_init() >= 0 && matches_hash(client, hash, password);
 }
 
 kv_status kv_client_login(kv_client *client, const char *name, const char *password)
@@ -247,7 +286,7 @@ kv_status kv_client_login(kv_client *client, const char *name, const char *passw
         kv_client_outstanding(client) > 0) {
         return invalid(client, "a client logs in once, with nothing in flight");
     }
-    kv_status status = fetch(client, &users);
+    kv_status status = kv_users_fetch(client, &users);
     const struct wire_user *user =
         wire_users_at(&users, wire_users_find(&users, kv_slice_of_text(name)));
     if (status == KV_OK && (password == NULL || is_password_of(client, user, password)) &&
@@ -256,12 +295,19 @@ kv_status kv_client_login(kv_client *client, const char *name, const char *passw
                   0); /* every turn ends its frames, so the next ones are the user's */
         memcpy(client->keys.login, user->name.data, user->name.size);
         client->keys.generation = user->generation;
+    } else if (status == KV_OK && client->spent) {
+        status = KV_CLOSED;
     } else if (status == KV_OK) {
         kv_set_error(client, "wrong name or password");
-        status = client->spent ? KV_CLOSED : KV_REFUSED;
+        status = KV_REFUSED;
     }
     wire_users_close(&users);
     return status;
+}
+
+uint64_t kv_login_generation(const kv_client *client)
+{
+    return client->keys.generation;
 }
 
 struct audit_listener {
