@@ -18,11 +18,14 @@
 #include "client/gate/access/tls.h"
 #include "client/gate/zeromq/zeromq.h"
 #include "multicast/file/file.h"
+#include "multicast/net/keys.h"
 
 #define EXIT_USAGE 2
 
 /* Between two looks at the file of --addresses. */
 #define ORPHAN_LOOK_S 1
+
+#define DAY_S         86400
 
 /* X(NAME, "name", "ARGUMENT", "help"); the doors come first. */
 #define OPTION_MAP(X)                                                                              \
@@ -233,12 +236,39 @@ static void orphan_cb(struct ev_loop *loop, ev_timer *look, int events)
     }
 }
 
+static void warn_of_expiry(const char *whose, int64_t ends_s)
+{
+    const int64_t left_s = ends_s - gate_unix_us() / 1000000;
+    if (ends_s != 0 && left_s < 0) {
+        fprintf(stderr, "kvgate: the certificate chain of %s has expired; renew it\n", whose);
+    } else if (ends_s != 0 && left_s < (int64_t)KEYS_WARN_DAYS * DAY_S) {
+        fprintf(stderr, "kvgate: the certificate chain of %s expires within %d days; renew it\n",
+                whose, (int)(left_s / DAY_S + 1));
+    }
+}
+
+static void expiry_cb(struct ev_loop *loop, ev_timer *daily, int events)
+{
+    (void)loop, (void)events;
+    const struct program *program = daily->data;
+    kv_client *client = NULL;
+    warn_of_expiry("--tls-cert (read at startup only)", program->tls.ends_s);
+    if (gate_account_take(program->gate.own, &client) == KV_OK) {
+        (void)kv_client_run(client, 0); /* it reads a renewed file */
+        warn_of_expiry("its identity file", kv_client_key_ends(client));
+        gate_account_give(program->gate.own, &client);
+    }
+}
+
 static void serve(struct program *program, struct ev_loop *loop)
 {
     const char *file = program->options[OPTION_ADDRESSES];
     struct file_error error;
     ev_signal interrupt, terminate;
     ev_timer look = {.data = (void *)file};
+    ev_timer daily = {.data = program};
+    ev_timer_init(&daily, expiry_cb, 0, DAY_S);
+    ev_timer_start(loop, &daily);
     ev_signal_init(&interrupt, signal_cb, SIGINT);
     ev_signal_init(&terminate, signal_cb, SIGTERM);
     ev_timer_init(&look, orphan_cb, ORPHAN_LOOK_S, ORPHAN_LOOK_S);
@@ -253,6 +283,7 @@ static void serve(struct program *program, struct ev_loop *loop)
     fwrite(program->addresses.data, 1, program->addresses.size, stdout);
     fflush(stdout);
     ev_run(loop, 0);
+    ev_timer_stop(loop, &daily);
     ev_timer_stop(loop, &look);
     ev_signal_stop(loop, &interrupt);
     ev_signal_stop(loop, &terminate);

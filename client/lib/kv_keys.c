@@ -11,6 +11,9 @@
 /* Between two looks at the key file and at links that are not believed. */
 #define LOOK_US 100000
 
+/* Between two tries of a file that was not taken: it may have become valid. */
+#define RETRY_US 1000000
+
 /* Local clusters that may be ours: the caller's, $KV_CLUSTER, ./kv-cluster. */
 #define PLACES 3
 
@@ -53,6 +56,15 @@ static bool says_closed(const char *path, const char *endpoint)
     return closed && ours;
 }
 
+static bool distrusts_any(const kv_client *client)
+{
+    bool any = false;
+    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX && !any; slot++) {
+        any = net_client_distrusts(client->net, slot);
+    }
+    return any;
+}
+
 /* Go on with this file, if it is good and of this authority (0: any). */
 static bool try_file(kv_client *client, const char *path, uint64_t authority)
 {
@@ -65,6 +77,10 @@ static bool try_file(kv_client *client, const char *path, uint64_t authority)
         keys->error = error;
     }
     if (status != STATUS_OK || (authority != 0 && keys_who(keys->tried)->authority != authority)) {
+        return false;
+    }
+    if (keys->loaded != NULL && !keys_may_replace(keys->loaded, keys->tried) &&
+        !distrusts_any(client)) {
         return false;
     }
     if (!net_client_secure(client->net, keys->tried)) {
@@ -81,7 +97,9 @@ static bool try_file(kv_client *client, const char *path, uint64_t authority)
 static void read_path(kv_client *client, void *unused)
 {
     (void)unused;
-    (void)try_file(client, client->keys.path, 0);
+    client->keys.retry_at = try_file(client, client->keys.path, 0)
+                                ? (kv_instant){0}
+                                : kv_instant_add(kv_now(), RETRY_US);
 }
 
 bool kv_keys_open(kv_client *client, const kv_client_options *options, const char *endpoint)
@@ -210,7 +228,9 @@ void kv_keys_turn(kv_client *client, kv_instant now)
         return;
     }
     keys->look_at = kv_instant_add(now, LOOK_US);
-    if (file_has_changed(keys->path, &keys->stamp)) {
+    if (file_has_changed(keys->path, &keys->stamp) ||
+        (keys->retry_at.us != 0 &&
+         (kv_instant_reached(keys->retry_at, now) || distrusts_any(client)))) {
         read_path(client, NULL);
     }
     if (keys->loaded != NULL) {

@@ -4,7 +4,8 @@
  * 1. A key that is named, or that belongs to a cluster file which says that these endpoints are closed, is used from the first byte.
  * 2. Else the client begins without. A closed node tells its cluster's id and authority, and the key is chosen by them: so programs go on
  *    while their cluster is being closed, and the key of another cluster does no harm.
- * 3. The file is read again when it changes. A client that has had a key never speaks without one. */
+ * 3. The file is read again when it changes; one of another authority is taken only once a node is no longer trusted.
+ *    A client that has had a key never speaks without one. */
 #ifndef KV_LIB_KV_KEYS_H
 #define KV_LIB_KV_KEYS_H
 
@@ -20,6 +21,7 @@ struct kv_keys {
     char path[PATH_MAX]; /* of the key; "": none is needed so far */
     uint64_t stamp;
     kv_instant look_at;
+    kv_instant retry_at; /* of a file that was not taken; zero: there is none */
     struct keys *loaded; /* NULL with a path: nothing is sent, and `error` says why */
     struct keys *tried;  /* here, so that it is freed if memory runs out meanwhile */
     struct keys_error error;

@@ -173,14 +173,22 @@ long long health_outvoted(const kv_cluster_status *status, uint32_t place)
     return sum;
 }
 
-void health_judge_certificate(struct health *health, const char *whose, int64_t ends_s)
+static void judge_expiry(struct health *health, const char *whose, int64_t ends_s,
+                         const char *advice)
 {
     const int64_t left_s = ends_s - time(NULL);
-    if (ends_s > 0 && left_s < WARN_DAYS * DAY_S) {
-        find(health, PROBLEM_CERTIFICATE,
-             "the certificate of %s ends within %lld days; see 'kvctl help keygen'", whose,
-             (long long)((left_s + DAY_S - 1) / DAY_S));
+    if (ends_s > 0 && left_s < 0) {
+        find(health, PROBLEM_CERTIFICATE, "the certificate of %s has expired%s", whose, advice);
+    } else if (ends_s > 0 && left_s < WARN_DAYS * DAY_S) {
+        find(health, PROBLEM_CERTIFICATE, "the certificate of %s ends within %lld days%s", whose,
+             (long long)((left_s + DAY_S - 1) / DAY_S), advice);
     }
+}
+
+void health_judge_certificate(struct health *health, const char *whose, int64_t ends_s)
+{
+    judge_expiry(health, whose, ends_s,
+                 ", or an authority in its chain does; see 'kvctl help keygen'");
 }
 
 /* Three problems have had a place in the status since before the table. */
@@ -227,7 +235,10 @@ static void judge_node(const kv_cluster_status *status, uint32_t place, struct h
     }
     judge_reported(status, place, health);
     (void)snprintf(whose, sizeof whose, "node %u", node);
-    health_judge_certificate(health, whose, number_noted(status, place, "key_ends"));
+    judge_expiry(health, whose, number_noted(status, place, "key_ends"),
+                 kv_cluster_status_node_note(status, place, "key_ends_with")[0] != '\0'
+                     ? ", together with an authority in its chain; renew that authority first"
+                     : "; see 'kvctl help keygen'");
     if (trouble[0] != '\0') {
         find(health, PROBLEM_CERTIFICATE, "%s: %s", whose, trouble);
     }

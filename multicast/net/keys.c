@@ -99,8 +99,10 @@ bool keys_is_untimely(const struct keys_who *who, char ret[KEYS_UNTIMELY_BYTES])
         }
     }
     (void)snprintf(ret, KEYS_UNTIMELY_BYTES,
-                   "%s %.20s, and the clock says %.20s; renew it (kvctl keygen) or set the clock",
-                   early ? "begins" : "ended", texts[0], texts[1]);
+                   "%s %.20s, and the clock says %.20s; renew %s or set the clock",
+                   early ? "begins" : "ended", texts[0], texts[1],
+                   !early && who->ends_with_authority ? "its authority, which has expired,"
+                                                      : "it (kvctl keygen)");
     return early || now > who->ends_s;
 }
 
@@ -124,13 +126,14 @@ static enum status read_text(const char *path, gnutls_datum_t *text, struct keys
         text->size += text->data[i] != 0;
     }
     text->data[text->size] = 0;
-    return (file.st_mode & (S_IRWXG | S_IRWXO)) == 0
+    return (file.st_mode & (S_IWGRP | S_IRWXO)) == 0
                ? STATUS_OK
-               : keys_fail(error, "others may read this key: chmod 600 '%s'", path);
+               : keys_fail(error, "others may read or change this key: chmod 600 '%s' (or 640)",
+                           path);
 }
 
-static enum status parse_text(const char *path, const gnutls_datum_t *text, struct keys *keys,
-                              struct keys_error *error)
+enum status keys_parse(const char *path, const gnutls_datum_t *text, struct keys *keys,
+                       struct keys_error *error)
 {
     unsigned count = KEYS_CERTIFICATES_MAX;
     if (gnutls_x509_privkey_init(&keys->key) < 0 ||
@@ -144,8 +147,8 @@ static enum status parse_text(const char *path, const gnutls_datum_t *text, stru
                          path, KEYS_CERTIFICATES_MAX);
     }
     keys->count = count;
-    keys->who = keys_who_of(keys->certificates[0]);
-    return STATUS_OK;
+    return keys_order(keys) ? STATUS_OK
+                            : keys_fail(error, "%s has no certificate for its private key", path);
 }
 
 enum status keys_read(const char *path, struct keys **ret, struct keys_error *error)
@@ -158,7 +161,7 @@ enum status keys_read(const char *path, struct keys **ret, struct keys_error *er
         return STATUS_INVALID;
     }
     enum status status = read_text(path, &text, error);
-    status = status == STATUS_OK ? parse_text(path, &text, *ret, error) : status;
+    status = status == STATUS_OK ? keys_parse(path, &text, *ret, error) : status;
     explicit_bzero(text.data, FILE_BYTES_MAX);
     free(text.data);
     if (status != STATUS_OK) {
@@ -167,36 +170,31 @@ enum status keys_read(const char *path, struct keys **ret, struct keys_error *er
     return status;
 }
 
-/* What is shown to others: the own certificate, and those between it and a root. */
-static int chain_length(const struct keys *keys)
-{
-    const gnutls_x509_crt_t *at = keys->certificates;
-    unsigned length = 1;
-    while (length < keys->count && gnutls_x509_crt_check_issuer(at[length - 1], at[length]) &&
-           !gnutls_x509_crt_check_issuer(at[length], at[length])) {
-        length++;
-    }
-    return (int)length;
-}
-
 static enum status make_credentials(const char *path, struct keys *keys, struct keys_error *error)
 {
     char when[KEYS_UNTIMELY_BYTES];
     if (keys->who.kind == KEYS_NOBODY) {
         return keys_fail(
-            error, "%s: its first certificate must name O=CLUSTER, OU=node or user, CN=ID or NAME",
+            error,
+            "%s: the certificate of its key must name O=CLUSTER, OU=node or user, CN=ID or NAME",
             path);
     }
     if (keys->count < 2) {
-        return keys_fail(error, "%s lacks the certificate of the authority behind its own", path);
+        return keys_fail(error, "%s lacks the certificate of its authority", path);
     }
     if (keys_is_untimely(&keys->who, when)) {
         return keys_fail(error, "%s: the certificate %s", path, when);
     }
+    unsigned usage = 0;
+    if (gnutls_x509_crt_get_key_usage(keys->certificates[0], &usage, NULL) >= 0 &&
+        (usage & GNUTLS_KEY_DIGITAL_SIGNATURE) == 0) {
+        return keys_fail(
+            error, "%s: TLS 1.3 needs a certificate with the key usage digitalSignature", path);
+    }
     int result = gnutls_certificate_allocate_credentials(&keys->credentials);
     result = result < 0 ? result
                         : gnutls_certificate_set_x509_key(keys->credentials, keys->certificates,
-                                                          chain_length(keys), keys->key);
+                                                          (int)keys_shown(keys), keys->key);
     result = result < 0 ? result
                         : gnutls_certificate_set_x509_trust(
                               keys->credentials, keys->certificates + 1, (int)keys->count - 1);

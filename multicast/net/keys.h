@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keys: who somebody is, and the file that proves it (docs/security.md).
  *
- * A key file is PEM: a private key, its certificate, and behind that the certificates of the authorities that are believed. The subject
+ * A key file is PEM: a private key, its certificate, and those of the trusted authorities, in any order. The subject
  * of a certificate is O=<cluster>, OU=node or user, CN=<id or name>.
  *
  * Threads.    One at a time for keys and all links that use them.
@@ -29,7 +29,8 @@ struct keys_who {
     char cluster[KEYS_NAME_BYTES];
     char name[KEYS_NAME_BYTES];
     uint64_t made_us;
-    int64_t begins_s, ends_s;
+    int64_t begins_s, ends_s; /* between them its whole chain is valid */
+    bool ends_with_authority; /* so a new certificate of the same authority lasts no longer */
     uint64_t
         authority; /* digest of its issuer's name: to choose among files, never to believe one */
 };
@@ -51,6 +52,18 @@ const struct keys_who *keys_who(const struct keys *keys);
 
 /* Whether both believe the same authorities. */
 bool keys_believe_alike(const struct keys *a, const struct keys *b);
+
+/* Whether `next` can talk to those who accept `old`, as far as the two files tell: they share an
+ * authority, as in a renewal and in each step of a change of authority. */
+bool keys_may_replace(const struct keys *old, const struct keys *next);
+
+/* For a server whose certificates and key are two PEM texts, without NULs: rewrite the first as the
+ * key's certificate followed by its chain. Returns the chain's earliest expiry as Unix time; 0: the
+ * texts do not fit together, and nothing has changed. */
+int64_t keys_order_pem(struct kv_buffer *certificates, kv_slice key);
+
+/* Warnings begin so long before a certificate expires. */
+#define KEYS_WARN_DAYS 30
 
 /* Where this person keeps the key to the cluster with this id, in ~/.config/kv; false: there is no home. */
 bool keys_path_of_id(uint64_t id, char *ret, size_t size);

@@ -7,8 +7,8 @@
 
 #include "multicast/net/keys.h"
 
-/* Certificates of a file: one's own, and the chains of an old and a new authority. */
-#define KEYS_CERTIFICATES_MAX 8
+/* Certificates of a file: one's own, and the chains of an old and a new authority, with repeats. */
+#define KEYS_CERTIFICATES_MAX 16
 
 /* Our serial numbers: a mark, the microsecond of making (big-endian), random bytes. The times of X.509 are too coarse to tell
  * which of two commands came first. */
@@ -24,12 +24,30 @@ struct keys {
     gnutls_x509_privkey_t key;
     gnutls_x509_crt_t certificates[KEYS_CERTIFICATES_MAX];
     unsigned count;
+    unsigned chain; /* the first so many: the own certificate, its issuer, and so on */
     gnutls_certificate_credentials_t credentials;
     gnutls_priority_t priority;
 };
 
 /* Key and certificates of a file, whoever they name. Statuses of keys_load. */
 enum status keys_read(const char *path, struct keys **ret, struct keys_error *error);
+
+/* The same of a text, into zeroed keys; `path` is for *error. */
+enum status keys_parse(const char *path, const gnutls_datum_t *text, struct keys *keys,
+                       struct keys_error *error);
+
+/* keys_chain.c: move the issuer of at[0] to at[1], and so on; returns the length of that chain.
+ * The times of *who are narrowed to those at which all of the chain is valid. */
+unsigned keys_chain_order(gnutls_x509_crt_t *at, unsigned count, struct keys_who *who);
+
+/* Put the certificate of the private key first, and set `chain` and `who`. False: there is none. */
+bool keys_order(struct keys *keys);
+
+/* How many certificates are shown to others: the chain without its root. */
+unsigned keys_shown(const struct keys *keys);
+
+/* Whether an authority of loaded keys has signed this chain, whatever the time. */
+bool keys_trust(const struct keys *keys, const gnutls_x509_crt_t *chain, unsigned count);
 
 /* KEYS_NOBODY: its subject has another form. Texts are fit to be shown. */
 struct keys_who keys_who_of(gnutls_x509_crt_t certificate);
@@ -39,7 +57,7 @@ enum status keys_fail(struct keys_error *error, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /* Whether it is not valid at this machine's time; *ret then ends a sentence on a certificate. */
-#define KEYS_UNTIMELY_BYTES 128
+#define KEYS_UNTIMELY_BYTES 160
 bool keys_is_untimely(const struct keys_who *who, char ret[KEYS_UNTIMELY_BYTES]);
 
 #endif

@@ -137,7 +137,10 @@ enum status keys_make(const char *path, const char *authority_path, const struct
 {
     struct keys *authority;
     enum status status = keys_read(authority_path, &authority, error);
-    if (status == STATUS_OK) {
+    if (status == STATUS_OK && authority->who.ends_s < time(NULL)) {
+        status = keys_fail(error, "%s has expired, so nobody would accept what it signs",
+                           authority_path);
+    } else if (status == STATUS_OK) {
         struct keys_who full = *who;
         memcpy(full.cluster, authority->who.cluster, sizeof full.cluster);
         full.ends_s = full.ends_s < authority->who.ends_s ? full.ends_s : authority->who.ends_s;

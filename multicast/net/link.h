@@ -87,8 +87,9 @@ bool link_is_behind(struct link *link);
 bool link_is_arriving(const struct link *link);
 const char *link_why(const struct link *link);
 
-/* As net_server_secure, net_server_who (takes NULL), net_server_dismiss, net_server_refuse and net_server_refused. */
+/* As net_server_secure, net_server_would_lose, net_server_who (takes NULL), net_server_dismiss, net_server_refuse and net_server_refused. */
 void link_set_secure(struct link_set *set, struct keys *keys, bool closed);
+kv_node_id link_set_would_lose(const struct link_set *set, const struct keys *keys);
 const struct keys_who *link_who(const struct link *link);
 void link_dismiss(struct link *link, const char *why, kv_slice frame);
 void link_report_refusal(const struct link *link, const char *why, const char *consequence);

@@ -199,6 +199,21 @@ void link_set_secure(struct link_set *set, struct keys *keys, bool closed)
     }
 }
 
+/* A peer that changes its authorities closes the links to it, and one that changes its certificate
+ * the links from it: each direction is up to date on one of the two. */
+kv_node_id link_set_would_lose(const struct link_set *set, const struct keys *keys)
+{
+    for (uint32_t i = 0; i < set->link_count; i++) {
+        const struct link *link = set->links[i];
+        if (link->state == LINK_OPEN && link_who(link)->kind == KEYS_NODE &&
+            (link->target != NULL ? !tls_would_be_trusted(link->tls, keys)
+                                  : link->trusted && !tls_would_trust(link->tls, keys))) {
+            return link_who(link)->node;
+        }
+    }
+    return KV_NODE_NONE;
+}
+
 struct link *link_next_accepted(const struct link_set *set, uint32_t *place)
 {
     while (*place < set->link_count) {

@@ -419,6 +419,11 @@ bool net_server_secure(struct net_server *server, struct keys *keys, bool closed
     return has_links(server) || keys == NULL;
 }
 
+kv_node_id net_server_would_lose(const struct net_server *server, const struct keys *keys)
+{
+    return has_links(server) ? link_set_would_lose(direct_set(server->self), keys) : KV_NODE_NONE;
+}
+
 const struct keys_who *net_server_who(const struct net_server *server,
                                       const struct net_route *route)
 {

@@ -135,6 +135,9 @@ bool net_server_is_local(const struct net_server *server);
  * ended. False: the transport cannot. */
 bool net_server_secure(struct net_server *server, struct keys *keys, bool closed);
 
+/* A connected peer that would refuse these keys, or that they would refuse; else KV_NODE_NONE. */
+kv_node_id net_server_would_lose(const struct net_server *server, const struct keys *keys);
+
 /* Who has proven to be at the end of a route; nobody if it is plain, or gone. Valid until the next call. */
 const struct keys_who *net_server_who(const struct net_server *server,
                                       const struct net_route *route);

@@ -26,6 +26,7 @@ struct tls {
     struct kv_buffer output;
     size_t sent; /* of it */
     struct keys_who who;
+    struct kv_buffer asked; /* a server's request for our certificate: it names its authorities */
 };
 
 static ssize_t pull(gnutls_transport_ptr_t self, void *data, size_t size)
@@ -53,6 +54,17 @@ static ssize_t push(gnutls_transport_ptr_t self, const void *data, size_t size)
     return (ssize_t)size;
 }
 
+static int on_request(gnutls_session_t session, unsigned type, unsigned when, unsigned incoming,
+                      const gnutls_datum_t *message)
+{
+    (void)type, (void)when;
+    if (incoming != 0) {
+        kv_buffer_append(&((struct tls *)gnutls_transport_get_ptr(session))->asked, message->data,
+                         message->size);
+    }
+    return 0;
+}
+
 struct tls *tls_new(struct keys *keys, int fd, bool accepted)
 {
     const unsigned role =
@@ -74,6 +86,8 @@ struct tls *tls_new(struct keys *keys, int fd, bool accepted)
         gnutls_certificate_server_set_request(
             session, GNUTLS_CERT_REQUEST); /* judged below, where we can say why */
     }
+    gnutls_handshake_set_hook_function(session, GNUTLS_HANDSHAKE_CERTIFICATE_REQUEST,
+                                       GNUTLS_HOOK_PRE, on_request);
     gnutls_handshake_set_timeout(session, 0); /* the link keeps the time */
     gnutls_transport_set_ptr(session, tls);
     gnutls_transport_set_pull_function(session, pull);
@@ -87,23 +101,52 @@ void tls_destroy(struct tls **tls)
         gnutls_deinit((*tls)->session);
         keys_drop(&(*tls)->keys);
         kv_buffer_close(&(*tls)->output);
+        kv_buffer_close(&(*tls)->asked);
         kv_free(*tls);
         *tls = NULL;
     }
 }
 
+/* The certificates that the other side has shown; returns how many. */
+static unsigned import_shown(const struct tls *tls, gnutls_x509_crt_t ret[KEYS_CERTIFICATES_MAX])
+{
+    unsigned count = 0;
+    unsigned made = 0;
+    const gnutls_datum_t *shown = gnutls_certificate_get_peers(tls->session, &count);
+    for (; shown != NULL && made < count && made < KEYS_CERTIFICATES_MAX &&
+           gnutls_x509_crt_init(&ret[made]) == 0;
+         made++) {
+        if (gnutls_x509_crt_import(ret[made], &shown[made], GNUTLS_X509_FMT_DER) != 0) {
+            gnutls_x509_crt_deinit(ret[made]);
+            break;
+        }
+    }
+    return made;
+}
+
+static void drop_shown(gnutls_x509_crt_t *shown, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        gnutls_x509_crt_deinit(shown[i]);
+    }
+}
+
+/* Its times are those of its chain up to our authorities, so a connection expires with any of it. */
 static struct keys_who claimed(const struct tls *tls)
 {
-    struct keys_who who = {0};
-    unsigned count = 0;
-    gnutls_x509_crt_t certificate;
-    const gnutls_datum_t *chain = gnutls_certificate_get_peers(tls->session, &count);
-    if (chain != NULL && count > 0 && gnutls_x509_crt_init(&certificate) == 0) {
-        if (gnutls_x509_crt_import(certificate, chain, GNUTLS_X509_FMT_DER) == 0) {
-            who = keys_who_of(certificate);
-        }
-        gnutls_x509_crt_deinit(certificate);
+    gnutls_x509_crt_t shown[KEYS_CERTIFICATES_MAX];
+    gnutls_x509_crt_t all[2 * KEYS_CERTIFICATES_MAX];
+    const unsigned count = import_shown(tls, shown);
+    const unsigned total = count + tls->keys->count - 1;
+    if (count == 0) {
+        return (struct keys_who){0};
     }
+    struct keys_who who = keys_who_of(shown[0]);
+    for (unsigned i = 0; i < total; i++) {
+        all[i] = i < count ? shown[i] : tls->keys->certificates[i - count + 1];
+    }
+    (void)keys_chain_order(all, total, &who);
+    drop_shown(shown, count);
     return who;
 }
 
@@ -178,6 +221,28 @@ enum tls_step tls_shake(struct tls *tls, char why[TLS_WHY_BYTES])
 const struct keys_who *tls_who(const struct tls *tls)
 {
     return &tls->who;
+}
+
+bool tls_would_be_trusted(const struct tls *tls, const struct keys *keys)
+{
+    bool named = tls->asked.size == 0;
+    for (unsigned i = 0; i < keys->chain && !named; i++) {
+        gnutls_datum_t issuer;
+        if (gnutls_x509_crt_get_raw_issuer_dn(keys->certificates[i], &issuer) == 0) {
+            named = memmem(tls->asked.data, tls->asked.size, issuer.data, issuer.size) != NULL;
+            gnutls_free(issuer.data);
+        }
+    }
+    return named;
+}
+
+bool tls_would_trust(const struct tls *tls, const struct keys *keys)
+{
+    gnutls_x509_crt_t chain[KEYS_CERTIFICATES_MAX];
+    const unsigned count = import_shown(tls, chain);
+    const bool trusts = count == 0 || keys_trust(keys, chain, count);
+    drop_shown(chain, count);
+    return trusts;
 }
 
 ssize_t tls_open(struct tls *tls, kv_slice sealed, uint8_t *plain)

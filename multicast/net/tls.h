@@ -18,7 +18,7 @@
 #define TLS_HANDSHAKE_BYTES_MAX ((size_t)32 * 1024)
 
 #define TLS_FIRST_BYTE          0x16
-#define TLS_WHY_BYTES           256
+#define TLS_WHY_BYTES           288
 
 struct tls;
 
@@ -39,6 +39,11 @@ enum tls_step tls_shake(struct tls *tls, char why[TLS_WHY_BYTES]);
 
 /* Who the other side has proven to be; nobody until then. */
 const struct keys_who *tls_who(const struct tls *tls);
+
+/* If this side changed to `keys`: whether the other side, a server, has named one of their
+ * authorities as trusted; and whether they would trust the other side's certificate. */
+bool tls_would_be_trusted(const struct tls *tls, const struct keys *keys);
+bool tls_would_trust(const struct tls *tls, const struct keys *keys);
 
 /* Decrypt all that was read from the socket into `plain`, which has TLS_RECORD_BYTES more room than that. Its bytes, or -1. */
 ssize_t tls_open(struct tls *tls, kv_slice sealed, uint8_t *plain);

@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "multicast/net/keys.h"
+
 /* A long chain of certificates. */
 #define FILE_BYTES_MAX (1024 * 1024)
 
@@ -25,6 +27,7 @@ bool gate_tls_load(struct gate_tls *tls, const char *certificate, const char *ke
         file_load(NULL, key, FILE_BYTES_MAX, &tls->key, error) != STATUS_OK) {
         return false;
     }
+    tls->ends_s = keys_order_pem(&tls->certificate, kv_buffer_slice(&tls->key));
     kv_buffer_append(&tls->certificate, "", 1);
     kv_buffer_append(&tls->key, "", 1);
     const gnutls_datum_t chain = {tls->certificate.data, (unsigned)tls->certificate.size - 1},

@@ -12,6 +12,7 @@
 /* Zero is valid to close. Any thread reads it. */
 struct gate_tls {
     struct kv_buffer certificate, key; /* PEM, with a NUL */
+    int64_t ends_s; /* Unix time: the earliest expiry in the chain; 0: not known */
     gnutls_certificate_credentials_t credentials;
     gnutls_priority_t priorities;
 };

@@ -198,11 +198,13 @@ static void check_answers(struct doctor *doctor)
     }
 }
 
-static void check_health(struct doctor *doctor, const struct node_config *config)
+static void check_health(struct doctor *doctor, const struct node_config *config,
+                         int64_t key_ends_s)
 {
     static const char advice[] = "see 'kvctl status', and docs/problems.md";
     struct health health;
     health_of(doctor->survey->status, config, &health);
+    health_judge_certificate(&health, "this user", key_ends_s);
     doctor->check = "health";
     for (size_t i = 0; i < json_array_size(health.findings); i++) {
         const json_t *finding = json_array_get(health.findings, i);
@@ -265,7 +267,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
         return code;
     }
     struct doctor doctor = {.survey = &inspect->survey, .findings = json_array()};
-    check_health(&doctor, inspect->target.config);
+    check_health(&doctor, inspect->target.config, kv_client_key_ends(inspect->client));
     check_answers(&doctor);
     check_nodes(&doctor);
     if (inspect->options->output == KVCTL_OUTPUT_JSON) {

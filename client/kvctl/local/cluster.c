@@ -440,6 +440,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
     const bool answered = got == KV_OK;
     if (answered) {
         health_of(status, &cluster->file, &health);
+        health_judge_certificate(&health, "this user", kv_client_key_ends(client));
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = answered ? kvctl_health_json(status, &health) : json_object();

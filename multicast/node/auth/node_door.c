@@ -16,6 +16,9 @@
 /* A node that will not found a store stays so long, for the others to hear that it is ready and end, too. */
 #define LEAVE_US 2000000
 
+/* Between two tries of a file that was not taken: time or the peers may have caught up with it. */
+#define RETRY_US 1000000
+
 static const char not_founded[] =
     "other machines could reach this new store, and it has no keys: make them with 'kvctl keygen', "
     "or write 'security: none' into the cluster file (kvd --security none)";
@@ -55,6 +58,27 @@ static enum node_security said(const struct node *node)
                                                            : node->links.file.security;
 }
 
+static bool peers_accept(struct node *node, const struct keys *keys)
+{
+    struct node_door *door = &node->door;
+    const kv_node_id lost = net_server_would_lose(node->net, keys);
+    if (door->keys != NULL && !keys_may_replace(door->keys, keys)) {
+        snprintf(door->trouble.text, sizeof door->trouble.text,
+                 "%s is not of the authority in use, or lacks a certificate of its chain, so the "
+                 "other nodes would refuse it; add a new authority to all files first, or restart "
+                 "all nodes",
+                 node->settings.key_path);
+        return false;
+    }
+    if (lost.value != 0) {
+        snprintf(door->trouble.text, sizeof door->trouble.text,
+                 "%s would cut this node off from node %u, because one would not trust the other's "
+                 "authority; it is taken once that node's file fits, or at a restart",
+                 node->settings.key_path, (unsigned)lost.value);
+    }
+    return lost.value == 0;
+}
+
 static bool load_key(struct node *node, struct keys **ret)
 {
     struct keys_error *trouble = &node->door.trouble;
@@ -74,6 +98,8 @@ static bool load_key(struct node *node, struct keys **ret)
                  "%s is the key of '%s' in cluster %s, not of node %u in %s",
                  node->settings.key_path, who->name, who->cluster, (unsigned)node->self.value,
                  node->config->name);
+        keys_drop(ret);
+    } else if (!peers_accept(node, *ret)) {
         keys_drop(ret);
     }
     return *ret != NULL;
@@ -211,6 +237,25 @@ void node_door_close(struct node_door *door)
     wire_frame_writer_close(&door->farewell);
 }
 
+/* A new file that cannot be taken does not hold up a change of mode. */
+static void follow(struct node *node, enum node_security wanted, bool changed)
+{
+    struct node_door *door = &node->door;
+    const struct keys_error before = door->trouble;
+    door->wanted = wanted;
+    door->retry_at = kv_instant_add(node->now, RETRY_US);
+    if (apply(node, changed || before.text[0] != '\0')) {
+        return;
+    }
+    const struct keys_error trouble = door->trouble;
+    if (door->keys != NULL && door->security != wanted && apply(node, false /* new_key */)) {
+        door->trouble = trouble;
+    }
+    if (changed || strcmp(before.text, trouble.text) != 0) {
+        node_complain(node, NODE_WARN, "%s -> goes on as before", trouble.text);
+    }
+}
+
 void node_door_look(struct node *node)
 {
     struct node_door *door = &node->door;
@@ -221,11 +266,9 @@ void node_door_look(struct node *node)
         said(node) == NODE_SECURITY_UNSAID ? door->wanted : said(node);
     const bool new_key =
         wanted != NODE_SECURITY_NONE && file_has_changed(node->settings.key_path, &door->key_stamp);
-    if (new_key || wanted != door->wanted) {
-        door->wanted = wanted;
-        if (!apply(node, new_key)) {
-            node_complain(node, NODE_WARN, "%s -> goes on as before", door->trouble.text);
-        }
+    if (new_key || wanted != door->wanted ||
+        (door->trouble.text[0] != '\0' && kv_instant_reached(door->retry_at, node->now))) {
+        follow(node, wanted, new_key);
     }
     ensure_mark(node);
     door->shy = door->shy && said(node) != door->security;
@@ -268,5 +311,8 @@ void node_door_notes(const struct node *node, struct kv_buffer *ret)
     }
     if (door->keys != NULL) {
         node_note(ret, "key_ends=%" PRId64, keys_who(door->keys)->ends_s);
+    }
+    if (door->keys != NULL && keys_who(door->keys)->ends_with_authority) {
+        node_note(ret, "key_ends_with=authority");
     }
 }

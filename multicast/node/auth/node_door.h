@@ -19,6 +19,7 @@ struct node_door {
     enum node_security wanted;   /* when it was tried last */
     struct keys *keys;           /* NULL while it is NONE */
     uint64_t key_stamp;
+    kv_instant retry_at;       /* of a key file that was not taken */
     uint64_t authority;        /* of its certificate */
     struct keys_error trouble; /* why that has failed; "": it has not */
     bool marked;               /* the directory says that it is closed */

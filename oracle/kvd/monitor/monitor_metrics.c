@@ -21,7 +21,7 @@
     X("kv_frames_dropped_total", facts->frames_dropped, "Malformed or foreign frames.")            \
     X("kv_access_refused_total", facts->refusals, "Refusals for want of a key or right.")          \
     X("kv_certificate_expiry_timestamp_seconds", facts->key_ends_s,                                \
-      "Of the node; 0: it has none.")                                                              \
+      "Earliest in the node's chain; 0: it has none.")                                             \
     X("kv_peers_unreachable", facts->peers_unreachable, "Nodes that this one has no link to.")     \
     X("kv_pool_threads", facts->workers, "Threads of the thread pool.")
 

@@ -321,7 +321,7 @@ static void a_key_file_is_whole_private_and_in_its_time(void **state)
     clock_ahead_s = 2 * DAY_S;
     assert_no_key("ended");
     clock_ahead_s = 0;
-    assert_int_equal(chmod("key", 0640), 0);
+    assert_int_equal(chmod("key", 0644), 0);
     assert_no_key("chmod 600 'key'");
     assert_int_equal(chmod("key", 0600), 0);
     for (size_t size = 0; size < whole.size - strlen("-----END CERTIFICATE-----\n"); size += 37) {
