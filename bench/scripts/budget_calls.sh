@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # System calls, syncs and messages of one client's operation on three real nodes, all four processes together, counted by strace. A figure
-# is the median over the operations, so timers and a busy machine do not move it. Prints a table; with --check fails if a figure is more
+# is the lowest decile over the operations: a call that every operation makes shows in it, while the calls of timers do not, although a slow
+# machine has them in most operations. Prints a table; with --check fails if a figure is more
 # than a twentieth above that of BUDGET.md.
 set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
@@ -15,7 +16,7 @@ kvctl cluster start --nodes 3 --partitions 1 >/dev/null
 kvbench run -w put -n 100 --load-only >/dev/null 2>&1
 nodes="$(cat "$KV_CLUSTER"/node-*/pid | paste -sd ,)"
 
-median() { cut -d ' ' -f "$1" "$work/counts" | sort -n | awk '{ at[NR] = $1 } END { if (NR < 500) exit 1; print at[int(NR / 2)] }'; }
+decile() { cut -d ' ' -f "$1" "$work/counts" | sort -n | awk '{ at[NR] = $1 } END { if (NR < 500) exit 1; print at[int(NR / 10)] }'; }
 
 printf '| operation | system calls | syncs | frames | messages |\n|---|---|---|---|---|\n'
 for operation in put get; do
@@ -32,7 +33,7 @@ for operation in put get; do
         $2 ~ /^sendmsg/ && (at = index($0, "\\x4b\\x56\\x46\\x31")) { frames++; messages += index("123456789abcdef", substr($0, at + 27, 1)) }
     ' "$work/trace" >"$work/counts"
     row="| $operation |"
-    for column in 1 2 3 4; do row+=" $(median $column) |"; done
+    for column in 1 2 3 4; do row+=" $(decile $column) |"; done
     echo "$row" | tee -a "$work/found"
 done
 [ "$check" = --check ] || exit 0
