@@ -8,8 +8,9 @@ kv_library(kvd_offline
   LIBS kvd_replica kv_backup kv_log)
 kv_library(kv_sealed_store bft/sealed_calls.c bft/sealed_store.c LIBS kvd_replica kv_member)
 
-kv_program(kvd main.c options.c join.c LIBS kvd_offline kv_sealed_store kv_monitor kv_failpoint kv_survey kv_client)
-target_compile_definitions(kvd PRIVATE KVD_VERSION="${PROJECT_VERSION}")
+kv_library(kvd_daemon kvd.c options.c join.c LIBS kvd_offline kv_sealed_store kv_monitor kv_failpoint kv_survey kv_client)
+target_compile_definitions(kvd_daemon PRIVATE KVD_VERSION="${PROJECT_VERSION}")
+kv_program(kvd main.c LIBS kvd_daemon)
 install(TARGETS kvd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
 if(KV_TESTS)

@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kvd: see the header. */
+#include "oracle/kvd/kvd.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "multicast/base/failpoint.h"
+#include "multicast/file/file.h"
+#include "multicast/node/node.h"
+#include "multicast/node/auth/node_door.h"
+#include "oracle/kvd/replica/application.h"
+#include "oracle/kvd/offline/check.h"
+#include "multicast/node/membership/node_directory.h"
+#include "oracle/kvd/join.h"
+#include "oracle/kvd/offline/learn.h"
+#include "oracle/kvd/options.h"
+#include "oracle/kvd/offline/restore.h"
+#include "oracle/kvd/offline/salvage.h"
+#include "oracle/kvd/monitor/monitor.h"
+#include "oracle/kvd/monitor/monitor_log.h"
+#include "oracle/kvd/bft/sealed_store.h"
+#include "partition/store/store_lmdb.h"
+
+/* Exit statuses, besides KV_EXIT_DISK. */
+#define EXIT_OK                0
+#define EXIT_FAILED            1
+#define EXIT_BAD_CONFIG        78 /* sysexits EX_CONFIG */
+#define EXIT_BAD_DATA          65 /* sysexits EX_DATAERR: files that cannot be trusted */
+#define EXIT_UNAVAILABLE       69 /* sysexits EX_UNAVAILABLE: directory or port in use */
+
+#define DEV_ENDPOINT_DEFAULT   "tcp://127.0.0.1:7400"
+#define DEV_PARTITIONS_DEFAULT 2
+
+/* Times that a process begins anew behind damage that it has found while it ran. */
+#define LIVES_MAX 4
+
+/* Longer than the nodes of an existing cluster take to connect again (NET_RECONNECT_MS_MAX). */
+#define BOOTSTRAP_WAIT_US 1000000
+
+/* A single node has nobody to wait for. */
+#define DEV_ELECTION_TIMEOUT_US 100000
+
+/* What does not come through the monitor: troubles of links, and a cluster file that differs. */
+static void report(const char *line, void *context)
+{
+    (void)context;
+    monitor_log(NODE_WARN, line, NULL);
+}
+
+/* A text that means nothing is a test that tests nothing: the program does not start. */
+static void arm_failpoints(void)
+{
+    char error[FAILPOINT_ERROR_BYTES];
+    const char *text = getenv("KV_FAILPOINTS");
+    if (failpoint_arm(text, error) != STATUS_OK) {
+        fprintf(stderr, "kvd: KV_FAILPOINTS: %s; kvd --failpoints lists the points\n", error);
+        exit(KVD_EXIT_USAGE);
+    }
+    if (failpoint_any_armed) {
+        fprintf(stderr, "kvd: armed failpoints: %s\n", text);
+    }
+}
+
+/* SIGTERM and SIGINT become readable; SIGPIPE and SIGHUP are ignored, and so is SIGXFSZ: a file that may not grow is an error of its write. */
+static int open_stop_signal(void)
+{
+    sigset_t stop;
+    sigemptyset(&stop);
+    sigaddset(&stop, SIGTERM);
+    sigaddset(&stop, SIGINT);
+    sigprocmask(SIG_BLOCK, &stop, NULL);
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGHUP, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN);
+    return signalfd(-1, &stop, SFD_CLOEXEC | SFD_NONBLOCK);
+}
+
+static int exit_status_of(enum status status)
+{
+    switch (status) {
+    case STATUS_OK:
+        return EXIT_OK;
+    case STATUS_IO:
+    case STATUS_NO_SPACE:
+        return KV_EXIT_DISK;
+    case STATUS_CORRUPT:
+    case STATUS_FOREIGN:
+    case STATUS_VERSION:
+        return EXIT_BAD_DATA;
+    case STATUS_UNSAFE:
+        return EXIT_BAD_CONFIG;
+    case STATUS_LOCKED:
+    case STATUS_NETWORK:
+        return EXIT_UNAVAILABLE;
+    case STATUS_FULL:
+    case STATUS_TOO_LARGE:
+    case STATUS_NOT_FOUND:
+    case STATUS_INVALID:
+    case STATUS_NOT_LEADER:
+    case STATUS_UNAVAILABLE:
+    case STATUS_END:
+    case STATUS_EXISTS:
+        return EXIT_FAILED;
+    }
+    return EXIT_FAILED;
+}
+
+/* Partitions that the store began with; 0: it has never changed, as far as this node knows. */
+static uint32_t founded_with(const struct kvd_options *options, const char *directory)
+{
+    struct wire_directory *kept = kv_alloc(sizeof *kept);
+    struct node_error error;
+    const bool has = node_directory_read(directory, kept, &(kv_group_set){0}, &error) == STATUS_OK;
+    const uint32_t founded = has                      ? kept->founded
+                             : options->joins != NULL ? options->joins->founded
+                                                      : 0;
+    kv_free(kept);
+    return founded;
+}
+
+/* What the directory was made for counts; the cluster file may have been changed since. */
+static enum status settle(const struct kvd_options *options, struct node_config *config,
+                          const char *directory)
+{
+    if (restore_is_unfinished(directory)) {
+        monitor_log(NODE_ERROR,
+                    "a restore into the data directory was interrupted; run 'kvd restore' again",
+                    NULL);
+        return STATUS_CORRUPT;
+    }
+    const kv_node_id self = {(uint16_t)options->node};
+    struct node_identity *identity = kv_alloc_zero(1, sizeof *identity);
+    struct node_error error = {{0}};
+    enum status status = node_identity_read(directory, identity, &error);
+    if (status == STATUS_NOT_FOUND) {
+        status = learn_identity(directory, config, identity, &error);
+    }
+    if (status == STATUS_OK) {
+        if (founded_with(options, directory) != 0) { /* the node itself compares those */
+            identity->partitions = 0;
+            memset(identity->groups, 0, sizeof identity->groups);
+        }
+        status = node_identity_settle(directory, identity, self, config, report, NULL, &error);
+    }
+    kv_free(identity);
+    if (status == STATUS_NOT_FOUND) {
+        return STATUS_OK; /* it is new */
+    }
+    if (status != STATUS_OK) {
+        monitor_log(NODE_ERROR, error.text, NULL);
+    }
+    return status;
+}
+
+struct key_path {
+    char text[FILE_PATH_BYTES + sizeof "/" KEYS_DIRECTORY "/node-65535.pem"];
+};
+
+/* --identity, or the default beside the cluster file, which is then kept in `room`. */
+static const char *key_path(const struct kvd_options *options, struct key_path *room)
+{
+    struct file_path beside;
+    room->text[0] = '\0';
+    if (options->config_path != NULL &&
+        file_path_parent(&beside, options->config_path, NULL) == STATUS_OK) {
+        snprintf(room->text, sizeof room->text, "%s/" KEYS_DIRECTORY "/node-%hu.pem", beside.text,
+                 (uint16_t)options->node);
+    }
+    return options->identity != NULL ? options->identity : room->text;
+}
+
+static int run_lives(const struct kvd_options *options, struct node_settings *settings,
+                     struct application_context *context)
+{
+    struct monitor_settings wanted = options->monitor;
+    struct monitor *monitor = NULL;
+    struct node_error error = {{0}};
+    wanted.version = KVD_VERSION;
+    wanted.cluster = settings->config->name;
+    wanted.key_path = settings->key_path;
+    const enum status made = monitor_new(&wanted, &monitor, &error);
+    if (made != STATUS_OK) {
+        monitor_log(NODE_ERROR, error.text, NULL);
+        return made == STATUS_INVALID ? KVD_EXIT_USAGE : exit_status_of(made);
+    }
+    settings->observer = monitor_observer(monitor);
+    enum status status = STATUS_CORRUPT;
+    bool again = true;
+    for (uint32_t lives = 0; again && lives < LIVES_MAX; lives += status == STATUS_CORRUPT) {
+        struct node *node = NULL;
+        context->founded = founded_with(options, settings->directory);
+        status = node_open(settings, &node, &error);
+        again = status == STATUS_OK; /* what is damaged at the start is for a person to look at */
+        if (again) {
+            status = node_run(node, &error);
+            /* What cannot be trusted is set aside by then. */
+            again = status == STATUS_CORRUPT || status == STATUS_END;
+        }
+        if (status != STATUS_OK) {
+            settings->observer->log(settings->observer, NODE_ERROR, error.text);
+        }
+        monitor_on_closed(monitor);
+        node_close(&node);
+    }
+    monitor_destroy(&monitor);
+    return exit_status_of(status);
+}
+
+static struct calls_host *host_calls(const struct kvd_options *options, const char *directory)
+{
+    struct calls_host_settings settings = options->calls;
+    settings.directory = settings.directory != NULL ? settings.directory : getenv("KVD_PROCEDURES");
+    settings.data_directory = directory;
+    settings.report = report;
+    return calls_host_new(&settings);
+}
+
+static int run_node(const struct kvd_options *options, struct node_config *config,
+                    const char *directory)
+{
+    const enum status settled = settle(options, config, directory);
+    if (settled != STATUS_OK) {
+        return exit_status_of(settled);
+    }
+    struct application_context context = {
+        .calls = host_calls(options, directory),
+        .config = config,
+        .self = {(uint16_t)options->node},
+        .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes};
+    const struct node_host host = application_host(context.calls);
+    struct key_path key;
+    struct node_settings settings = {
+        .config = config,
+        .self = {(uint16_t)options->node},
+        .directory = directory,
+        .unsafe_no_sync = options->unsafe_no_sync,
+        .stop_fd = open_stop_signal(),
+        .trace = monitor_log_shows(NODE_DEBUG) ? TRACE_DECISION : TRACE_NONE,
+        .election_timeout_us = options->dev ? DEV_ELECTION_TIMEOUT_US : 0,
+        .bootstrap_wait_us =
+            options->dev || getenv("KVD_NEW_CLUSTER") != NULL ? 0 : BOOTSTRAP_WAIT_US,
+        .log_bytes_max = options->log_bytes_max,
+        .segment_bytes = options->segment_bytes,
+        .reserve_bytes = options->reserve_bytes,
+        .oracle_first = true, /* docs/decisions/0006-oracle-first.md */
+        .level_max = kvd_options_level_max(),
+        .config_path = options->config_path,
+        .joins = options->joins,
+        .faults_path = getenv("KV_LINK_FAULTS"),
+        .transport = options->transport,
+        .key_path = key_path(options, &key),
+        .security = options->security,
+        .company_us = ORDER_COMPANY_US,
+        .application = application_new,
+        .application_context = &context,
+        .host = &host,
+        .checkpoint_bytes = options->checkpoint_bytes,
+        .checkpoint_us = options->checkpoint_us,
+        .scrub_us = options->scrub_us,
+        .report = report,
+        .workers_fixed = options->workers_fixed,
+        .workers = options->workers,
+    };
+    const int result = run_lives(options, &settings, &context);
+    calls_host_destroy(&context.calls);
+    close(settings.stop_fd);
+    return result;
+}
+
+static int run_restore(const struct kvd_options *options, const struct node_config *config)
+{
+    struct key_path key;
+    const struct node_settings node = {.config = config,
+                                       .self = {(uint16_t)options->node},
+                                       .directory = options->directory,
+                                       .key_path = key_path(options, &key),
+                                       .security = options->security};
+    const struct restore_settings settings = {
+        .config = config,
+        .self = node.self,
+        .directory = options->directory,
+        .file = options->restore_file,
+        .clock = options->restore_clock,
+        .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes,
+        .door = &node};
+    struct node_error error = {{0}};
+    enum status status = node_door_before_restore(&node, &error);
+    status = status == STATUS_OK ? restore_node(&settings, &error) : status;
+    if (status != STATUS_OK) {
+        fprintf(stderr, "kvd: %s\n", error.text);
+    }
+    return status == STATUS_EXISTS    ? EXIT_UNAVAILABLE
+           : status == STATUS_INVALID ? EXIT_BAD_CONFIG
+                                      : exit_status_of(status);
+}
+
+static int run_dev(struct kvd_options *options)
+{
+    char temporary[] = "/tmp/kvd-dev-XXXXXX";
+    const char *directory = options->directory;
+    if (directory == NULL) {
+        directory = mkdtemp(temporary);
+        if (directory == NULL) {
+            fprintf(stderr, "kvd: cannot make a temporary directory: %s\n", strerror(errno));
+            return EXIT_FAILED;
+        }
+    }
+    char endpoint[WIRE_ENDPOINT_BYTES_MAX] = DEV_ENDPOINT_DEFAULT;
+    if (options->listen != NULL) {
+        snprintf(endpoint, sizeof endpoint, "tcp://%.100s", options->listen);
+    }
+    struct node_config *config = kv_alloc_zero(1, sizeof *config);
+    uint32_t partitions =
+        options->partitions == 0 ? DEV_PARTITIONS_DEFAULT : (uint32_t)options->partitions;
+    node_config_single(config, endpoint, partitions);
+    options->node = 1;
+    fprintf(stderr,
+            "kvd: a whole store at %s, data in %s; try: kvctl --endpoints %s put hello world\n",
+            endpoint, directory, endpoint + strlen("tcp://"));
+    int result = run_node(options, config, directory);
+    kv_free(config);
+    if (directory == temporary) {
+        file_remove_tree(directory);
+    }
+    return result;
+}
+
+static int run_cluster_node(const struct kvd_options *options)
+{
+    struct node_config *config = kv_alloc_zero(1, sizeof *config);
+    struct node_config_error error = {{0}};
+    int result = EXIT_BAD_CONFIG;
+    if (node_config_read(options->config_path, config, &error) != STATUS_OK) {
+        fprintf(stderr, "kvd: %s\n", error.text);
+    } else if (node_config_find(config, (kv_node_id){(uint16_t)options->node}) == NULL) {
+        fprintf(stderr, "kvd: %s has no node %lu\n", options->config_path, options->node);
+    } else if (options->restore_file != NULL) {
+        result = run_restore(options, config);
+    } else {
+        result = run_node(options, config, options->directory);
+    }
+    kv_free(config);
+    return result;
+}
+
+static int run_joined(struct kvd_options *options)
+{
+    const struct join_settings settings = {options->join,
+                                           options->directory,
+                                           options->identity,
+                                           options->listen,
+                                           {(uint16_t)options->node}};
+    struct node_config *config = kv_alloc_zero(1, sizeof *config);
+    struct wire_directory *directory = kv_alloc(sizeof *directory);
+    struct node_error error = {{0}};
+    const enum status status = join_cluster(&settings, directory, config, &error);
+    int result = status == STATUS_INVALID ? EXIT_BAD_CONFIG : exit_status_of(status);
+    if (status == STATUS_OK) {
+        options->joins = directory;
+        result = run_node(options, config, options->directory);
+    } else {
+        monitor_log(NODE_ERROR, error.text, NULL);
+    }
+    kv_free(directory);
+    kv_free(config);
+    return result;
+}
+
+int kvd_main(int argc, char **argv)
+{
+    struct kvd_options options = {0};
+    if (store_lmdb_unknown_library() != NULL) {
+        fprintf(stderr,
+                "kvd: %s may have another file format; install a release of LMDB from 0.9.24 to "
+                "0.9.69\n",
+                store_lmdb_unknown_library());
+        return EXIT_BAD_CONFIG;
+    }
+    if (argc > 3 && strcmp(argv[1], "salvage") == 0) {
+        return salvage_run(argv[2], argv + 3, (uint32_t)argc - 3);
+    }
+    if ((argc == 5 || argc == 6) && strcmp(argv[1], "member") == 0) {
+        arm_failpoints();
+        return exit_status_of(sealed_store_run(&(struct member_settings){
+            argv[2], argv[3], argv[4], argv[5], open_stop_signal(), report}));
+    }
+    kvd_options_read(argc, argv, &options);
+    arm_failpoints();
+    if (options.check_directory != NULL) {
+        return exit_status_of(check_directory(options.check_directory, stdout));
+    }
+    monitor_log_set_node(options.dev ? 1 : (uint32_t)options.node);
+    return options.dev            ? run_dev(&options)
+           : options.join != NULL ? run_joined(&options)
+                                  : run_cluster_node(&options);
+}
