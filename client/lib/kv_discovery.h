@@ -30,4 +30,7 @@ void kv_discovery_addresses(const kv_client *client, struct kv_addresses *ret);
  * turn. Never waits. */
 void kv_discovery_offer(kv_client *client, const struct kv_addresses *addresses);
 
+/* Run until a node has sent its map. False: none has by this time of kv_now_us. */
+bool kv_discovery_await(kv_client *client, uint64_t until_us);
+
 #endif

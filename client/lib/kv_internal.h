@@ -8,6 +8,7 @@
 
 #include "client/core/client.h"
 #include "client/lib/kv.h"
+#include "client/lib/kv_discovery.h"
 #include "client/lib/kv_keys.h"
 #include "client/lib/kv_sealed.h"
 #include "multicast/base/assert.h"
@@ -140,9 +141,7 @@ void kv_discovery_on_welcome(kv_client *client);
 void kv_discovery_on_due(kv_client *client);
 /* Whether the map is old because the client has not been run. */
 bool kv_discovery_is_outdated(const kv_client *client);
-/* Run until a node has sent its map. False: none has by this time of kv_now_us. */
-bool kv_discovery_await(kv_client *client, uint64_t until_us);
-/* The same for a caller that can go on with the old map: leaves it half of its time at least. */
+/* As kv_discovery_await, for a caller that can go on with the old map: leaves it half of its time. */
 void kv_discovery_refresh(kv_client *client, uint64_t until_us);
 
 /* kv_memory.c */

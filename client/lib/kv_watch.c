@@ -8,6 +8,8 @@
  * 3. A member that has forgotten says so, and the others are asked. A gap is told when nobody is left to ask, or those who are left
  *    have not answered for WATCH_GAP_US.
  * 4. The answers are merged so that each key's changes stay in order (kv_stream.h). */
+#include "client/lib/kv_watch.h"
+
 #include <string.h>
 
 #include "client/lib/kv_internal.h"
@@ -46,7 +48,8 @@ struct kv_watch {
     kv_client *client;
     uint8_t prefix[KV_KEY_BYTES_MAX];
     size_t prefix_size;
-    uint32_t turn; /* the group that is looked at first */
+    uint32_t turn;   /* the group that is looked at first */
+    bool was_expiry; /* the last change that was taken */
     uint32_t group_count;
     struct watch_group groups[KV_GROUPS_MAX];
     struct kv_stream streams[KV_GROUPS_MAX];
@@ -396,6 +399,7 @@ static bool take(kv_watch *watch, kv_change *ret)
             tell_gap(group, ret);
         } else if (kv_streams_take(watch->streams, watch->group_count, group->group - 1, &change)) {
             tell_change(group, change, ret);
+            watch->was_expiry = change.kind == WIRE_CHANGE_EXPIRED;
         } else {
             continue;
         }
@@ -430,6 +434,11 @@ bool kv_watch_next(kv_watch *watch, int timeout_ms, kv_change *ret)
         const uint64_t wake_us = next_step_us(watch);
         kv_wait(client, wake_us < until_us ? wake_us : until_us);
     }
+}
+
+bool kv_watch_was_expiry(const kv_watch *watch)
+{
+    return watch->was_expiry;
 }
 
 uint32_t kv_watch_positions(const kv_watch *watch, kv_watch_position *ret, uint32_t capacity)

@@ -45,6 +45,22 @@ static bool is_beyond(const struct node_member *member, uint64_t from)
     return from > wire_watch_index(order_delivered(member->order) + to_come + 1);
 }
 
+/* A client from before level 9 cannot read WIRE_CHANGE_EXPIRED. Its request has no `passed`. */
+static void maybe_hide_expiry(const struct node_watch *watch, struct kv_buffer *changes)
+{
+    if (watch->passed.clock.value != UINT64_MAX || changes->size == 0) {
+        return;
+    }
+    struct kv_buffer shown = {0};
+    struct wire_change change;
+    for (kv_slice rest = kv_buffer_slice(changes); wire_changes_take(&rest, &change);) {
+        change.kind = change.kind == WIRE_CHANGE_EXPIRED ? WIRE_CHANGE_DELETED : change.kind;
+        wire_changes_append(&shown, &change);
+    }
+    kv_buffer_close(changes);
+    *changes = shown;
+}
+
 /* What there is to say to it; its changes are in node->watches.changes. NONE: it may wait, unless more is to be looked at. */
 static struct wire_watch_reply look(struct node *node, struct node_watch *watch, bool *ret_more)
 {
@@ -78,6 +94,7 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
         return reply;
     }
     node_guard_changes(node, &watch->route, &node->watches.changes);
+    maybe_hide_expiry(watch, &node->watches.changes);
     reply.state = found.gap || beyond              ? WIRE_WATCH_GAP
                   : node->watches.changes.size > 0 ? WIRE_WATCH_CHANGES
                                                    : WIRE_WATCH_NONE;

@@ -115,7 +115,7 @@ void wire_changes_append(struct kv_buffer *changes, const struct wire_change *ch
 {
     wire_pack_array(changes, CHANGE_FIELDS);
     wire_pack_uint(changes, change->index);
-    wire_pack_choice(changes, change->kind, WIRE_CHANGE_PUT, WIRE_CHANGE_DELETED);
+    wire_pack_choice(changes, change->kind, WIRE_CHANGE_PUT, WIRE_CHANGE_EXPIRED);
     wire_pack_timestamp(changes, change->version);
     wire_pack_bytes(changes, change->key);
     wire_pack_bytes(changes, change->value);
@@ -125,7 +125,7 @@ static void read_change(struct wire_reader *reader, struct wire_change *ret)
 {
     wire_read_arity(reader, CHANGE_FIELDS);
     ret->index = wire_read_u64(reader);
-    ret->kind = wire_read_choice(reader, WIRE_CHANGE_PUT, WIRE_CHANGE_DELETED);
+    ret->kind = wire_read_choice(reader, WIRE_CHANGE_PUT, WIRE_CHANGE_EXPIRED);
     ret->version = wire_read_timestamp(reader);
     ret->key = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
     ret->value = wire_read_bytes(reader, KV_VALUE_BYTES_MAX);
@@ -147,7 +147,7 @@ bool wire_changes_are_sound(kv_slice changes)
     uint64_t before = 0;
     while (wire_changes_take(&changes, &change)) {
         if (change.index <= before || change.key.size == 0 ||
-            (change.kind == WIRE_CHANGE_DELETED && change.value.size > 0)) {
+            (change.kind != WIRE_CHANGE_PUT && change.value.size > 0)) {
             return false;
         }
         before = change.index;

@@ -53,7 +53,9 @@ struct wire_watch_reply {
     kv_slice barriers;
 };
 
-enum wire_change_kind { WIRE_CHANGE_PUT = 1, WIRE_CHANGE_DELETED = 2 };
+/* EXPIRED: the ttl, expiry time or session of the key ran out. A request from before level 9 gets
+ * DELETED for it. */
+enum wire_change_kind { WIRE_CHANGE_PUT = 1, WIRE_CHANGE_DELETED = 2, WIRE_CHANGE_EXPIRED = 3 };
 
 struct wire_change {
     uint64_t index;

@@ -18,7 +18,7 @@ struct change_record {
     uint16_t key_size;
     uint16_t group;
     uint16_t place; /* among those of its command */
-    bool present;
+    uint8_t kind;   /* enum wire_change_kind */
     bool inside;    /* a struct change_link stands in front of its key */
     uint64_t shown; /* where the record begins whose change is given under this one's index */
 };
@@ -201,7 +201,9 @@ void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp 
                                      .key_size = (uint16_t)key.size,
                                      .group = version.group.value,
                                      .place = (uint16_t)slot->count,
-                                     .present = value != NULL,
+                                     .kind = value != NULL      ? WIRE_CHANGE_PUT
+                                             : changes->expires ? WIRE_CHANGE_EXPIRED
+                                                                : WIRE_CHANGE_DELETED,
                                      .inside = changes->inside,
                                      .shown = changes->written};
     uint8_t *at = key_of(record);
@@ -230,7 +232,7 @@ static struct wire_change change_of(const struct kv_changes *changes,
     const uint8_t *at = key_of(record);
     return (struct wire_change){
         .index = wire_watch_index(indexed->position) + indexed->place,
-        .kind = record->present ? WIRE_CHANGE_PUT : WIRE_CHANGE_DELETED,
+        .kind = (enum wire_change_kind)record->kind,
         .version = {{record->clock}, {record->group}},
         .key = kv_slice_of(at, record->key_size),
         .value = kv_slice_of(at + record->key_size, record->value_size),

@@ -52,7 +52,8 @@ struct kv_changes {
     uint64_t floor;   /* positions below it may have lost changes */
     uint64_t newest;  /* greatest position that changed anything */
     uint64_t lowest;  /* least one; 0: there is none yet */
-    bool inside; /* set by the caller: the command whose changes are added runs inside a lock */
+    bool inside;  /* set by the caller: the command whose changes are added runs inside a lock */
+    bool expires; /* set by the caller: a key that is removed has expired */
     uint64_t inside_newest; /* greatest position of such a command; 0: none */
     uint64_t inside_last;   /* where the record of the last such change begins */
 };

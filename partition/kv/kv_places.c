@@ -109,6 +109,7 @@ void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_tim
 
 void kv_note_removed(struct kv_machine *machine, kv_slice key)
 {
+    machine->changes.expires = machine->command.op == WIRE_OP_EXPIRE;
     kv_changes_add(&machine->changes, machine->context.position, machine->context.timestamp, key,
                    /* value */ NULL);
 }
