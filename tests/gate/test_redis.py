@@ -102,7 +102,7 @@ class Redis(Case):
         self.wire("hello", 3)
         self.wire("subscribe", "__keyspace@0__:told")
         kvctl("put", "told", 1, "--ttl", "1ms")
-        for event in (b"$set", b"$del"):
+        for event in (b"$set", b"$expired"):
             self.assertEqual(self.wire.read(), [b">", b"$message", b"$__keyspace@0__:told", event])
 
     def test_what_is_beyond_a_limit_is_refused_and_the_connection_goes_on(self):

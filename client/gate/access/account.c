@@ -4,15 +4,22 @@
 #include "client/gate/access/account.h"
 
 #include <pthread.h>
+#include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "client/endpoints/scout.h"
+#include "client/gate/redis/commands/call.h"
+#include "client/lib/kv_users.h"
 #include "multicast/base/assert.h"
 
 /* Each has connections and a session at the nodes; a burst beyond it pays for new ones. */
 #define IDLE_CLIENTS_MAX 64
+
+/* Between two reviews of the accounts, and the longest that one takes. */
+#define REVIEW_PAUSE_MS   200
+#define REVIEW_TIMEOUT_MS 2000
 
 enum kind { KIND_OWN, KIND_KEYLESS, KIND_USER };
 
@@ -25,10 +32,12 @@ struct gate_account {
     const struct gate *gate;
     enum kind kind;
     struct proof proof;
-    bool admin;
-    atomic_bool ended;
-    pthread_mutex_t mutex; /* of what follows */
-    kv_client *model;      /* the one that has logged in */
+    char name[WIRE_USER_NAME_BYTES_MAX + 1];
+    uint64_t generation;
+    atomic_bool admin, reads_messages, ended;
+    _Atomic uint64_t reviewed_us; /* of kv_now_us */
+    pthread_mutex_t mutex;        /* of what follows */
+    kv_client *model;             /* the one that has logged in */
     kv_client *idle[IDLE_CLIENTS_MAX];
     uint32_t idle_count;
 };
@@ -39,6 +48,7 @@ struct gate_accounts {
     pthread_mutex_t checking; /* and adding */
     uint8_t secret[crypto_generichash_KEYBYTES];
     struct kv_scout *scout; /* tells new and idle clients where the nodes are now */
+    pthread_t reviewer;
 };
 
 static kv_client_options options_of(const struct gate_account *account)
@@ -75,6 +85,104 @@ static void end(struct gate_account *account)
     pthread_mutex_unlock(&account->mutex);
 }
 
+/* ---- Reviews ---- */
+
+static void review(struct gate_account *account, const struct wire_users *users)
+{
+    const struct wire_user *user =
+        wire_users_at(users, wire_users_find(users, kv_slice_of_text(account->name)));
+    if (user == NULL || user->role == WIRE_USER_NONE || user->generation != account->generation) {
+        account->ended = true;
+        return;
+    }
+    account->admin = user->role == WIRE_USER_ADMIN;
+    account->reads_messages =
+        user->prefix_count == 0 ||
+        wire_prefixes_reach(user->prefixes, user->prefix_count, REDIS_OWN_KEY("messages"));
+    account->reviewed_us = kv_now_us();
+}
+
+/* Only accounts from before the fetch are reviewed: the table may be older than a later login. */
+static void review_users(struct gate_account *first, kv_client *client)
+{
+    struct wire_users users = {0};
+    while (first != NULL && (first->kind != KIND_USER || first->ended)) {
+        first = first->next;
+    }
+    const bool fetched = first != NULL && kv_users_fetch(client, &users) == KV_OK;
+    for (struct gate_account *account = first; fetched && account != NULL;
+         account = account->next) {
+        if (account->kind == KIND_USER && !account->ended) {
+            review(account, &users);
+            if (account->ended) {
+                end(account);
+            }
+        }
+    }
+    wire_users_close(&users);
+}
+
+/* A client of the reviewer, opened again if it is of no use any more. False: there is none. */
+static bool ensure_client(const struct gate_account *account, kv_client **client)
+{
+    if (*client != NULL &&
+        (kv_client_is_orphaned(*client) || kv_client_is_out_of_memory(*client))) {
+        kv_client_close(client);
+    }
+    kv_client_options options = options_of(account);
+    options.timeout_ms = REVIEW_TIMEOUT_MS;
+    if (*client == NULL && kv_client_open(account->gate->endpoints, &options, client) != KV_OK) {
+        return false;
+    }
+    kv_scout_guide(account->gate->accounts->scout, *client);
+    return true;
+}
+
+struct reviewer {
+    struct gate *gate;
+    struct gate_account *keyless; /* NULL: there is none */
+};
+
+static void *run_reviewer(void *context)
+{
+    const struct reviewer reviewer = *(struct reviewer *)context;
+    struct gate *gate = reviewer.gate;
+    kv_client *own = NULL, *keyless = NULL;
+    kv_free(context);
+    while (!gate->stopping) {
+        if (!gate_account_is_valid(reviewer.keyless)) {
+            kv_client_close(&keyless);
+        } else if (ensure_client(reviewer.keyless, &keyless)) {
+            /* A cluster that has been closed meanwhile refuses even this. */
+            (void)kv_discovery_await(keyless, kv_now_us() + UINT64_C(1000) * REVIEW_PAUSE_MS);
+            (void)gate_account_check(reviewer.keyless, keyless);
+        }
+        if (ensure_client(gate->own, &own)) {
+            (void)kv_client_run(own, 0);
+            review_users(gate->accounts->first, own);
+            gate->counters.identity_ends_s = kv_client_key_ends(own);
+        }
+        nanosleep(&(struct timespec){.tv_nsec = REVIEW_PAUSE_MS * 1000000L}, NULL);
+    }
+    kv_client_close(&keyless);
+    kv_client_close(&own);
+    return NULL;
+}
+
+static void start_reviewer(struct gate *gate)
+{
+    struct reviewer *reviewer = kv_alloc(sizeof *reviewer);
+    sigset_t all, before;
+    *reviewer = (struct reviewer){gate, gate->anonymous};
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    const int failed = pthread_create(&gate->accounts->reviewer, NULL, run_reviewer, reviewer);
+    KV_ASSERT(failed == 0); /* a machine without room for a thread */
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+/* ---- Accounts ---- */
+
 void gate_accounts_open(struct gate *gate, bool open)
 {
     const int ready = sodium_init();
@@ -84,16 +192,21 @@ void gate_accounts_open(struct gate *gate, bool open)
     pthread_mutex_init(&gate->accounts->checking, NULL);
     crypto_generichash_keygen(gate->accounts->secret);
     gate->own = add(gate, &(struct gate_account){.kind = KIND_OWN});
-    if (gate_account_take(gate->own, &client) == KV_OK && kv_client_key_ends(client) == 0 && open) {
-        gate->anonymous = add(gate, &(struct gate_account){.kind = KIND_KEYLESS, .admin = true});
+    if (gate_account_take(gate->own, &client) == KV_OK &&
+        (gate->counters.identity_ends_s = kv_client_key_ends(client)) == 0 && open) {
+        gate->anonymous = add(
+            gate,
+            &(struct gate_account){.kind = KIND_KEYLESS, .admin = true, .reads_messages = true});
     }
     kv_client_close(&client);
     const kv_client_options options = options_of(gate->own);
     gate->accounts->scout = kv_scout_new(gate->endpoints, &options);
+    start_reviewer(gate);
 }
 
 void gate_accounts_close(struct gate *gate)
 {
+    pthread_join(gate->accounts->reviewer, NULL);
     kv_scout_destroy(&gate->accounts->scout);
     for (struct gate_account *account = gate->accounts->first, *next; account != NULL;
          account = next) {
@@ -121,6 +234,18 @@ bool gate_account_check(struct gate_account *account, const kv_client *client)
 bool gate_account_is_admin(const struct gate_account *account)
 {
     return gate_account_is_valid(account) && account->admin;
+}
+
+bool gate_account_reads_messages(const struct gate_account *account)
+{
+    return account != NULL && account->reads_messages;
+}
+
+bool gate_account_is_fresh(const struct gate_account *account)
+{
+    const uint64_t reviewed_us = account->reviewed_us;
+    return account->kind != KIND_USER ||
+           kv_now_us() - reviewed_us < 1000 * (account->gate->timeout_ms + REVIEW_PAUSE_MS);
 }
 
 /* ---- Clients ---- */
@@ -193,34 +318,33 @@ static struct gate_account *find(const struct gate_accounts *accounts, const str
     return account;
 }
 
-struct role {
-    const char *name;
-    bool admin;
-};
-
-static void find_role(void *context, const kv_user *user)
-{
-    struct role *role = context;
-    role->admin =
-        role->admin || (strcmp(user->name, role->name) == 0 && strcmp(user->role, "admin") == 0);
-}
-
-/* Fill in the model and the role. */
+/* Fill in the model and the rights. */
 static kv_status check_password(const struct gate *gate, const char *name, const char *password,
                                 struct gate_account *ret)
 {
-    struct role role = {.name = name};
+    struct wire_users users = {0};
     kv_status status = gate_account_take(gate->own, &ret->model);
-    status = status != KV_OK ? status : kv_user_list(ret->model, find_role, &role);
+    status = status != KV_OK ? status : kv_users_fetch(ret->model, &users);
     if (status == KV_REFUSED) { /* not the user's fault */
         fprintf(stderr, "kvgate: logins need an admin's key: %s\n", kv_client_error(ret->model));
         status = KV_UNAVAILABLE;
     }
     status = status != KV_OK ? status : kv_client_login(ret->model, name, password);
-    if (status != KV_OK) {
+    if (status == KV_OK) {
+        snprintf(ret->name, sizeof ret->name, "%s", name);
+        ret->generation = kv_login_generation(ret->model);
+        review(ret, &users);
+        ret->ended = false; /* if the user has just changed, the next review sets its rights */
+    } else {
+        if (ret->model != NULL && kv_client_is_out_of_memory(ret->model)) {
+            fprintf(
+                stderr,
+                "kvgate: a login failed for lack of memory: checking a password takes 64 MiB\n");
+            status = KV_BUSY;
+        }
         gate_account_give(gate->own, &ret->model);
     }
-    ret->admin = role.admin;
+    wire_users_close(&users);
     return status;
 }
 

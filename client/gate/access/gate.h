@@ -15,6 +15,13 @@
 #include "multicast/base/bytes.h"
 #include "multicast/base/clock.h"
 
+/* For /metrics. */
+struct gate_counters {
+    _Atomic uint64_t redis_connections, redis_commands;
+    _Atomic uint64_t http_responses[6]; /* by the first digit of the status */
+    _Atomic int64_t identity_ends_s;    /* Unix time; 0: the gateway has no certificate */
+};
+
 /* Set before the first door opens; any thread reads it. */
 struct gate {
     const char *endpoints;
@@ -27,6 +34,7 @@ struct gate {
     struct gate_account *own;       /* with the gate's key: never for a user's command */
     struct gate_account *anonymous; /* of those who give no name; NULL: they are not served */
     atomic_bool stopping;
+    struct gate_counters counters;
 };
 
 /* How often a thread that waits looks at `stopping`. */

@@ -15,9 +15,11 @@ struct gate_batch {
     uint32_t weight; /* a bundle's steps, a round's keys */
     size_t bytes;
     bool open, direct, writes;
+    bool by_steps; /* a bundle of reads runs as a TXN, because its MGET was too large */
     /* A round's. */
     struct redis_view view;
     kv_slice *keys;
+    bool *needs_value; /* of each key */
     uint32_t key_count, tries;
     kv_result *read;
     bool reads_in_order;

@@ -18,7 +18,7 @@ static bool is_shared_read(const struct gate_batch *batch)
 static bool has_other_way(const struct gate_batch *batch)
 {
     const struct gate_task *task = TAILQ_FIRST(&batch->tasks);
-    return !task->alone || task->key_count <= GATE_ROUND_KEYS_MAX;
+    return (!task->alone && !batch->by_steps) || task->key_count <= GATE_ROUND_KEYS_MAX;
 }
 
 static void reply(struct gate_batch *batch, const kv_result *result)
@@ -51,19 +51,33 @@ static bool is_too_large(const kv_result *result)
     return bytes > REDIS_REPLY_BYTES_MAX;
 }
 
+/* EXISTS travels as an MGET, which is cheapest for small values. Large ones must not make it fail. */
+static bool can_omit_values(const struct gate_batch *batch)
+{
+    const struct redis_call *call = TAILQ_FIRST(&batch->tasks)->calls;
+    while (call != NULL && !redis_keys_ignore_values(call)) {
+        call = call->next;
+    }
+    return call != NULL && batch->task_count == 1 && !batch->writes && !batch->by_steps;
+}
+
 static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
-    const int64_t end_ms = batch->writes ? 0 : kv_result_number(result);
+    const int64_t end_ms = batch->writes || batch->by_steps ? 0 : kv_result_number(result);
+    const bool too_large = !batch->writes && is_too_large(result);
     const bool overdue = end_ms != 0 && end_ms <= gate_unix_us() / 1000; /* R18 */
     const bool unusual =
         overdue || status == KV_LOCKED || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW ||
         (is_shared_read(batch) && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT));
     if (unusual && has_other_way(batch)) {
         gate_batch_compute(batch);
+    } else if ((status == KV_TOO_LARGE || too_large) && can_omit_values(batch)) {
+        batch->by_steps = true;
+        gate_bundle_begin(batch);
     } else if (status != KV_OK) {
         gate_batch_fail(batch, status, batch->writes);
-    } else if (!batch->writes && is_too_large(result)) {
+    } else if (too_large) {
         gate_batch_split(batch, REDIS_REPLY_TOO_LARGE);
     } else {
         reply(batch, result);
@@ -85,7 +99,7 @@ void gate_bundle_begin(struct gate_batch *batch)
                 .steps = queue->steps,
                 .step_count = count,
                 .no_wait = has_other_way(batch)};
-    if (!batch->writes) {
+    if (!batch->writes && !batch->by_steps) {
         for (uint32_t i = 0; i < count; i++) {
             queue->keys[i] = queue->steps[i].key;
         }

@@ -65,7 +65,7 @@ uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret)
 {
     switch (call->command->way) {
     case REDIS_WAY_READ:
-        return each_key(call, KV_STEP_GET, ret);
+        return each_key(call, redis_keys_ignore_values(call) ? KV_STEP_STAT : KV_STEP_GET, ret);
     case REDIS_WAY_DELETE:
         return each_key(call, KV_STEP_DELETE, ret);
     case REDIS_WAY_PUT:

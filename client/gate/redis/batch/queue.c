@@ -113,6 +113,33 @@ static void end_task(struct gate_queue *queue, struct gate_task *task)
     queue->done(task);
 }
 
+static void hash_key(void *task, kv_slice key)
+{
+    ((struct gate_task *)task)->key_hash = XXH3_64bits(key.data, key.size);
+}
+
+/* Of a task with one key. */
+static uint64_t hash_of(struct gate_task *task)
+{
+    if (task->key_hash == 0) {
+        gate_task_each_key(task, hash_key, task);
+    }
+    return task->key_hash;
+}
+
+bool gate_queue_follow(struct gate_queue *queue, struct gate_task *earlier, struct gate_task *task)
+{
+    if (earlier->key_count == 1 && task->key_count == 1 && hash_of(earlier) != hash_of(task)) {
+        return true;
+    }
+    if (earlier->placed && earlier->claims == NULL) {
+        return false;
+    }
+    ensure_claims(queue, earlier);
+    task->unordered = false;
+    return true;
+}
+
 /* ---- Into batches ---- */
 
 static void find_lane(void *context, kv_slice key)
@@ -190,6 +217,7 @@ static void place(struct gate_queue *queue, struct pass *pass, struct gate_task 
     TAILQ_REMOVE(&queue->waiting, task, in_queue);
     TAILQ_INSERT_TAIL(&batch->tasks, task, in_queue);
     give_claims(task, batch);
+    task->placed = true;
     batch->task_count++;
     batch->weight += weight_in(batch, task);
     batch->bytes += task->bytes;
@@ -256,6 +284,7 @@ void gate_batch_finish(struct gate_batch *batch)
     redis_view_close(&batch->view);
     kv_result_free(batch->read);
     kv_free(batch->keys);
+    kv_free(batch->needs_value);
     kv_free(batch);
 }
 

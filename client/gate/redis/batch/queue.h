@@ -23,6 +23,11 @@ void gate_queue_destroy(struct gate_queue **queue);
 /* Borrow a task that was surveyed and has keys. */
 void gate_queue_add(struct gate_queue *queue, struct gate_task *task);
 
+/* `earlier` is an unordered task of the queue that is not done, and `task` is about to be added. If
+ * they may share a key, `task` must not read an older state, so it stops being unordered.
+ * False: `earlier` is already at the store, and `task` has to wait until it is done. */
+bool gate_queue_follow(struct gate_queue *queue, struct gate_task *earlier, struct gate_task *task);
+
 /* Begin what can begin; whether that may be something. */
 void gate_queue_dispatch(struct gate_queue *queue);
 bool gate_queue_has_news(const struct gate_queue *queue);

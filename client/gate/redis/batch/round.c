@@ -59,6 +59,12 @@ static void on_written(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
     if (status == KV_OK && kv_result_number(result) == 1) {
+        struct gate_task *task;
+        TAILQ_FOREACH(task, &batch->tasks, in_queue)
+        {
+            /* An EXEC whose WATCH failed has written nothing. */
+            task->written_at = task->instead.bytes.size == 0 ? kv_result_timestamp(result) : 0;
+        }
         gate_batch_finish(batch);
     } else if (status != KV_OK && status != KV_LOCKED) {
         gate_batch_fail(batch, status, /* wrote */ true);
@@ -201,7 +207,8 @@ static void send_read(struct gate_batch *batch)
 {
     kv_step *steps = batch->queue->steps;
     for (size_t i = 0; i < batch->key_count; i++) {
-        steps[2 * i] = (kv_step){.code = KV_STEP_GET, .key = gate_bytes(batch->keys[i])};
+        steps[2 * i] = (kv_step){.code = batch->needs_value[i] ? KV_STEP_GET : KV_STEP_STAT,
+                                 .key = gate_bytes(batch->keys[i])};
         steps[2 * i + 1] = (kv_step){.code = KV_STEP_STAT, .key = steps[2 * i].key};
     }
     /* With no_wait, as under a token, a read is ordered and gets a timestamp of its own. */
@@ -222,6 +229,23 @@ static void add_key(void *context, kv_slice key)
     }
 }
 
+/* The other keys get the row of a STAT in place of a value, which none of their commands looks at. */
+static void find_needed_values(struct gate_batch *batch)
+{
+    const struct gate_task *task;
+    batch->needs_value = kv_alloc_zero(batch->key_count, sizeof *batch->needs_value);
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+            const uint32_t count = redis_call_needs_values(call) ? redis_key_count(call) : 0;
+            for (uint32_t i = 0; i < count; i++) {
+                const struct redis_entry *entry = redis_view_find(&batch->view, redis_key(call, i));
+                batch->needs_value[entry - batch->view.entries] = true;
+            }
+        }
+    }
+}
+
 void gate_round_begin(struct gate_batch *batch)
 {
     const struct gate_task *task;
@@ -233,6 +257,7 @@ void gate_round_begin(struct gate_batch *batch)
     if (batch->key_count > GATE_ROUND_KEYS_MAX) {
         gate_batch_split(batch, TOO_MANY_KEYS);
     } else {
+        find_needed_values(batch);
         send_read(batch);
     }
 }

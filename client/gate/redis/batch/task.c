@@ -23,6 +23,7 @@ void gate_task_survey(struct gate_task *task)
             task->key_count += keys;
             task->step_count += steps;
             task->direct = task->direct && steps > 0 && task->step_count <= KV_TXN_STEPS_MAX;
+            task->publishes = task->publishes || call->command->keys == REDIS_KEYS_MESSAGES;
             task->writes = task->writes || redis_command_writes(call->command);
         }
     }

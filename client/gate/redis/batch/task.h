@@ -25,6 +25,8 @@ struct gate_task {
     STAILQ_ENTRY(gate_task) in_owner;
     void *owner;
     size_t counted_bytes;
+    STAILQ_ENTRY(gate_task) in_published;
+    uint64_t begun_us, published_us; /* if it publishes: of kv_now_us */
     bool done;
     struct redis_call *calls;
     struct gate_watched *watched;
@@ -33,13 +35,16 @@ struct gate_task {
     struct redis_reply instead; /* if not empty, the replies of its calls do not count */
 
     /* By gate_task_survey. */
-    bool writes;
+    bool writes, publishes;
     bool direct;                    /* it is steps of the store (direct.h) */
     uint32_t key_count, step_count; /* a key counts as often as it is named */
     size_t bytes;
 
     /* The queue's. */
     TAILQ_ENTRY(gate_task) in_queue;
+    uint64_t written_at;        /* the timestamp of its round's write; 0: there was none */
+    uint64_t key_hash;          /* see gate_queue_follow; 0: not computed yet */
+    bool placed;                /* it is in a batch, or has been */
     bool alone;                 /* it shares no batch */
     uint32_t lane;              /* the partition of all its keys; 0: several, or not known */
     uint64_t deadline_us;       /* for beginning */

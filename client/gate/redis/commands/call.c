@@ -86,6 +86,12 @@ bool redis_command_writes(const struct redis_command *command)
     return command->way >= REDIS_WAY_CHANGE && command->way <= REDIS_WAY_ADD;
 }
 
+bool redis_call_needs_values(const struct redis_call *call)
+{
+    return call->command->way != REDIS_WAY_INSPECT && call->command->keys != REDIS_KEYS_MESSAGES &&
+           !redis_keys_ignore_values(call) && !redis_strings_ignore_values(call);
+}
+
 bool redis_word_is(const struct redis_call *call, uint32_t i, const char *word)
 {
     return i < call->count && call->words[i].size == strlen(word) &&

@@ -82,6 +82,12 @@ kv_slice redis_key(const struct redis_call *call, uint32_t i);
 bool redis_is_own_key(kv_slice key);
 bool redis_command_writes(const struct redis_command *command);
 
+/* False: it needs only the existence, versions and expiry times of its keys, so their sizes must not
+ * count against the limit of an answer. The last two answer for the commands of their files. */
+bool redis_call_needs_values(const struct redis_call *call);
+bool redis_keys_ignore_values(const struct redis_call *call);
+bool redis_strings_ignore_values(const struct redis_call *call);
+
 static inline const char *redis_word(const struct redis_call *call, uint32_t i)
 {
     return (const char *)call->words[i].data;

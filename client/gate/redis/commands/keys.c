@@ -25,8 +25,12 @@ static void run_type(struct redis_call *call)
 static void run_memory(struct redis_call *call)
 {
     struct redis_entry *entry = redis_entry(call, 2);
+    int64_t samples = 0;
     if (!redis_word_is(call, 1, "usage")) {
         redis_unknown_subcommand(call);
+    } else if (call->count > 3 && (call->count != 5 || !redis_word_is(call, 3, "samples") ||
+                                   !redis_integer_parse(call->words[4], &samples) || samples < 0)) {
+        redis_error(&call->reply, REDIS_SYNTAX);
     } else if (!redis_entry_exists(entry)) {
         redis_null(&call->reply);
     } else {
@@ -175,6 +179,13 @@ static void run_persist(struct redis_call *call)
     if (entry->end_ms != 0) {
         redis_entry_persist(entry);
     }
+}
+
+bool redis_keys_ignore_values(const struct redis_call *call)
+{
+    const struct redis_command *command = call->command;
+    return command->run == run_count || command->run == run_expire || command->run == run_persist ||
+           command->run == run_object;
 }
 
 const struct redis_command redis_key_commands[] = {

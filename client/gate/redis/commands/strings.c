@@ -305,6 +305,16 @@ static void run_bit(struct redis_call *call)
     }
 }
 
+bool redis_strings_ignore_values(const struct redis_call *call)
+{
+    const struct redis_command *command = call->command;
+    bool sets_only = command->run == run_set;
+    for (uint32_t i = 3; sets_only && i < call->count; i++) {
+        sets_only = !redis_word_is(call, i, "get");
+    }
+    return sets_only || command->run == run_setex || command->run == run_mset;
+}
+
 const struct redis_command redis_string_commands[] = {
     {"get", 2, REDIS_KEYS_ONE, REDIS_WAY_READ, run_get, GET_ONLY},
     {"getdel", 2, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_get, GET_AND_DELETE},

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* channels: subscriptions. While a tenant has subscribers it watches the key of messages (redis/messages.c), and for keyspace
- * notifications all keys. Who would miss something is closed, since the protocol has no word for a gap. */
+ * notifications all keys. Who would miss something is closed, since the protocol has no word for a gap.
+ *
+ * PUBLISH is answered when its message has come back through those watches, and counts who got it.
+ * So whatever a subscriber does after that reply comes after the message. [gate.md, R21] */
 #include <string.h>
 
 #include "client/gate/redis/server/door_internal.h"
 #include "client/gate/redis/commands/pattern.h"
+#include "client/lib/kv_watch.h"
 
 /* Of one connection; each message is compared with all of them. */
 #define SUBSCRIPTIONS_MAX 1024
@@ -15,6 +19,15 @@
 /* Of one watch in one turn. */
 #define CHANGES_MAX 256
 
+/* How long PUBLISH waits for a subscription that began meanwhile, whose watch may start after the
+ * message. For older ones it waits as long as for any operation. */
+#define NEWCOMER_WAIT_US 100000
+
+/* Ended subscriptions that are kept for counting; the older half goes when there are more. */
+#define DEPARTED_MAX  2048
+
+#define NOTIFICATIONS "__key"
+
 enum { BY_NAME, BY_PATTERN };
 
 struct door_subscription {
@@ -23,6 +36,8 @@ struct door_subscription {
     /* The tenant's watches may lag behind the moment of subscribing. For each of them and each
      * partition: the index of the first change that is news, as uint64_t. */
     struct kv_buffer since[DOOR_FEEDS];
+    uint64_t begun_us;    /* of kv_now_us */
+    uint64_t first, last; /* timestamps of the messages that it got; 0: none */
     size_t size;
     uint8_t name[];
 };
@@ -66,22 +81,97 @@ static bool covers(const struct door_subscription *subscription, kv_slice channe
 
 /* ---- Messages ---- */
 
-int64_t door_channels_count(const struct door *door, kv_slice channel)
+static bool is_listening(const struct door_connection *connection)
 {
+    return connection->stream.socket >= 0 && !connection->deaf;
+}
+
+/* Whether a subscriber is yet to get a message of the task on this channel. */
+static bool is_awaited(const struct door *door, const struct gate_task *task, kv_slice channel)
+{
+    const uint64_t waited_us = kv_now_us() - task->published_us;
     const struct door_tenant *tenant;
     const struct door_connection *connection;
-    int64_t count = 0;
     LIST_FOREACH(tenant, &door->tenants, in_door)
     {
+        if (tenant->heard >= task->written_at || !gate_account_reads_messages(tenant->account)) {
+            continue;
+        }
         LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
         {
             for (const struct door_subscription *at = connection->subscriptions; at != NULL;
                  at = at->next) {
-                count += covers(at, channel);
+                if (covers(at, channel) && is_listening(connection) &&
+                    waited_us < (at->begun_us < task->begun_us ? 1000 * door->gate->timeout_ms
+                                                               : NEWCOMER_WAIT_US)) {
+                    return true;
+                }
             }
         }
     }
+    return false;
+}
+
+static int64_t count_in(const struct door_subscription *list, uint64_t timestamp, kv_slice channel)
+{
+    int64_t count = 0;
+    for (; list != NULL; list = list->next) {
+        count += list->first <= timestamp && timestamp <= list->last && covers(list, channel);
+    }
     return count;
+}
+
+static int64_t count_receivers(const struct door *door, uint64_t timestamp, kv_slice channel)
+{
+    const struct door_tenant *tenant;
+    const struct door_connection *connection;
+    int64_t count = count_in(door->departed, timestamp, channel);
+    LIST_FOREACH(tenant, &door->tenants, in_door)
+    {
+        LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+        {
+            count += count_in(connection->subscriptions, timestamp, channel);
+        }
+    }
+    return count;
+}
+
+static void forget_departed(struct door *door, uint32_t kept)
+{
+    struct door_subscription **place = &door->departed;
+    for (uint32_t i = 0; i < kept; i++) {
+        place = &(*place)->next;
+    }
+    while (*place != NULL) {
+        struct door_subscription *gone = *place;
+        *place = gone->next;
+        kv_free(gone);
+    }
+    door->departed_count = kept;
+}
+
+void door_channels_settle(struct door *door)
+{
+    struct gate_task *task;
+    while ((task = STAILQ_FIRST(&door->published)) != NULL) {
+        for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+            if (call->command->keys == REDIS_KEYS_MESSAGES && !door->gate->stopping &&
+                is_awaited(door, task, call->words[1])) {
+                return;
+            }
+        }
+        for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
+            if (call->command->keys == REDIS_KEYS_MESSAGES) {
+                redis_integer(&call->reply,
+                              count_receivers(door, task->written_at, call->words[1]));
+            }
+        }
+        STAILQ_REMOVE_HEAD(&door->published, in_published);
+        door_session_finish(task);
+        if (--door->publishing_count == 0) {
+            forget_departed(door, 0);
+        }
+    }
 }
 
 static void tell(struct door_connection *connection, const struct door_subscription *subscription,
@@ -109,10 +199,14 @@ static void deliver(struct door_tenant *tenant, struct origin origin, kv_slice c
     struct door_connection *connection;
     LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
     {
-        for (const struct door_subscription *at = connection->subscriptions; at != NULL;
-             at = at->next) {
-            if (covers(at, channel) && is_news(at, origin)) {
-                tell(connection, at, channel, text);
+        for (struct door_subscription *at = connection->subscriptions; at != NULL; at = at->next) {
+            if (!covers(at, channel) || !is_news(at, origin) || !is_listening(connection)) {
+                continue;
+            }
+            tell(connection, at, channel, text);
+            if (origin.feed == DOOR_FEED_MESSAGES) {
+                at->last = origin.change->version;
+                at->first = at->first == 0 ? at->last : at->first;
             }
         }
     }
@@ -128,14 +222,26 @@ static void notify(struct door_tenant *tenant, const kv_change *change, const ch
     kv_buffer_close(&channel);
 }
 
+/* The letter of a change in notify-keyspace-events. Those of collections are their kinds. */
+static int class_of(const struct door_tenant *tenant, const kv_change *change)
+{
+    if (change->kind != KV_CHANGE_PUT) {
+        return kv_watch_was_expiry(tenant->feeds[DOOR_FEED_KEYS].watch) ? 'x' : 'g';
+    }
+    const enum redis_kind kind = redis_kind_of(gate_slice(change->value));
+    return kind == REDIS_STRING ? '$' : (int)kind;
+}
+
 /* A watch knows what a key has become, not by which command. */
 static void on_key(struct door_tenant *tenant, const kv_change *change)
 {
     const char *events = tenant->door->events;
-    const kv_slice key = gate_slice(change->key),
-                   event = kv_slice_of_text(change->kind == KV_CHANGE_PUT ? "set" : "del");
-    if (redis_is_own_key(key) ||
-        strpbrk(events, change->kind == KV_CHANGE_PUT ? "A$lshz" : "Agx") == NULL) {
+    const int class = class_of(tenant, change);
+    const kv_slice key = gate_slice(change->key);
+    const kv_slice event = kv_slice_of_text(class == 'x'   ? "expired"
+                                            : class == 'g' ? "del"
+                                                           : "set");
+    if (redis_is_own_key(key) || (strchr(events, 'A') == NULL && strchr(events, class) == NULL)) {
         return;
     }
     if (strchr(events, 'K') != NULL) {
@@ -163,6 +269,7 @@ static void on_change(struct door_tenant *tenant, enum door_feed_kind feed, cons
     } else if (feed == DOOR_FEED_KEYS) {
         on_key(tenant, change);
     } else {
+        tenant->heard = change->version > tenant->heard ? change->version : tenant->heard;
         while (redis_message_take(&messages, &channel, &text)) {
             deliver(tenant, (struct origin){feed, change}, channel, text);
         }
@@ -176,8 +283,34 @@ static void close_feed(struct door_tenant *tenant, struct door_feed *feed)
     gate_account_give(tenant->account, &feed->link.client);
 }
 
+static bool is_for_notifications(kv_slice name)
+{
+    return name.size >= strlen(NOTIFICATIONS) &&
+           memcmp(name.data, NOTIFICATIONS, strlen(NOTIFICATIONS)) == 0;
+}
+
+/* The user has been given prefixes, so the nodes no longer send it messages. */
+static void drop_message_subscribers(struct door_tenant *tenant)
+{
+    struct door_connection *connection;
+    LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+    {
+        for (const struct door_subscription *at = connection->subscriptions; at != NULL;
+             at = at->next) {
+            if (!is_for_notifications(name_of(at))) {
+                door_connection_drop(connection);
+            }
+        }
+    }
+}
+
 void door_channels_turn(struct door_tenant *tenant)
 {
+    const bool reads_messages = gate_account_reads_messages(tenant->account);
+    if (tenant->reads_messages && !reads_messages) {
+        drop_message_subscribers(tenant);
+    }
+    tenant->reads_messages = reads_messages;
     for (enum door_feed_kind kind = 0; kind < DOOR_FEEDS; kind++) {
         struct door_feed *feed = &tenant->feeds[kind];
         kv_change change;
@@ -188,7 +321,9 @@ void door_channels_turn(struct door_tenant *tenant)
         if (feed->watch == NULL) {
             continue;
         }
-        for (; count < CHANGES_MAX && kv_watch_next(feed->watch, 0, &change); count++) {
+        for (; count < CHANGES_MAX && gate_account_is_valid(tenant->account) &&
+               kv_watch_next(feed->watch, 0, &change);
+             count++) {
             on_change(tenant, kind, &change);
         }
         if (!gate_account_check(tenant->account, feed->link.client) ||
@@ -221,7 +356,16 @@ static void remove_at(struct door_connection *connection, struct door_subscripti
     for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
         kv_buffer_close(&removed->since[kind]);
     }
-    kv_free(removed);
+    struct door *door = connection->door;
+    if (door->publishing_count == 0 || removed->last == 0) {
+        kv_free(removed);
+    } else {
+        removed->next = door->departed;
+        door->departed = removed;
+        if (++door->departed_count > DEPARTED_MAX) {
+            forget_departed(door, DEPARTED_MAX / 2);
+        }
+    }
     if (--connection->subscription_count == 0) {
         LIST_REMOVE(connection, in_subscribers);
     }
@@ -258,7 +402,8 @@ static void subscribe(struct door_connection *connection, struct redis_call *cal
     }
     if (*place == NULL) {
         *place = kv_alloc(sizeof **place + name.size);
-        **place = (struct door_subscription){.by = call->command->variant, .size = name.size};
+        **place = (struct door_subscription){
+            .by = call->command->variant, .begun_us = kv_now_us(), .size = name.size};
         memcpy((*place)->name, name.data, name.size);
         for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
             note_since(feeds[kind].watch, &(*place)->since[kind]);
@@ -289,16 +434,29 @@ static void finish_subscribe(struct door_errand *errand)
     }
 }
 
+/* Whether notifications are on does not count: they may be turned on later. */
+static bool may_be_notified(int by, kv_slice name)
+{
+    const kv_slice fixed = redis_pattern_prefix(name);
+    return is_for_notifications(name) ||
+           (by == BY_PATTERN && fixed.size < name.size && fixed.size < strlen(NOTIFICATIONS) &&
+            memcmp(fixed.data, NOTIFICATIONS, fixed.size) == 0);
+}
+
 /* Opens watches in any case: those that the tenant has now may be closed by the time this is back. */
 static void run_subscribe(struct redis_call *call)
 {
     struct door_errand *errand = call->context;
     const kv_slice prefixes[DOOR_FEEDS] = {[DOOR_FEED_MESSAGES] = REDIS_OWN_KEY("messages")};
-    bool wanted[DOOR_FEEDS] = {[DOOR_FEED_KEYS] = errand->notifies};
+    bool wanted[DOOR_FEEDS] = {[DOOR_FEED_MESSAGES] = true};
     for (uint32_t i = 1; i < call->count; i++) {
-        wanted[strncmp(redis_word(call, i), "__key", strlen("__key")) == 0 ? DOOR_FEED_KEYS
-                                                                           : DOOR_FEED_MESSAGES] =
-            true;
+        const bool notified = may_be_notified(call->command->variant, call->words[i]);
+        wanted[DOOR_FEED_KEYS] = wanted[DOOR_FEED_KEYS] || notified;
+        if (!notified && !gate_account_reads_messages(errand->account)) {
+            redis_error(&call->reply,
+                        "NOPERM a user with prefixes can subscribe only to keyspace notifications");
+            return;
+        }
     }
     errand->finish = finish_subscribe;
     for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {

@@ -76,7 +76,7 @@ void door_connection_drop(struct door_connection *connection)
 
 void door_connection_send(struct door_connection *connection, const struct redis_reply *reply)
 {
-    if (connection->stream.socket >= 0) {
+    if (connection->stream.socket >= 0 && !connection->deaf) {
         kv_buffer_append(&connection->output, reply->bytes.data, reply->bytes.size);
     }
 }
@@ -87,10 +87,8 @@ static void receive(struct door_connection *connection)
     const ssize_t size = gate_stream_receive(&connection->stream, bytes, sizeof bytes);
     if (size > 0) {
         kv_buffer_append(&connection->input, bytes, (size_t)size);
-    } else if (size == 0) {
+    } else if (size == 0 || (errno != EAGAIN && errno != EINTR)) {
         connection->ending = true;
-    } else if (errno != EAGAIN && errno != EINTR) {
-        door_connection_drop(connection);
     }
 }
 
@@ -102,11 +100,9 @@ static void transmit(struct door_connection *connection)
     }
     const ssize_t size = gate_stream_send(
         &connection->stream, connection->output.data + connection->output_sent, unsent(connection));
-    if (size < 0 && errno != EAGAIN && errno != EINTR) {
-        door_connection_drop(connection);
-        return;
-    }
-    connection->output_sent += size > 0 ? (size_t)size : 0;
+    /* The client has gone. What it sent before is still read and executed. */
+    connection->deaf = size < 0 && errno != EAGAIN && errno != EINTR;
+    connection->output_sent += connection->deaf ? unsent(connection) : size > 0 ? (size_t)size : 0;
     compact(&connection->output, &connection->output_sent);
     if (unsent(connection) == 0) {
         ev_timer_stop(loop, &connection->stalled);
@@ -118,10 +114,11 @@ static void transmit(struct door_connection *connection)
 static void io_cb(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
-    if ((events & EV_READ) != 0 || ((struct door_connection *)io->data)->stream.shaking) {
-        receive(io->data);
+    struct door_connection *connection = io->data;
+    if (!connection->ending && ((events & EV_READ) != 0 || connection->stream.shaking)) {
+        receive(connection);
     }
-    door_touch(io->data);
+    door_touch(connection);
 }
 
 static void stalled_cb(struct ev_loop *loop, ev_timer *stalled, int events)

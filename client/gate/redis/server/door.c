@@ -21,6 +21,10 @@
 /* Requests and replies of all connections; beyond it the one that has most is closed. [gate.md, R15] */
 #define MEMORY_BYTES_MAX (256 * 1024 * 1024)
 
+/* What is under way for a revoked user has this long to get the nodes' refusal, which says that it
+ * was not executed. After that it is abandoned. */
+#define REVOKED_GRACE_US 300000
+
 /* No command's name is longer. */
 #define NAME_BYTES_MAX 32
 
@@ -156,9 +160,13 @@ static void turn_tenant(struct door_tenant *tenant)
         (void)kv_client_run(tenant->link.client, 0);
     }
     door_link_arm(tenant->door, &tenant->link, gate_queue_has_news(tenant->queue) ? 0 : -1);
-    const bool ended = !gate_account_check(tenant->account, tenant->link.client) &&
-                       kv_client_outstanding(tenant->link.client) == 0 &&
-                       !gate_queue_has_news(tenant->queue);
+    if (tenant->revoked_us == 0 && !gate_account_check(tenant->account, tenant->link.client)) {
+        tenant->revoked_us = kv_now_us();
+    }
+    const bool ended =
+        tenant->revoked_us != 0 &&
+        ((kv_client_outstanding(tenant->link.client) == 0 && !gate_queue_has_news(tenant->queue)) ||
+         kv_now_us() - tenant->revoked_us > REVOKED_GRACE_US);
     if (ended || kv_client_is_out_of_memory(tenant->link.client)) {
         close_queue(tenant);
     }
@@ -212,6 +220,12 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     {
         turn_tenant(tenant);
     }
+    door_channels_settle(door);
+    struct gate_counters *counters = &door->gate->counters;
+    atomic_store_explicit(&counters->redis_connections, door->connection_count,
+                          memory_order_relaxed);
+    atomic_store_explicit(&counters->redis_commands, (uint64_t)door->processed,
+                          memory_order_relaxed);
     if (!STAILQ_EMPTY(&door->touched)) {
         ev_idle_start(loop, &door->again);
     }
@@ -222,6 +236,12 @@ static void again_cb(struct ev_loop *loop, ev_idle *again, int events)
 {
     (void)events;
     ev_idle_stop(loop, again);
+}
+
+/* The turn that follows does the work. */
+static void look_cb(struct ev_loop *loop, ev_timer *look, int events)
+{
+    (void)loop, (void)look, (void)events;
 }
 
 /* ---- Accepting ---- */
@@ -273,11 +293,14 @@ struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener)
                           .connections_max = descriptors < CONNECTIONS_MAX ? (uint32_t)descriptors
                                                                            : CONNECTIONS_MAX};
     STAILQ_INIT(&door->touched);
+    STAILQ_INIT(&door->published);
     add_commands(door, redis_tables);
     add_commands(door, own);
     door->errands = door_errands_new(door);
     ev_io_init(&door->listener, accept_cb, listener, EV_READ);
     ev_timer_init(&door->listener_pause, listener_pause_cb, 0, LISTENER_PAUSE_S);
+    ev_timer_init(&door->look, look_cb, 0, GATE_LOOK_MS / 1000.0);
+    ev_timer_again(loop, &door->look);
     ev_prepare_init(&door->turn, turn_cb);
     ev_idle_init(&door->again, again_cb);
     ev_set_priority(&door->again, EV_MAXPRI);
@@ -306,6 +329,7 @@ void door_destroy(struct door **door)
     {
         close_queue(tenant);
     }
+    door_channels_settle(closed);
     turn_connections(closed);
     for (struct door_tenant *next = LIST_FIRST(&closed->tenants); next != NULL;) {
         tenant = next;
@@ -314,6 +338,7 @@ void door_destroy(struct door **door)
         kv_free(tenant);
     }
     ev_timer_stop(closed->loop, &closed->listener_pause);
+    ev_timer_stop(closed->loop, &closed->look);
     ev_prepare_stop(closed->loop, &closed->turn);
     ev_idle_stop(closed->loop, &closed->again);
     kv_free(closed);

@@ -39,7 +39,11 @@ struct door_tenant {
     struct gate_queue *queue;
     uint32_t waiting_calls; /* procedures.c */
 
+    uint64_t revoked_us; /* when the account was first seen to be invalid; 0: it is valid */
+
     LIST_HEAD(, door_connection) subscribers;
+    bool reads_messages; /* as of the last turn */
+    uint64_t heard;      /* the timestamp of the last messages that its feed has brought */
     struct door_feed {
         struct door_link link;
         kv_watch *watch;
@@ -52,7 +56,6 @@ struct door_errand {
     struct gate_account *account;
     kv_client *client;                  /* of the account, if it takes one; it is given back */
     struct gate_account *login;         /* that AUTH has found */
-    bool notifies;                      /* keyspace notifications are on */
     struct door_feed feeds[DOOR_FEEDS]; /* opened for the tenant */
     void (*finish)(struct door_errand *errand); /* then on the loop's thread; may be NULL */
     struct gate_task *task;
@@ -69,6 +72,7 @@ struct door_connection {
     ev_timer stalled, nameless;
     bool touched;
     bool ending; /* nothing more is read; it closes when all is answered */
+    bool deaf;   /* sending has failed: its commands still run, and replies are discarded */
     struct kv_buffer input, output;
     size_t input_taken, output_sent;
     size_t memory; /* as the door has counted it */
@@ -86,6 +90,7 @@ struct door_connection {
     struct gate_watched *watched;
     uint32_t watched_count;
     bool watch_failed;
+    bool lacks_database; /* its last SELECT was refused */
 
     int64_t id;
     ev_tstamp opened_at;
@@ -101,11 +106,15 @@ struct door_connection {
 /* Of notify-keyspace-events: Redis has 15 letters. */
 #define DOOR_EVENTS_BYTES 16
 
+/* Parameters of CONFIG that tune encodings which the gateway does not have. */
+#define DOOR_TUNINGS 2
+
 struct door {
     struct gate *gate;
     struct ev_loop *loop;
     ev_io listener;
     ev_timer listener_pause;
+    ev_timer look; /* makes a turn, in which revoked accounts are noticed */
     ev_prepare turn;
     ev_idle again;
     LIST_HEAD(, door_connection) connections;
@@ -118,7 +127,14 @@ struct door {
     int64_t accepted, processed;
     ev_tstamp opened_at;
     int64_t maxmemory; /* CONFIG SET */
+    int64_t tunings[DOOR_TUNINGS];
     char events[DOOR_EVENTS_BYTES];
+
+    /* channels.c */
+    uint32_t publishing_count;          /* tasks with a PUBLISH that have begun and are not done */
+    STAILQ_HEAD(, gate_task) published; /* of those, the ones that the store has answered */
+    struct door_subscription *departed; /* ended subscriptions that those may still count */
+    uint32_t departed_count;
 };
 
 extern const struct redis_command door_session_commands[], door_greeting_commands[],
@@ -167,6 +183,9 @@ void door_session_on_request(struct door_connection *connection, enum redis_read
 void door_session_advance(struct door_connection *connection);
 void door_session_on_done(struct gate_task *task);
 
+/* As door_session_on_done, without the wait of a task that publishes. */
+void door_session_finish(struct gate_task *task);
+
 /* Leave MULTI, and watch nothing. */
 void door_session_discard(struct door_connection *connection);
 
@@ -184,7 +203,7 @@ void door_errands_destroy(struct door_errands **errands);
 void door_channels_turn(struct door_tenant *tenant);
 void door_channels_leave(struct door_connection *connection);
 
-/* Subscriptions at this gate that a message on the channel would reach. */
-int64_t door_channels_count(const struct door *door, kv_slice channel);
+/* Finish the tasks in door->published whose messages have reached this gateway's subscribers. */
+void door_channels_settle(struct door *door);
 
 #endif

@@ -95,10 +95,8 @@ void door_errands_add(struct door_errands *errands, struct gate_task *task)
 {
     const struct door_connection *connection = task->owner;
     struct door_errand *errand = kv_alloc(sizeof *errand);
-    *errand = (struct door_errand){.gate = errands->door->gate,
-                                   .account = connection->tenant->account,
-                                   .notifies = errands->door->events[0] != '\0',
-                                   .task = task};
+    *errand = (struct door_errand){
+        .gate = errands->door->gate, .account = connection->tenant->account, .task = task};
     pthread_mutex_lock(&errands->mutex);
     STAILQ_INSERT_TAIL(&errands->waiting, errand, in_line);
     pthread_cond_signal(&errands->changed);

@@ -28,15 +28,6 @@ static void run_ping(struct redis_call *call)
     }
 }
 
-static void run_select(struct redis_call *call)
-{
-    int64_t database;
-    if (redis_integer_at(call, 1, &database) &&
-        (database == 0 || redis_error(&call->reply, "ERR DB index is out of range"))) {
-        redis_status(&call->reply, "OK");
-    }
-}
-
 /* False: the call has its error. */
 static bool set_name(struct redis_call *call, kv_slice name)
 {
@@ -256,7 +247,10 @@ static void run_client(struct redis_call *call)
         }
     } else if (is_subcommand(call, "list", 2) || is_subcommand(call, "info", 2)) {
         list_clients(call, redis_word_is(call, 1, "list"));
-    } else if (is_subcommand(call, "setinfo", 4) || is_subcommand(call, "no-touch", 3)) {
+    } else if ((is_subcommand(call, "setinfo", 4) &&
+                (redis_word_is(call, 2, "lib-name") || redis_word_is(call, 2, "lib-ver"))) ||
+               (is_subcommand(call, "no-touch", 3) &&
+                (redis_word_is(call, 2, "on") || redis_word_is(call, 2, "off")))) {
         redis_status(&call->reply, "OK"); /* for statistics that there are not */
     } else {
         redis_unknown_subcommand(call);
@@ -266,7 +260,6 @@ static void run_client(struct redis_call *call)
 const struct redis_command door_greeting_commands[] = {
     {"ping", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
     {"echo", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
-    {"select", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_select, 0},
     {"auth", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_auth, 0},
     {"hello", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_hello, 0},
     {"client", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_client, 0},

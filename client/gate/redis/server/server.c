@@ -23,10 +23,13 @@ static void run_time(struct redis_call *call)
 /* FUNCTION FLUSH and SCRIPT FLUSH: there are none. */
 static void run_flush_code(struct redis_call *call)
 {
-    if (redis_word_is(call, 1, "flush")) {
-        redis_status(&call->reply, "OK");
-    } else {
+    if (!redis_word_is(call, 1, "flush")) {
         redis_error(&call->reply, "ERR kvgate has no scripts and functions");
+    } else if (call->count > 3 || (call->count == 3 && !redis_word_is(call, 2, "sync") &&
+                                   !redis_word_is(call, 2, "async"))) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+    } else {
+        redis_status(&call->reply, "OK");
     }
 }
 
@@ -83,7 +86,7 @@ static void run_info(struct redis_call *call)
 
 /* ---- CONFIG ---- */
 
-/* What describes the store, and can only be set to what it is. NULL: any value, since it is about encodings that there are not. */
+/* What describes the store, and can only be set to what it is. */
 static const char *const fixed[][2] = {
     {"appendonly", "yes"},
     {"appendfsync", "always"},
@@ -93,11 +96,12 @@ static const char *const fixed[][2] = {
     {"cluster-enabled", "no"},
     {"maxmemory-policy", "noeviction"},
     {"proto-max-bulk-len", "1048576"},
-    {"hash-max-ziplist-entries", NULL},
-    {"hash-max-listpack-entries", NULL},
-    {"zset-max-ziplist-entries", NULL},
-    {"zset-max-listpack-entries", NULL},
 };
+
+/* Each has two names. They change no reply, also in Redis, so they are only remembered. */
+static const char *const tunings[2 * DOOR_TUNINGS] = {
+    "hash-max-ziplist-entries", "hash-max-listpack-entries", "zset-max-ziplist-entries",
+    "zset-max-listpack-entries"};
 
 static bool add_parameter(const struct redis_call *call, struct redis_reply *found,
                           const char *name, const char *value)
@@ -106,7 +110,7 @@ static bool add_parameter(const struct redis_call *call, struct redis_reply *fou
         if (redis_word_is(call, i, name) ||
             redis_pattern_matches(call->words[i], kv_slice_of_text(name))) {
             redis_text(found, name);
-            redis_text(found, value == NULL ? "0" : value);
+            redis_text(found, value);
             return true;
         }
     }
@@ -123,6 +127,10 @@ static void get_parameters(const struct door *door, struct redis_call *call)
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
         count += add_parameter(call, &found, fixed[i][0], fixed[i][1]);
     }
+    for (size_t i = 0; i < sizeof tunings / sizeof tunings[0]; i++) {
+        snprintf(number, sizeof number, "%" PRId64, door->tunings[i / 2]);
+        count += add_parameter(call, &found, tunings[i], number);
+    }
     redis_map(&call->reply, count);
     redis_elements(&call->reply, &found);
 }
@@ -134,14 +142,21 @@ static bool set_parameter(struct door *door, const struct redis_call *call)
         return (redis_word_is(call, 3, "0") || redis_word_is(call, 3, "1")) &&
                redis_integer_parse(value, &door->maxmemory);
     }
+    /* Not m and n: nobody here learns of a miss, or that a key is new. */
     if (redis_word_is(call, 2, "notify-keyspace-events") && value.size < sizeof door->events &&
-        strspn(redis_word(call, 3), "KEAg$lshzxetmdn") == value.size) {
+        strspn(redis_word(call, 3), "KEAg$lshzxetd") == value.size) {
         memcpy(door->events, value.data, value.size + 1);
         return true;
     }
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
         if (redis_word_is(call, 2, fixed[i][0])) {
-            return fixed[i][1] == NULL || redis_word_is(call, 3, fixed[i][1]);
+            return redis_word_is(call, 3, fixed[i][1]);
+        }
+    }
+    for (size_t i = 0; i < sizeof tunings / sizeof tunings[0]; i++) {
+        if (redis_word_is(call, 2, tunings[i])) {
+            return redis_word(call, 3)[0] != '-' &&
+                   redis_integer_parse(value, &door->tunings[i / 2]);
         }
     }
     return false;
@@ -157,6 +172,9 @@ static void run_config(struct redis_call *call)
         redis_unknown_subcommand(call);
     } else if (!gate_account_is_admin(connection->tenant->account)) {
         redis_error(&call->reply, "NOPERM CONFIG SET is for admins");
+    } else if (!gate_account_is_fresh(connection->tenant->account)) {
+        redis_error(&call->reply, "TRYAGAIN not executed: the cluster has not confirmed that this "
+                                  "user is still an admin");
     } else if (set_parameter(door, call)) {
         redis_status(&call->reply, "OK");
     } else {

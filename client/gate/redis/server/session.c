@@ -3,7 +3,7 @@
  *
  * 1. Each request becomes a task; they begin in order, and are answered in order.
  * 2. The queue keeps the order of those that share a key. Reads pass it by while nothing else of the connection is under way, so a write
- *    waits for such reads.
+ *    waits for such reads, and a read of one of their keys follows them.
  * 3. What is about the connection, or about all keys, waits for all before it, and all behind it wait. */
 #include <stdio.h>
 #include <string.h>
@@ -22,6 +22,9 @@
 #define QUOTED_BYTES_MAX 128
 
 #define OUT_OF_MEMORY    "OOM command not allowed when used memory > 'maxmemory'."
+
+#define NO_DATABASE                                                                                \
+    "ERR this connection's SELECT was refused, because only database 0 exists; send SELECT 0"
 
 static void unwatch(struct door_connection *connection)
 {
@@ -48,8 +51,10 @@ static void end_input(struct door_connection *connection)
 static bool is_refused_for_memory(const struct door_connection *connection,
                                   const struct redis_call *call)
 {
-    return connection->door->maxmemory != 0 && redis_command_writes(call->command) &&
-           call->command->way != REDIS_WAY_DELETE;
+    const struct redis_command *command = call->command;
+    return connection->door->maxmemory != 0 &&
+           ((redis_command_writes(command) && command->way != REDIS_WAY_DELETE) ||
+            command == door_procedure_commands);
 }
 
 /* ---- Its own commands ---- */
@@ -136,9 +141,16 @@ static void run_reset(struct redis_call *call)
     door_session_discard(connection);
     door_channels_leave(connection);
     kv_buffer_close(&connection->name);
-    connection->resp3 = false;
+    connection->resp3 = connection->lacks_database = false;
     connection->tenant = door_tenant_of(connection->door, connection->door->gate->anonymous);
     redis_status(&call->reply, "RESET");
+}
+
+/* Another database has been refused by is_allowed. */
+static void run_select(struct redis_call *call)
+{
+    ((struct door_connection *)call->context)->lacks_database = false;
+    redis_status(&call->reply, "OK");
 }
 
 static void run_quit(struct redis_call *call)
@@ -153,6 +165,7 @@ const struct redis_command door_session_commands[] = {
     {"discard", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_discard, 0},
     {"watch", -2, REDIS_KEYS_ALL, REDIS_WAY_INSPECT, run_watch, 0},
     {"unwatch", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unwatch, 0},
+    {"select", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_select, 0},
     {"reset", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_reset, 0},
     {"quit", -1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_quit, 0},
     {0},
@@ -184,6 +197,22 @@ static bool is_for_strangers(const struct redis_command *command)
            command->run == run_quit || command->run == run_reset;
 }
 
+static bool uses_database(const struct redis_command *command)
+{
+    for (const struct redis_command *at = door_keyspace_commands; at->name != NULL; at++) {
+        if (at == command) {
+            return true;
+        }
+    }
+    return command == door_procedure_commands ||
+           (command->keys != REDIS_KEYS_NONE && command->keys != REDIS_KEYS_MESSAGES);
+}
+
+static bool selects_other_database(const struct redis_call *call)
+{
+    return call->command->run == run_select && call->count > 1 && !redis_word_is(call, 1, "0");
+}
+
 /* False: the call has its error. */
 static bool is_allowed(const struct door_connection *connection, struct redis_call *call)
 {
@@ -203,6 +232,14 @@ static bool is_allowed(const struct door_connection *connection, struct redis_ca
                            "QUIT / RESET are allowed in this context",
                            command->name);
     }
+    if (selects_other_database(call)) { /* also in MULTI: at EXEC it would come after the writes */
+        int64_t number;
+        return redis_integer_at(call, 1, &number) &&
+               redis_error(&call->reply, "ERR DB index is out of range");
+    }
+    if (connection->lacks_database && uses_database(command)) {
+        return redis_error(&call->reply, NO_DATABASE);
+    }
     if (connection->in_multi && command->way == REDIS_WAY_ERRAND) {
         return redis_error(&call->reply, "ERR Command not allowed inside a transaction");
     }
@@ -211,6 +248,22 @@ static bool is_allowed(const struct door_connection *connection, struct redis_ca
         return redis_error(&call->reply, "ERR the transaction exceeds its limit of 4 MiB");
     }
     return !is_refused_for_memory(connection, call) || redis_error(&call->reply, OUT_OF_MEMORY);
+}
+
+/* Clients go on after an error, and a pipeline has gone on already. What they send next must not run
+ * as if the refused command had never been asked for. */
+static void on_refused(struct door_connection *connection, struct redis_call *call)
+{
+    const struct redis_command *command = call->command;
+    connection->multi_failed = connection->in_multi;
+    if (command != NULL && selects_other_database(call)) {
+        connection->lacks_database = true;
+    } else if (command != NULL && command->run == run_watch && call->count > 1) {
+        connection->watch_failed = true;
+    } else if (command != NULL && command->run == run_exec) {
+        door_session_discard(connection);
+    }
+    call->command = NULL;
 }
 
 static void take_call(struct door_connection *connection, struct gate_task *task,
@@ -225,9 +278,11 @@ static void take_call(struct door_connection *connection, struct gate_task *task
         end_input(
             connection); /* a page makes a browser speak HTTP here: the lines of its body would be commands */
     } else if (!is_allowed(connection, call)) {
-        connection->multi_failed = connection->in_multi;
-        call->command = NULL;
+        on_refused(connection, call);
     } else if (call->command->way == REDIS_WAY_CONTROL) {
+        if (call->command->run == run_reset) {
+            return; /* it runs in its turn, as the commands about the connection do */
+        }
         call->command->run(call);
         if (task->transaction) {
             redis_call_destroy(&call);
@@ -242,6 +297,14 @@ static void take_call(struct door_connection *connection, struct gate_task *task
         connection->queued_bytes += call->bytes;
         redis_status(&task->instead, "QUEUED");
     }
+}
+
+/* Of a request that was too large: the reader has kept its first words. */
+static bool was_watch(const struct redis_reader *reader)
+{
+    const size_t size = strlen("watch");
+    return reader->bytes.size >= size &&
+           strncasecmp((const char *)reader->bytes.data, "watch", size) == 0;
 }
 
 bool door_session_has_room(const struct door_connection *connection)
@@ -263,6 +326,7 @@ void door_session_on_request(struct door_connection *connection, enum redis_read
                     "ERR an argument has at most 1 MiB, and a command 4 MiB in %d arguments",
                     REDIS_REQUEST_WORDS_MAX);
         connection->multi_failed = connection->in_multi;
+        connection->watch_failed = connection->watch_failed || was_watch(&connection->reader);
     } else {
         redis_error(&task->instead, "ERR Protocol error: %s", connection->reader.error);
         end_input(connection);
@@ -297,6 +361,28 @@ static bool is_watch(const struct gate_task *task)
            task->calls->command->run == run_watch;
 }
 
+/* Whether a call runs when its turn to be answered has come. */
+static bool runs_in_turn(const struct redis_call *call)
+{
+    return call->command != NULL &&
+           (call->command->way == REDIS_WAY_SESSION || call->command->run == run_reset);
+}
+
+/* False: the task has to wait for a read that is at the store. */
+static bool follows_reads(struct door_connection *connection, struct gate_task *task)
+{
+    struct gate_task *earlier = STAILQ_FIRST(&connection->tasks);
+    for (uint32_t left = connection->unordered_count; left > 0 && task->key_count > 0;
+         earlier = STAILQ_NEXT(earlier, in_owner)) {
+        left -= earlier->unordered;
+        if (earlier->unordered && !earlier->done &&
+            !gate_queue_follow(connection->tenant->queue, earlier, task)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void maybe_begin(struct door_connection *connection)
 {
     struct gate_task *task = connection->held;
@@ -311,9 +397,18 @@ static void maybe_begin(struct door_connection *connection)
     task->alone = is_watch(task);
     task->unordered = task->key_count > 0 && task->direct && !task->writes &&
                       connection->unordered_count == connection->task_count;
+    if (!follows_reads(connection, task)) {
+        return;
+    }
     connection->held = NULL;
-    connection->blocked =
-        errand || task->alone || has_way(task, REDIS_WAY_SESSION, REDIS_WAY_SESSION);
+    connection->blocked = errand || task->alone;
+    for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        connection->blocked = connection->blocked || runs_in_turn(call);
+    }
+    if (task->publishes) {
+        task->begun_us = kv_now_us();
+        connection->door->publishing_count++;
+    }
     connection->task_count++;
     connection->unordered_count += task->unordered;
     connection->reading_count += is_reading(task);
@@ -332,6 +427,17 @@ static void maybe_begin(struct door_connection *connection)
 
 void door_session_on_done(struct gate_task *task)
 {
+    if (task->publishes) {
+        task->published_us = kv_now_us();
+        STAILQ_INSERT_TAIL(&((struct door_connection *)task->owner)->door->published, task,
+                           in_published);
+    } else {
+        door_session_finish(task);
+    }
+}
+
+void door_session_finish(struct gate_task *task)
+{
     struct door_connection *connection = task->owner;
     const size_t bytes = gate_task_reply_bytes(task);
     task->done = true;
@@ -345,6 +451,12 @@ static void answer(struct door_connection *connection, struct gate_task *task)
 {
     size_t count = 0, bytes = 0;
     if (task->instead.bytes.size > 0) {
+        if (task->key_count > 0 && !task->writes &&
+            !gate_account_is_valid(connection->tenant->account)) {
+            kv_buffer_clear(
+                &task->instead.bytes); /* it was abandoned, and a retry would not help */
+            redis_error(&task->instead, GATE_NO_AUTH);
+        }
         connection->watch_failed =
             connection->watch_failed || is_watch(task); /* an EXEC may be on its way already */
         door_connection_send(connection, &task->instead);
@@ -358,13 +470,11 @@ static void answer(struct door_connection *connection, struct gate_task *task)
         door_connection_send(connection, &task->instead);
     }
     for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
-        const bool runs = call->command != NULL && call->command->way == REDIS_WAY_SESSION;
+        const bool runs = runs_in_turn(call);
         if (runs && bytes > REDIS_REPLY_BYTES_MAX) {
             redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
         } else if (runs) {
             call->command->run(call);
-        } else if (call->command != NULL && call->command->keys == REDIS_KEYS_MESSAGES) {
-            redis_integer(&call->reply, door_channels_count(connection->door, call->words[1]));
         }
         bytes += call->reply.bytes.size;
         door_connection_send(connection, &call->reply);
