@@ -16,11 +16,11 @@ string(REGEX REPLACE "(..)" "0x\\1," openapi "${openapi}")
 file(GENERATE OUTPUT openapi.inc CONTENT "${openapi}\n")
 
 kv_library(gate_doors
-  access/account.c access/address.c access/tls.c zeromq/zeromq.c
+  access/account.c access/address.c access/budget.c access/tls.c zeromq/zeromq.c
   redis/batch/bundle.c redis/batch/direct.c redis/batch/queue.c redis/batch/round.c redis/batch/task.c
   redis/server/channels.c redis/server/connection.c redis/server/door.c redis/server/errands.c redis/server/greeting.c
   redis/server/keyspace.c redis/server/procedures.c redis/server/server.c redis/server/session.c
-  http/http.c http/http_exchange.c http/http_keys.c http/http_lines.c
+  http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_writer.c
   LIBS gate_redis kv_endpoints kv_file kv_format kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
   PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_doors PUBLIC GATE_VERSION="${PROJECT_VERSION}")
@@ -35,7 +35,7 @@ kv_fuzzer(redis ${tests}/fuzz/fuzz_redis.c LIBS gate_redis)
 kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
 if(KV_TESTS)
   # Debian's Python, which has Debian's clients.
-  foreach(test redis promises same_as_redis faults http zeromq habits secure)
+  foreach(test redis promises same_as_redis faults http memory zeromq habits secure)
     add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
     set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
   endforeach()

@@ -2,6 +2,7 @@
 /* kvgate: reads its options, opens its doors, and runs the loop until it is told to end. */
 #include <getopt.h>
 #include <jansson.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,6 +28,12 @@
 
 #define DAY_S         86400
 
+/* By itself glibc gives many threads an arena each, and lets each keep tens of MiB that were freed.
+ * With these, the memory of a large request goes back to the system, and the budget holds. */
+#define ARENAS_MAX          4
+#define MAPPED_BYTES_MIN    (4 * 1024 * 1024)
+#define UNTRIMMED_BYTES_MAX (16 * 1024 * 1024)
+
 /* X(NAME, "name", "ARGUMENT", "help"); the doors come first. */
 #define OPTION_MAP(X)                                                                              \
     X(REDIS, "redis", "HOST:PORT", "serve the Redis protocol; port 0: any")                        \
@@ -40,6 +47,7 @@
     X(CERTIFICATE, "tls-cert", "FILE", "PEM; the Redis and HTTP doors speak TLS with it")          \
     X(KEY, "tls-key", "FILE", "its private key")                                                   \
     X(ORIGIN, "allow-origin", "ORIGIN", "whose pages may use HTTP, as https://example.org")        \
+    X(HOST, "allow-host", "NAME,...", "accept this HTTP Host too, as behind a proxy")              \
     X(ADDRESSES, "addresses", "FILE", "write the addresses there; end when it is removed")
 
 enum option_name {
@@ -54,7 +62,13 @@ static const struct option names[] = {
 #define X(NAME, name, argument, help) {name, required_argument, NULL, OPTION_##NAME},
     OPTION_MAP(X)
 #undef X
-        {"help", no_argument, NULL, 'h'},
+    /* These abbreviations are older than --allow-host. */
+    {"al", required_argument, NULL, OPTION_ORIGIN},
+    {"all", required_argument, NULL, OPTION_ORIGIN},
+    {"allo", required_argument, NULL, OPTION_ORIGIN},
+    {"allow", required_argument, NULL, OPTION_ORIGIN},
+    {"allow-", required_argument, NULL, OPTION_ORIGIN},
+    {"help", no_argument, NULL, 'h'},
     {"version", no_argument, NULL, 'V'},
     {0},
 };
@@ -67,6 +81,7 @@ struct program {
     bool exposed; /* a door is beyond loopback */
     int listeners[DOORS];
     struct kv_buffer addresses; /* a line for each door */
+    struct kv_buffer hosts;     /* of all --allow-host */
     struct door *redis;
     struct http *http;
     struct zeromq_door *zeromq;
@@ -89,12 +104,29 @@ static void print_help(void)
     puts("\nExit codes: 0 ended by a signal, 1 a door could not be opened, 2 wrong usage.");
 }
 
+static void add_hosts(struct program *program, const char *given)
+{
+    struct kv_buffer *hosts = &program->hosts;
+    if (given[0] == '\0' || strpbrk(given, "/* \t") != NULL) {
+        fail(EXIT_USAGE, "--allow-host",
+             "must be names without scheme, wildcard or blank, as in kv.example.org,kv:8080");
+    }
+    if (hosts->size > 0) {
+        hosts->data[hosts->size - 1] = ',';
+    }
+    kv_buffer_append(hosts, given, strlen(given) + 1);
+    program->gate.hosts = (const char *)hosts->data;
+}
+
 static void read_options(struct program *program, int argc, char **argv)
 {
     const char **options = program->options;
     int option;
     while ((option = getopt_long(argc, argv, "h", names, NULL)) >= 0 && option < OPTIONS) {
         options[option] = optarg;
+        if (option == OPTION_HOST) {
+            add_hosts(program, optarg);
+        }
     }
     if (option == 'h') {
         print_help();
@@ -300,6 +332,9 @@ int main(int argc, char **argv)
         descriptors.rlim_cur = descriptors.rlim_max;
         (void)setrlimit(RLIMIT_NOFILE, &descriptors);
     }
+    (void)mallopt(M_ARENA_MAX, ARENAS_MAX);
+    (void)mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
+    (void)mallopt(M_TRIM_THRESHOLD, UNTRIMMED_BYTES_MAX);
     signal(SIGPIPE, SIG_IGN);
     json_object_seed(0); /* before there are threads */
     struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
@@ -319,6 +354,7 @@ int main(int argc, char **argv)
     gate_tls_close(&program.tls);
     kv_endpoints_close(&program.endpoints);
     kv_buffer_close(&program.addresses);
+    kv_buffer_close(&program.hosts);
     ev_loop_destroy(loop);
     return EXIT_SUCCESS;
 }

@@ -1,11 +1,12 @@
 """The HTTP door."""
 import http.client
 import json
+import socket
 import subprocess
 import time
 from urllib.parse import quote
 
-from rig import PATIENCE_S, Case, Wire, client, kvctl, place, program, until
+from rig import PATIENCE_S, Case, Gate, Wire, client, kvctl, place, program, until
 
 JSON = {"Content_Type": "application/json"}
 
@@ -43,6 +44,74 @@ class Http(Case):
         second = self.expect(200, "PUT", "/v1/keys/c", "1", If_Match=first).headers["ETag"]
         self.expect(412, "DELETE", "/v1/keys/c", If_Match=first)
         self.expect(200, "DELETE", "/v1/keys/c", If_Match=second)
+
+    def test_entity_tags_are_compared_strongly_for_if_match_and_weakly_for_if_none_match(self):
+        for header, form, read, write in [("If_Match", "W/T", 412, 412), ("If_Match", '"x", T', 200, 200), ("If_Match", 'W/T, "x"', 412, 412),
+                                          ("If_Match", "Tx", 412, 412), ("If_Match", "* ", 200, 200), ("If_None_Match", '"x",W/T', 304, 412),
+                                          ("If_None_Match", '"x"', 200, 200)]:
+            headers = {header: form.replace("T", self.ask("PUT", "/v1/keys/e").headers["ETag"])}
+            self.expect(read, "GET", "/v1/keys/e", **headers)
+            self.expect(write, "PUT", "/v1/keys/e", **headers)
+        etag = self.ask("PUT", "/v1/keys/e").headers["ETag"].encode()
+        self.assertEqual(self.status_of(b'PUT /v1/keys/e HTTP/1.0\r\nIf-None-Match: "x"\r\nIf-None-Match: %s\r\n\r\n' % etag), 412)
+        self.expect(412, "POST", "/v1/txn", '{"ops":[["delete","e"]]}', If_Match='"x"', **JSON)
+        self.expect(200, "GET", "/v1/keys/e")
+
+    def status_of(self, request):
+        wire = Wire(self.gate.http)
+        wire.send(request)
+        return int(wire.read().split()[1])
+
+    def test_a_head_that_could_be_misread_changes_nothing(self):
+        kvctl("put", "whole", "0123456789")
+        for status, head in [(400, "Content-Range: bytes 6-9/10|Content-Length: 4"), (400, "Content-Length: 4|Content-Length: 5"),
+                             (400, "Content-Length : 4"), (400, "Transfer-Encoding: chunked|Content-Length: 4"), (400, "Host: example.org"),
+                             (501, "Transfer-Encoding: gzip, chunked"), (400, "Transfer-Encoding: gzip"), (417, "Expect: more"),
+                             (415, "Content-Encoding: identity|Content-Encoding: gzip"), (401, "Authorization: Basic !"),
+                             (401, "Authorization: basic eDp5")]:
+            request = f"PUT /v1/keys/whole HTTP/1.1|Host: localhost|{head}||".replace("|", "\r\n")
+            self.assertEqual(self.status_of(request.encode()), status, head)
+        for status, head in [(400, "GET / HTTP/1.1"), (200, "GET http://localhost/v1/keys/whole HTTP/1.1|Host: localhost"),
+                             (403, "GET http://example.org/ HTTP/1.1|Host: localhost"), (204, "OPTIONS * HTTP/1.1|Host: localhost")]:
+            self.assertEqual(self.status_of(f"{head}||".replace("|", "\r\n").encode()), status, head)
+        self.assertEqual(self.expect(200, "GET", "/v1/keys/whole", Range="bytes=6-").read(), b"0123456789")
+
+    def test_a_chunked_body_is_refused_at_the_limit_before_it_ends(self):
+        head = b"PUT /v1/keys/endless HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n"
+        self.assertEqual(self.status_of(head + b"7fffffff\r\n" + bytes(2**20 + 1)), 413)
+
+    def test_head_has_the_headers_of_get_and_no_body(self):
+        client(self.gate.redis).set("head", bytes(100_000))
+        for path in (b"keys/head", b"keys?prefix=head", b"watch"):
+            wire = Wire(self.gate.http)
+            wire.send(b"HEAD /v1/%s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n" % path)
+            self.assertRegex(wire.file.read(), rb"\AHTTP/1.1 200 OK\r\n(.+\r\n)+\r\n\Z")
+
+    def test_large_answers_are_the_same_json(self):
+        rows = [["big:0", "é\0\"😀" * 100_000], ["big:1", {"hex": "ff" * 100_000}]]
+        client(self.gate.redis).mset({"big:0": rows[0][1], "big:1": b"\xff" * 100_000})
+        self.assertEqual(json.load(self.ask("GET", "/v1/keys?prefix=big:&limit=9"))["result"], rows)
+        line = {"id": {"k" * 70_000: [[]] * 2000}, "op": "mget", "keys": ["big:0", "big:1"]}
+        answer = json.load(self.ask("POST", "/v1/pipe", json.dumps(line), **JSON))
+        self.assertEqual((answer["id"], answer["result"]), (line["id"], [value for _, value in rows]))
+
+    def test_it_works_behind_a_proxy(self):
+        gate = self.another_gate("--allow-host=kv.example.org,kv:8080", "--allow-host=other")
+        for status, host in [(200, "KV.example.org:443"), (200, "kv:8080"), (200, "other"), (200, "localhost"), (403, "kv:80"),
+                             (403, "kv.example.org.test")]:
+            self.expect(status, "GET", "/", gate=gate, Host=host)
+        self.assertEqual(self.ask("GET", "/v1/watch").headers["X-Accel-Buffering"], "no")
+
+    def test_it_is_live_without_a_cluster_and_ready_only_with_one(self):
+        self.assertRegex(self.expect(200, "GET", "/metrics").read(), rb'\nkvgate_http_responses_total{class="2xx"} \d+\n')
+        until(lambda: self.ask("GET", "/readyz", Host="probe").status == 200)
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            gate = Gate(f"--endpoints=127.0.0.1:{silent.getsockname()[1]}", doors=["http"])
+            try:
+                self.expect(200, "GET", "/livez", gate=gate)
+                self.expect(503, "GET", "/readyz", gate=gate)
+            finally:
+                gate.close()
 
     def test_a_key_ends_with_its_ttl(self):
         self.expect(201, "PUT", "/v1/keys/t?ttl=1000")
@@ -94,13 +163,13 @@ class Http(Case):
     def test_bad_requests_get_their_codes_while_a_slow_one_waits(self):
         slow = Wire(self.gate.http)
         slow.send(b"PUT /v1/keys/bad HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx")
-        for query in ("%", "%f", "?tll=5", "?ttl=0", "?ttl", "?ttl=soon"):
+        for query in ("%", "%f", "?tll=5", "?ttl=0", "?ttl", "?ttl=soon", "?ttl=1&ttl=1000"):
             self.expect(400, "PUT", "/v1/keys/bad" + query)
         self.expect(413, "PUT", "/v1/keys/bad", Content_Length=str(2**40))
         self.expect(413, "PUT", "/v1/keys/bad", iter([bytes(2**20), b"x"]))
         self.expect(413, "GET", "/v1/keys/" + "k" * 481)
         self.expect(400, "GET", "/v1/watch", Last_Event_ID="9:1")
-        self.assertEqual(self.expect(405, "POST", "/v1/keys/bad").headers["Allow"], "GET, PUT, DELETE")
+        self.assertEqual(self.expect(405, "POST", "/v1/keys/bad").headers["Allow"], "GET, HEAD, PUT, DELETE, OPTIONS")
         self.expect(404, "GET", "/v1/keys/bad")
 
     def test_a_page_from_elsewhere_cannot_use_it_and_a_value_is_no_page(self):

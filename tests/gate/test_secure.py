@@ -1,4 +1,5 @@
 """On a closed cluster the gate opens nothing: each door serves a user with his own rights, and nobody else."""
+import base64
 import json
 import os
 import pathlib
@@ -74,6 +75,47 @@ class Closed(Case):
         self.assertEqual(curl(idle.http + "/v1/keys/c", "-ucat:secret"), 401)
         self.assertEqual((wire("auth", "cat", "new"), wire("get", "c")), (b"+OK", b"$1"))
 
+    def test_a_change_of_a_user_reaches_connections_that_use_no_keys(self):
+        add_user("eve", "admin")
+        wire, in_multi = self.log_in("eve"), self.log_in("eve")
+        configure = ("config", "set", "maxmemory", 0)
+        self.assertEqual([wire(*configure), in_multi("multi"), in_multi("config", "set", "maxmemory", 1)], [b"+OK", b"+OK", b"+QUEUED"])
+        kvctl("user", "add", "eve", "--role", "writer")
+        until(lambda: wire(*configure).startswith(b"-NOPERM"))
+        self.assertRegex(in_multi("exec")[1], b"^-NOPERM")
+        kvctl("user", "add", "eve", "--role", "admin")
+        until(lambda: wire(*configure) == b"+OK")
+        self.assertEqual((in_multi("multi"), curl(self.gate.http, "-ueve:secret")), (b"+OK", 200))
+        kvctl("user", "remove", "eve")
+        until(lambda: wire("info").startswith(b"-NOAUTH"))
+        self.assertRegex(in_multi("exec"), b"^-NOAUTH")
+        self.assertRegex(in_multi("auth", "eve", "secret"), b"^-WRONGPASS")
+        self.assertEqual(curl(self.gate.http, "-ueve:secret"), 401)
+
+    def test_what_waits_ends_with_its_user(self):
+        add_user("fay", "writer")
+        self.addCleanup(self.hold("awaited"))
+        gate = self.another_gate("--timeout=10m", doors=self.doors)
+        wire, watch, get = Wire(gate.redis), Wire(gate.http), Wire(gate.http)
+        wire("auth", "fay", "secret")
+        wire.send(b"get awaited\r\n")
+        for each, path in [(get, b"keys/awaited"), (watch, b"watch")]:
+            each.send(b"GET /v1/%s HTTP/1.0\r\nAuthorization: bASIC  %s\r\n\r\n" % (path, base64.b64encode(b"fay:secret")))
+        self.assertIn(b" 200 ", watch.read())
+        kvctl("user", "remove", "fay")
+        self.assertRegex(wire.read(), b"^-NOAUTH")
+        self.assertIn(b" 401 ", get.read())
+        watch.file.read()
+
+    def test_a_user_with_prefixes_is_not_left_waiting_for_messages(self):
+        add_user("gil", "writer")
+        subscriber = self.log_in("gil")
+        subscriber("subscribe", "news")
+        kvctl("user", "add", "gil", "--role", "writer", "--prefix", "shop/")
+        self.assertEqual(subscriber.file.read(), b"")
+        self.assertRegex(self.log_in("gil")("subscribe", "news"), b"^-NOPERM")
+        self.assertEqual(self.log_in("gil")("psubscribe", "__keyspace@0__:*")[-1], b":1")
+
     def test_those_without_a_name_are_served_only_as_the_user_that_is_named_for_them(self):
         for options in (["--zeromq=127.0.0.1:0"], ["--redis=127.0.0.1:0", "--anonymous=nobody"]):
             self.assertIn(b"--anonymous", subprocess.run([program("kvgate"), *options], capture_output=True, timeout=PATIENCE_S).stderr)
@@ -101,6 +143,12 @@ class Closed(Case):
             pipe.get("d")
         self.assertTrue(pipe.execute() == [True] + [value] * 12)
         self.assertEqual(curl(gate.http + "/v1/keys/d", "-udan:secret", "--cacert", certificate), 200)
+        metrics = subprocess.check_output(["curl", "-sf", "--cacert", certificate, gate.http + "/metrics"], text=True)
+        for name in ("identity", "tls"):
+            self.assertGreater(int(metrics.split(f'{{certificate="{name}"}} ')[1].split()[0]), time.time())
+        endless = ("-udan:secret", "--cacert", certificate, "-HTransfer-Encoding: chunked", "-T/dev/zero")
+        self.assertEqual(subprocess.run(["curl", "-so/dev/null", "-w%{http_code}", *endless, gate.http + "/v1/keys/d"],
+                                        stdout=subprocess.PIPE, timeout=PATIENCE_S).stdout, b"413")
         refused = subprocess.run([program("kvgate"), *tls, "--anonymous=dan", "--redis=0.0.0.0:0"], capture_output=True, timeout=PATIENCE_S)
         self.assertIn(b"loopback", refused.stderr)
 
@@ -110,6 +158,7 @@ class ClosedLater(Case):
         wire, other = Wire(self.gate.redis), self.another_gate()
         self.assertEqual(wire("set", "k", 1), b"+OK")
         kvctl("cluster", "secure")
+        until(lambda: Wire(other.redis)("config", "set", "maxmemory", 0).startswith(b"-NOAUTH"))
         self.assertRegex(wire("get", "k"), b"^-NOAUTH")
         self.assertEqual(curl(other.http + "/v1/keys/k"), 401)
         self.assertRegex(Wire(self.started["redis"])("ping"), b"^-NOAUTH")

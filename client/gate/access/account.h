@@ -13,6 +13,10 @@
 
 #include "client/gate/access/gate.h"
 
+/* What is under way for a revoked user has this long to get the nodes' refusal, which says that it
+ * was not executed. After that it is abandoned. */
+#define GATE_REVOKED_GRACE_US 300000
+
 /* Set gate->accounts and gate->own; and gate->anonymous, if `open` and the gate has no key, which is for closed clusters. */
 void gate_accounts_open(struct gate *gate, bool open);
 

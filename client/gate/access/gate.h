@@ -30,10 +30,12 @@ struct gate {
     const struct gate_tls *tls;          /* of the Redis and HTTP doors; NULL: they speak plainly */
     uint64_t timeout_ms;                 /* of an operation */
     const char *origin;                  /* whose pages may use the HTTP door; NULL: none */
+    const char *hosts; /* names for Host beside loopback, with commas; NULL: none */
     struct gate_accounts *accounts;
     struct gate_account *own;       /* with the gate's key: never for a user's command */
     struct gate_account *anonymous; /* of those who give no name; NULL: they are not served */
     atomic_bool stopping;
+    atomic_size_t reserved_bytes; /* budget.h */
     struct gate_counters counters;
 };
 

@@ -1,39 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http: who is let in, and which handler gets him.
- *
- * A page from elsewhere must not drive this door through a browser. So a request that names another origin is refused; a POST needs a type
- * that no form can send; and the Host must be loopback, or a name server could make that page's origin ours. With TLS the certificate sees to that. */
+/* http: which handler gets a request, and what it may cost. A POST needs a type that no form can send, so
+ * that a page from elsewhere cannot make a browser send one (http_head.c). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/gate/access/tls.h"
-#include "client/gate/access/address.h"
 #include "client/gate/http/http_internal.h"
 #include "multicast/base/limits.h"
 
 /* Each is a thread; one that is silent for so long is closed. */
 #define CONNECTIONS_MAX 2048
 #define SILENCE_S       30
+#define STACK_BYTES     (1024 * 1024)
 
 /* Requests and watches at once: each has a client of the store, with its connections and its session. */
 #define WORKING_MAX 512
 
 /* Of all requests together. */
-#define BODIES_BYTES_MAX (256 * 1024 * 1024)
+#define BODIES_BYTES_MAX (128 * GATE_MIB)
 
 #define TEXT_BYTES_MAX   256
 
-struct http {
-    struct gate *gate;
-    struct MHD_Daemon *daemon;
-    atomic_size_t bodies_bytes;
-    atomic_uint working;
+enum access {
+    ACCESS_USER,  /* needs a login, and gets a client */
+    ACCESS_KEY,   /* the same, for a resource that has an ETag */
+    ACCESS_OPEN,  /* no login */
+    ACCESS_PROBE, /* nor a known Host: orchestrators probe by address */
 };
 
 struct http_route {
     const char *method, *path;
     void (*handle)(struct http_request *request);
+    enum access access;
     size_t body_bytes_max;
     const char *parameters[5]; /* up to a NULL */
 };
@@ -50,16 +49,19 @@ static void on_openapi(struct http_request *request)
 }
 
 static const struct http_route routes[] = {
-    {"GET", "/", on_index, 0, {NULL}},
-    {"GET", "/v1/openapi.json", on_openapi, 0, {NULL}},
-    {"GET", "/v1/keys", http_on_list, 0, {"prefix", "from", "to", "limit"}},
-    {"GET", "/v1/keys/{key}", http_on_get, 0, {NULL}},
-    {"PUT", "/v1/keys/{key}", http_on_put, KV_VALUE_BYTES_MAX, {"ttl"}},
-    {"DELETE", "/v1/keys/{key}", http_on_delete, 0, {NULL}},
-    {"POST", "/v1/txn", http_on_txn, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"POST", "/v1/call", http_on_call, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"POST", "/v1/pipe", http_on_pipe, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"GET", "/v1/watch", http_on_watch, 0, {"prefix", "from"}},
+    {"GET", "/", on_index, ACCESS_USER, 0, {NULL}},
+    {"GET", "/v1/openapi.json", on_openapi, ACCESS_USER, 0, {NULL}},
+    {"GET", "/v1/keys", http_on_list, ACCESS_USER, 0, {"prefix", "from", "to", "limit"}},
+    {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {NULL}},
+    {"PUT", "/v1/keys/{key}", http_on_put, ACCESS_KEY, KV_VALUE_BYTES_MAX, {"ttl"}},
+    {"DELETE", "/v1/keys/{key}", http_on_delete, ACCESS_KEY, 0, {NULL}},
+    {"POST", "/v1/txn", http_on_txn, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"POST", "/v1/call", http_on_call, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"POST", "/v1/pipe", http_on_pipe, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
+    {"GET", "/v1/watch", http_on_watch, ACCESS_USER, 0, {"prefix", "from"}},
+    {"GET", "/livez", http_on_livez, ACCESS_PROBE, 0, {NULL}},
+    {"GET", "/readyz", http_on_readyz, ACCESS_PROBE, 0, {NULL}},
+    {"GET", "/metrics", http_on_metrics, ACCESS_OPEN, 0, {NULL}},
     {0},
 };
 
@@ -80,25 +82,32 @@ static void on_index(struct http_request *request)
 
 /* ---- Admission. False: it has its response. ---- */
 
-static bool is_from_here(struct http_request *request)
+/* A target in absolute form has its host before the path [RFC 9112, 3.2.2]. */
+static const char *path_of(const char *target, kv_slice *ret_authority)
 {
-    const char *host = http_header(request, "Host"), *origin = http_header(request, "Origin");
-    const char *allowed = request->gate->origin, *site = http_header(request, "Sec-Fetch-Site");
-    if (host == NULL || (request->gate->tls == NULL && !gate_is_loopback(host))) {
-        return http_send(
-            request, MHD_HTTP_FORBIDDEN,
-            http_error("FORBIDDEN", "the Host must be localhost or an address of loopback"));
+    *ret_authority = (kv_slice){0};
+    if (strncasecmp(target, "http://", strlen("http://")) != 0 &&
+        strncasecmp(target, "https://", strlen("https://")) != 0) {
+        return target;
     }
-    /* Scripts and images come without an Origin. */
-    if (origin != NULL
-            ? allowed == NULL || strcmp(origin, allowed) != 0
-            : site != NULL && strcmp(site, "none") != 0 && strcmp(site, "same-origin") != 0) {
-        return http_send(
-            request, MHD_HTTP_FORBIDDEN,
-            http_error("FORBIDDEN",
-                       "pages of other origins are refused; see kvgate --allow-origin"));
+    const char *host = strchr(target, '/') + strlen("//");
+    *ret_authority = kv_slice_of(host, strcspn(host, "/"));
+    return host[ret_authority->size] == '\0' ? "/" : host + ret_authority->size;
+}
+
+static bool is_probe(const char *path)
+{
+    const struct http_route *route = routes;
+    while (route->path != NULL &&
+           (route->access != ACCESS_PROBE || strcmp(route->path, path) != 0)) {
+        route++;
     }
-    return true;
+    return route->path != NULL;
+}
+
+static bool needs_login(const struct http_route *route)
+{
+    return route->access == ACCESS_USER || route->access == ACCESS_KEY;
 }
 
 static bool find_route(struct http_request *request, const char *method, const char *path)
@@ -111,13 +120,17 @@ static bool find_route(struct http_request *request, const char *method, const c
             (path[fixed] == '\0') != (route->path[fixed] == '\0')) {
             continue;
         }
-        if (strcmp(strcmp(method, "HEAD") == 0 ? "GET" : method, route->method) == 0) {
+        if (strcmp(request->head ? "GET" : method, route->method) == 0) {
             request->route = route;
             return http_decode(path + fixed, &request->key) ||
                    http_send_bad(request, "a % in a key needs two hex digits; itself it is %25");
         }
-        size += (size_t)snprintf(methods + size, sizeof methods - size, "%s%s",
-                                 size == 0 ? "" : ", ", route->method);
+        size += (size_t)snprintf(methods + size, sizeof methods - size, "%s, %s", route->method,
+                                 strcmp(route->method, "GET") == 0 ? "HEAD, " : "");
+    }
+    snprintf(methods + size, sizeof methods - size, "OPTIONS");
+    if (strcmp(path, "*") == 0 && strcmp(method, "OPTIONS") == 0) {
+        return http_send(request, MHD_HTTP_NO_CONTENT, http_response("text/plain", (kv_slice){0}));
     }
     if (size == 0) {
         return http_send(request, MHD_HTTP_NOT_FOUND,
@@ -136,22 +149,6 @@ static bool find_route(struct http_request *request, const char *method, const c
     return http_send(request, MHD_HTTP_NO_CONTENT, response);
 }
 
-static bool find_account(struct http_request *request)
-{
-    char *password = NULL,
-         *name = MHD_basic_auth_get_username_password(request->connection, &password);
-    const kv_status status = name != NULL && password != NULL
-                                 ? gate_login(request->gate, name, password, &request->account)
-                             : gate_account_is_valid(request->account) ? KV_OK
-                                                                       : KV_REFUSED;
-    MHD_free(name);
-    MHD_free(password);
-    if (status != KV_OK) {
-        http_send_failure(request, status, /* wrote */ false);
-    }
-    return status == KV_OK;
-}
-
 /* A misspelt ttl that was passed over would keep a key for ever. */
 static enum MHD_Result check_parameter_cb(void *context, enum MHD_ValueKind kind, const char *name,
                                           const char *value)
@@ -164,93 +161,146 @@ static enum MHD_Result check_parameter_cb(void *context, enum MHD_ValueKind kind
     while (*known != NULL && strcmp(*known, name) != 0) {
         known++;
     }
+    /* The first one of a name is the one that is used. */
+    const bool first =
+        value == MHD_lookup_connection_value(request->connection, MHD_GET_ARGUMENT_KIND, name);
     const bool good =
-        name[0] == '\0' || (*known != NULL && value != NULL && http_decode(value, &bytes));
+        name[0] == '\0' || (*known != NULL && first && value != NULL && http_decode(value, &bytes));
     kv_buffer_close(&bytes);
     snprintf(text, sizeof text, "the parameter \"%.60s\" %s", name,
-             *known == NULL ? "is not known here" : "needs a percent-encoded value");
+             *known == NULL ? "is not known here"
+             : !first       ? "is given twice"
+                            : "needs a percent-encoded value");
     return good || http_send_bad(request, text) ? MHD_YES : MHD_NO;
 }
 
 static bool has_type(const struct http_request *request, const char *wanted)
 {
     const char *type = http_header(request, "Content-Type");
-    return type != NULL && strcspn(type, "; ") == strlen(wanted) &&
+    return type != NULL && strcspn(type, "; \t") == strlen(wanted) &&
            strncasecmp(type, wanted, strlen(wanted)) == 0;
 }
 
-static bool send_too_large(struct http_request *request)
+static const char *too_large_text(const struct http_request *request, char text[TEXT_BYTES_MAX])
 {
-    char text[TEXT_BYTES_MAX];
-    snprintf(text, sizeof text, "the body has at most %zu bytes", request->route->body_bytes_max);
-    return http_send(request, MHD_HTTP_CONTENT_TOO_LARGE, http_error("TOO_LARGE", text));
+    snprintf(text, TEXT_BYTES_MAX, "the body has at most %zu bytes",
+             request->route->body_bytes_max);
+    return text;
+}
+
+/* Only keys have ETags, and only a GET has something that "*" could match [RFC 9110, 13.1]. */
+static bool meets_preconditions(struct http_request *request)
+{
+    const char *wanted = http_header(request, "If-Match");
+    if (wanted == NULL || request->route->access == ACCESS_KEY ||
+        (wanted[0] == '*' && strcmp(request->route->method, "GET") == 0)) {
+        return true;
+    }
+    return http_send(
+        request, MHD_HTTP_PRECONDITION_FAILED,
+        http_error("MISMATCH",
+                   "If-Match is for /v1/keys/KEY, and a transaction has guards; not executed"));
 }
 
 static bool is_well_formed(struct http_request *request)
 {
-    const char *length = http_header(request, "Content-Length"),
-               *encoding = http_header(request, "Content-Encoding");
+    const char *length = http_header(request, "Content-Length");
+    char text[TEXT_BYTES_MAX];
     if (length != NULL && strtoull(length, NULL, 10) > request->route->body_bytes_max) {
-        return send_too_large(request);
+        return http_send(request, MHD_HTTP_CONTENT_TOO_LARGE,
+                         http_error("TOO_LARGE", too_large_text(request, text)));
     }
-    if (encoding != NULL && strcasecmp(encoding, "identity") != 0) {
-        return http_send(request, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
-                         http_error("BAD_REQUEST", "a body has no Content-Encoding"));
+    if (!http_body_is_plain(request)) {
+        return false;
     }
     if (strcmp(request->route->method, "POST") == 0 && !has_type(request, "application/json") &&
         !has_type(request, "application/x-ndjson") && !has_type(request, "application/jsonl")) {
         return http_send(request, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
                          http_error("BAD_REQUEST", "a POST needs Content-Type: application/json"));
     }
-    MHD_get_connection_values(request->connection, MHD_GET_ARGUMENT_KIND, check_parameter_cb,
-                              request);
-    return !request->answered;
+    if (needs_login(request->route)) { /* monitors add parameters of their own */
+        MHD_get_connection_values(request->connection, MHD_GET_ARGUMENT_KIND, check_parameter_cb,
+                                  request);
+    }
+    return !request->answered && meets_preconditions(request);
 }
 
 /* ---- The life of a request ---- */
 
-static void take_body(struct http_request *request, const char *data, size_t size)
+void http_count_body(struct http_request *request, size_t bytes)
 {
-    if (request->body.size + size > request->route->body_bytes_max) {
-        request->body_status = KV_TOO_LARGE;
-    } else if (request->http->bodies_bytes + size > BODIES_BYTES_MAX) {
-        request->body_status = KV_BUSY;
-    }
-    if (request->body_status == KV_OK) {
-        request->http->bodies_bytes += size;
-        request->counted_bytes += size;
+    request->http->bodies_bytes += bytes - request->counted_bytes;
+    request->counted_bytes = bytes;
+}
+
+static void drop_body(struct http_request *request)
+{
+    kv_buffer_close(&request->body);
+    http_count_body(request, 0);
+}
+
+/* False: it has been refused, and the rest of the body is not read. */
+static bool take_body(struct http_request *request, const char *data, size_t size)
+{
+    const bool too_large = request->body.size + size > request->route->body_bytes_max;
+    char text[TEXT_BYTES_MAX];
+    if (!too_large && request->http->bodies_bytes + size <= BODIES_BYTES_MAX) {
         kv_buffer_append(&request->body, data, size);
+        http_count_body(request, request->body.size);
+        return true;
     }
+    drop_body(request);
+    if (too_large) {
+        http_interrupt(request, MHD_HTTP_CONTENT_TOO_LARGE, "TOO_LARGE",
+                       too_large_text(request, text));
+    } else {
+        http_interrupt(request, MHD_HTTP_SERVICE_UNAVAILABLE, kv_status_name(KV_BUSY),
+                       GATE_NO_ROOM);
+    }
+    return false;
 }
 
 static void give_client(struct http_request *request)
 {
-    if (request->client == NULL) {
-        return;
-    }
     kv_watch_close(&request->watch);
-    if (kv_client_outstanding(request->client) > 0) {
+    if (request->client != NULL && kv_client_outstanding(request->client) > 0) {
         kv_client_close(&request->client);
     }
     gate_account_give(request->account, &request->client);
-    request->http->working--;
+    request->http->working -= request->working;
+    request->working = false;
 }
 
 static void handle(struct http_request *request)
 {
-    kv_status status = request->http->working++ >= WORKING_MAX ? KV_BUSY : request->body_status;
-    status = status != KV_OK ? status : gate_account_take(request->account, &request->client);
-    request->http->working -= status != KV_OK;
+    kv_status status = KV_OK;
+    if (needs_login(request->route)) {
+        request->working = true;
+        status = request->http->working++ >= WORKING_MAX
+                     ? KV_BUSY
+                     : gate_account_take(request->account, &request->client);
+    }
     if (status == KV_OK) {
         request->route->handle(request);
-    } else if (status == KV_TOO_LARGE) {
-        send_too_large(request);
     } else {
         http_send_failure(request, status, /* wrote */ false);
     }
-    if (request->more == NULL) {
-        give_client(request); /* a slow reader does not keep it */
+    if (request->more == NULL) { /* a slow reader keeps only its response */
+        give_client(request);
+        drop_body(request);
+        gate_share_set(&request->share, request->response_bytes);
     }
+}
+
+static void admit(struct http_request *request, const char *method, const char *target,
+                  const char *version)
+{
+    kv_slice authority;
+    const char *path = path_of(target, &authority);
+    (void)(http_head_is_sound(request, version) &&
+           (is_probe(path) || http_is_from_here(request, authority)) &&
+           find_route(request, method, path) &&
+           (!needs_login(request->route) || http_find_account(request)) && is_well_formed(request));
 }
 
 /* Called with the head, with each piece of the body, and at its end. */
@@ -258,7 +308,6 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
                                   const char *path, const char *method, const char *version,
                                   const char *data, size_t *size, void **state)
 {
-    (void)version;
     struct http *http = context;
     struct http_request *request = *state;
     if (request == NULL) {
@@ -266,13 +315,16 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
         *request = (struct http_request){.http = http,
                                          .gate = http->gate,
                                          .connection = connection,
+                                         .share.gate = http->gate,
+                                         .head = strcmp(method, "HEAD") == 0,
                                          .account = http->gate->anonymous};
-        (void)(is_from_here(request) && find_route(request, method, path) &&
-               find_account(request) && is_well_formed(request));
+        admit(request, method, path, version);
     } else if (request->answered) {
         return MHD_NO; /* there was no memory for its response */
     } else if (*size > 0) {
-        take_body(request, data, *size);
+        if (!take_body(request, data, *size)) {
+            return MHD_NO;
+        }
         *size = 0;
     } else {
         handle(request);
@@ -289,9 +341,10 @@ static void completed_cb(void *context, struct MHD_Connection *connection, void 
         return;
     }
     give_client(request);
-    request->http->bodies_bytes -= request->counted_bytes;
+    drop_body(request);
+    http_writer_close(&request->writer);
+    gate_share_set(&request->share, 0);
     kv_buffer_close(&request->key);
-    kv_buffer_close(&request->body);
     kv_buffer_close(&request->output);
     kv_free(request);
     *state = NULL;
@@ -314,6 +367,7 @@ struct http *http_new(struct gate *gate, int listener)
         {MHD_OPTION_LISTEN_SOCKET, listener, NULL},
         {MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX, NULL},
         {MHD_OPTION_CONNECTION_TIMEOUT, SILENCE_S, NULL},
+        {MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
         {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)completed_cb, NULL},
         {MHD_OPTION_UNESCAPE_CALLBACK, (intptr_t)keep_encoded_cb, NULL},
         {gate->tls == NULL ? MHD_OPTION_END : MHD_OPTION_HTTPS_PRIORITIES, 0, GATE_TLS_PRIORITIES},
@@ -322,6 +376,7 @@ struct http *http_new(struct gate *gate, int listener)
         {MHD_OPTION_END, 0, NULL},
     };
     http->gate = gate;
+    pthread_mutex_init(&http->probing, NULL);
     http->daemon = MHD_start_daemon(flags, 0, NULL, NULL, request_cb, http, MHD_OPTION_ARRAY,
                                     options, MHD_OPTION_END);
     if (http->daemon == NULL) {

@@ -1,11 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http_exchange: what a request says, and responses. Nothing of a user's goes into a header, and no body is ever a page. */
+#include <gnutls/gnutls.h>
+#include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #include "client/gate/http/http_internal.h"
 
 #define STREAM_PIECE_BYTES (16 * 1024)
+
+/* After a refusal in the middle of a body: closing at once would reset the connection, and the client
+ * could lose the response [RFC 9112, 9.6]. So much more is read, for so long at most. */
+#define LINGER_BYTES_MAX       (2 * 1024 * 1024)
+#define LINGER_MS              1000
+
+#define INTERRUPTION_BYTES_MAX 1024
 
 const char *http_header(const struct http_request *request, const char *name)
 {
@@ -79,6 +90,10 @@ bool http_send(struct http_request *request, unsigned code, struct MHD_Response 
     http_with(response, "X-Content-Type-Options", "nosniff");
     http_with(response, "Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'");
     http_with(response, "Cache-Control", "no-cache");
+    if (code == MHD_HTTP_SERVICE_UNAVAILABLE) {
+        http_with(response, "Retry-After", "1");
+    }
+    request->gate->counters.http_responses[code / 100]++;
     if (request->gate->origin != NULL) {
         http_with(response, "Access-Control-Allow-Origin", request->gate->origin);
         http_with(response, "Access-Control-Expose-Headers", "ETag, Kv-End");
@@ -91,6 +106,138 @@ bool http_send(struct http_request *request, unsigned code, struct MHD_Response 
 bool http_send_bad(struct http_request *request, const char *text)
 {
     return http_send(request, MHD_HTTP_BAD_REQUEST, http_error("BAD_REQUEST", text));
+}
+
+bool http_send_busy(struct http_request *request, const char *text)
+{
+    return http_send(request, MHD_HTTP_SERVICE_UNAVAILABLE,
+                     http_error(kv_status_name(KV_BUSY), text));
+}
+
+bool http_send_unmet(struct http_request *request)
+{
+    return http_send(
+        request, MHD_HTTP_PRECONDITION_FAILED,
+        http_error("MISMATCH", "the key is not as If-Match or If-None-Match says; not executed"));
+}
+
+static void linger(int socket)
+{
+    const uint64_t until_us = kv_now_us() + 1000 * LINGER_MS;
+    char bytes[STREAM_PIECE_BYTES];
+    size_t taken = 0;
+    (void)shutdown(socket, SHUT_WR);
+    for (uint64_t now_us = kv_now_us(); now_us < until_us; now_us = kv_now_us()) {
+        struct pollfd wanted = {.fd = socket,
+                                .events = taken < LINGER_BYTES_MAX ? POLLIN : POLLRDHUP};
+        if (poll(&wanted, 1, (int)((until_us - now_us) / 1000)) <= 0 || taken >= LINGER_BYTES_MAX) {
+            return;
+        }
+        const ssize_t size = recv(socket, bytes, sizeof bytes, MSG_DONTWAIT);
+        if (size <= 0) {
+            return;
+        }
+        taken += (size_t)size;
+    }
+}
+
+/* libmicrohttpd takes a response only before a body or after it, so this one is written by hand. */
+void http_interrupt(struct http_request *request, unsigned code, const char *name, const char *text)
+{
+    const int socket =
+        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    const char *origin = request->gate->origin;
+    struct kv_buffer body = {0};
+    char all[INTERRUPTION_BYTES_MAX];
+    kvctl_line_append(&body, error_json("failed", name, json_string(text)));
+    snprintf(all, sizeof all,
+             "HTTP/1.1 %u %s\r\nConnection: close\r\nContent-Type: "
+             "application/json\r\nContent-Length: %zu\r\n%s%s%.300s%s\r\n%.*s",
+             code, MHD_get_reason_phrase_for(code), body.size,
+             code == MHD_HTTP_SERVICE_UNAVAILABLE ? "Retry-After: 1\r\n" : "",
+             origin == NULL ? "" : "Access-Control-Allow-Origin: ", origin == NULL ? "" : origin,
+             origin == NULL ? "" : "\r\n", (int)body.size, (const char *)body.data);
+    kv_buffer_close(&body);
+    if (request->gate->tls == NULL) {
+        (void)send(socket, all, strlen(all), MSG_NOSIGNAL);
+    } else {
+        gnutls_session_t session =
+            MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)
+                ->tls_session;
+        (void)gnutls_record_send(session, all, strlen(all));
+        (void)gnutls_bye(session, GNUTLS_SHUT_WR);
+    }
+    request->answered = true;
+    request->gate->counters.http_responses[code / 100]++;
+    linger(socket);
+}
+
+bool http_reserve(struct http_request *request, size_t bytes)
+{
+    return gate_share_add(&request->share, bytes) || http_send_busy(request, GATE_NO_ROOM);
+}
+
+void http_run(struct http_request *request)
+{
+    (void)kv_client_run(request->client, GATE_LOOK_MS);
+    if (request->revoked_us == 0 && !gate_account_is_valid(request->account)) {
+        request->revoked_us = kv_now_us();
+    }
+    if (request->revoked_us != 0 && kv_now_us() - request->revoked_us > GATE_REVOKED_GRACE_US) {
+        kv_client *client = request->client; /* its last callbacks still look at it */
+        kv_client_close(&client);
+        request->client = NULL;
+    }
+}
+
+struct outcome {
+    bool done;
+    kv_status status;
+    kv_result *result;
+};
+
+static void on_executed(void *context, kv_status status, kv_result *result)
+{
+    struct outcome *outcome = context;
+    *outcome = (struct outcome){true, status, kv_result_keep(result)};
+    if (result != NULL && outcome->result == NULL) {
+        outcome->status = KV_IN_DOUBT; /* no memory for the answer */
+    }
+}
+
+kv_status http_execute(struct http_request *request, const kv_op *op, kv_result **ret)
+{
+    struct outcome outcome = {.status = KV_REFUSED};
+    if (request->client != NULL) {
+        outcome.status = kv_submit(request->client, op, on_executed, &outcome);
+    }
+    while (!outcome.done && outcome.status == KV_OK) {
+        http_run(request);
+    }
+    *ret = outcome.result;
+    return outcome.status;
+}
+
+static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t room);
+
+static struct MHD_Response *stream_of(struct http_request *request, uint64_t size, const char *type)
+{
+    return http_with(
+        MHD_create_response_from_callback(size, STREAM_PIECE_BYTES, stream_cb, request, NULL),
+        "Content-Type", type);
+}
+
+/* Takes the answer. The request keeps only as much of the budget as that needs. */
+static struct MHD_Response *response_of(struct http_request *request, json_t *answer)
+{
+    const size_t bytes = gate_json_bytes(answer);
+    request->response_bytes = bytes;
+    if (bytes <= HTTP_WRITER_SMALL_BYTES) {
+        return http_json(answer);
+    }
+    const size_t size = json_dumpb(answer, NULL, 0, JSON_COMPACT) + strlen("\n");
+    http_writer_add(&request->writer, answer);
+    return stream_of(request, size, "application/json");
 }
 
 static unsigned code_of(kv_status status)
@@ -137,7 +284,9 @@ static unsigned code_of(kv_status status)
 void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
     struct http_request *request = context;
-    if (status == KV_REFUSED && !gate_account_check(request->account, request->client)) {
+    const bool abandoned = request->revoked_us != 0 && status < 0 && !in_doubt;
+    if (abandoned ||
+        (status == KV_REFUSED && !gate_account_check(request->account, request->client))) {
         json_decref(answer);
         http_send(request, MHD_HTTP_UNAUTHORIZED,
                   http_with(http_error("NO_LOGIN", "name or password is missing or wrong"),
@@ -147,7 +296,8 @@ void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *an
     if (in_doubt) {
         json_object_set_new(answer, "in_doubt", json_true());
     }
-    http_send(request, in_doubt ? MHD_HTTP_GATEWAY_TIMEOUT : code_of(status), http_json(answer));
+    http_send(request, in_doubt ? MHD_HTTP_GATEWAY_TIMEOUT : code_of(status),
+              response_of(request, answer));
 }
 
 void http_send_failure(struct http_request *request, kv_status status, bool wrote)
@@ -166,13 +316,27 @@ static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t r
     (void)position;
     struct http_request *request = context;
     struct kv_buffer *output = &request->output;
+    if (request->watch != NULL && !gate_account_is_valid(request->account)) {
+        return MHD_CONTENT_READER_END_OF_STREAM;
+    }
     while (request->output_sent == output->size) {
         request->output_sent = output->size = 0;
+        while (!http_writer_is_empty(&request->writer) && output->size < STREAM_PIECE_BYTES) {
+            http_writer_next(&request->writer, request->watch != NULL ? "\n\n" : "\n", output);
+        }
+        if (output->size > 0) {
+            break;
+        }
+        gate_share_set(&request->share, request->flying_bytes);
+        if (output->capacity > GATE_MIB) {
+            kv_buffer_close(output);
+        }
         if (request->gate->stopping) {
             return MHD_CONTENT_READER_END_WITH_ERROR;
         }
-        if (!request->more(request)) {
-            return MHD_CONTENT_READER_END_OF_STREAM;
+        if (request->more == NULL || !request->more(request)) {
+            return request->broken ? MHD_CONTENT_READER_END_WITH_ERROR
+                                   : MHD_CONTENT_READER_END_OF_STREAM;
         }
     }
     const size_t left = output->size - request->output_sent, size = left < room ? left : room;
@@ -185,8 +349,11 @@ void http_send_stream(struct http_request *request, const char *type,
                       bool (*more)(struct http_request *request))
 {
     request->more = more;
-    http_send(request, MHD_HTTP_OK,
-              http_with(MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_PIECE_BYTES,
-                                                          stream_cb, request, NULL),
-                        "Content-Type", type));
+    struct MHD_Response *response = stream_of(request, MHD_SIZE_UNKNOWN, type);
+    if (request->head &&
+        response != NULL) { /* or libmicrohttpd would send a last chunk as its body */
+        MHD_set_response_options(response, MHD_RF_HTTP_VERSION_1_0_ONLY, MHD_RO_END);
+    }
+    /* Otherwise nginx holds events back until its buffer is full. */
+    http_send(request, MHD_HTTP_OK, http_with(response, "X-Accel-Buffering", "no"));
 }

@@ -6,10 +6,23 @@
 #define CLIENT_GATE_HTTP_HTTP_INTERNAL_H
 
 #include <microhttpd.h>
+#include <pthread.h>
 
 #include "client/gate/access/account.h"
+#include "client/gate/access/budget.h"
 #include "client/gate/http/http.h"
+#include "client/gate/http/http_writer.h"
 #include "client/format/flight.h"
+
+struct http {
+    struct gate *gate;
+    struct MHD_Daemon *daemon;
+    atomic_size_t bodies_bytes;
+    atomic_uint working;
+    pthread_mutex_t probing; /* of what follows: the last outcome for /readyz */
+    uint64_t probed_us;
+    kv_status probed;
+};
 
 struct http_request {
     struct http *http;
@@ -17,19 +30,42 @@ struct http_request {
     struct MHD_Connection *connection;
     const struct http_route *route;
     struct gate_account *account;
-    kv_client *client;
+    kv_client *client;    /* NULL also once it has been abandoned */
+    uint64_t revoked_us;  /* when its account was first seen to be invalid; 0: it is valid */
     struct kv_buffer key; /* of the path */
     struct kv_buffer body;
-    size_t counted_bytes;  /* of it, among those of all requests */
-    kv_status body_status; /* TOO_LARGE, BUSY: the rest is passed over */
+    size_t counted_bytes; /* of it, among those of all requests */
+    struct gate_share share;
+    size_t response_bytes; /* of the share: what stays when the handler has returned */
+    size_t flying_bytes;   /* of the share: for lines of a pipe that are not answered yet */
+    bool working;          /* it counts among those with a client */
+    bool head;             /* the method is HEAD */
     bool answered;
 
     /* Of a response that is made while it is sent. */
-    bool (*more)(struct http_request *request); /* append to `output`; false: there is no more */
-    struct kv_buffer output;
+    bool (*more)(struct http_request *request); /* false: there is no more; may be NULL */
+    struct kv_buffer output; /* `more` adds to these two; this one is sent first */
+    struct http_writer writer;
+    bool broken; /* it ends before it is complete, and the reader must notice */
     size_t output_sent, body_taken;
     kv_watch *watch;
 };
+
+/* ---- http.c ---- */
+
+/* Count the body with this size among those of all requests. */
+void http_count_body(struct http_request *request, size_t bytes);
+
+/* ---- http_head.c ---- */
+
+/* All lines of a header as one list, without blanks at their ends, in *ret. NULL: it has none. */
+const char *http_field(const struct http_request *request, const char *name, struct kv_buffer *ret);
+
+/* False: the request has its response. `authority`: of a target in absolute form, else zero. */
+bool http_head_is_sound(struct http_request *request, const char *version);
+bool http_is_from_here(struct http_request *request, kv_slice authority);
+bool http_find_account(struct http_request *request);
+bool http_body_is_plain(struct http_request *request);
 
 /* ---- http_exchange.c ---- */
 
@@ -52,6 +88,21 @@ struct MHD_Response *http_with(struct MHD_Response *response, const char *header
 /* Takes the response. Always false, for those who give up with it. */
 bool http_send(struct http_request *request, unsigned code, struct MHD_Response *response);
 bool http_send_bad(struct http_request *request, const char *text);
+bool http_send_busy(struct http_request *request, const char *text);
+bool http_send_unmet(struct http_request *request);
+
+/* While the body is arriving. The caller then has libmicrohttpd close the connection. */
+void http_interrupt(struct http_request *request, unsigned code, const char *name,
+                    const char *text);
+
+/* Wait for room in the budget. False: it has its response. */
+bool http_reserve(struct http_request *request, size_t bytes);
+
+/* Run the client for a moment. If the user has been revoked, abandon what is in flight. */
+void http_run(struct http_request *request);
+
+/* As kv_execute, but it ends with its user. */
+kv_status http_execute(struct http_request *request, const kv_op *op, kv_result **ret);
 
 /* An answer as in kvctl pipe, which is freed, under the code for its status; a kvctl_landed. */
 void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer);
@@ -59,8 +110,11 @@ void http_send_failure(struct http_request *request, kv_status status, bool wrot
 void http_send_stream(struct http_request *request, const char *type,
                       bool (*more)(struct http_request *request));
 
-/* ---- Handlers: http_keys.c, http_lines.c ---- */
+/* ---- Handlers: http_health.c, http_keys.c, http_lines.c ---- */
 
+void http_on_livez(struct http_request *request);
+void http_on_readyz(struct http_request *request);
+void http_on_metrics(struct http_request *request);
 void http_on_get(struct http_request *request);
 void http_on_put(struct http_request *request);
 void http_on_delete(struct http_request *request);

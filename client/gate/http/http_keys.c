@@ -6,8 +6,15 @@
 #include <string.h>
 
 #include "client/gate/http/http_internal.h"
+#include "multicast/base/limits.h"
 
 #define ETAG_BYTES (2 * KV_VERSION_BYTES + sizeof "\"\"")
+
+/* Copies of a value: in the client's frame, as a result or command, and in the response. */
+#define VALUE_COPIES 3
+
+/* Of a write whose preconditions are not guards, while others keep changing the key. */
+#define TRIES_MAX 16
 
 static kv_step step_of(const struct http_request *request, kv_step_code code)
 {
@@ -35,19 +42,50 @@ static void send_described(struct http_request *request, unsigned code,
     http_send(request, code, http_with(response, "ETag", text));
 }
 
-static bool send_unmet(struct http_request *request)
+/* Whether a list of entity tags has this one. A weak tag counts only in a weak comparison. A tag may
+ * lack its quotes, which a shell takes away. */
+static bool names_etag(const char *list, const char *etag, bool weakly)
 {
-    return http_send(
-        request, MHD_HTTP_PRECONDITION_FAILED,
-        http_error("MISMATCH", "the key is not as If-Match or If-None-Match says; not executed"));
+    const size_t digits = strlen(etag) - strlen("\"\"");
+    if (strcmp(list, "*") == 0) {
+        return true;
+    }
+    while (*(list += strspn(list, ", \t")) != '\0') {
+        const bool weak = strncmp(list, "W/", strlen("W/")) == 0;
+        list += weak ? strlen("W/") : 0;
+        const bool quoted = *list == '"';
+        const char *tag = list + quoted;
+        const size_t size = strcspn(tag, quoted ? "\"" : ", \t");
+        const char *end = tag + size + (quoted && tag[size] == '"');
+        list = end + strcspn(end, ", \t");
+        if ((weakly || !weak) && size == digits && memcmp(tag, etag + 1, size) == 0 &&
+            list == end && (!quoted || tag[size] == '"')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct conditions {
+    const char *wanted, *unwanted; /* If-Match, If-None-Match; NULL: not given */
+    struct kv_buffer texts[2];
+};
+
+static struct conditions conditions_of(const struct http_request *request)
+{
+    struct conditions conditions = {0};
+    conditions.wanted = http_field(request, "If-Match", &conditions.texts[0]);
+    conditions.unwanted = http_field(request, "If-None-Match", &conditions.texts[1]);
+    return conditions;
+}
+
+static void conditions_close(struct conditions *conditions)
+{
+    kv_buffer_close(&conditions->texts[0]);
+    kv_buffer_close(&conditions->texts[1]);
 }
 
 /* ---- GET ---- */
-
-static bool names_etag(const char *list, const char *etag)
-{
-    return strcmp(list, "*") == 0 || strstr(list, etag) != NULL;
-}
 
 /* So that a browser shows what it can. */
 static const char *type_of(kv_bytes value)
@@ -63,75 +101,124 @@ static const char *type_of(kv_bytes value)
 void http_on_get(struct http_request *request)
 {
     const kv_step steps[] = {step_of(request, KV_STEP_GET), step_of(request, KV_STEP_STAT)};
-    const char *wanted = http_header(request, "If-Match"),
-               *known = http_header(request, "If-None-Match");
+    if (!http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX)) {
+        return;
+    }
+    struct conditions conditions = conditions_of(request);
     kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 2};
     kv_result *result;
     char etag[ETAG_BYTES];
-    kv_status status = kv_execute(request->client, &op, &result);
+    kv_status status = http_execute(request, &op, &result);
     if (kv_result_end(result, 1) != 0 && kv_result_end(result, 1) <= gate_unix_us() / 1000) {
         kv_result_free(result);
         op.no_wait = true; /* [gate.md, R18] now it is ordered, and has a time of its own */
-        status = kv_execute(request->client, &op, &result);
+        status = http_execute(request, &op, &result);
     }
     const kv_bytes value = kv_result_value(result, 0);
     etag_of(kv_result_version(result, 1), etag);
     if (status != KV_OK || !kv_result_present(result, 0)) {
         http_send_failure(request, status == KV_OK ? KV_NOT_FOUND : status, /* wrote */ false);
-    } else if (wanted != NULL && !names_etag(wanted, etag)) {
-        send_unmet(request);
+    } else if (conditions.wanted != NULL &&
+               !names_etag(conditions.wanted, etag, /* weakly */ false)) {
+        http_send_unmet(request);
     } else {
+        const bool known =
+            conditions.unwanted != NULL && names_etag(conditions.unwanted, etag, /* weakly */ true);
+        request->response_bytes = value.size;
         send_described(
-            request, known != NULL && names_etag(known, etag) ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK,
-            http_response(type_of(value), gate_slice(value)), result);
+            request, known ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK,
+            http_with(http_response(type_of(value), gate_slice(value)), "Accept-Ranges", "none"),
+            result);
     }
+    conditions_close(&conditions);
     kv_result_free(result);
 }
 
 /* ---- PUT and DELETE ---- */
 
-/* Also without its quotes, which a shell takes away. */
-static bool etag_parse(const char *text, struct kv_buffer *ret)
+/* The usual preconditions are one guard, or none. False: these are not. */
+static bool find_guard(const struct conditions *conditions, uint8_t version[KV_VERSION_BYTES],
+                       kv_step *guard)
 {
-    const char *error;
-    text += text[0] == '"';
-    return kvctl_decode(KVCTL_ENCODING_HEX, kv_bytes_of(text, strcspn(text, "\"")), ret, &error) &&
-           ret->size == KV_VERSION_BYTES;
+    const char *wanted = conditions->wanted, *unwanted = conditions->unwanted;
+    char etag[ETAG_BYTES];
+    if (wanted == NULL || unwanted != NULL) {
+        guard->code = KV_GUARD_ABSENT;
+        return wanted == NULL && (unwanted == NULL || strcmp(unwanted, "*") == 0);
+    }
+    if (strcmp(wanted, "*") == 0) {
+        guard->code = KV_GUARD_EXISTS;
+        return true;
+    }
+    const char *digits = wanted + (wanted[0] == '"');
+    (void)sodium_hex2bin(version, KV_VERSION_BYTES, digits, strcspn(digits, "\""), NULL, NULL,
+                         NULL);
+    *guard = kv_step_of(KV_GUARD_VERSION, guard->key, kv_bytes_of(version, KV_VERSION_BYTES));
+    etag_of(guard->value, etag);
+    return strchr(wanted, ',') == NULL && strpbrk(wanted, " \t") == NULL &&
+           names_etag(wanted, etag, /* weakly */ false);
+}
+
+/* Any others are checked against the key's version, which then guards the write. *ret stays NULL if
+ * they do not hold. */
+static kv_status change_by_version(struct http_request *request,
+                                   const struct conditions *conditions, kv_op op, kv_result **ret)
+{
+    const kv_step stat = step_of(request, KV_STEP_STAT);
+    for (uint32_t tries = 0; tries < TRIES_MAX; tries++) {
+        kv_result *seen;
+        char etag[ETAG_BYTES];
+        kv_status status = http_execute(
+            request, &(kv_op){.code = KV_OP_TXN, .steps = &stat, .step_count = 1, .no_wait = true},
+            &seen);
+        const kv_step guard = kv_step_of(KV_GUARD_VERSION, stat.key, kv_result_version(seen, 0));
+        const bool exists = guard.value.size > 0;
+        etag_of(guard.value, etag);
+        const bool holds = status == KV_OK &&
+                           (conditions->wanted == NULL ||
+                            (exists && names_etag(conditions->wanted, etag, /* weakly */ false))) &&
+                           (conditions->unwanted == NULL || !exists ||
+                            !names_etag(conditions->unwanted, etag, /* weakly */ true));
+        op.guards = &guard;
+        op.guard_count = 1;
+        status = holds                        ? http_execute(request, &op, ret)
+                 : kv_status_in_doubt(status) ? KV_UNAVAILABLE
+                                              : status;
+        kv_result_free(seen);
+        if (!holds || status != KV_OK || kv_result_number(*ret) == 1) {
+            return status;
+        }
+        kv_result_free(*ret);
+        *ret = NULL;
+    }
+    return KV_BUSY;
 }
 
 /* Do steps if the preconditions hold. False: it has its response. */
 static bool change(struct http_request *request, const kv_step *steps, uint32_t count,
                    kv_result **ret)
 {
-    const char *wanted = http_header(request, "If-Match"),
-               *unwanted = http_header(request, "If-None-Match");
-    struct kv_buffer version = {0};
-    kv_step guards[2];
-    kv_op op = {
-        .code = KV_OP_TXN, .guards = guards, .steps = steps, .step_count = count, .no_wait = true};
-    bool possible = true;
-    if ((wanted != NULL && strchr(wanted, ',') != NULL) ||
-        (unwanted != NULL && strcmp(unwanted, "*") != 0)) {
-        return http_send_bad(request,
-                             "a write takes If-Match with one ETag or *, and If-None-Match: *");
+    if (!http_reserve(request, VALUE_COPIES * request->body.size)) {
+        return false;
     }
-    if (wanted != NULL) {
-        const bool any = strcmp(wanted, "*") == 0;
-        possible = any || etag_parse(wanted, &version);
-        guards[op.guard_count++] =
-            kv_step_of(any ? KV_GUARD_EXISTS : KV_GUARD_VERSION, steps[0].key,
-                       kv_bytes_of(version.data, version.size));
-    }
-    if (unwanted != NULL) {
-        guards[op.guard_count++] = step_of(request, KV_GUARD_ABSENT);
-    }
-    const kv_status status = possible ? kv_execute(request->client, &op, ret) : KV_OK;
-    kv_buffer_close(&version);
+    struct conditions conditions = conditions_of(request);
+    uint8_t version[KV_VERSION_BYTES] = {0};
+    kv_step guard = {.key = steps[0].key};
+    const kv_op op = {.code = KV_OP_TXN,
+                      .guards = &guard,
+                      .guard_count = conditions.wanted != NULL || conditions.unwanted != NULL,
+                      .steps = steps,
+                      .step_count = count,
+                      .no_wait = true};
+    const kv_status status = find_guard(&conditions, version, &guard)
+                                 ? http_execute(request, &op, ret)
+                                 : change_by_version(request, &conditions, op, ret);
+    conditions_close(&conditions);
     if (status != KV_OK) {
         http_send_failure(request, status, /* wrote */ true);
         return false;
     }
-    return kv_result_number(*ret) == 1 || send_unmet(request);
+    return kv_result_number(*ret) == 1 || http_send_unmet(request);
 }
 
 /* Seconds, or a time with its unit; 0: none is given. False: it has its response. */

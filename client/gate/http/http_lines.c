@@ -6,12 +6,17 @@
 #include "client/format/change.h"
 #include "client/format/input.h"
 
-/* Of one pipe: their answers are held until the reader takes them. No line begins while so many bytes of them are. */
+/* Of one pipe: their answers are held until the reader takes them. */
 #define PIPE_OUTSTANDING_MAX 64
-#define OUTPUT_BYTES_MAX     (64 * 1024)
+
+/* Copies of a body in UTF-16 while it is converted. */
+#define DECODING_COPIES 2
 
 /* A quiet watch says where it is: proxies keep the connection, and a watcher that has gone is noticed. */
 #define WATCH_QUIET_MS 5000
+
+/* Copies of a changed value: in the client's frame, in the watch, and two in hex. */
+#define EVENT_COPIES 4
 
 /* With a client that has nothing in flight, and so is not busy. */
 static void execute(struct http_request *request, struct kvctl_operation *operation,
@@ -19,7 +24,7 @@ static void execute(struct http_request *request, struct kvctl_operation *operat
 {
     (void)kvctl_flight_start(request->client, operation, landed, request);
     while (!request->answered) {
-        (void)kv_client_run(request->client, -1);
+        http_run(request);
     }
 }
 
@@ -65,13 +70,14 @@ void http_on_list(struct http_request *request)
         (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
         http_send_bad(request, "limit is a number of rows, from 1 on");
     } else {
-        const kv_op op = {
-            .code = KV_OP_SCAN,
-            .from = gate_bytes(kv_slice_compare(from, prefix) > 0 ? from : prefix),
-            .to = gate_bytes(end.size == 0 || (to.size > 0 && kv_slice_compare(to, end) < 0) ? to
-                                                                                             : end),
-            .limit = (uint32_t)limit};
-        execute(request, &(struct kvctl_operation){.op = op}, on_listed);
+        kv_op op = {.code = KV_OP_SCAN,
+                    .from = gate_bytes(kv_slice_compare(from, prefix) > 0 ? from : prefix),
+                    .to = gate_bytes(
+                        end.size == 0 || (to.size > 0 && kv_slice_compare(to, end) < 0) ? to : end),
+                    .limit = (uint32_t)limit};
+        if (http_reserve(request, gate_answer_bytes(&op))) {
+            execute(request, &(struct kvctl_operation){.op = op}, on_listed);
+        }
     }
     for (int i = 0; i < TEXTS; i++) {
         kv_buffer_close(&texts[i]);
@@ -83,8 +89,13 @@ void http_on_list(struct http_request *request)
 /* Make the body UTF-8. False: it has its response. */
 static bool decode_body(struct http_request *request)
 {
-    return kvctl_input_whole(&request->body) == NULL ||
-           http_send_bad(request, "the body is not in the encoding in which it begins");
+    if (!http_reserve(request, DECODING_COPIES * request->body.size)) {
+        return false;
+    }
+    const bool decoded = kvctl_input_whole(&request->body) == NULL;
+    http_count_body(request, request->body.size);
+    gate_share_set(&request->share, 0);
+    return decoded || http_send_bad(request, "the body is not in the encoding in which it begins");
 }
 
 /* `fields`: what to say of one that has others. */
@@ -95,9 +106,17 @@ static void on_operation(struct http_request *request, kv_op_code code, const ch
         return;
     }
     const kv_slice text = kvctl_line_trim(kv_buffer_slice(&request->body));
-    if (!kvctl_operation_parse_as(&operation, kvctl_op_name(code), (const char *)text.data,
-                                  text.size)) {
-        http_send(request, MHD_HTTP_BAD_REQUEST, http_json(kvctl_flight_refusal(&operation)));
+    const enum gate_line line = gate_line_parse(
+        &request->share, text,
+        (struct gate_line_options){.op = kvctl_op_name(code), .client = request->client},
+        &operation);
+    if (line == GATE_LINE_NO_ROOM) {
+        http_send_busy(request, GATE_NO_ROOM);
+    } else if (line == GATE_LINE_TOO_LARGE) {
+        http_send(request, MHD_HTTP_CONTENT_TOO_LARGE, http_error("TOO_LARGE", operation.error));
+    } else if (line == GATE_LINE_INVALID) {
+        http_send_answer(request, KV_INVALID, /* in_doubt */ false,
+                         kvctl_flight_refusal(&operation));
     } else if (operation.op.code != code ||
                operation.ignored != NULL) { /* with "gaurds" it would run unguarded */
         http_send_bad(request, fields);
@@ -121,44 +140,79 @@ void http_on_call(struct http_request *request)
                  "this one has an unknown field or another \"op\"");
 }
 
-static void on_line_landed(void *request, kv_status status, bool in_doubt, json_t *answer)
+struct line {
+    struct http_request *request;
+    size_t bytes; /* of its share */
+};
+
+/* From now on the line needs only what its answer takes. */
+static void on_line_landed(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
     (void)status, (void)in_doubt;
-    kvctl_line_append(&((struct http_request *)request)->output, answer);
+    struct line *line = context;
+    struct http_request *request = line->request;
+    request->flying_bytes -= line->bytes;
+    gate_share_set(&request->share, request->share.bytes - line->bytes + gate_json_bytes(answer));
+    http_writer_add(&request->writer, answer);
+    kv_free(line);
 }
 
-static void take_line(struct http_request *request)
+/* False: it has to wait until earlier lines have given their memory back. */
+static bool start_line(struct http_request *request, kv_slice text)
 {
     struct kvctl_operation operation = {0};
+    const size_t before = request->share.bytes;
+    /* Waiting for room while holding some could wait for itself. */
+    const enum gate_line parsed = gate_line_parse(
+        &request->share, text,
+        (struct gate_line_options){.client = before == 0 ? request->client : NULL}, &operation);
+    const bool starts = parsed != GATE_LINE_NO_ROOM || before == 0;
+    if (starts) {
+        struct line *line = kv_alloc(sizeof *line);
+        *line = (struct line){request, request->share.bytes - before};
+        request->flying_bytes += line->bytes;
+        if (parsed != GATE_LINE_READY) {
+            on_line_landed(line, KV_INVALID, /* in_doubt */ false,
+                           parsed == GATE_LINE_NO_ROOM ? gate_no_room_json(&operation)
+                                                       : kvctl_flight_refusal(&operation));
+        }
+        while (parsed == GATE_LINE_READY &&
+               !kvctl_flight_start(request->client, &operation, on_line_landed, line)) {
+            (void)kv_client_run(request->client, -1);
+        }
+    }
+    kvctl_operation_close(&operation);
+    return starts;
+}
+
+static bool take_line(struct http_request *request)
+{
     const uint8_t *at = request->body.data + request->body_taken;
     const size_t left = request->body.size - request->body_taken;
     const uint8_t *end = memchr(at, '\n', left);
     const size_t size = end == NULL ? left : (size_t)(end - at);
     const kv_slice line = kvctl_line_trim(kv_slice_of(at, size));
-    request->body_taken += size + 1;
-    if (line.size == 0) {
-        return;
-    }
-    if (kvctl_operation_parse(&operation, (const char *)line.data, line.size)) {
-        while (!kvctl_flight_start(request->client, &operation, on_line_landed, request)) {
-            (void)kv_client_run(request->client, -1);
-        }
-    } else {
-        kvctl_line_append(&request->output, kvctl_flight_refusal(&operation));
-    }
-    kvctl_operation_close(&operation);
+    const bool taken = line.size == 0 || start_line(request, line);
+    request->body_taken += taken ? size + 1 : 0;
+    return taken;
 }
 
+/* Called when all answers so far have been written. */
 static bool more_answers(struct http_request *request)
 {
-    while (request->body_taken < request->body.size && request->output.size < OUTPUT_BYTES_MAX &&
-           kv_client_outstanding(request->client) < PIPE_OUTSTANDING_MAX) {
-        take_line(request);
+    if (request->client == NULL) {
+        request->broken = request->body_taken < request->body.size; /* lines without an answer */
+        return false;
+    }
+    for (uint32_t count = kv_client_outstanding(request->client);
+         count < PIPE_OUTSTANDING_MAX && request->body_taken < request->body.size &&
+         take_line(request);) {
+        count++;
     }
     if (kv_client_outstanding(request->client) == 0) {
-        return request->output.size > 0;
+        return !http_writer_is_empty(&request->writer) || request->body_taken < request->body.size;
     }
-    (void)kv_client_run(request->client, GATE_LOOK_MS);
+    http_run(request);
     return true;
 }
 
@@ -182,11 +236,10 @@ static void add_event(struct http_request *request, json_t *data)
     json_t *positions = kvctl_positions_json(request->watch);
     add_text(request, "id: ");
     add_text(request, json_string_value(positions));
-    add_text(request, data == NULL ? "\n" : "\ndata: ");
+    add_text(request, data == NULL ? "\n\n" : "\ndata: ");
     if (data != NULL) {
-        kvctl_line_append(&request->output, data);
+        http_writer_add(&request->writer, data);
     }
-    add_text(request, "\n");
     json_decref(positions);
 }
 
@@ -195,9 +248,13 @@ static bool more_events(struct http_request *request)
     kv_change change;
     bool changed = false;
     for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->stopping &&
-                     !kv_client_is_turned_away(request->client);
+                     gate_account_check(request->account, request->client);
          ms += GATE_LOOK_MS) {
         changed = kv_watch_next(request->watch, GATE_LOOK_MS, &change);
+    }
+    /* Without room the stream ends, and the watcher resumes from its last event. */
+    if (changed && !gate_share_add(&request->share, EVENT_COPIES * change.value.size)) {
+        return false;
     }
     add_event(request, changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : NULL);
     return gate_account_check(request->account, request->client) &&
@@ -210,6 +267,7 @@ void http_on_watch(struct http_request *request)
     kv_watch_position positions[KV_GROUPS_MAX];
     uint32_t count = 0;
     const char *last = http_header(request, "Last-Event-ID");
+    last = last != NULL && last[0] == '\0' ? NULL : last;
     last = last == NULL && http_parameter(request, "from", &from) ? (const char *)from.data : last;
     (void)http_parameter(request, "prefix", &prefix);
     if (last != NULL && !kvctl_positions_parse(last, positions, &count)) {

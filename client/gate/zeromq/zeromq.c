@@ -13,6 +13,7 @@
 
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
+#include "client/gate/access/budget.h"
 #include "client/format/change.h"
 #include "client/format/flight.h"
 
@@ -74,10 +75,20 @@ static int send_json(const struct envelope *to, const json_t *json)
 {
     struct zeromq_door *door = to->door;
     zmq_msg_t message;
-    char *text = json_dumps(json, JSON_COMPACT);
-    const size_t size = text == NULL ? 0 : strlen(text);
-    if (text == NULL || (size > SMALL_BYTES_MAX && door->held_bytes + size > HELD_BYTES_MAX) ||
-        zmq_msg_init_data(&message, text, size, sent_cb, door) != 0) {
+    char small[SMALL_BYTES_MAX];
+    const size_t size = json_dumpb(json, small, sizeof small, JSON_COMPACT);
+    const bool fits =
+        size > 0 && (size <= sizeof small || door->held_bytes + size <= HELD_BYTES_MAX);
+    char *text = fits ? malloc(size + 1) : NULL;
+    if (text != NULL) {
+        text[size] = '\0';
+        if (size <= sizeof small) {
+            memcpy(text, small, size);
+        } else {
+            (void)json_dumpb(json, text, size, JSON_COMPACT);
+        }
+    }
+    if (text == NULL || zmq_msg_init_data(&message, text, size, sent_cb, door) != 0) {
         free(text);
         return ENOBUFS;
     }
@@ -104,11 +115,18 @@ static void answer(const struct envelope *to, json_t *json)
     json_decref(json);
 }
 
-static void on_landed(void *to, kv_status status, bool in_doubt, json_t *json)
+struct flying {
+    struct envelope to;
+    struct gate_share share;
+};
+
+static void on_landed(void *context, kv_status status, bool in_doubt, json_t *json)
 {
     (void)status, (void)in_doubt;
-    answer(to, json);
-    kv_free(to);
+    struct flying *flying = context;
+    answer(&flying->to, json);
+    gate_share_set(&flying->share, 0);
+    kv_free(flying);
 }
 
 /* ---- Watches ---- */
@@ -220,6 +238,10 @@ static json_t *next_event(struct watcher *watcher)
 static bool turn_watcher(struct zeromq_door *door, uint32_t i)
 {
     struct watcher *watcher = door->watchers[i];
+    if (!gate_account_is_valid(door->gate->anonymous)) {
+        remove_watcher(door, i);
+        return false;
+    }
     for (uint32_t count = 0; count < OUTSTANDING_MAX; count++) {
         watcher->unsent = watcher->unsent != NULL ? watcher->unsent : next_event(watcher);
         const int failure =
@@ -244,14 +266,20 @@ static void on_request(const struct envelope *from, kv_slice line)
 {
     kv_client *client = from->door->client;
     struct kvctl_operation operation = {0};
-    if (kvctl_operation_parse(&operation, (const char *)line.data, line.size)) {
-        struct envelope *to = kv_alloc(sizeof *to);
-        *to = *from;
-        while (!kvctl_flight_start(client, &operation, on_landed, to)) {
+    struct gate_share share = {.gate = from->door->gate};
+    const enum gate_line parsed = gate_line_parse(
+        &share, line, (struct gate_line_options){.client = client, .sends_at_once = true},
+        &operation);
+    if (parsed == GATE_LINE_READY) {
+        struct flying *flying = kv_alloc(sizeof *flying);
+        *flying = (struct flying){*from, share};
+        while (!kvctl_flight_start(client, &operation, on_landed, flying)) {
             (void)kv_client_run(client, -1);
         }
     } else {
-        answer(from, on_other(from, &operation));
+        answer(from, parsed == GATE_LINE_NO_ROOM ? gate_no_room_json(&operation)
+                                                 : on_other(from, &operation));
+        gate_share_set(&share, 0);
     }
     kvctl_operation_close(&operation);
 }

@@ -21,10 +21,6 @@
 /* Requests and replies of all connections; beyond it the one that has most is closed. [gate.md, R15] */
 #define MEMORY_BYTES_MAX (256 * 1024 * 1024)
 
-/* What is under way for a revoked user has this long to get the nodes' refusal, which says that it
- * was not executed. After that it is abandoned. */
-#define REVOKED_GRACE_US 300000
-
 /* No command's name is longer. */
 #define NAME_BYTES_MAX 32
 
@@ -166,7 +162,7 @@ static void turn_tenant(struct door_tenant *tenant)
     const bool ended =
         tenant->revoked_us != 0 &&
         ((kv_client_outstanding(tenant->link.client) == 0 && !gate_queue_has_news(tenant->queue)) ||
-         kv_now_us() - tenant->revoked_us > REVOKED_GRACE_US);
+         kv_now_us() - tenant->revoked_us > GATE_REVOKED_GRACE_US);
     if (ended || kv_client_is_out_of_memory(tenant->link.client)) {
         close_queue(tenant);
     }

@@ -1,0 +1,88 @@
+"""A request has a bounded cost, and all requests together have a budget."""
+import base64
+import http.client
+import json
+import resource
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from rig import PATIENCE_S, Case, Wire, client, kvctl, place, until
+
+MIB = 2**20
+
+
+def status_bytes(gate, name):
+    with open(f"/proc/{gate.process.pid}/status") as file:
+        return int(file.read().split(name + ":")[1].split()[0]) * 1024
+
+
+def start(gate, method, path, body=None, **headers):
+    connection = http.client.HTTPConnection(*place(gate.http), timeout=PATIENCE_S)
+    try:
+        connection.request(method, path, body, {"Content-Type": "application/json", **headers})
+    except ConnectionError:
+        pass  # refused before the body had been sent
+    return connection.getresponse()
+
+
+class Memory(Case):
+    doors = ("redis", "http")
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        if status_bytes(cls.gate, "VmSize") > 2**40:
+            raise unittest.SkipTest("a sanitizer has its own use of memory")
+        for i in range(18):
+            client(cls.gate.redis).set(f"v{i}", b"\xff" * MIB)
+        client(cls.gate.redis).set("text", b"\x01" * MIB)
+
+    def capped_gate(self, more_bytes):
+        """With a hard limit on its heap, stacks and mappings."""
+        gate = self.another_gate("--timeout=30s", doors=self.doors)
+        most = status_bytes(gate, "VmData") + more_bytes
+        resource.prlimit(gate.process.pid, resource.RLIMIT_DATA, (most, resource.getrlimit(resource.RLIMIT_DATA)[1]))
+        return gate
+
+    def assert_budget_is_free(self, gate):
+        until(lambda: b"\nkvgate_http_body_bytes 0\n" in (text := start(gate, "GET", "/metrics").read()) and b"\nkvgate_reserved_bytes 0\n" in text)
+
+    def test_one_request_takes_less_than_256_mib(self):
+        gate = self.capped_gate(256 * MIB)
+        self.assertEqual(start(gate, "POST", "/v1/txn", b'{"ops":[' + b"{}," * 5_000_000 + b"{}]}").status, 413)
+        self.assertIn(b"at most", start(gate, "POST", "/v1/pipe", b'{"id":[' + b"[]," * 5_000_000 + b"0]}").read())
+        long_id = json.dumps({"id": "x" * (16 * MIB - 100), "op": "scan", "from": "v", "limit": 99})
+        for lines, count in [(long_id, 1), ('{"op":"scan","from":"v","limit":99}\n' * 8, 8), ('{"op":"mget","keys":["v0","v1"]}\n' * 40, 40)]:
+            self.assertEqual([b'"status":"ok"' in line for line in start(gate, "POST", "/v1/pipe", lines)], [True] * count)
+        self.assert_budget_is_free(gate)
+        print("peak of single requests:", status_bytes(gate, "VmHWM") // MIB, "MiB")
+
+    def test_readers_that_do_not_read_share_a_budget(self):
+        gate = self.capped_gate(640 * MIB)
+        heavy = [("POST", "/v1/pipe", '{"op":"get","key":"text"}\n' * 64), ("GET", "/v1/keys?from=v&limit=99"),
+                 ("POST", "/v1/txn", b'{"id":"' + b"x" * 15 * MIB + b'"}')] * 12
+
+        def ask(request):
+            try:
+                response = start(gate, *request)
+            except ConnectionError:
+                return 503
+            response.read(1)
+            response.close()
+            return response.status
+
+        stalled = [start(gate, *heavy[0]) for _ in range(8)]
+        self.assertEqual(start(gate, "PUT", "/v1/keys/small", "1").status, 201)
+        for response in stalled:
+            response.close()
+        self.assertLessEqual(set(ThreadPoolExecutor(len(heavy)).map(ask, heavy)), {200, 400, 503})
+        self.assert_budget_is_free(gate)
+        print("peak of many requests:", status_bytes(gate, "VmHWM") // MIB, "MiB")
+
+    def test_no_memory_for_a_password_is_not_a_wrong_password(self):
+        kvctl("user", "add", "ann", "--role", "reader", "--password", input="secret\n")
+        gate, login = self.capped_gate(32 * MIB), {"Authorization": "Basic " + base64.b64encode(b"ann:secret").decode()}
+        self.assertEqual(start(gate, "GET", "/", **login).status, 503)
+        self.assertRegex(Wire(gate.redis)("auth", "ann", "secret"), b"^-TRYAGAIN")
+        resource.prlimit(gate.process.pid, resource.RLIMIT_DATA, resource.getrlimit(resource.RLIMIT_DATA))
+        self.assertEqual(start(gate, "GET", "/", **login).status, 200)
