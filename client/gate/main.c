@@ -14,6 +14,7 @@
 #include "client/format/parse.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
+#include "client/gate/redis/commands/call.h"
 #include "client/gate/redis/server/door.h"
 #include "client/gate/http/http.h"
 #include "client/gate/access/tls.h"
@@ -169,6 +170,7 @@ static void make_gate(struct program *program)
     gate->endpoints = program->endpoints.list;
     gate->cluster = program->endpoints.cluster;
     gate->cluster_path = program->endpoints.file;
+    gate->messages_key = REDIS_OWN_KEY("messages");
     gate->identity = options[OPTION_IDENTITY];
 }
 

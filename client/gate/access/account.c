@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "client/endpoints/scout.h"
-#include "client/gate/redis/commands/call.h"
 #include "client/lib/kv_users.h"
 #include "multicast/base/assert.h"
 
@@ -98,7 +97,7 @@ static void review(struct gate_account *account, const struct wire_users *users)
     account->admin = user->role == WIRE_USER_ADMIN;
     account->reads_messages =
         user->prefix_count == 0 ||
-        wire_prefixes_reach(user->prefixes, user->prefix_count, REDIS_OWN_KEY("messages"));
+        wire_prefixes_reach(user->prefixes, user->prefix_count, account->gate->messages_key);
     account->reviewed_us = kv_now_us();
 }
 
@@ -352,7 +351,8 @@ kv_status gate_login(const struct gate *gate, const char *name, const char *pass
                      struct gate_account **ret)
 {
     struct gate_accounts *accounts = gate->accounts;
-    struct gate_account account = {.kind = KIND_USER, .proof = proof_of(accounts, name, password)};
+    struct gate_account account = {
+        .gate = gate, .kind = KIND_USER, .proof = proof_of(accounts, name, password)};
     const int64_t end_us = gate_unix_us() + 1000 * (int64_t)gate->timeout_ms;
     kv_status status = KV_OK;
     if ((*ret = find(accounts, &account.proof)) != NULL) {

@@ -30,7 +30,8 @@ struct gate {
     const struct gate_tls *tls;          /* of the Redis and HTTP doors; NULL: they speak plainly */
     uint64_t timeout_ms;                 /* of an operation */
     const char *origin;                  /* whose pages may use the HTTP door; NULL: none */
-    const char *hosts; /* names for Host beside loopback, with commas; NULL: none */
+    const char *hosts;     /* names for Host beside loopback, with commas; NULL: none */
+    kv_slice messages_key; /* through which PUBLISH travels */
     struct gate_accounts *accounts;
     struct gate_account *own;       /* with the gate's key: never for a user's command */
     struct gate_account *anonymous; /* of those who give no name; NULL: they are not served */
