@@ -191,8 +191,10 @@ void gate_accounts_open(struct gate *gate, bool open)
     pthread_mutex_init(&gate->accounts->checking, NULL);
     crypto_generichash_keygen(gate->accounts->secret);
     gate->own = add(gate, &(struct gate_account){.kind = KIND_OWN});
-    if (gate_account_take(gate->own, &client) == KV_OK &&
-        (gate->counters.identity_ends_s = kv_client_key_ends(client)) == 0 && open) {
+    const bool taken = gate_account_take(gate->own, &client) == KV_OK;
+    const int64_t ends_s = taken ? kv_client_key_ends(client) : 0;
+    gate->counters.identity_ends_s = ends_s;
+    if (taken && ends_s == 0 && open) {
         gate->anonymous = add(
             gate,
             &(struct gate_account){.kind = KIND_KEYLESS, .admin = true, .reads_messages = true});
