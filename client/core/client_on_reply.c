@@ -146,13 +146,14 @@ static void client_on_session_unknown(struct client *client, struct client_opera
 static void client_on_refused(struct client *client, struct client_operation *operation,
                               struct client_leg *leg, kv_node_id from)
 {
+    const bool first = !operation->doubt; /* a node also says it to have a user checked again */
     operation->doubt = true;
     if (operation->role == CLIENT_ROLE_USER && operation->read_only && operation->session != NULL &&
         wire_op_is_access(operation->op)) {
         client_leave(client, operation);
         client_restart(client, operation);
     } else if (leg != NULL && client_is_latest(leg, from)) {
-        client_pause_for(client, operation, leg, leg->timeout_us);
+        client_pause_for(client, operation, leg, first ? CLIENT_TIMEOUT_US : leg->timeout_us);
         leg->timeout_us = client_backoff(leg->timeout_us, CLIENT_TIMEOUT_US_MAX, 1);
     }
 }
@@ -361,10 +362,12 @@ static void client_on_forbidden(struct client *client, struct client_operation *
 {
     const kv_slice why = response->reply->body;
     client_resolve(leg, response->from);
-    if (!client_is_in_doubt(operation)) {
+    const bool in_doubt = client_is_in_doubt(operation);
+    if (!in_doubt || operation->doubt) { /* else other answers are on their way */
         (void)snprintf(client->refusal, sizeof client->refusal, "%.*s", (int)why.size,
                        why.size > 0 ? (const char *)why.data : "");
-        client_fail(client, operation, CLIENT_REFUSED, client->refusal);
+        client_fail(client, operation, in_doubt ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
+                    client->refusal);
     }
 }
 

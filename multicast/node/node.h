@@ -99,6 +99,10 @@ struct node_application_ops {
     /* Whether a user may ask this; and the table of users, if this member keeps it, else NULL. Needed with a key_path. */
     void (*permit)(void *state, struct node_permit *permit);
     const struct wire_users *(*users)(const void *state);
+    /* Likewise: at the oracle, the client that holds a lease, or none. And for the audit: why the
+     * command of this answer was refused, as a fixed text, or NULL. */
+    kv_session_id (*holder)(const void *state, kv_timestamp token);
+    const char *(*refusal)(kv_slice answer);
     /* Take a delivered message; calls come in the order of delivery. It is answered now or later. `position`: in the delivered
      * sequence. */
     void (*deliver)(void *state, const struct node_port *port, struct wire_entry *entry,

@@ -47,6 +47,7 @@ struct node_read {
     struct kv_buffer body;
     struct node_timing timing;
     bool runs;          /* the application has it */
+    bool recalled;      /* its user has changed: it is answered BUSY */
     kv_instant give_up; /* when it is answered BUSY */
     kv_instant arrived;
     struct wire_reply reply; /* with an outcome: it waits for a second confirmation, in `body` */

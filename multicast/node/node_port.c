@@ -27,6 +27,7 @@ void node_port_answer(const struct node_port *port, const struct node_answer *an
 {
     struct net_route route;
     struct node_member *member = port->member;
+    node_audit_end(port->node, member, answer->id, answer->body);
     const struct node_timing *timing =
         node_waiters_take(&port->node->waiters, member->group, answer->id, &route);
     if (timing == NULL) {

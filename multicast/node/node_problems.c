@@ -152,6 +152,12 @@ void node_problems_find(const struct node *node, bool ret[PROBLEMS])
     kv_buffer_close(&text);
 }
 
+/* It has the hash of a tag, by which a guess could be checked. */
+static bool is_about_tag(kv_slice line)
+{
+    return line.size > strlen("aside.") && memcmp(line.data, "aside.", strlen("aside.")) == 0;
+}
+
 void node_problems_hide_keys(struct kv_buffer *notes)
 {
     struct kv_buffer shown = {0};
@@ -160,7 +166,7 @@ void node_problems_hide_keys(struct kv_buffer *notes)
         const enum problem kind = kind_of(line);
         if (kind != PROBLEMS && problem_table[kind].flag == PROBLEM_PRIVATE) {
             node_problem(&shown, kind, "%s; an admin sees why", problem_table[kind].summary);
-        } else {
+        } else if (!is_about_tag(line)) {
             node_note(&shown, "%.*s", (int)line.size - 1, (const char *)line.data);
         }
     }

@@ -37,6 +37,7 @@ static struct node_read *slot_take(struct node_member *member, uint64_t *ret_tok
     member->read_free = read->next_free;
     read->used = true;
     read->runs = false;
+    read->recalled = false;
     read->index = (kv_index){0};
     read->reply.outcome = 0;
     return read;
@@ -105,6 +106,11 @@ static void send_answer(struct node *node, struct node_member *member, struct no
                         kv_slice body)
 {
     struct wire_message reply = {.kind = WIRE_MESSAGE_REPLY, .group = member->group};
+    if (read->recalled) {
+        node_answer_outcome(node, &read->route, member->group, read->id, WIRE_OUTCOME_BUSY);
+        slot_give(member, read);
+        return;
+    }
     reply.as.reply = read->reply;
     reply.as.reply.body = body;
     node_outbox_answer(&node->outbox, &read->route, &reply);

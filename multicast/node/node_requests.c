@@ -3,6 +3,8 @@
  *
  * An ordered request is looked up in the application (it may have been executed before), handed to the order, and its route
  * remembered; the answer follows its delivery. Every refusal says an outcome that is no verdict (wire/message.h). */
+#include <stdio.h>
+
 #include "multicast/node/node_internal.h"
 
 static void answer_reply(struct node *node, const struct net_route *route, kv_group_id group,
@@ -79,6 +81,7 @@ static bool order_request(struct node *node, struct node_member *member,
 static void answer_recorded(struct node *node, const struct node_member *member,
                             const struct net_route *route, const struct node_answer *answer)
 {
+    node_audit_end(node, member, answer->id, answer->body);
     answer_reply(node, route, member->group,
                  &(struct wire_reply){.id = answer->id,
                                       .outcome = WIRE_OUTCOME_ANSWERED,
@@ -212,6 +215,11 @@ static void on_transfer_request(struct node *node, const struct net_route *route
             node, member,
             (struct raft_event){.kind = RAFT_EVENT_TRANSFER, .node = request->target});
         reply.as.transfer_reply.started = status == STATUS_OK;
+        if (status == STATUS_OK) {
+            char deed[NODE_DEED_BYTES];
+            (void)snprintf(deed, sizeof deed, "leader transfer %u", (unsigned)group.value);
+            node_guard_audit(node, route, deed);
+        }
         reply.as.transfer_reply.leader = raft_leader(order_raft(member->order));
     }
     node_outbox_answer(&node->outbox, route, &reply);

@@ -54,12 +54,13 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
     }
     struct net_route back = *route;
     back.version = hello->version_max < level ? hello->version_max : level;
+    struct kv_buffer room = {0};
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
     message.as.welcome = (struct wire_welcome){
         .version = back.version,
         .cluster_name = kv_slice_of_text(node->config->name),
         .map_version = MAP_VERSION + copy->wanted.version + copy->partitions - copy->founded,
-        .directory = kv_buffer_slice(&node->directory.bytes),
+        .directory = node_guard_map(node, route, &room),
         .partitions = node->config->partitions,
         .node_count = node_links_welcome(node, nodes),
         .nodes = nodes,
@@ -71,6 +72,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
     };
     node_outbox_answer(&node->outbox, &back, &message);
+    kv_buffer_close(&room);
 }
 
 void node_on_status_request(struct node *node, const struct net_route *route,

@@ -14,6 +14,7 @@ struct waiter_key {
 
 struct node_waiter {
     struct waiter_key key;
+    kv_message_id id;
     struct net_route route;
     struct node_timing timing;
     struct node_waiter *older;
@@ -67,6 +68,7 @@ struct node_timing *node_waiters_add(struct node_waiters *waiters, kv_group_id g
     }
     memset(waiter, 0, sizeof *waiter);
     waiter->key = (struct waiter_key){kv_message_key_of(id), group.value};
+    waiter->id = id;
     waiter->route = *route;
     HASH_ADD(hh, waiters->by_id, key, sizeof waiter->key, waiter);
     waiter->older = waiters->last;
@@ -97,6 +99,20 @@ const struct node_timing *node_waiters_take(struct node_waiters *waiters, kv_gro
     *ret = waiter->route;
     remove_waiter(waiters, waiter);
     return &waiter->timing;
+}
+
+void node_waiters_drop(struct node_waiters *waiters,
+                       bool (*drops)(void *context, kv_group_id group, kv_message_id id,
+                                     const struct net_route *route),
+                       void *context)
+{
+    for (struct node_waiter *waiter = waiters->first, *next; waiter != NULL; waiter = next) {
+        next = waiter->newer;
+        if (drops(context, (kv_group_id){(uint16_t)waiter->key.group}, waiter->id,
+                  &waiter->route)) {
+            remove_waiter(waiters, waiter);
+        }
+    }
 }
 
 void node_waiters_close(struct node_waiters *waiters)

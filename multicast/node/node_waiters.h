@@ -34,4 +34,10 @@ struct node_timing *node_waiters_timing(struct node_waiters *waiters, kv_group_i
 const struct node_timing *node_waiters_take(struct node_waiters *waiters, kv_group_id group,
                                             kv_message_id id, struct net_route *ret);
 
+/* Forget those of which `drops` says so; it must not add or take waiters. */
+void node_waiters_drop(struct node_waiters *waiters,
+                       bool (*drops)(void *context, kv_group_id group, kv_message_id id,
+                                     const struct net_route *route),
+                       void *context);
+
 #endif

@@ -17,7 +17,10 @@ enum wire_access {
         1, /* the rest of this frame is of the user `name`, whose generation is `number`; no reply */
     WIRE_ACCESS_TABLE =
         2, /* between nodes: the table of users. The oracle's leader tells its version unasked, without bytes */
-    WIRE_ACCESS_AUDIT = 3 /* what admins have asked of this node: lines "MICROSECONDS USER WHAT" */
+    WIRE_ACCESS_AUDIT = 3, /* what admins have asked of this node: lines "MICROSECONDS USER WHAT" */
+    /* Between nodes, from feature level 9 on: whose is the lease with the token in `number`? The
+     * reply has that in `version`, and the user's number as u32, or no bytes: there is no such lease. */
+    WIRE_ACCESS_LEASE = 4
 };
 
 struct wire_access_request {
@@ -28,7 +31,7 @@ struct wire_access_request {
 
 struct wire_access_reply {
     enum wire_access what;
-    uint64_t version; /* TABLE */
+    uint64_t version; /* TABLE, LEASE */
     kv_slice bytes;   /* at most KV_VALUE_BYTES_MAX */
 };
 

@@ -454,11 +454,18 @@ static void read_lock(struct oracle_machine *machine, const struct oracle_lease 
     }
 }
 
+/* The `number` of a SESSIONS, unless it is 0, is the only user whose rows are shown. */
+static bool shows_client(const struct oracle_machine *machine, kv_session_id client)
+{
+    return machine->command.number == 0 || machine->command.number == wire_user_of_session(client);
+}
+
 static void read_session(struct oracle_machine *machine, const struct oracle_lease *lease,
                          const struct wire_command *begin, struct wire_answer *ret)
 {
     char *text;
-    struct wire_row *row = lease->held ? next_row(machine, ret, &text) : NULL;
+    struct wire_row *row =
+        lease->held && shows_client(machine, lease->session) ? next_row(machine, ret, &text) : NULL;
     if (row != NULL) {
         row->key = token_text(lease->key, text);
         row->value = lease_text(&machine->leases, lease, begin, text + KEY_TEXT_BYTES);
@@ -469,8 +476,9 @@ static void read_clients(struct oracle_machine *machine, struct wire_answer *ret
 {
     const struct oracle_session *session = machine->sessions.by_id;
     for (; session != NULL && !ret->more; session = session->by_id.next) {
+        const kv_session_id client = {.registered.clock = {session->id.clock}};
         char *text;
-        struct wire_row *row = next_row(machine, ret, &text);
+        struct wire_row *row = shows_client(machine, client) ? next_row(machine, ret, &text) : NULL;
         if (row != NULL) {
             row->key = token_text(session->id, text);
         }
@@ -482,6 +490,13 @@ kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp 
     const struct oracle_lease *lease =
         lease_find(&((const struct oracle_machine *)machine->state)->leases, token);
     return lease == NULL ? (kv_session_id){0} : lease->session;
+}
+
+kv_slice oracle_machine_granted(const struct machine *machine, kv_timestamp token)
+{
+    const struct oracle_lease *lease =
+        lease_find(&((const struct oracle_machine *)machine->state)->leases, token);
+    return lease == NULL ? (kv_slice){0} : kv_slice_of(lease->asked.data, lease->asked.size);
 }
 
 void oracle_lease_read(struct oracle_machine *machine, struct wire_answer *ret)

@@ -28,6 +28,9 @@ const struct wire_users *oracle_machine_users(const struct machine *machine);
 /* The client that has asked for a lock or a session; none if the token is not known. */
 kv_session_id oracle_machine_holder(const struct machine *machine, kv_timestamp token);
 
+/* The encoded LOCK or SESSION_BEGIN of that lease, borrowed until the next step; empty: there is none. */
+kv_slice oracle_machine_granted(const struct machine *machine, kv_timestamp token);
+
 /* Open sessions. */
 uint32_t oracle_machine_sessions(const struct machine *machine);
 

@@ -82,7 +82,7 @@
       "by the oracle alone, to all groups: it ends, unless it was renewed more than `number` "     \
       "times")                                                                                     \
     X(SESSIONS, sessions, 29, 0, 0, 0, QUESTION, NONE, NONE, READER, FIRST, NO, ANY,               \
-      READS | UNORDERED | LIMIT,                                                                   \
+      READS | UNORDERED | LIMIT | COUNTS,                                                          \
       "oracle: a row for each session, then one for each client; limit rows")                      \
     X(USER, user, 50, 1, 1, 1, OTHER, NONE, NONE, ADMIN, USERS, YES, NONE,                         \
       0, "oracle: change the user of this name")                                                   \

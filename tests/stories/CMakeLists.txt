@@ -14,4 +14,4 @@ endforeach()
 
 kv_label(check story.sync_before_answer story.lock_waiters)
 kv_label(direct story.clients_outlive_nodes story.replaced_nodes)
-kv_label(direct story.certificate_chains)
+kv_label(direct story.certificate_chains story.rights_end)

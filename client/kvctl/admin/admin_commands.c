@@ -136,7 +136,8 @@ static const struct kvctl_command commands[] = {
     {"user add", "NAME", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(PREFIX), KVCTL_WITH(ROLE), KVCTL_WITH(PASSWORD)),
      KVCTL_USER_ADD, kvctl_run_user, "let a user in, or change its role and prefixes",
-     "--prefix may be repeated; without it the user reaches all keys. A password is for doors that "
+     "--prefix may be repeated; without it the user reaches all keys. For an existing user both "
+     "are replaced, with a warning if it gains rights. A password is for doors that "
      "have no certificates.\n\n"
      "  kvctl user add ann --role writer --prefix shop/\n"
      "  kvctl keygen user ann\n"},

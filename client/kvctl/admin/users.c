@@ -40,6 +40,40 @@ static enum kvctl_exit read_password(const struct kvctl_options *options, struct
                               PASSWORD_BYTES_MAX);
 }
 
+/* In which ways `user add` gives an existing user more than it had. */
+struct growth {
+    const kv_user *wanted;
+    const char *role; /* the former one, if the new one is higher */
+    bool keys;
+};
+
+static size_t rank_of(const char *role)
+{
+    return role == NULL ? 0 : strcmp(role, "admin") == 0 ? 2 : strcmp(role, "writer") == 0;
+}
+
+static void find_growth(void *context, const kv_user *user)
+{
+    struct growth *growth = context;
+    const kv_user *wanted = growth->wanted;
+    if (strcmp(user->name, wanted->name) != 0) {
+        return;
+    }
+    if (rank_of(wanted->role) > rank_of(user->role)) {
+        growth->role = rank_of(user->role) == 0 ? "reader" : "writer";
+    }
+    growth->keys = user->prefix_count > 0 && wanted->prefix_count == 0;
+    for (uint32_t i = 0; i < wanted->prefix_count && user->prefix_count > 0; i++) {
+        bool had = false;
+        for (uint32_t k = 0; k < user->prefix_count; k++) {
+            const kv_bytes old = user->prefixes[k];
+            had = had || (old.size <= wanted->prefixes[i].size &&
+                          memcmp(old.data, wanted->prefixes[i].data, old.size) == 0);
+        }
+        growth->keys = growth->keys || !had;
+    }
+}
+
 static kv_status add(kv_client *client, const struct kvctl_options *options, const char *name,
                      const char *password)
 {
@@ -47,12 +81,25 @@ static kv_status add(kv_client *client, const struct kvctl_options *options, con
     for (uint32_t i = 0; i < options->prefix_count; i++) {
         prefixes[i] = kv_bytes_of(options->prefixes[i], strlen(options->prefixes[i]));
     }
-    return kv_user_set(client,
-                       &(kv_user){.name = name,
-                                  .role = options->role,
-                                  .prefixes = prefixes,
-                                  .prefix_count = options->prefix_count},
-                       password);
+    const kv_user user = {.name = name,
+                          .role = options->role,
+                          .prefixes = prefixes,
+                          .prefix_count = options->prefix_count};
+    struct growth growth = {.wanted = &user};
+    kv_status status = user.role == NULL ? KV_OK : kv_user_list(client, find_growth, &growth);
+    status = status == KV_OK ? kv_user_set(client, &user, password) : status;
+    if (status == KV_OK && growth.role != NULL) {
+        kvctl_warn(options, "user '%s' existed as %s, and is now %s", name, growth.role, user.role);
+    }
+    if (status == KV_OK && growth.keys) {
+        kvctl_warn(options,
+                   "user '%s' existed, and its prefixes were %s; to limit it, run 'user add' again "
+                   "with --prefix",
+                   name,
+                   user.prefix_count == 0 ? "dropped: it now reaches all keys"
+                                          : "replaced: it now reaches keys that it did not");
+    }
+    return status;
 }
 
 enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,

@@ -15,6 +15,7 @@
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/cli/progress.h"
+#include "client/kvctl/cli/target.h"
 #include "partition/backup/backup_chain.h"
 
 /* Bytes that are copied from a pipe at once. */
@@ -135,6 +136,41 @@ static enum kvctl_exit check_directory(struct kvctl_cluster *cluster)
                             "restore: %s is not empty; give another --dir", path);
 }
 
+static void count_user(void *count, const kv_user *user)
+{
+    (void)user;
+    ++*(uint32_t *)count;
+}
+
+/* A backup has the users, but neither certificates nor whether they were required. */
+static void tell_access(const struct kvctl_cluster *cluster)
+{
+    const struct kvctl_options *options = cluster->options;
+    struct kvctl_target target;
+    kv_client *client = NULL;
+    uint32_t users = 0;
+    if (kvctl_given(options, KVCTL_OPTION_SECURE)) {
+        kvctl_note(options, "note: the users are those of the backup, and need new certificates; "
+                            "check 'kvctl user list'");
+        return;
+    }
+    if (kvctl_target_of_path(options, cluster->local.directory, &target) == KVCTL_EXIT_OK &&
+        kvctl_connect(options, &target, &client) == KVCTL_EXIT_OK) {
+        (void)kv_user_list(client, count_user, &users);
+    }
+    kv_client_close(&client);
+    kvctl_target_close(&target);
+    if (users > 1) {
+        kvctl_warn(options,
+                   "the backup has %u users, but the restored cluster is open to all who reach it; "
+                   "'kvctl cluster secure' closes it, as 'restore --secure' does from the start",
+                   users);
+    } else {
+        kvctl_note(options, "note: the restored cluster is open to all who reach it, even if the "
+                            "original was secured; 'kvctl cluster secure' closes it");
+    }
+}
+
 enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
                                   const struct kvctl_options *options)
 {
@@ -151,6 +187,9 @@ enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_start(cluster) : code;
     if (source.pipe != NULL) {
         (void)unlink(source.path.text);
+    }
+    if (code == KVCTL_EXIT_OK) {
+        tell_access(cluster);
     }
     if (code == KVCTL_EXIT_OK && options->partitions != 0) {
         code = kvctl_partitions_resize(command, options, cluster->local.directory);

@@ -106,6 +106,21 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
     return code;
 }
 
+void kvctl_warn(const struct kvctl_options *options, const char *format, ...)
+{
+    char line[LINE_BYTES_MAX] = "warning: ";
+    char *text = line + strlen(line);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(line) - (size_t)(text - line), format, arguments);
+    va_end(arguments);
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stderr, json_pack("{so}", "warning", kvctl_text_json("%s", text)));
+    } else {
+        say(line);
+    }
+}
+
 void kvctl_note(const struct kvctl_options *options, const char *format, ...)
 {
     if (options->output == KVCTL_OUTPUT_JSON || kvctl_given(options, KVCTL_OPTION_QUIET)) {

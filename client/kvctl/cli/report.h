@@ -48,4 +48,8 @@ void kvctl_catch_signals(void);
 void kvctl_restore_sigpipe(void);
 bool kvctl_interrupted(void);
 
+/* A line on stderr, or {"warning": ...}, that --quiet does not hide: rights have grown, or input is lost. */
+void kvctl_warn(const struct kvctl_options *options, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
 #endif

@@ -78,8 +78,16 @@ static void tell_silence(const struct kvctl_options *options, const kv_watch *wa
     }
 }
 
+/* Nodes also fall silent when they no longer take our certificate; only an operation tells that. */
+static bool is_refused(kv_client *client)
+{
+    const kv_op probe = {.code = KV_OP_PARTITIONS,
+                         .deadline_us = kv_now_us() + WATCH_SILENCE_MS * UINT64_C(1000)};
+    return kv_execute(client, &probe, NULL) == KV_REFUSED;
+}
+
 /* Until there were enough, or none for long, or somebody wants it to end. */
-static enum kvctl_exit follow(const struct kvctl_options *options, const kv_client *client,
+static enum kvctl_exit follow(const struct kvctl_options *options, kv_client *client,
                               kv_watch *watch)
 {
     uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
@@ -93,7 +101,11 @@ static enum kvctl_exit follow(const struct kvctl_options *options, const kv_clie
         }
         if (!kv_watch_next(watch, /* timeout_ms */ 0, &change)) {
             (void)fflush(stdout);
+            const uint64_t before = silent;
             tell_silence(options, watch, &silent);
+            if (silent > before && is_refused(client)) {
+                return kvctl_fail_status(options, client, KV_REFUSED, "watch");
+            }
             if (!kv_watch_next(watch, WATCH_LOOK_MS, &change)) {
                 if (options->timeout_ms > 0 &&
                     kv_now_us() - idle_since_us >= options->timeout_ms * 1000) {

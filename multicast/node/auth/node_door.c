@@ -198,6 +198,15 @@ static bool is_unsaid(const struct node_settings *settings)
            settings->config->security == NODE_SECURITY_UNSAID;
 }
 
+bool node_door_restores_closed(const struct node_settings *settings)
+{
+    const enum node_security mode = settings->security != NODE_SECURITY_UNSAID
+                                        ? settings->security
+                                        : settings->config->security;
+    return mode == NODE_SECURITY_KEYS ||
+           (mode == NODE_SECURITY_UNSAID && access(settings->key_path, F_OK) == 0);
+}
+
 enum status node_door_before_restore(const struct node_settings *settings, struct node_error *error)
 {
     struct names_endpoint endpoint;
@@ -280,6 +289,10 @@ void node_door_look(struct node *node)
         node->failure = file_fail(&node->failure_text, STATUS_UNSAFE, "%s", not_founded);
     }
     node_users_look(node);
+    if (door->swept_map != node->directory.copy.wanted.version && door->keys != NULL) {
+        door->swept_map = node->directory.copy.wanted.version;
+        node_guard_sweep(node); /* a node may have been removed */
+    }
 }
 
 bool node_door_on_peer(struct node *node, const struct wire_message *message)

@@ -4,7 +4,8 @@
  * 1. node_door.c: the node's key, and whether it is open or closed. Both follow their files while it runs.
  * 2. node_users.c: its copy of the table of users. It is kept on disk, so users are served while the oracle is away.
  * 3. node_guard.c: each frame and message. A route carries the number of its user; 0: a node, or anybody on an open node.
- * 4. node_audit.c: what admins have asked of this node.
+ * 4. node_audit.c: what admins have asked of this node, and what came of it.
+ * 5. node_leases.c: whose lease a key is bound to.
  *
  * Threads. The node's own. Inputs are borrowed until the call returns. */
 #ifndef KV_NODE_NODE_DOOR_H
@@ -13,6 +14,28 @@
 #include "multicast/file/file.h"
 #include "multicast/node/node.h"
 #include "multicast/wire/codec.h"
+
+/* Leases whose owners a node without a replica of the oracle remembers; others are asked for again. */
+#define NODE_LEASES_MAX 1024
+
+struct node_lease {
+    uint64_t number; /* its token */
+    enum { NODE_LEASE_ASKED, NODE_LEASE_ABSENT, NODE_LEASE_OWNED } state;
+    uint32_t user; /* OWNED */
+    kv_instant until;
+};
+
+/* Ordered commands of admins whose audit lines can still get their outcome. */
+#define NODE_DEEDS_MAX 32
+
+struct node_deed {
+    kv_group_id group;
+    kv_message_id id;
+    uint64_t time_us; /* of its line */
+    bool open;
+};
+
+struct node_member;
 
 struct node_door {
     enum node_security security; /* in force */
@@ -31,8 +54,15 @@ struct node_door {
     bool known; /* they are not merely those of a new store */
     bool unsaved;
     kv_instant fresh_until; /* the oracle's leader has confirmed them */
+    uint64_t swept_map;     /* version of the cluster map at the last sweep */
+    struct node_lease leases[NODE_LEASES_MAX];
+    uint64_t lease_count;
 
     struct kv_buffer audit;
+    struct node_deed deeds[NODE_DEEDS_MAX];
+    uint64_t deed_count;
+    uint64_t line_us; /* of the last line */
+    uint32_t deeds_open;
     uint64_t last_deed;    /* digest */
     kv_instant deed_until; /* until then the same again is a resend */
     struct wire_frame_writer farewell;
@@ -48,6 +78,9 @@ KV_MUST_CHECK enum status node_door_before_restore(const struct node_settings *s
                                                    struct node_error *error);
 KV_MUST_CHECK enum status node_door_behind_restore(const struct node_settings *settings,
                                                    struct node_error *error);
+
+/* Whether a node that is restored with these settings will require certificates. */
+bool node_door_restores_closed(const struct node_settings *settings);
 
 /* Several times a second. */
 void node_door_look(struct node *node);
@@ -67,6 +100,11 @@ void node_users_open(struct node *node);
 void node_users_look(struct node *node);
 void node_users_on_peer(struct node *node, const struct wire_message *message);
 
+/* node_leases.c. ASKED: it is not known yet. */
+struct node_lease node_leases_owner(struct node *node, kv_timestamp token);
+void node_leases_on_request(struct node *node, kv_node_id from, uint64_t number);
+void node_leases_on_reply(struct node *node, const struct wire_access_reply *reply);
+
 /* node_guard.c: whether the sender may send this frame, and this message of it; who may not has been told. The first sets route->user,
  * the second may change that, and the body of a request. */
 bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from);
@@ -77,6 +115,13 @@ void node_guard_audit(struct node *node, const struct net_route *route, const ch
 
 /* End the connections of those who are no longer let in. */
 void node_guard_sweep(struct node *node);
+
+/* Have the waiting requests of users who differ from `before` sent again, and so checked again. */
+void node_guard_recall(struct node *node, const struct wire_users *before);
+
+/* The cluster map as the user of a route may see it; *room may hold it. */
+kv_slice node_guard_map(const struct node *node, const struct net_route *route,
+                        struct kv_buffer *room);
 
 /* Whether the user of a route reaches all keys; take what it does not reach out of a list of changes. */
 bool node_guard_sees_all(const struct node *node, const struct net_route *route);
@@ -89,6 +134,11 @@ kv_slice node_guard_refusal(const char *why, void *context);
 /* node_audit.c */
 void node_audit_open(struct node *node);
 void node_audit_add(struct node *node, kv_slice user, const char *deed);
+/* The same for an ordered command. Its line says that the outcome is not known, until it is answered. */
+void node_audit_begin(struct node *node, kv_slice user, const char *deed, kv_group_id group,
+                      kv_message_id id);
+void node_audit_end(struct node *node, const struct node_member *member, kv_message_id id,
+                    kv_slice answer);
 void node_audit_answer(struct node *node, const struct net_route *route);
 
 #endif

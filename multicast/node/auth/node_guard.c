@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_guard: who this is, and what it may do. Both are asked anew for each frame, so nothing has to be taken back when users change. */
+/* node_guard: who this is, and what it may do. Both are checked for each frame. When users change, connections are
+ * checked again, and waiting requests are sent again. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "multicast/node/node_internal.h"
@@ -69,14 +71,16 @@ static bool admits_user(struct node *node, struct net_route *route, const struct
 }
 
 /* An unknown node may have been added while this one was down. It may speak as a peer, and is then
- * heard only when it brings the cluster map (node_turn.c). */
+ * heard only when it brings the cluster map (node_turn.c). A removed node keeps its link for a
+ * while, but only to be told so. */
 static bool admits_node(const struct node *node, kv_node_id id, bool as_peer)
 {
-    return node->links.of[id.value].endpoint[0] != '\0' ||
-           (as_peer && node->directory.copy.wanted.nodes[id.value].state == WIRE_NODE_NONE);
+    const enum wire_node_state state = node->directory.copy.wanted.nodes[id.value].state;
+    return state != WIRE_NODE_OUT &&
+           (node->links.of[id.value].endpoint[0] != '\0' || (as_peer && state == WIRE_NODE_NONE));
 }
 
-bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from)
+static bool admits(struct node *node, struct net_route *route, kv_node_id from, bool as_peer)
 {
     const struct keys_who *who = net_server_who(node->net, route);
     const char *why = NULL;
@@ -85,11 +89,15 @@ bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id fro
         return node->door.security != NODE_SECURITY_KEYS;
     }
     if (time(NULL) > who->ends_s) {
-        why = "the certificate has ended; renew it (kvctl keygen)";
+        why = who->ends_with_authority ? "an authority of the certificate has expired; renew both"
+                                       : "the certificate has ended; renew it (kvctl keygen)";
     } else if (from.value != 0 && !kv_node_equal(from, who->node)) {
         why = "speaks as a node that it is not";
-    } else if (who->kind == KEYS_NODE && !admits_node(node, who->node, from.value != 0)) {
+    } else if (who->kind == KEYS_NODE && !admits_node(node, who->node, as_peer)) {
         why = "this node is no member of the cluster";
+        if (from.value != 0) {
+            node_directory_on_stranger(node, from);
+        }
     } else {
         return who->kind == KEYS_NODE || admits_user(node, route, who);
     }
@@ -97,11 +105,65 @@ bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id fro
     return false;
 }
 
+bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from)
+{
+    return admits(node, route, from, from.value != 0);
+}
+
 void node_guard_sweep(struct node *node)
 {
     struct net_route route;
     for (uint32_t place = 0; net_server_next_route(node->net, &place, &route);) {
-        (void)node_guard_frame(node, &route, KV_NODE_NONE);
+        (void)admits(node, &route, KV_NODE_NONE, true /* as_peer */);
+    }
+}
+
+struct recall {
+    struct node *node;
+    bool changed[WIRE_USER_NUMBERS];
+};
+
+static bool has_changed(const struct wire_user *before, const struct wire_user *now)
+{
+    bool same = now != NULL && before->role == now->role && before->generation == now->generation &&
+                before->prefix_count == now->prefix_count;
+    for (uint32_t i = 0; same && i < now->prefix_count; i++) {
+        same = kv_slice_equal(before->prefixes[i], now->prefixes[i]);
+    }
+    return !same;
+}
+
+/* REFUSED leaves the client in doubt, which is the truth: the command stays ordered. */
+static bool recall_waiter(void *context, kv_group_id group, kv_message_id id,
+                          const struct net_route *route)
+{
+    struct recall *recall = context;
+    const bool changed = route->user < WIRE_USER_NUMBERS && recall->changed[route->user];
+    if (changed) {
+        node_answer_outcome(recall->node, route, group, id, WIRE_OUTCOME_REFUSED);
+    }
+    return changed;
+}
+
+void node_guard_recall(struct node *node, const struct wire_users *before)
+{
+    struct recall recall = {.node = node};
+    for (uint32_t number = 1; wire_users_at(before, number) != NULL; number++) {
+        recall.changed[number] =
+            has_changed(wire_users_at(before, number), wire_users_at(&node->door.users, number));
+    }
+    node_waiters_drop(&node->waiters, recall_waiter, &recall);
+    for (uint32_t m = 0; m < node->member_count; m++) {
+        struct node_member *member = &node->members[m];
+        for (uint32_t i = 0; i < member->read_capacity; i++) {
+            struct node_read *read = &member->reads[i];
+            if (read->used && read->route.user < WIRE_USER_NUMBERS &&
+                recall.changed[read->route.user]) {
+                read->recalled = true;
+                read->give_up = node->now;
+            }
+        }
+        node_reads_give_up(node, member);
     }
 }
 
@@ -139,6 +201,20 @@ static void forbid(struct node *node, const struct net_route *route,
                                                            .body = kv_slice_of_text(text)}});
 }
 
+static bool guard_lease(struct node *node, const struct net_route *route,
+                        const struct wire_message *message, const struct node_permit *permit)
+{
+    const struct node_lease lease = node_leases_owner(node, permit->lease);
+    if (lease.state == NODE_LEASE_ASKED) {
+        node_answer_outcome(node, route, message->group, message->as.request.id, WIRE_OUTCOME_BUSY);
+    } else if (lease.state == NODE_LEASE_OWNED && lease.user != route->user) {
+        forbid(node, route, message, permit->user, "that lease is another user's");
+    } else {
+        return true;
+    }
+    return false;
+}
+
 static bool guard_request(struct node *node, const struct net_route *route,
                           struct wire_message *message, const struct wire_user *user)
 {
@@ -160,8 +236,11 @@ static bool guard_request(struct node *node, const struct net_route *route,
         node_answer_outcome(node, route, message->group, request->id, WIRE_OUTCOME_SESSION_UNKNOWN);
         return false;
     }
+    if (permit.lease.clock.value != 0 && !guard_lease(node, route, message, &permit)) {
+        return false;
+    }
     if (ordered && permit.deed[0] != '\0' && raft_role(order_raft(member->order)) == RAFT_LEADER) {
-        node_audit_add(node, user->name, permit.deed);
+        node_audit_begin(node, user->name, permit.deed, message->group, request->id);
     }
     request->body = permit.body;
     return true;
@@ -170,17 +249,11 @@ static bool guard_request(struct node *node, const struct net_route *route,
 static void maybe_audit(struct node *node, const struct wire_message *message,
                         const struct wire_user *user)
 {
-    char deed[NODE_DEED_BYTES] = "";
-    if (message->kind == WIRE_MESSAGE_TRANSFER_REQUEST) {
-        snprintf(deed, sizeof deed, "leader transfer %u", (unsigned)message->group.value);
-    } else if (message->kind == WIRE_MESSAGE_CHECKPOINT_REQUEST) {
-        snprintf(deed, sizeof deed, "checkpoint");
+    if (message->kind == WIRE_MESSAGE_CHECKPOINT_REQUEST) {
+        node_audit_add(node, user->name, "checkpoint");
     } else if (message->kind == WIRE_MESSAGE_WORKERS_REQUEST &&
                message->as.workers_request.change != WIRE_WORKERS_SHOW) {
-        snprintf(deed, sizeof deed, "workers");
-    }
-    if (deed[0] != '\0') {
-        node_audit_add(node, user->name, deed);
+        node_audit_add(node, user->name, "workers");
     }
 }
 
@@ -240,6 +313,28 @@ bool node_guard_sees_all(const struct node *node, const struct net_route *route)
     const struct wire_user *user = wire_users_at(&node->door.users, route->user);
     return route->user == 0 ||
            (user != NULL && user->role != WIRE_USER_NONE && user->prefix_count == 0);
+}
+
+kv_slice node_guard_map(const struct node *node, const struct net_route *route,
+                        struct kv_buffer *room)
+{
+    const struct wire_procedures *all = &node->directory.copy.wanted.procedures;
+    if (all->mode_count == 0 || node_guard_sees_all(node, route)) {
+        return kv_buffer_slice(&node->directory.bytes);
+    }
+    const struct wire_user *user = wire_users_at(&node->door.users, route->user);
+    struct wire_directory *map = memcpy(kv_alloc(sizeof *map), &node->directory.copy, sizeof *map);
+    struct wire_procedures *shown = &map->wanted.procedures;
+    shown->mode_count = 0;
+    for (uint32_t i = 0; i < all->mode_count && user != NULL; i++) {
+        if (wire_prefixes_reach(user->prefixes, user->prefix_count,
+                                kv_slice_of_text(all->modes[i].tag))) {
+            shown->modes[shown->mode_count++] = all->modes[i];
+        }
+    }
+    wire_directory_encode(map, room);
+    kv_free(map);
+    return kv_buffer_slice(room);
 }
 
 void node_guard_changes(const struct node *node, const struct net_route *route,

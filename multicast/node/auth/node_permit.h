@@ -10,8 +10,9 @@
 
 struct node_permit {
     const struct wire_user *user;
-    uint32_t number; /* of the user */
-    kv_slice body;   /* may be replaced by one that shows less, valid until the next question */
+    uint32_t number;    /* of the user */
+    kv_slice body;      /* may be replaced by one that shows less, valid until the next question */
+    kv_timestamp lease; /* set to the lease that it binds keys to, which must be the user's */
     const char *forbidden; /* set to why not, as a fixed text */
     char deed
         [NODE_DEED_BYTES]; /* set to what the audit is to say of it: no key, value or password */

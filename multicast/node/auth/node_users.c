@@ -22,8 +22,14 @@ void node_users_open(struct node *node)
 static void learn(struct node *node, uint64_t version, kv_slice bytes, bool current)
 {
     struct node_door *door = &node->door;
+    struct wire_users other = {0};
     const bool newer =
-        version > door->users.version && bytes.size > 0 && wire_users_load(&door->users, bytes);
+        version > door->users.version && bytes.size > 0 && wire_users_load(&other, bytes);
+    if (newer) {
+        const struct wire_users before = door->users;
+        door->users = other;
+        other = before;
+    }
     if (current && version == door->users.version) {
         door->unsaved = door->unsaved || !door->known;
         door->known = true;
@@ -33,6 +39,8 @@ static void learn(struct node *node, uint64_t version, kv_slice bytes, bool curr
         door->unsaved = door->known;
         node_report(node, "the users have changed: version %" PRIu64, version);
         node_guard_sweep(node);
+        node_guard_recall(node, &other);
+        wire_users_close(&other);
     }
 }
 
@@ -74,12 +82,18 @@ void node_users_on_peer(struct node *node, const struct wire_message *message)
 {
     const struct wire_users *users = &node->door.users;
     if (message->kind == WIRE_MESSAGE_ACCESS_REQUEST) {
-        if (!net_server_flow(node->net, message->from).behind) {
+        if (message->as.access_request.what == WIRE_ACCESS_LEASE) {
+            node_leases_on_request(node, message->from, message->as.access_request.number);
+        } else if (!net_server_flow(node->net, message->from).behind) {
             tell(node, message->from, kv_buffer_slice(&users->bytes));
         }
         return;
     }
     const struct wire_access_reply *reply = &message->as.access_reply;
+    if (reply->what == WIRE_ACCESS_LEASE) {
+        node_leases_on_reply(node, reply);
+        return;
+    }
     learn(node, reply->version, reply->bytes, true /* current */);
     if (reply->version > users->version && reply->bytes.size == 0) {
         const struct wire_message request = {.kind = WIRE_MESSAGE_ACCESS_REQUEST,

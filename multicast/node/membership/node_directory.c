@@ -327,11 +327,10 @@ void node_directory_on_news(struct node *node, kv_node_id from, const struct wir
     kv_free(other);
 }
 
-/* On a closed cluster a link is what lets a node's key in, so there the farewell is said once. */
 void node_directory_on_stranger(struct node *node, kv_node_id from)
 {
     const struct wire_directory_node *entry = &node->directory.copy.wanted.nodes[from.value];
-    if (entry->state == WIRE_NODE_OUT && node->door.security != NODE_SECURITY_KEYS) {
+    if (entry->state == WIRE_NODE_OUT) {
         node->directory.of[from.value].heard_at = node->now;
         (void)!node_links_set(node, from, entry->endpoint);
     }

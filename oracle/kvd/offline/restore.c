@@ -382,6 +382,13 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
         }
         status = restore_all(restore);
     }
+    if (status == STATUS_OK) {
+        fprintf(stderr, "kvd: note: %s\n",
+                node_door_restores_closed(settings->door)
+                    ? "users are as in the backup: repeat any later 'kvctl user remove' or 'rotate'"
+                    : "this node will be open to all who reach it, even if the original was "
+                      "secured; to close it, give it its identity file and write 'security: keys'");
+    }
     kv_free(restore);
     return status;
 }

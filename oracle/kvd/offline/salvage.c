@@ -217,6 +217,10 @@ static int make_backup(struct salvage *salvage, const char *file, const char *sc
     printf("keys in two partitions, of which the newer version is kept: %" PRIu64
            "; placed keys that are nowhere: %" PRIu64 "\n",
            salvage->doubled, salvage->vanished);
+    if (kv_group_set_has(losing, KV_GROUP_ORACLE)) {
+        printf("changes of users may be lost, so removed users and revoked certificates may be "
+               "valid again: check 'kvctl user list' after the restore\n");
+    }
     if (losing.bits != 0 && !is_agreed(losing, file)) {
         salvage->error = (struct node_error){.text = "not agreed to: nothing is written"};
         return EXIT_REFUSED;

@@ -118,6 +118,11 @@ static const struct wire_users *application_users(const void *state)
     return application->oracle.ops == NULL ? NULL : oracle_machine_users(&application->oracle);
 }
 
+static kv_session_id application_holder(const void *state, kv_timestamp token)
+{
+    return oracle_machine_holder(&((const struct application *)state)->oracle, token);
+}
+
 static bool application_frees(void *state, const struct wire_request *request)
 {
     struct application *application = state;
@@ -581,6 +586,8 @@ static const struct node_application_ops application_ops = {
     .frees = application_frees,
     .permit = application_permit,
     .users = application_users,
+    .holder = application_holder,
+    .refusal = permit_refusal,
     .deliver = application_deliver,
     .remote = application_remote,
     .forecast = application_forecast,

@@ -55,9 +55,33 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
         (of_another && command->op == WIRE_OP_SESSION_CLOSE)) {
         name_deed(command, permit->deed);
     }
-    if (wire_command_narrow(command, permit->user)) {
+    if (permit->user->role < WIRE_USER_ADMIN) {
+        permit->lease = command->session;
+    }
+    const bool restricted = permit->user->prefix_count > 0;
+    if (command->op == WIRE_OP_SESSIONS && restricted) {
+        command->number = permit->number;
+    }
+    if (wire_command_narrow(command, permit->user) ||
+        (command->op == WIRE_OP_SESSIONS && restricted)) {
         kv_buffer_clear(room);
         wire_command_encode(command, room);
         permit->body = kv_buffer_slice(room);
     }
+    /* To renew a lock takes the rights that it takes to get it now. */
+    if (command->op == WIRE_OP_KEEPALIVE && restricted && oracle != NULL &&
+        permit->forbidden == NULL &&
+        wire_command_decode(oracle_machine_granted(oracle, command->token), command) == STATUS_OK) {
+        permit->forbidden = wire_command_forbidden(command, permit->user);
+    }
+}
+
+const char *permit_refusal(kv_slice answer)
+{
+    struct wire_answer *decoded = kv_alloc(sizeof *decoded);
+    const bool refused =
+        wire_answer_decode(answer, decoded) == STATUS_OK && decoded->verdict != WIRE_VERDICT_OK;
+    const char *name = refused ? wire_verdict_name(decoded->verdict) : NULL;
+    kv_free(decoded);
+    return name;
 }

@@ -10,4 +10,7 @@
 void permit_judge(struct node_permit *permit, const struct machine *oracle,
                   struct wire_command *command, struct kv_buffer *room);
 
+/* The name of the verdict in an encoded answer; NULL if that is OK. */
+const char *permit_refusal(kv_slice answer);
+
 #endif

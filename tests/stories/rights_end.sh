@@ -1,0 +1,94 @@
+#!/usr/bin/env bash
+# Rights count as they are now, also for what waits; they never grow in silence; the audit tells outcomes.
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/../system/lib.sh"
+trap 'kill -9 $(jobs -p) 2>/dev/null; finish' EXIT
+keys="$KV_CLUSTER/keys"
+as() { kvctl --identity "$keys/user-$1.pem" "${@:2}"; }
+queued() { [ "$(kvctl locks | grep -c "^$1")" = "$2" ]; }
+
+# Each group has a node of its own, so no partition has a replica of the oracle beside it.
+start --secure --nodes 3 --replicas 1
+for user in ann bob; do
+    expect 0 kvctl user add $user --role writer --prefix $user/ --prefix "{$user}" --prefix both/
+    expect 0 kvctl keygen user $user
+done
+
+say "a lease is its user's"
+bobs="$(as bob session open --ttl 5m)" anns="$(as ann session open --ttl 5m)"
+for key in 1 2 3 4; do
+    expect 7 as ann put ann/$key 1 --session "$bobs"
+    has "reason" "lease is another user's" "$err"
+    expect 0 as ann put ann/$key 1 --session "$anns"
+done
+expect 0 kvctl put admin 1 --session "$anns"
+same "leases in her list" "$anns" "$(as ann session list -o json | jq -r '.. | select(.kind? == "session").id')"
+expect 4 as ann put ann/1 1 --session 1732700000000.1
+
+say "tags of others are not listed"
+expect 0 kvctl procedures tags
+for user in ann bob; do expect 0 kvctl procedures mode "{$user}" verify; done
+same "her tags" "{ann}" "$(as ann procedures list -o json | jq -r '.modes[].tag')"
+same "all tags" 2 "$(kvctl procedures list -o json | jq '.modes | length')"
+
+say "what waits ends when its prefix is taken away, and a lock is not renewed"
+expect 0 kvctl put both/1 secret
+token="$(kvctl lock both/1 --ttl 5m)"
+as ann lock both/2 --ttl 2s -- sleep 300 2>/dev/null &
+await 20 queued both/2 1
+as ann lock both/1 --timeout 5m -- true 2>"$work/lock" &
+locker=$!
+await 20 queued both/1 2
+as ann append both/1 ! --timeout 5m >"$work/append" 2>&1 &
+writer=$!
+as ann get both/1 --timeout 5m >"$work/get" 2>&1 &
+reader=$!
+as ann lock ann/1 -- true
+expect 0 kvctl user add ann --role writer --prefix ann/
+same "no warning when rights shrink" "" "$(grep warning <<<"$err")"
+for what in lock append get; do await 20 grep -q "outside of its prefixes" "$work/$what"; done
+expect 0 kvctl unlock "$token"
+expect 6 wait $locker
+expect 7 wait $reader
+wait $writer
+await 20 queued both/2 0
+
+say "rights do not grow in silence"
+expect 0 kvctl user add ann --role writer --password -q <<<sesame
+has "warning" "prefixes were dropped: it now reaches all keys" "$err"
+expect 0 kvctl user add bob --role writer --prefix b
+has "warning" "reaches keys that it did not" "$err"
+expect 0 kvctl user add bob --role admin -o json
+has "warning" "existed as writer, and is now admin" "$err"
+expect 0 kvctl backup "$work/saved.kvb"
+expect 0 kvctl restore "$work/saved.kvb" --dir "$work/restored" --nodes 1 -q
+has "warning" "the restored cluster is open to all" "$err"
+cp "$work/restored/cluster.yaml" "$work/open.yaml"
+expect 0 kvctl cluster destroy --dir "$work/restored"
+expect 0 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/node" "$work/saved.kvb"
+has "note" "will be open to all" "$err"
+
+say "the audit tells what was refused"
+expect 3 kvctl user remove eve
+expect 0 kvctl user add eve --role reader
+expect 0 kvctl user remove eve
+expect 3 kvctl user remove eve
+same "audit" "user remove eve (refused: NOT_FOUND),user remove eve,user remove eve (refused: NOT_FOUND)" \
+    "$(kvctl audit -o json | jq -r '[.audit[].what | select(contains("remove"))] | join(",")')"
+
+say "a removed node's certificate is refused at once, and a node that missed its removal is told"
+expect 0 kvctl cluster add-node
+expect 0 kvctl get admin --identity "$keys/node-4.pem"
+kvctl watch --identity "$keys/node-4.pem" --timeout 5m 2>"$work/watch" >/dev/null &
+await 20 test -s "$work/watch"
+kvctl cluster kill 4 -q
+expect 0 kvctl node remove 4 --timeout 60s
+await 30 grep -q "no member" "$work/watch"
+expect 7 kvctl put admin 2 --identity "$keys/node-4.pem" --endpoints "$(kvctl status -o json | jq -r '.nodes[0].endpoint')"
+expect 0 kvctl cluster restart 1 2 3
+kvd --config "$KV_CLUSTER/cluster.yaml" --node 4 --dir "$KV_CLUSTER/node-4/data" 2>"$work/removed" &
+await 20 grep -q http:// "$work/removed"
+is_unready() { curl -s "$(grep -o 'http://[0-9.:]*' "$work/removed")/readyz" | grep "has been removed"; }
+await 30 is_unready
+expect 7 kvctl get admin --identity "$keys/node-4.pem"
+done_
