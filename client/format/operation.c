@@ -125,8 +125,13 @@ bool operation_integer(struct kvctl_operation *operation, const char *field, con
                        int64_t min, int64_t max, int64_t *ret)
 {
     int64_t number = 0;
+    /* Spreadsheets and data frames write 3600 as 3600.0; above 2^53 its digits would be lost. */
+    const double real = json_real_value(json);
+    const bool whole =
+        json_is_real(json) && real > -0x1p53 && real < 0x1p53 && (double)(int64_t)real == real;
+    number = whole ? (int64_t)real : 0;
     const bool valid =
-        json_is_integer(json) ||
+        whole || json_is_integer(json) ||
         (json_is_string(json) && strlen(json_string_value(json)) == json_string_length(json) &&
          kvctl_integer_parse(json_string_value(json), &number));
     if (json_is_integer(json)) {

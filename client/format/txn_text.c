@@ -36,6 +36,7 @@ struct reader {
     enum section section;
     kv_bytes words[WORDS_MAX];
     uint32_t word_count;
+    bool commented; /* the line's comment begins like a word, as in #ff0000 */
 };
 
 /* Say what is wrong with this line; evaluates to false. */
@@ -142,10 +143,21 @@ static bool take_words(struct reader *reader)
     reader->at += kvctl_input_mark(reader->at, (size_t)(end - reader->at));
     reader->line++;
     reader->word_count = 0;
+    reader->commented = false;
     while (reader->at < end) {
         if (is_blank(*reader->at)) {
             reader->at++;
         } else if (*reader->at == '#') {
+            const char *cr = memchr(reader->at, '\r', (size_t)(end - reader->at));
+            while (cr != NULL && cr < end && is_blank(*cr)) {
+                cr++;
+            }
+            if (cr != NULL && cr < end) {
+                return REFUSE(reader, "%s",
+                              "line ends are mixed, so a comment would hide the text after a CR; "
+                              "save it with LF");
+            }
+            reader->commented = end - reader->at > 1 && !is_blank(reader->at[1]);
             reader->at = end;
         } else if (!take_word(reader, end)) {
             return false;
@@ -213,7 +225,9 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     const bool optional = form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE && reader->word_count == 2;
     const kv_bytes *words = reader->words + 2;
     if (reader->word_count != 2 + counts[form->operands] && !optional) {
-        return REFUSE(reader, "usage: %s KEY%s", form->word, form->synopsis);
+        return REFUSE(reader, "usage: %s KEY%s%s", form->word, form->synopsis,
+                      reader->commented ? "; # begins a comment, so put such a word into quotes"
+                                        : "");
     }
     if (reader->words[1].size == 0) {
         return REFUSE(reader, "%s: a key is not empty", form->word);

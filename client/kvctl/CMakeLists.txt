@@ -6,7 +6,7 @@ kv_library(kvctl_commands
   cli/command.c cli/guess.c cli/locked.c cli/options.c cli/progress.c cli/report.c cli/target.c
   health/doctor.c health/health.c health/health_calls.c health/health_commands.c
   health/health_keys.c health/inspect.c health/records.c health/upgrade.c
-  data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/range.c data/request.c
+  data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/pipe_requests.c data/range.c data/request.c
   data/request_report.c data/session.c data/trace.c data/txn_command.c data/watch.c
   local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c
   local/cluster_remove.c local/cluster_secure.c local/cluster_wait.c local/demo.c local/keygen.c

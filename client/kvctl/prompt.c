@@ -19,6 +19,8 @@
 
 #define HISTORY_LINES_MAX 1000
 
+#define BLANKS            " \t\n"
+
 /* Offered at a tab: a screenful, and no longer waited for than a person would. */
 #define OFFERS_MAX       64
 #define OFFER_BYTES_MAX  (KV_KEY_BYTES_MAX + 1)
@@ -175,7 +177,7 @@ static bool insert_common(EditLine *editor, const struct prompt *prompt)
         }
     }
     for (size_t i = strlen(prompt->typed); i < common; i++) {
-        if (strchr(" '\"\\", first[i]) != NULL) {
+        if (strchr(" '\"\\", first[i]) != NULL || (i == 0 && strchr("#<>|&;", first[i]) != NULL)) {
             *end++ = '\\';
         }
         *end++ = first[i];
@@ -218,11 +220,57 @@ static unsigned char complete_cb(EditLine *editor, int key)
 
 /* ---- Lines ---- */
 
-/* False: it says to end. */
-static bool run_line(struct prompt *prompt, const char *line)
+/* The bytes of a word as it was typed, with its quotes and backslashes. */
+static size_t typed_size(const char *word)
 {
+    size_t size = 0;
+    for (char quote = '\0';
+         word[size] != '\0' && (quote != '\0' || strchr(BLANKS, word[size]) == NULL); size++) {
+        if (word[size] == '\\' && quote != '\'' && word[size + 1] != '\0') {
+            size++;
+        } else if (word[size] == quote) {
+            quote = '\0';
+        } else if (quote == '\0' && (word[size] == '"' || word[size] == '\'')) {
+            quote = word[size];
+        }
+    }
+    return size;
+}
+
+/* Cut off a comment. False: the line has an operator of the shell, which would be taken for a key. */
+static bool read_as_shell(char *line)
+{
+    static const char *const operators[] = {">",   ">>",   "|",  "<", "<<", "<<<", "2>",
+                                            "2>>", "2>&1", "&>", ";", "&",  "&&",  "||"};
+    for (char *word = line + strspn(line, BLANKS); *word != '\0'; word += strspn(word, BLANKS)) {
+        const size_t size = typed_size(word);
+        if (size == 1 && *word == '#') {
+            *word = '\0';
+            break;
+        }
+        for (size_t i = 0; i < sizeof operators / sizeof operators[0]; i++) {
+            if (size == strlen(operators[i]) && strncmp(word, operators[i], size) == 0) {
+                fprintf(stderr,
+                        "kvctl: this prompt is no shell, so nothing was run; use %s in a shell, or "
+                        "write '%s' in quotes to pass it as text\n",
+                        operators[i], operators[i]);
+                return false;
+            }
+        }
+        word += size;
+    }
+    return true;
+}
+
+/* False: it says to end. */
+static bool run_line(struct prompt *prompt, const char *typed)
+{
+    char *line = memcpy(kv_alloc(strlen(typed) + 1), typed, strlen(typed) + 1);
+    const bool runs = read_as_shell(line);
     tok_reset(prompt->tokenizer);
-    if (tok_str(prompt->tokenizer, line, &prompt->count, &prompt->words) != 0) {
+    const int result = tok_str(prompt->tokenizer, runs ? line : "", &prompt->count, &prompt->words);
+    kv_free(line);
+    if (result != 0) {
         fputs("kvctl: a quote is not closed\n", stderr);
         return true;
     }

@@ -54,3 +54,8 @@ kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_
     client->listener = NULL;
     return kv_no_answer(client) == KV_UNAVAILABLE ? KV_OK : kv_no_answer(client);
 }
+
+bool kv_has_map(const kv_client *client)
+{
+    return !client->spent && client_partitions(client->core) > 0;
+}

@@ -163,7 +163,10 @@ void kv_locks_close(kv_client *client)
 static kv_status kv_confirm(kv_client *client, kv_token token, uint64_t ttl_us, uint64_t *sent_at)
 {
     const uint64_t now = kv_lock_now_us();
-    const kv_op op = {.code = KV_OP_KEEPALIVE, .token = token, .deadline_us = kv_now_us() + ttl_us};
+    const uint64_t timeout_us = client->timeout_ms * 1000; /* a short ttl is no silent cluster */
+    const uint64_t wait_us = ttl_us > timeout_us ? ttl_us : timeout_us;
+    const kv_op op = {
+        .code = KV_OP_KEEPALIVE, .token = token, .deadline_us = kv_now_us() + wait_us};
     const kv_status status = kv_execute(client, &op, NULL);
     if (status == KV_OK) {
         *sent_at = now;

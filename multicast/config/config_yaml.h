@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* config_yaml: walks the nodes of a libyaml document, for cluster files and service files. All
+/* config_yaml: loads a libyaml document and walks its nodes, for cluster files and service files. All
  * results are borrowed from the document. The callers word their own errors. */
 #ifndef KV_CONFIG_YAML_H
 #define KV_CONFIG_YAML_H
@@ -7,6 +7,16 @@
 #include <stdint.h>
 #include <string.h>
 #include <yaml.h>
+
+#include "multicast/base/bytes.h"
+
+struct config_yaml_error {
+    size_t line; /* from 1 */
+    char text[192];
+};
+
+/* Parse a text that is one YAML document of modest depth and size; the caller deletes *ret. */
+bool config_yaml_load(kv_slice text, yaml_document_t *ret, struct config_yaml_error *error);
 
 /* "" if it is a list or a mapping. */
 static inline const char *config_yaml_text(const yaml_node_t *node)

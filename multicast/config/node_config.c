@@ -328,17 +328,10 @@ enum status node_config_read(const char *path, struct node_config *ret,
     }
     *ret = (struct node_config){0};
     struct reader reader = {.path = path, .config = ret, .error = error};
-    yaml_parser_t parser;
-    if (yaml_parser_initialize(&parser) == 0) {
-        kv_free(bytes);
-        snprintf(error->text, sizeof error->text, "no memory for the YAML parser");
-        return STATUS_IO;
-    }
-    yaml_parser_set_input_string(&parser, (const unsigned char *)bytes, size);
-    if (yaml_parser_load(&parser, &reader.document) == 0) {
-        snprintf(error->text, sizeof error->text, "%.200s:%zu: %s", path,
-                 parser.problem_mark.line + 1,
-                 parser.problem == NULL ? "not YAML" : parser.problem);
+    struct config_yaml_error problem;
+    if (!config_yaml_load(kv_slice_of(bytes, size), &reader.document, &problem)) {
+        snprintf(error->text, sizeof error->text, "%.200s:%zu: %s", path, problem.line,
+                 problem.text);
         status = STATUS_INVALID;
     } else {
         yaml_node_t *root = yaml_document_get_root_node(&reader.document);
@@ -353,7 +346,6 @@ enum status node_config_read(const char *path, struct node_config *ret,
         }
         yaml_document_delete(&reader.document);
     }
-    yaml_parser_delete(&parser);
     kv_free(bytes);
     return status;
 }

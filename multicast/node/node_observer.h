@@ -39,6 +39,7 @@ enum node_phase {
 struct node_label {
     uint16_t key_size; /* of the whole key */
     uint8_t kind;
+    bool patient; /* it has asked to wait, so waiting does not make it slow */
     uint8_t key[NODE_LABEL_KEY_BYTES];
 };
 

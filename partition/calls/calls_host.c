@@ -396,6 +396,12 @@ void calls_host_notes(struct calls_host *host,
     if (files.looks > 0) {
         note(ret, "module_looks=%" PRIu64, files.looks);
     }
+    if (files.skipped > 0) {
+        note(ret,
+             "module_limit=its --procedures directory has %u files, and a node reads at most %d; "
+             "remove those that are not in use",
+             files.count + files.skipped, CALLS_FILES_MAX);
+    }
     for (uint32_t i = 0; i < files.count; i++) {
         note(ret, "module.%s=%" PRIu64 " %s", files.of[i].name, files.of[i].hash,
              files.of[i].text.text);

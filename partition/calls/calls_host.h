@@ -41,6 +41,7 @@ bool calls_host_can_run(struct calls_host *host, kv_slice command);
  *     problem.procedure_missing=TEXT    one of these two questions has just had the answer no
  *     module.NAME=HASH PROCEDURE...     or 0, and why it cannot be used
  *     module_looks=N                    how often it has looked for those
+ *     module_limit=TEXT                 there are more files than it looks at
  *     aside.HASH=CLOCK                  a batch that is set aside, by the XXH3-64 of its tag
  *     calls_alarm=TEXT                  why a batch is held
  *     calls=CALLS REDONE BATCHES...     since the start; batches for each mode */

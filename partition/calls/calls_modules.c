@@ -186,12 +186,16 @@ void calls_modules_scan(struct calls_modules *modules, const char *directory)
     struct kv_buffer names = {0};
     struct file_path path;
     (void)file_io_system()->list(file_io_system(), directory, &names); /* it may be made later */
-    for (size_t at = 0; at < names.size && files.count < CALLS_FILES_MAX;) {
+    for (size_t at = 0; at < names.size;) {
         const char *name = (const char *)names.data + at;
         const size_t stem = strcspn(name, ".=");
         at += strlen(name) + 1;
         if (stem > 0 && stem <= WIRE_NAME_BYTES_MAX && strcmp(name + stem, SUFFIX) == 0 &&
             file_path_join(&path, directory, name, NULL) == STATUS_OK) {
+            if (files.count == CALLS_FILES_MAX) {
+                files.skipped++;
+                continue;
+            }
             memcpy(files.of[files.count].name, name, stem);
             look_at(modules, path.text, &files.of[files.count++]);
         }

@@ -23,6 +23,7 @@
 struct calls_files {
     uint64_t looks; /* scans so far */
 
+    uint32_t skipped; /* beyond CALLS_FILES_MAX */
     uint32_t count;
     struct calls_file {
         char name[WIRE_NAME_BYTES_MAX + 1];

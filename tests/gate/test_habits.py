@@ -26,6 +26,11 @@ class Habits(Case):
         type_until("u\t\t", "user:ann ä  user:bob")
         type_until("a\t\n", "first", "kv> ")
         type_until("\x1b[A\n", "first", "kv> ")
+        type_until("mput tmp 1 config #ff0000 '#' \\|\n", "OK", "kv> ")
+        type_until("delete tmp   # keep config, it's needed\n", "kv> ")
+        for operator in (">", ">>", "|", ";"):
+            type_until(f"delete user:bob {operator} config\n", "no shell", "kv> ")
+        self.assertEqual(kvctl("mget", "config", "#", "user:bob").split(), "config #ff0000 # | user:bob second".split())
         type_until("watch\n", "--from")
         type_until("\x03", "kv> ")
         type_until("exit\n")

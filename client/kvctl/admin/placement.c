@@ -170,6 +170,9 @@ static enum kvctl_exit move(struct kvctl_request *request, kv_client **client)
     } else {
         print_movements(request, places, moved);
     }
+    if (asked && done && status == KV_LOCKED) {
+        code = kvctl_request_fail(request, *client, status, NULL);
+    }
     kv_result_free(places);
     kv_result_free(moved);
     return code;

@@ -32,7 +32,9 @@ static struct file file_at(const struct kvctl_elastic *elastic, uint32_t place, 
     snprintf(note, sizeof note, "module.%.*s", WIRE_NAME_BYTES_MAX + 1, name);
     const uint64_t hash =
         strtoull(kv_cluster_status_node_note(elastic->status, place, note), &text, 10);
-    return (struct file){hash, text[0] != '\0' ? text + 1
+    const char *limit = kv_cluster_status_node_note(elastic->status, place, "module_limit");
+    return (struct file){hash, text[0] != '\0'    ? text + 1
+                               : limit[0] != '\0' ? limit
                                : kv_cluster_status_node(elastic->status, place).reachable
                                    ? "it is not in the directory of its --procedures"
                                    : "the node does not answer"};
@@ -170,6 +172,13 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
 {
     uint64_t looks[KV_NODES_MAX] = {0};
     enum kvctl_exit code = KVCTL_EXIT_OK;
+    if (strlen(elastic->arguments.words[0]) > WIRE_NAME_BYTES_MAX ||
+        strchr(elastic->arguments.words[0], '=') != NULL) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "procedures use: the name of a file has at most %d bytes before .so, and "
+                          "no '='; rename it",
+                          WIRE_NAME_BYTES_MAX);
+    }
     if (strpbrk(elastic->arguments.words[0], "./") != NULL) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
                           "procedures use: give the name alone: 'bank' for bank.so, which each "

@@ -6,18 +6,12 @@
 #include <string.h>
 
 #include "client/kvctl/cli/target.h"
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_simple.h"
 
-/* Between two looks at a lock, and how long an answer about locks is waited for. */
+/* Between two looks at a lock. */
 #define LOOK_MS     20
 #define LOOK_MS_MAX 200
-#define QUESTION_MS 1000
-
-/* Rather than begin a write so shortly before its deadline that it could be in doubt: it is not executed. */
-#define WRITE_MS_LEAST 50
-
-/* Holders that were seen one behind the other: then the operation stands in line as well. */
-#define HOLDERS_MAX 3
 
 static char locked_text[256];
 
@@ -43,7 +37,7 @@ bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
 
 /* KV_OP_LOCK is no write here: who waits for a lock wants to stand in line. Of several keys that are each on their own some may be done
  * when another one is locked, so that cannot be sent again. */
-static bool is_write_on_keys(const kv_op *op)
+bool kvctl_is_write_on_keys(const kv_op *op)
 {
     switch (op->code) {
     case KV_OP_INCR:
@@ -80,7 +74,20 @@ static bool is_write_on_keys(const kv_op *op)
 static bool is_read_on_keys(const kv_op *op)
 {
     return op->code == KV_OP_GET || op->code == KV_OP_MGET || op->code == KV_OP_SCAN ||
-           (op->code == KV_OP_LOCK && op->shared);
+           op->code == KV_OP_TTL || (op->code == KV_OP_LOCK && op->shared);
+}
+
+static bool is_on_each_key(const kv_op *op)
+{
+    return op->count > 1 &&
+           (op->code == KV_OP_DELETE || op->code == KV_OP_CREATE || op->code == KV_OP_MOVE);
+}
+
+bool kvctl_may_have_waited(const kv_op *op, kv_status status)
+{
+    const bool locks = op->code == KV_OP_LOCK;
+    return (status == KV_UNAVAILABLE && (locks || is_read_on_keys(op))) ||
+           (status == KV_IN_DOUBT && (locks || is_on_each_key(op)));
 }
 
 static int compare(kv_bytes a, kv_bytes b)
@@ -118,18 +125,9 @@ static bool concerns(const kv_op *op, kv_bytes key)
 
 /* ---- Who holds the keys ---- */
 
-/* Whether a lock stands in the way of an operation, as far as the oracle knows; whose is in `holder`, and what to say of it in
- * locked_text. */
-static bool find_holder(kvctl_execute_once execute, kv_client **client, const kv_op *op,
-                        kv_token *holder)
+bool kvctl_find_holder(const kv_result *locks, const kv_op *op, bool queued, kv_token *holder)
 {
-    const kv_op question = {.code = KV_OP_LOCKS, .deadline_us = kv_now_us() + QUESTION_MS * 1000};
-    kv_result *locks = NULL;
     bool found = false;
-    if (*client == NULL || execute(client, &question, &locks) != KV_OK) {
-        kv_result_free(locks);
-        return false;
-    }
     for (uint32_t i = 0; i < kv_result_count(locks) && !found; i++) {
         char text[KVCTL_LOCK_TEXT_BYTES];
         char *fields[KVCTL_LOCK_FIELDS];
@@ -142,12 +140,26 @@ static bool find_holder(kvctl_execute_once execute, kv_client **client, const kv
             struct kv_buffer escaped = {0};
             kvctl_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
             snprintf(locked_text, sizeof(locked_text),
-                     "'%.*s' is locked since %.1f s (by %.40s); not executed",
+                     "'%.*s' is locked since %.1f s (by %.40s); %s",
                      (int)(escaped.size < 100 ? escaped.size : 100), (const char *)escaped.data,
-                     strtod(fields[4], NULL) / 1000.0, fields[2]);
+                     strtod(fields[4], NULL) / 1000.0, fields[2],
+                     queued ? "the command waits for it, and may yet be executed" : "not executed");
             kv_buffer_close(&escaped);
         }
     }
+    return found;
+}
+
+/* Nobody is asked who has not answered the operation either: that would outlast --timeout. */
+static bool find_holder(kvctl_execute_once execute, kv_client **client, const kv_op *op,
+                        bool queued, kv_token *holder)
+{
+    const kv_op question = {.code = KV_OP_LOCKS,
+                            .deadline_us = kv_now_us() + KVCTL_QUESTION_MS * 1000};
+    kv_result *locks = NULL;
+    const bool found = *client != NULL && kv_has_map(*client) &&
+                       execute(client, &question, &locks) == KV_OK &&
+                       kvctl_find_holder(locks, op, queued, holder);
     kv_result_free(locks);
     return found;
 }
@@ -161,16 +173,16 @@ static kv_status write_behind_locks(kvctl_execute_once execute, kv_client **clie
     uint32_t holders = 0;
     for (uint64_t pause_ms = LOOK_MS;;
          pause_ms = pause_ms < LOOK_MS_MAX ? 2 * pause_ms : pause_ms) {
-        op->no_wait = holders < HOLDERS_MAX;
+        op->no_wait = holders < KVCTL_HOLDERS_MAX;
         const kv_status status = execute(client, op, ret);
         if (status != KV_LOCKED) {
             return status;
         }
         kv_token holder = seen;
-        const bool found = find_holder(execute, client, op, &holder);
+        const bool found = find_holder(execute, client, op, false, &holder);
         holders += found && (holder.clock != seen.clock || holder.group != seen.group);
         seen = holder;
-        if (kv_now_us() + (pause_ms + WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
+        if (kv_now_us() + (pause_ms + KVCTL_WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
             return KV_LOCKED;
         }
         kv_result_free(*ret);
@@ -182,23 +194,47 @@ static kv_status write_behind_locks(kvctl_execute_once execute, kv_client **clie
     }
 }
 
+/* A move of several keys cannot be sent again, so it is not sent while one of them is locked. */
+static bool stays_locked(kvctl_execute_once execute, kv_client **client, const kv_op *op)
+{
+    kv_token seen = {0, 0};
+    kv_token holder;
+    for (uint32_t holders = 0; holders < KVCTL_HOLDERS_MAX && !kvctl_interrupted() &&
+                               find_holder(execute, client, op, false, &holder);
+         seen = holder) {
+        holders += holder.clock != seen.clock || holder.group != seen.group;
+        if (kv_now_us() + (LOOK_MS_MAX + KVCTL_WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
+            return true;
+        }
+        kvctl_pause(LOOK_MS_MAX);
+    }
+    locked_text[0] = '\0';
+    return false;
+}
+
 kv_status kvctl_execute_behind_locks(kvctl_execute_once execute, kv_client **client,
                                      const kv_op *op, uint64_t timeout_ms, kv_result **ret)
 {
     const bool outside = op->token.clock == 0 && !op->no_wait;
     locked_text[0] = '\0';
-    if (outside && is_write_on_keys(op)) {
-        kv_op again = *op;
-        again.deadline_us =
-            op->deadline_us != 0 ? op->deadline_us : kv_now_us() + timeout_ms * 1000;
+    kv_op again = *op;
+    again.deadline_us = op->deadline_us != 0 ? op->deadline_us : kv_now_us() + timeout_ms * 1000;
+    if (outside && kvctl_is_write_on_keys(op)) {
         return write_behind_locks(execute, client, &again, ret);
     }
-    kv_status status = execute(client, op, ret);
+    *ret = NULL;
+    if (outside && op->code == KV_OP_MOVE && stays_locked(execute, client, &again)) {
+        return KV_LOCKED;
+    }
+    if (*client == NULL || (op->code == KV_OP_MOVE && kvctl_interrupted())) {
+        return KV_CLOSED;
+    }
+    kv_status status = execute(client, op->code == KV_OP_MOVE ? &again : op, ret);
     kv_token holder;
-    const bool late = status == KV_UNAVAILABLE || (status == KV_IN_DOUBT && op->code == KV_OP_LOCK);
-    const bool waits = outside && (is_read_on_keys(op) || op->code == KV_OP_LOCK);
-    if ((late && waits) || status == KV_LOCKED) {
-        status = find_holder(execute, client, op, &holder) ? KV_LOCKED : status;
+    const bool queued = status == KV_IN_DOUBT && op->code != KV_OP_LOCK;
+    if (((outside && kvctl_may_have_waited(op, status)) || status == KV_LOCKED) &&
+        find_holder(execute, client, op, queued, &holder) && !queued) {
+        status = KV_LOCKED;
     }
     return status;
 }

@@ -47,8 +47,7 @@
     X(LIMIT, "limit", 0, "ROWS", NUMBER(limit, UINT32_MAX), "most rows to read; default: 1000")    \
     X(PREFIX, "prefix", 0, "TEXT", OWN(prefix), "only keys that begin with TEXT")                  \
     X(AFTER, "after", 0, "KEY", TEXT(after), "only keys behind KEY: go on where a scan has ended") \
-    X(STRICT, "strict", 0, NULL, SWITCH,                                                           \
-      "refuse a line with a field that its operation does not know")                               \
+    X(STRICT, "strict", 0, NULL, SWITCH, "refuse unknown fields, and exit with 1 if a line fails") \
     X(YES, "yes", 'y', NULL, SWITCH, "do not ask")                                                 \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
     X(INTERVAL, "interval", 0, "TIME", TIME(interval_ms), "time between repetitions; default: 1s") \

@@ -167,8 +167,10 @@ static const struct kvctl_command commands[] = {
      "and text. Exit code 0 if every line has been answered, 6 if one of the answers is in_doubt. "
      "With -v the client's counters are told on stderr at the end.\n"
      "What sets keys may have \"ttl\" (\"5m\", or seconds), \"ttl_ms\" or \"session\". Unknown "
-     "fields are named in the answer, as \"ignored\"; with --strict such a line is refused, and "
-     "the exit code is 1.\n"},
+     "fields are named in the answer, as \"ignored\"; with --strict such a line is refused.\n"
+     "Lines that were invalid or not executed are counted on stderr, with their first line "
+     "numbers; with --strict the exit code is then 1. EXISTS, MISMATCH and NOT_FOUND are answers, "
+     "not failures.\n"},
     {"ttl", "KEY", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), KV_OP_TTL,
      kvctl_run_ttl, "print the time until a key expires",
      "In the form that --ttl takes; 'none' if it has no ttl, 'session' if it is under a lease. "

@@ -61,6 +61,11 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client **cli
     if (kvctl_interrupted()) {
         return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "lock: interrupted; nothing was run");
     }
+    if (status == KV_LOCK_LOST) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_CONDITION,
+            "lock: LOCK_LOST: it expired before it could be renewed; give a longer --ttl");
+    }
     if (status != KV_OK) {
         return kvctl_fail_status(options, *client, status, "lock");
     }

@@ -19,10 +19,10 @@
 #include <unistd.h>
 
 #include "client/kvctl/cli/command.h"
-#include "client/format/flight.h"
 #include "client/kvctl/cli/target.h"
 #include "client/format/input.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/pipe_requests.h"
 
 /* Operations in flight: the most the library takes. */
 #define PIPE_OUTSTANDING_MAX 1024
@@ -45,38 +45,27 @@ struct pipeline {
     struct kvctl_input decoder;
     bool input_broken; /* it is not in the encoding in which it began */
     json_t *told;      /* its keys: the ignored fields that stderr has named */
-    bool any_refused;  /* a line was no request */
-    kv_client *client;
+    int read_error;    /* errno */
+    uint64_t line;     /* the number of the last one that was taken */
+    struct pipe_requests requests;
     struct kv_buffer input;
     size_t input_start;   /* of the first line not yet taken */
     size_t input_scanned; /* up to here there is no end of that line */
     struct kv_buffer output;
     size_t output_start;
     bool input_ended;
-    bool skipping;    /* inside of a line that is too long and has been answered */
-    bool output_lost; /* nobody reads any more */
-    bool any_in_doubt;
+    bool skipping;                 /* inside of a line that is too long and has been answered */
+    bool output_lost;              /* nobody reads any more */
     struct kvctl_operation parked; /* parsed, but the library was busy */
     bool has_parked;
 };
 
-static void on_landed(void *context, kv_status status, bool in_doubt, json_t *answer)
-{
-    struct pipeline *pipeline = context;
-    (void)status;
-    pipeline->any_in_doubt = pipeline->any_in_doubt || in_doubt;
-    kvctl_line_append(&pipeline->output, answer);
-}
-
 /* Submit what is parked. False: the library is busy, and something in flight will make room. */
 static bool submit_parked(struct pipeline *pipeline)
 {
-    if (!kvctl_flight_start(pipeline->client, &pipeline->parked, on_landed, pipeline)) {
-        return false;
-    }
-    kvctl_operation_close(&pipeline->parked);
-    pipeline->has_parked = false;
-    return true;
+    pipeline->has_parked =
+        !pipe_requests_start(&pipeline->requests, &pipeline->parked, pipeline->line);
+    return !pipeline->has_parked;
 }
 
 /* Whether a request may run in spite of the fields that it ignores; each is named on stderr once. */
@@ -101,9 +90,44 @@ static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *opera
     return true;
 }
 
+static bool is_blank(uint8_t c)
+{
+    return c == ' ' || c == '\t';
+}
+
+/* A JSON array with one request on each line is as good as the lines alone. */
+static kv_slice without_array(kv_slice text)
+{
+    while (text.size > 0 && is_blank(text.data[0])) {
+        text = kv_slice_of(text.data + 1, text.size - 1);
+    }
+    while (text.size > 0 && is_blank(text.data[text.size - 1])) {
+        text.size--;
+    }
+    if (text.size == 1 && (text.data[0] == '[' || text.data[0] == ']')) {
+        text.size = 0;
+    }
+    text.size -= text.size > 1 && text.data[0] == '{' && text.data[text.size - 1] == ',';
+    return text;
+}
+
+static void hint_at_form(kv_slice text, struct kvctl_operation *operation)
+{
+    const bool array = text.data[0] == '[' && text.size > 2 && text.data[1] != '[';
+    if (array && memchr(text.data, '\r', text.size) == NULL) {
+        snprintf(operation->error, sizeof(operation->error),
+                 "a request is a JSON object on a line of its own, not in an array; jq -c '.[]' "
+                 "converts one");
+    } else if (text.size == 1 && text.data[0] == '{') {
+        snprintf(operation->error, sizeof(operation->error),
+                 "not JSON: a request is on one line; jq -c . or, for an array, jq -c '.[]' "
+                 "converts it");
+    }
+}
+
 static void take_line(struct pipeline *pipeline, const char *line, size_t size)
 {
-    const kv_slice text = kvctl_line_trim(kv_slice_of(line, size));
+    const kv_slice text = without_array(kvctl_line_trim(kv_slice_of(line, size)));
     if (text.size == 0) {
         return;
     }
@@ -112,8 +136,8 @@ static void take_line(struct pipeline *pipeline, const char *line, size_t size)
         pipeline->has_parked = true;
         return;
     }
-    pipeline->any_refused = true;
-    kvctl_line_append(&pipeline->output, kvctl_flight_refusal(&pipeline->parked));
+    hint_at_form(text, &pipeline->parked);
+    pipe_requests_refuse(&pipeline->requests, &pipeline->parked, pipeline->line);
     kvctl_operation_close(&pipeline->parked);
 }
 
@@ -155,17 +179,21 @@ static void drop_long_line(struct pipeline *pipeline)
         struct kvctl_operation line = {0};
         snprintf(line.error, sizeof(line.error), "a line has at most %d bytes",
                  KVCTL_LINE_BYTES_MAX);
-        pipeline->any_refused = true;
-        kvctl_line_append(&pipeline->output, kvctl_flight_refusal(&line));
+        pipe_requests_refuse(&pipeline->requests, &line, pipeline->line + 1);
         pipeline->skipping = true;
     }
     pipeline->input_start = input->size;
     pipeline->input_scanned = input->size;
 }
 
+static uint32_t unanswered(const struct pipeline *pipeline)
+{
+    return kv_client_outstanding(pipeline->requests.client) + pipeline->requests.held_count;
+}
+
 static bool has_room(const struct pipeline *pipeline)
 {
-    return kv_client_outstanding(pipeline->client) < PIPE_OUTSTANDING_MAX &&
+    return unanswered(pipeline) < PIPE_OUTSTANDING_MAX &&
            pipeline->output.size - pipeline->output_start < OUTPUT_BYTES_MAX;
 }
 
@@ -185,6 +213,7 @@ static bool take_lines(struct pipeline *pipeline)
             drop_long_line(pipeline);
             return false;
         }
+        pipeline->line++;
         if (pipeline->skipping) {
             pipeline->skipping = false;
         } else {
@@ -214,6 +243,7 @@ static void read_input(struct pipeline *pipeline)
     uint8_t bytes[READ_BYTES];
     const ssize_t size = read(STDIN_FILENO, bytes, sizeof(bytes));
     const bool last = size == 0 || (size < 0 && errno != EINTR && errno != EAGAIN);
+    pipeline->read_error = last && size < 0 ? errno : 0;
     pipeline->input_broken =
         !kvctl_input_take(&pipeline->decoder, kv_slice_of(bytes, size > 0 ? (size_t)size : 0), last,
                           &pipeline->input);
@@ -243,10 +273,10 @@ static void write_output(struct pipeline *pipeline)
 static void wait_for_something(struct pipeline *pipeline, bool more_lines)
 {
     const bool reading = !pipeline->input_ended && !pipeline->has_parked && has_room(pipeline);
-    const int client_ms = kv_client_timeout_ms(pipeline->client);
+    const int client_ms = kv_client_timeout_ms(pipeline->requests.client);
     struct pollfd fds[3] = {
         {.fd = reading ? STDIN_FILENO : -1, .events = POLLIN},
-        {.fd = kv_client_fd(pipeline->client), .events = POLLIN},
+        {.fd = kv_client_fd(pipeline->requests.client), .events = POLLIN},
         {.fd = pipeline->output_start < pipeline->output.size ? STDOUT_FILENO : -1,
          .events = POLLOUT},
     };
@@ -263,8 +293,7 @@ static void wait_for_something(struct pipeline *pipeline, bool more_lines)
 static bool is_finished(const struct pipeline *pipeline)
 {
     return pipeline->input_ended && !pipeline->has_parked &&
-           pipeline->input_start == pipeline->input.size &&
-           kv_client_outstanding(pipeline->client) == 0 &&
+           pipeline->input_start == pipeline->input.size && unanswered(pipeline) == 0 &&
            pipeline->output_start == pipeline->output.size;
 }
 
@@ -272,18 +301,19 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
 {
     while (!is_finished(pipeline) && !kvctl_interrupted() && !pipeline->output_lost) {
         const bool more_lines = take_lines(pipeline);
-        kv_client_run(pipeline->client, 0);
+        kv_client_run(pipeline->requests.client, 0);
+        pipe_requests_turn(&pipeline->requests);
         write_output(pipeline);
         if (!is_finished(pipeline)) {
             wait_for_something(pipeline, more_lines);
         }
     }
     if (kvctl_given(options, KVCTL_OPTION_VERBOSE)) {
-        fprintf(stderr, "%s\n", kv_client_stats_json(pipeline->client));
+        fprintf(stderr, "%s\n", kv_client_stats_json(pipeline->requests.client));
     }
     /* Interrupted or unread: everything that has been started still gets its answer, closed or
      * in doubt. */
-    kv_client_close(&pipeline->client);
+    pipe_requests_end(&pipeline->requests);
     while (pipeline->output_start < pipeline->output.size && !pipeline->output_lost) {
         struct pollfd writable = {.fd = STDOUT_FILENO, .events = POLLOUT};
         if (poll(&writable, 1, KVCTL_TIMEOUT_MS_DEFAULT) == 0) {
@@ -291,6 +321,7 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
         }
         write_output(pipeline);
     }
+    const bool any_failed = pipe_requests_close(&pipeline->requests);
     if (pipeline->output_lost) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,
                           "pipe: stdout was closed; the answers of what was in flight are lost");
@@ -298,29 +329,33 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     if (kvctl_interrupted()) {
         return KVCTL_EXIT_INTERRUPTED;
     }
-    const bool failed = pipeline->input_broken ||
-                        (pipeline->any_refused && kvctl_given(options, KVCTL_OPTION_STRICT));
-    const enum kvctl_exit code = pipeline->any_in_doubt ? KVCTL_EXIT_IN_DOUBT
-                                 : failed               ? KVCTL_EXIT_FAILURE
-                                                        : KVCTL_EXIT_OK;
+    const bool failed = pipeline->input_broken || ((any_failed || pipeline->read_error != 0) &&
+                                                   kvctl_given(options, KVCTL_OPTION_STRICT));
+    const enum kvctl_exit code = pipeline->requests.any_in_doubt ? KVCTL_EXIT_IN_DOUBT
+                                 : failed                        ? KVCTL_EXIT_FAILURE
+                                                                 : KVCTL_EXIT_OK;
     if (pipeline->input_broken) {
         return kvctl_fail(options, code, "pipe: stdin " KVCTL_INPUT_BROKEN,
                           pipeline->decoder.encoding);
     }
-    return failed ? kvctl_fail(options, code,
-                               "pipe: lines were refused; see the answers with BAD_REQUEST")
-                  : code;
+    if (pipeline->read_error != 0) {
+        kvctl_warn(options, "pipe: stdin cannot be read after line %llu: %s",
+                   (unsigned long long)pipeline->line, strerror(pipeline->read_error));
+    }
+    return code;
 }
 
 enum kvctl_exit kvctl_run_pipe(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
     (void)command;
-    struct pipeline pipeline = {.options = options};
-    enum kvctl_exit code = kvctl_connect_any(options, &pipeline.client);
+    struct pipeline pipeline = {.options = options,
+                                .requests = {.options = options, .output = &pipeline.output}};
+    enum kvctl_exit code = kvctl_connect_any(options, &pipeline.requests.client);
     if (code != KVCTL_EXIT_OK) {
         return code;
     }
+    pipe_requests_open(&pipeline.requests);
     pipeline.told = json_object();
     code = run_pipeline(&pipeline, options);
     json_decref(pipeline.told);

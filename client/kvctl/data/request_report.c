@@ -67,7 +67,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
                                    kv_status status, const kv_result *result)
 {
     const bool write = kvctl_is_write(request->op.code);
-    const char *locked = status == KV_LOCKED ? kvctl_locked_text() : "";
+    const char *locked = status == KV_LOCKED || status == KV_IN_DOUBT ? kvctl_locked_text() : "";
     const char *specific = locked[0] != '\0' ? locked
                            : client == NULL  ? ""
                                              : kv_client_error(client);

@@ -337,18 +337,15 @@ static void complete(struct service *service)
 static bool parse(struct reader *reader, struct kv_buffer *text)
 {
     const char *broken = kvctl_input_whole(text);
-    yaml_parser_t parser;
+    struct config_yaml_error problem;
     if (broken != NULL) {
         return service_fail(reader->service, KVCTL_EXIT_USAGE, "%s " KVCTL_INPUT_BROKEN,
                             reader->path, broken);
     }
     kv_buffer_append(text, "\n", 1);
-    yaml_parser_initialize(&parser);
-    yaml_parser_set_input_string(&parser, text->data, text->size);
-    bool good = yaml_parser_load(&parser, &reader->document) != 0 ||
-                service_fail(reader->service, KVCTL_EXIT_USAGE,
-                             "%s:%zu: %s; it has to be YAML in UTF-8, indented with spaces",
-                             reader->path, parser.problem_mark.line + 1, parser.problem);
+    bool good = config_yaml_load(kv_buffer_slice(text), &reader->document, &problem) ||
+                service_fail(reader->service, KVCTL_EXIT_USAGE, "%s:%zu: %s", reader->path,
+                             problem.line, problem.text);
     if (good) {
         const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
         good = root != NULL
@@ -357,7 +354,6 @@ static bool parse(struct reader *reader, struct kv_buffer *text)
                                   "%s is empty; see 'kvctl help service plan'", reader->path);
         yaml_document_delete(&reader->document);
     }
-    yaml_parser_delete(&parser);
     return good;
 }
 

@@ -97,7 +97,13 @@ static void on_turn(struct node_observer *self, struct node *node, kv_instant no
     }
 }
 
-/* Only the beginning of a command is read, [operation, [key ...: this runs for each request. */
+static bool may_wait(kv_slice call)
+{
+    struct wire_command command;
+    return wire_command_decode(call, &command) == STATUS_OK && command.number > 0;
+}
+
+/* Of most commands only the beginning is read, [operation, [key ...: this runs for each request. */
 static void label(kv_slice body, struct node_label *ret)
 {
     struct wire_reader reader = wire_reader_of(body);
@@ -106,6 +112,7 @@ static void label(kv_slice body, struct node_label *ret)
     const kv_slice key = wire_read_array(&reader, KV_COMMAND_KEYS_MAX) > 0
                              ? wire_read_bytes(&reader, KV_KEY_BYTES_MAX)
                              : (kv_slice){0};
+    ret->patient = ret->kind == WIRE_OP_LOCK || (ret->kind == WIRE_OP_CALL && may_wait(body));
     ret->key_size = (uint16_t)key.size;
     if (key.size > 0) {
         memcpy(ret->key, key.data, key.size < sizeof ret->key ? key.size : sizeof ret->key);
@@ -143,8 +150,9 @@ static void on_answered(struct node_observer *self, kv_group_id group,
     for (uint32_t i = 0; i < NODE_PHASES; i++) {
         latency_add(&kind->phases[i], phases_us[i]);
     }
-    latency_add(&kind->whole, whole_us);
-    if (whole_us < monitor->slow_us) {
+    const uint64_t unwanted_us = whole_us - (named->patient ? phases_us[NODE_PHASE_WAITING] : 0);
+    latency_add(&kind->whole, named->kind == WIRE_OP_CALL ? unwanted_us : whole_us);
+    if (unwanted_us < monitor->slow_us) {
         return;
     }
     struct monitor_slow *slow = &monitor->slow[monitor->slow_count++ % MONITOR_SLOW_MAX];

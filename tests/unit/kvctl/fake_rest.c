@@ -9,6 +9,12 @@
 
 /* ---- Surveys: its nodes have no monitors ---- */
 
+bool kv_has_map(const kv_client *client)
+{
+    (void)client;
+    return true;
+}
+
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context)
 {

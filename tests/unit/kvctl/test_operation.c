@@ -190,7 +190,7 @@ static void incr_is_exact_to_64_bits_and_adds_one_by_default(void **state)
     assert_true(operation.op.number == INT64_MIN);
     assert_true(parse("{\"op\":\"incr\",\"key\":\"n\",\"by\":\"9223372036854775807\"}"));
     assert_true(operation.op.number == INT64_MAX);
-    assert_refused("{\"op\":\"incr\",\"key\":\"n\",\"by\":1.0}", "by");
+    assert_refused("{\"op\":\"incr\",\"key\":\"n\",\"by\":1.5}", "by");
     assert_refused("{\"op\":\"incr\",\"key\":\"n\",\"by\":null}", "by");
     assert_refused("{\"op\":\"incr\",\"key\":\"n\",\"by\":9223372036854775808}", "JSON");
 }
