@@ -20,6 +20,10 @@ describe "$kind" $((count + 1))
 deploy
 expect 0 ask put kept "for ever"
 
+say "status warns of a certificate that expires soon"
+expect 0 kvctl keygen node 1 --days 5 --cluster vault.service
+has "warning" "the certificate of a expires within 5 days" "$(service status 2>&1)"
+
 say "links are closed to a client without a certificate"
 mkdir stranger && cp vault.kvs stranger/
 expect 7 ask --cluster stranger/vault.kvs get kept

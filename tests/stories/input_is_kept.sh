@@ -2,7 +2,6 @@
 # What people load is executed, or stderr says which lines were not and why.
 # shellcheck source=tests/system/lib.sh
 . "$(dirname "$0")/../system/lib.sh"
-trap 'kill -9 $(jobs -p) 2>/dev/null; finish' EXIT
 start --nodes 1 --partitions 2
 put() { printf '{"op":"put","key":"%s","value":"v"%s}' "$1" "${2:-}"; }
 
@@ -38,19 +37,22 @@ for command in "move k --to 1" "move k l --to 2" "ttl k"; do
     expect 4 kvctl $command --timeout 1s
     has "$command" "'k' is locked" "$err"
 done
-expect 0 kvctl pipe --timeout 2s < <(put k && printf '\n{"op":"get","key":"k"}\n')
-has "pipe" "2 lines failed with LOCKED (lines 1, 2): 'k' is locked" "$err"
-{ put k && echo && put l; } | kvctl pipe --strict --timeout 5m >"$work/answers" &
-await 20 test -s "$work/answers"
+expect 0 kvctl pipe --timeout 2s <<<'{"op":"get","key":"k"}'
+has "a read in pipe" "1 line failed with LOCKED (line 1): 'k' is locked" "$err"
+expect 6 kvctl pipe --timeout 2s < <(put k)
+has "a write in pipe" "'k' is locked" "$out"
 expect 0 kvctl unlock "$token"
-expect 0 wait $!
-same "it goes on after the lock" v "$(kvctl get k)"
 kvctl lock k --ttl 1ms -- true 2>"$work/short"
 expect 1 grep UNAVAILABLE "$work/short"
 
+say "a call that was asked to wait is not slow"
+use_procedures examples
+expect 0 kvctl log --slow 2s
+expect 4 kvctl call '{q}' take --wait 2500ms
+same "slow calls" 0 "$(kvctl slow | grep -c '{q}')"
+
 say "the limit on procedure files is named"
-mkdir -p "$KV_CLUSTER/procedures"
-for i in {1..33}; do echo >"$KV_CLUSTER/procedures/p$i.so"; done
+for i in {1..32}; do echo >"$KV_CLUSTER/procedures/p$i.so"; done
 expect 4 kvctl procedures use other
 has "limit" "has 33 files, and a node reads at most 32" "$err"
 

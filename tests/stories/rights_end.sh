@@ -26,7 +26,7 @@ same "leases in her list" "$anns" "$(as ann session list -o json | jq -r '.. | s
 expect 4 as ann put ann/1 1 --session 1732700000000.1
 
 say "tags of others are not listed"
-expect 0 kvctl procedures tags
+use_procedures examples
 for user in ann bob; do expect 0 kvctl procedures mode "{$user}" verify; done
 same "her tags" "{ann}" "$(as ann procedures list -o json | jq -r '.modes[].tag')"
 same "all tags" 2 "$(kvctl procedures list -o json | jq '.modes | length')"
@@ -43,10 +43,11 @@ as ann append both/1 ! --timeout 5m >"$work/append" 2>&1 &
 writer=$!
 as ann get both/1 --timeout 5m >"$work/get" 2>&1 &
 reader=$!
+as ann call '{ann}' take --wait 60s >"$work/call" 2>&1 &
 as ann lock ann/1 -- true
 expect 0 kvctl user add ann --role writer --prefix ann/
 same "no warning when rights shrink" "" "$(grep warning <<<"$err")"
-for what in lock append get; do await 20 grep -q "outside of its prefixes" "$work/$what"; done
+for what in lock append get call; do await 20 grep -q "outside of its prefixes" "$work/$what"; done
 expect 0 kvctl unlock "$token"
 expect 6 wait $locker
 expect 7 wait $reader

@@ -85,12 +85,15 @@ enum kvctl_exit kvctl_run_status(const struct kvctl_command *command,
 /* ---- leader transfer ---- */
 
 /* The leader of a group, 0 if there is none or nobody answers. */
-static uint32_t leader_of(kv_client *client, uint32_t group)
+static uint32_t leader_of(kv_client *client, uint32_t group, uint64_t end_us)
 {
     kv_cluster_status *status = NULL;
     uint32_t leader = 0;
     /* A node that is down takes all the time that it is given: so little at first. */
     for (uint64_t ms = STATUS_TIMEOUT_MS / 16; leader == 0 && ms <= STATUS_TIMEOUT_MS; ms *= 4) {
+        if (ms > STATUS_TIMEOUT_MS / 16 && kv_now_us() + ms * 1000 > end_us) {
+            break;
+        }
         if (kv_cluster_status_get(client, ms, &status) != KV_OK) {
             continue;
         }
@@ -108,16 +111,18 @@ static enum kvctl_exit transfer(const struct kvctl_options *options, kv_client *
 {
     const uint64_t timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT);
     const uint64_t end_us = kv_now_us() + timeout_ms * 1000;
-    const uint32_t before = leader_of(client, group);
+    const uint32_t before = leader_of(client, group, end_us);
+    const uint64_t now_us = kv_now_us();
+    const uint64_t left_ms = now_us < end_us ? (end_us - now_us) / 1000 + 1 : 1;
     uint32_t leader = before;
     if (before == 0 || before != options->to) {
-        const kv_status status = kv_transfer_leader(client, group, options->to, timeout_ms);
+        const kv_status status = kv_transfer_leader(client, group, options->to, left_ms);
         if (status != KV_OK) {
             return kvctl_fail_status(options, client, status, "leader transfer");
         }
         do {
             kvctl_pause(TRANSFER_POLL_MS);
-            leader = leader_of(client, group);
+            leader = leader_of(client, group, end_us);
         } while ((leader == 0 || leader == before || (options->to != 0 && leader != options->to)) &&
                  kv_now_us() < end_us && !kvctl_interrupted());
     }

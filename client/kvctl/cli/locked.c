@@ -13,6 +13,12 @@
 #define LOOK_MS     20
 #define LOOK_MS_MAX 200
 
+/* Rather than begin a write so shortly before its deadline that it could be in doubt: it is not executed. */
+#define WRITE_MS_LEAST 50
+
+/* Holders that were seen one behind the other: then the operation stands in line as well. */
+#define HOLDERS_MAX 3
+
 static char locked_text[256];
 
 const char *kvctl_locked_text(void)
@@ -37,7 +43,7 @@ bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
 
 /* KV_OP_LOCK is no write here: who waits for a lock wants to stand in line. Of several keys that are each on their own some may be done
  * when another one is locked, so that cannot be sent again. */
-bool kvctl_is_write_on_keys(const kv_op *op)
+static bool is_write_on_keys(const kv_op *op)
 {
     switch (op->code) {
     case KV_OP_INCR:
@@ -87,7 +93,7 @@ bool kvctl_may_have_waited(const kv_op *op, kv_status status)
 {
     const bool locks = op->code == KV_OP_LOCK;
     return (status == KV_UNAVAILABLE && (locks || is_read_on_keys(op))) ||
-           (status == KV_IN_DOUBT && (locks || is_on_each_key(op)));
+           (status == KV_IN_DOUBT && (locks || is_on_each_key(op) || is_write_on_keys(op)));
 }
 
 static int compare(kv_bytes a, kv_bytes b)
@@ -173,7 +179,8 @@ static kv_status write_behind_locks(kvctl_execute_once execute, kv_client **clie
     uint32_t holders = 0;
     for (uint64_t pause_ms = LOOK_MS;;
          pause_ms = pause_ms < LOOK_MS_MAX ? 2 * pause_ms : pause_ms) {
-        op->no_wait = holders < KVCTL_HOLDERS_MAX;
+        locked_text[0] = '\0'; /* "not executed" may not hold of the next try */
+        op->no_wait = holders < HOLDERS_MAX;
         const kv_status status = execute(client, op, ret);
         if (status != KV_LOCKED) {
             return status;
@@ -182,7 +189,7 @@ static kv_status write_behind_locks(kvctl_execute_once execute, kv_client **clie
         const bool found = find_holder(execute, client, op, false, &holder);
         holders += found && (holder.clock != seen.clock || holder.group != seen.group);
         seen = holder;
-        if (kv_now_us() + (pause_ms + KVCTL_WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
+        if (kv_now_us() + (pause_ms + WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
             return KV_LOCKED;
         }
         kv_result_free(*ret);
@@ -199,11 +206,11 @@ static bool stays_locked(kvctl_execute_once execute, kv_client **client, const k
 {
     kv_token seen = {0, 0};
     kv_token holder;
-    for (uint32_t holders = 0; holders < KVCTL_HOLDERS_MAX && !kvctl_interrupted() &&
+    for (uint32_t holders = 0; holders < HOLDERS_MAX && !kvctl_interrupted() &&
                                find_holder(execute, client, op, false, &holder);
          seen = holder) {
         holders += holder.clock != seen.clock || holder.group != seen.group;
-        if (kv_now_us() + (LOOK_MS_MAX + KVCTL_WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
+        if (kv_now_us() + (LOOK_MS_MAX + WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
             return true;
         }
         kvctl_pause(LOOK_MS_MAX);
@@ -219,7 +226,7 @@ kv_status kvctl_execute_behind_locks(kvctl_execute_once execute, kv_client **cli
     locked_text[0] = '\0';
     kv_op again = *op;
     again.deadline_us = op->deadline_us != 0 ? op->deadline_us : kv_now_us() + timeout_ms * 1000;
-    if (outside && kvctl_is_write_on_keys(op)) {
+    if (outside && is_write_on_keys(op)) {
         return write_behind_locks(execute, client, &again, ret);
     }
     *ret = NULL;

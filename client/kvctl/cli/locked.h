@@ -12,15 +12,7 @@
 /* How long an answer about locks is waited for. */
 #define KVCTL_QUESTION_MS 1000
 
-/* Rather than begin a write so shortly before its deadline that it could be in doubt: it is not executed. */
-#define KVCTL_WRITE_MS_LEAST 50
-
-/* Holders that were seen one behind the other: then the operation stands in line as well. */
-#define KVCTL_HOLDERS_MAX 3
-
-/* Whether it is a write that can be sent again after KV_LOCKED; and whether a lock could be why an
- * operation that queues has ended with this status. */
-bool kvctl_is_write_on_keys(const kv_op *op);
+/* Whether a lock could be why an operation has ended with this status. */
 bool kvctl_may_have_waited(const kv_op *op, kv_status status);
 
 /* Whether an answer to KV_OP_LOCKS (may be NULL) has a lock in the way of an operation. Sets *holder

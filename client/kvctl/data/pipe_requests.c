@@ -2,16 +2,11 @@
 /* pipe_requests: see the header. */
 #include "client/kvctl/data/pipe_requests.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "client/kvctl/cli/locked.h"
 #include "client/kvctl/cli/report.h"
-#include "client/kvctl/cli/target.h"
 #include "client/lib/kv_inspect.h"
-
-/* Between two questions for the locks. */
-#define ASK_US 50000
 
 /* Line numbers that are told of each kind of failure. */
 #define LINES_TOLD_MAX 5
@@ -20,9 +15,7 @@ struct pipe_request {
     struct pipe_requests *requests;
     struct kvctl_operation operation;
     uint64_t line;
-    kv_token holder; /* of the lock that was seen last */
-    uint32_t holders;
-    json_t *answer; /* while it is held: the last one */
+    json_t *answer;
     STAILQ_ENTRY(pipe_request) next;
 };
 
@@ -111,7 +104,6 @@ bool pipe_requests_close(struct pipe_requests *requests)
         tell_failure(requests->options, error, failure);
     }
     json_decref(requests->failures);
-    kv_result_free(requests->locks);
     return any;
 }
 
@@ -124,34 +116,20 @@ static void finish(struct pipe_request *request)
     kv_free(request);
 }
 
-static void hold(struct pipe_request *request)
-{
-    STAILQ_INSERT_TAIL(&request->requests->held, request, next);
-    request->requests->held_count++;
-}
-
 static void on_landed(void *context, kv_status status, bool in_doubt, json_t *answer)
 {
     struct pipe_request *request = context;
     struct pipe_requests *requests = request->requests;
     const kv_op *op = &request->operation.op;
     requests->any_in_doubt = requests->any_in_doubt || in_doubt;
-    json_decref(request->answer);
     request->answer = answer;
-    if ((status == KV_LOCKED && op->no_wait) ||
-        (kvctl_may_have_waited(op, status) && requests->client != NULL &&
-         kv_has_map(requests->client))) {
-        hold(request);
+    if (kvctl_may_have_waited(op, status) && requests->client != NULL &&
+        kv_has_map(requests->client)) {
+        STAILQ_INSERT_TAIL(&requests->held, request, next);
+        requests->held_count++;
     } else {
         finish(request);
     }
-}
-
-static bool submit(struct pipe_request *request)
-{
-    kv_op *op = &request->operation.op;
-    op->no_wait = kvctl_is_write_on_keys(op) && request->holders < KVCTL_HOLDERS_MAX;
-    return kvctl_flight_start(request->requests->client, &request->operation, on_landed, request);
 }
 
 bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation *operation,
@@ -159,11 +137,8 @@ bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation 
 {
     struct pipe_request *request = kv_alloc(sizeof *request);
     *request = (struct pipe_request){.requests = requests, .operation = *operation, .line = line};
-    if (operation->timeout_ms == 0 && kvctl_is_write_on_keys(&operation->op)) {
-        request->operation.timeout_ms =
-            (int64_t)kvctl_timeout_ms(requests->options, KVCTL_TIMEOUT_MS_DEFAULT);
-    }
-    if (!submit(request)) {
+    if (!kvctl_flight_start(requests->client, &request->operation, on_landed, request)) {
+        operation->op.deadline_us = request->operation.op.deadline_us;
         kv_free(request);
         return false;
     }
@@ -173,60 +148,46 @@ bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation 
 
 /* ---- Locks ---- */
 
-static void look_again(struct pipe_request *request, const kv_result *locks)
+static void name_lock(struct pipe_request *request, const kv_result *locks)
 {
     const kv_op *op = &request->operation.op;
-    const kv_token before = request->holder;
-    const bool queued = !op->no_wait && kvctl_is_write(op->code);
-    const bool found = kvctl_find_holder(locks, op, queued, &request->holder);
-    const bool same =
-        found && before.clock == request->holder.clock && before.group == request->holder.group;
-    if (found) {
-        json_object_set_new(request->answer, "text", kvctl_text_json("%s", kvctl_locked_text()));
+    const bool queued = kvctl_is_write(op->code);
+    if (!kvctl_find_holder(locks, op, queued, &(kv_token){0})) {
+        return;
     }
-    if (found && !queued) {
+    json_object_set_new(request->answer, "text", kvctl_text_json("%s", kvctl_locked_text()));
+    if (!queued) {
         json_object_set_new(request->answer, "error", json_string(kv_status_name(KV_LOCKED)));
-    }
-    request->holders += found && !same;
-    if (!op->no_wait || kv_now_us() + KVCTL_WRITE_MS_LEAST * UINT64_C(1000) >= op->deadline_us) {
-        finish(request);
-    } else if (same || !submit(request)) {
-        hold(request);
     }
 }
 
-static struct pipe_request *take_held(struct pipe_requests *requests)
+static void finish_held(struct pipe_requests *requests, const kv_result *locks)
 {
-    struct pipe_request *request = STAILQ_FIRST(&requests->held);
-    STAILQ_REMOVE_HEAD(&requests->held, next);
-    requests->held_count--;
-    return request;
+    for (; requests->held_count > 0; requests->held_count--) {
+        struct pipe_request *request = STAILQ_FIRST(&requests->held);
+        STAILQ_REMOVE_HEAD(&requests->held, next);
+        name_lock(request, locks);
+        finish(request);
+    }
 }
 
 static void on_locks(void *context, kv_status status, kv_result *result)
 {
     struct pipe_requests *requests = context;
     requests->asking = false;
-    requests->has_locks = true;
-    requests->locks = status == KV_OK ? kv_result_keep(result) : NULL;
+    finish_held(requests, status == KV_OK ? result : NULL);
 }
 
 void pipe_requests_turn(struct pipe_requests *requests)
 {
-    if (requests->has_locks) {
-        for (uint32_t left = requests->held_count; left > 0; left--) {
-            look_again(take_held(requests), requests->locks);
-        }
-        kv_result_free(requests->locks);
-        requests->locks = NULL;
-        requests->has_locks = false;
-        requests->ask_us = kv_now_us() + ASK_US;
+    if (requests->held_count == 0 || requests->asking) {
+        return;
     }
-    if (requests->held_count > 0 && !requests->asking && kv_now_us() >= requests->ask_us) {
-        const kv_op question = {.code = KV_OP_LOCKS,
-                                .deadline_us = kv_now_us() + KVCTL_QUESTION_MS * UINT64_C(1000)};
-        requests->asking = kv_submit(requests->client, &question, on_locks, requests) == KV_OK;
-        requests->has_locks = !requests->asking;
+    const kv_op question = {.code = KV_OP_LOCKS,
+                            .deadline_us = kv_now_us() + KVCTL_QUESTION_MS * UINT64_C(1000)};
+    requests->asking = kv_submit(requests->client, &question, on_locks, requests) == KV_OK;
+    if (!requests->asking) {
+        finish_held(requests, NULL);
     }
 }
 
@@ -235,7 +196,5 @@ void pipe_requests_end(struct pipe_requests *requests)
     kv_client *client = requests->client;
     requests->client = NULL;
     kv_client_close(&client);
-    while (requests->held_count > 0) {
-        finish(take_held(requests));
-    }
+    finish_held(requests, NULL);
 }

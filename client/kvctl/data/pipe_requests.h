@@ -2,8 +2,8 @@
 /* pipe_requests: the requests of kvctl pipe from their start to their answer, and the count of those
  * that failed.
  *
- * Locks are treated as in locked.h: a write does not queue behind one, but is sent again when the
- * lock has gone, and is LOCKED at its deadline. A read that ran out of time is LOCKED if that is why.
+ * Requests queue for locks as the library's do. When one runs out of time, the oracle is asked
+ * whether a lock is why: a read is then LOCKED, and a write, which stays in doubt, names the lock.
  *
  * Threads. That of the client. */
 #ifndef KVCTL_PIPE_REQUESTS_H
@@ -22,12 +22,9 @@ struct pipe_requests {
     kv_client *client;
     struct kv_buffer *output; /* answers are appended */
 
-    STAILQ_HEAD(, pipe_request) held; /* by a lock, as far as is known */
+    STAILQ_HEAD(, pipe_request) held; /* out of time, until the oracle has told its locks */
     uint32_t held_count;
-    bool asking,
-        has_locks; /* the oracle for its locks; its answer is in `locks`, which may be NULL */
-    kv_result *locks;
-    uint64_t ask_us;
+    bool asking;
 
     json_t *failures; /* by error: count, the first line numbers, the first text */
     bool any_in_doubt;

@@ -3,6 +3,9 @@
 #include <time.h>
 
 #include "client/kvctl/service/service.h"
+#include "multicast/net/keys.h"
+
+#define DAY_S 86400
 
 struct span {
     char text[32];
@@ -156,6 +159,35 @@ static void print_table(const struct service *service, uint64_t tended_s)
     kvctl_table_print(&table, stdout);
 }
 
+/* `name`: of the copy that was kept when the certificate was made. */
+static void warn_of_expiry(const struct service *service, const char *name, const char *whose,
+                           const char *remedy)
+{
+    const struct file_path path = service_path(service, KEYS_DIRECTORY "/%s.pem", name);
+    struct keys *keys = NULL;
+    struct keys_error error;
+    const enum status status = keys_load(path.text, &keys, &error);
+    const int64_t days = status == STATUS_OK ? (keys_who(keys)->ends_s - time(NULL)) / DAY_S : 0;
+    if (status == STATUS_OK && days < KEYS_WARN_DAYS) {
+        kvctl_warn(service->options, "the certificate of %s expires within %d days; run '%s'",
+                   whose, (int)days + 1, remedy);
+    } else if (status == STATUS_INVALID) {
+        kvctl_warn(service->options, "%s", error.text);
+    }
+    keys_drop(&keys);
+}
+
+static void warn_of_certificates(const struct service *service)
+{
+    warn_of_expiry(service, "user-admin", "the admin", "kvctl keygen user admin");
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        char name[sizeof "node-4294967295"];
+        snprintf(name, sizeof name, "node-%u",
+                 service->kind == SERVICE_CRASH ? service->view.seats[i].id : i + 1);
+        warn_of_expiry(service, name, service->view.seats[i].name, "kvctl service renew");
+    }
+}
+
 bool service_status(struct service *service)
 {
     if (!service_open(service)) {
@@ -165,6 +197,9 @@ bool service_status(struct service *service)
     (service->options->output == KVCTL_OUTPUT_JSON ? print_json : print_table)(
         service, service_written_s(service, "tended"));
     fflush(stdout);
+    if (service->secure) {
+        warn_of_certificates(service);
+    }
     for (uint32_t i = 0; confirmed && i < service->view.count; i++) {
         const struct service_seat *seat = &service->view.seats[i];
         if (seat->lies || !seat->serves) {
