@@ -277,7 +277,7 @@ static void warn_of_expiry(const char *whose, int64_t ends_s)
         fprintf(stderr, "kvgate: the certificate chain of %s has expired; renew it\n", whose);
     } else if (ends_s != 0 && left_s < (int64_t)KEYS_WARN_DAYS * DAY_S) {
         fprintf(stderr, "kvgate: the certificate chain of %s expires within %d days; renew it\n",
-                whose, (int)(left_s / DAY_S + 1));
+                whose, (int)((left_s + DAY_S - 1) / DAY_S));
     }
 }
 

@@ -66,7 +66,8 @@ static enum status open_log(struct node *node, struct node_error *error)
 
 static enum status open_net(struct node *node, struct node_error *error)
 {
-    enum status status = node_links_open(node, error);
+    enum status status = node_door_decide(node, error);
+    status = status == STATUS_OK ? node_links_open(node, error) : status;
     status = status == STATUS_OK ? node_door_open(node, error) : status;
     if (status == STATUS_OK) {
         node_outbox_open(&node->outbox, node->net, node->cluster, node->self);

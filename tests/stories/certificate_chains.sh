@@ -71,6 +71,7 @@ expect 0 status_is '.healthy'
 give user-admin old.crt user-admin.crt middle.crt user-admin.key new.crt
 give node-3 middle.crt node-3.key old.crt node-3.crt new.crt
 await 20 expires_after 0 300
+await 20 kvctl status # its peers have connected again
 
 say "nor one that drops the authority of a peer"
 give node-1 node-1.key node-1.crt new.crt

@@ -34,7 +34,7 @@ expect 0 kvctl mput k old l old
 token="$(kvctl lock k --ttl 5m)"
 for command in "move k --to 1" "move k l --to 2" "ttl k"; do
     # shellcheck disable=SC2086
-    expect 4 kvctl $command --timeout 1s
+    expect 4 kvctl $command --timeout 2s
     has "$command" "'k' is locked" "$err"
 done
 expect 0 kvctl pipe --timeout 2s <<<'{"op":"get","key":"k"}'

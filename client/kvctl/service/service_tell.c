@@ -167,10 +167,11 @@ static void warn_of_expiry(const struct service *service, const char *name, cons
     struct keys *keys = NULL;
     struct keys_error error;
     const enum status status = keys_load(path.text, &keys, &error);
-    const int64_t days = status == STATUS_OK ? (keys_who(keys)->ends_s - time(NULL)) / DAY_S : 0;
-    if (status == STATUS_OK && days < KEYS_WARN_DAYS) {
+    const int64_t days =
+        status == STATUS_OK ? (keys_who(keys)->ends_s - time(NULL) + DAY_S - 1) / DAY_S : 0;
+    if (status == STATUS_OK && days <= KEYS_WARN_DAYS) {
         kvctl_warn(service->options, "the certificate of %s expires within %d days; run '%s'",
-                   whose, (int)days + 1, remedy);
+                   whose, (int)days, remedy);
     } else if (status == STATUS_INVALID) {
         kvctl_warn(service->options, "%s", error.text);
     }

@@ -19,6 +19,8 @@
 /* Between two tries of a file that was not taken: time or the peers may have caught up with it. */
 #define RETRY_US 1000000
 
+static const char no_tls[] = "the transport zeromq knows no keys; take --transport direct";
+
 static const char not_founded[] =
     "other machines could reach this new store, and it has no keys: make them with 'kvctl keygen', "
     "or write 'security: none' into the cluster file (kvd --security none)";
@@ -122,8 +124,7 @@ static bool apply(struct node *node, bool new_key)
     door->authority =
         keys == NULL ? 0 : keys_who(keys)->authority; /* told to those who are turned away now */
     if (!net_server_secure(node->net, keys, door->wanted == NODE_SECURITY_KEYS)) {
-        snprintf(door->trouble.text, sizeof door->trouble.text,
-                 "the transport zeromq knows no keys; take --transport direct");
+        snprintf(door->trouble.text, sizeof door->trouble.text, "%s", no_tls);
         keys_drop(&keys);
         return false;
     }
@@ -158,25 +159,45 @@ static bool is_new(const struct node *node)
     return blank;
 }
 
+static bool is_unsaid(const struct node_settings *settings)
+{
+    return settings->security == NODE_SECURITY_UNSAID &&
+           settings->config->security == NODE_SECURITY_UNSAID;
+}
+
+enum status node_door_decide(struct node *node, struct node_error *error)
+{
+    const struct node_settings *settings = &node->settings;
+    struct node_door *door = &node->door;
+    struct file_path mark;
+    if (settings->key_path == NULL) {
+        return STATUS_OK;
+    }
+    const bool has_key = file_has_changed(settings->key_path, &door->key_stamp);
+    door->marked = file_path_join(&mark, settings->directory, MARK_FILE, NULL) == STATUS_OK &&
+                   access(mark.text, F_OK) == 0;
+    door->wanted = settings->security != NODE_SECURITY_UNSAID ? settings->security
+                                                              : settings->config->security;
+    if (is_unsaid(settings)) {
+        const bool joins = settings->joins != NULL && node->member_count == 0;
+        door->wanted = door->marked || (has_key && (is_new(node) || joins)) ? NODE_SECURITY_KEYS
+                                                                            : NODE_SECURITY_NONE;
+    }
+    if (door->wanted != NODE_SECURITY_NONE && settings->transport == NET_TRANSPORT_ZEROMQ) {
+        snprintf(error->text, sizeof error->text, "%s", no_tls);
+        return STATUS_UNSAFE;
+    }
+    return STATUS_OK;
+}
+
 enum status node_door_open(struct node *node, struct node_error *error)
 {
     struct node_door *door = &node->door;
-    struct file_path mark;
     if (node->settings.key_path == NULL) {
         return STATUS_OK;
     }
-    const bool has_key = file_has_changed(node->settings.key_path, &door->key_stamp);
-    door->marked = file_path_join(&mark, node->settings.directory, MARK_FILE, NULL) == STATUS_OK &&
-                   access(mark.text, F_OK) == 0;
-    door->wanted = said(node);
-    if (door->wanted == NODE_SECURITY_UNSAID) {
-        door->wanted = door->marked || (has_key && (is_new(node) || (node->settings.joins != NULL &&
-                                                                     node->member_count == 0)))
-                           ? NODE_SECURITY_KEYS
-                           : NODE_SECURITY_NONE;
-        door->shy =
-            door->wanted == NODE_SECURITY_NONE && is_new(node) && !net_server_is_local(node->net);
-    }
+    door->shy = is_unsaid(&node->settings) && door->wanted == NODE_SECURITY_NONE && is_new(node) &&
+                !net_server_is_local(node->net);
     door->leave_at = KV_INSTANT_NEVER;
     if (!apply(node, true /* new_key */)) {
         snprintf(error->text, sizeof error->text, "%s", door->trouble.text);
@@ -190,12 +211,6 @@ enum status node_door_open(struct node *node, struct node_error *error)
     node_users_open(node);
     node_audit_open(node);
     return STATUS_OK;
-}
-
-static bool is_unsaid(const struct node_settings *settings)
-{
-    return settings->security == NODE_SECURITY_UNSAID &&
-           settings->config->security == NODE_SECURITY_UNSAID;
 }
 
 bool node_door_restores_closed(const struct node_settings *settings)

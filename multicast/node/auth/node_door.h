@@ -68,6 +68,10 @@ struct node_door {
     struct wire_frame_writer farewell;
 };
 
+/* After recovery and before the links are opened, because libzmq can abort when it meets a node that
+ * requires TLS. STATUS_UNSAFE: the node must not serve. */
+KV_MUST_CHECK enum status node_door_decide(struct node *node, struct node_error *error);
+
 /* Behind recovery, with the links open and before the first turn. STATUS_UNSAFE: the node must not serve. */
 KV_MUST_CHECK enum status node_door_open(struct node *node, struct node_error *error);
 void node_door_close(struct node_door *door);
