@@ -79,6 +79,20 @@ class Memory(Case):
         self.assert_budget_is_free(gate)
         print("peak of many requests:", status_bytes(gate, "VmHWM") // MIB, "MiB")
 
+    def test_watchers_that_do_not_read_leave_room_for_others(self):
+        def reserved():
+            return int(start(gate, "GET", "/metrics").read().split(b"\nkvgate_reserved_bytes ")[1].split()[0])
+
+        gate = self.another_gate("--timeout=30s", doors=self.doors)
+        watches = [start(gate, "GET", "/v1/watch?prefix=watched") for _ in range(80)]
+        for _ in range(4):
+            client(gate.redis).set("watched", b"\x01" * MIB)
+        until(lambda: reserved() > 200 * MIB)
+        self.assertEqual(start(gate, "GET", "/v1/keys/watched").status, 200)
+        self.assertLess(reserved(), 240 * MIB)
+        for watch in watches:
+            watch.close()
+
     def test_no_memory_for_a_password_is_not_a_wrong_password(self):
         kvctl("user", "add", "ann", "--role", "reader", "--password", input="secret\n")
         gate, login = self.capped_gate(32 * MIB), {"Authorization": "Basic " + base64.b64encode(b"ann:secret").decode()}

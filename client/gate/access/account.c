@@ -122,13 +122,15 @@ static void review_users(struct gate_account *first, kv_client *client)
 }
 
 /* A client of the reviewer, opened again if it is of no use any more. False: there is none. */
-static bool ensure_client(const struct gate_account *account, kv_client **client)
+static bool ensure_client(struct gate_account *account, kv_client **client)
 {
     if (*client != NULL &&
         (kv_client_is_orphaned(*client) || kv_client_is_out_of_memory(*client))) {
         kv_client_close(client);
     }
+    pthread_mutex_lock(&account->mutex);
     kv_client_options options = options_of(account);
+    pthread_mutex_unlock(&account->mutex);
     options.timeout_ms = REVIEW_TIMEOUT_MS;
     if (*client == NULL && kv_client_open(account->gate->endpoints, &options, client) != KV_OK) {
         return false;

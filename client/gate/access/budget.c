@@ -2,6 +2,7 @@
 /* budget: see the header. The estimates are upper bounds for jansson on 64 bits. */
 #include "client/gate/access/budget.h"
 
+#include <malloc.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -15,6 +16,9 @@
 #define SPARE_CEILING  (144 * GATE_MIB)
 
 #define WAIT_LOOK_MS   5
+
+/* Freed JSON values stay in one arena of malloc, where other threads cannot use them. */
+#define TRIMMED_BYTES_MIN (8 * GATE_MIB)
 
 /* In one request. The largest transaction has about 12,000. */
 #define VALUES_MAX 65536
@@ -49,15 +53,17 @@ static bool try_add(struct gate_share *share, size_t bytes, size_t ceiling)
     return false;
 }
 
-static bool add(struct gate_share *share, size_t bytes, bool waits, kv_client *client)
+static size_t ceiling_of(size_t bytes, size_t medium)
 {
-    const size_t ceiling = bytes <= TINY_BYTES     ? GATE_BUDGET_BYTES
-                           : !waits                ? SPARE_CEILING
-                           : bytes <= MEDIUM_BYTES ? MEDIUM_CEILING
-                                                   : LARGE_CEILING;
+    return bytes <= TINY_BYTES ? GATE_BUDGET_BYTES : bytes <= MEDIUM_BYTES ? medium : LARGE_CEILING;
+}
+
+/* The client, which may be NULL, is run meanwhile. */
+static bool await_room(struct gate_share *share, size_t bytes, size_t ceiling, kv_client *client)
+{
     const uint64_t until_us = kv_now_us() + 1000 * share->gate->timeout_ms;
     while (!try_add(share, bytes, ceiling)) {
-        if (!waits || share->gate->stopping || kv_now_us() >= until_us) {
+        if (share->gate->stopping || kv_now_us() >= until_us) {
             return false;
         }
         if (client == NULL || kv_client_run(client, 0) == 0) {
@@ -69,7 +75,26 @@ static bool add(struct gate_share *share, size_t bytes, bool waits, kv_client *c
 
 bool gate_share_add(struct gate_share *share, size_t bytes)
 {
-    return add(share, bytes, /* waits */ true, /* client */ NULL);
+    return await_room(share, bytes, ceiling_of(bytes, MEDIUM_CEILING), /* client */ NULL);
+}
+
+bool gate_share_add_event(struct gate_share *share, size_t bytes)
+{
+    return await_room(share, bytes, ceiling_of(bytes, LARGE_CEILING), /* client */ NULL);
+}
+
+static bool add_for_line(struct gate_share *share, size_t bytes, kv_client *client)
+{
+    return client == NULL ? try_add(share, bytes, SPARE_CEILING)
+                          : await_room(share, bytes, ceiling_of(bytes, MEDIUM_CEILING), client);
+}
+
+void gate_share_release(struct gate_share *share, size_t kept_bytes)
+{
+    if (share->bytes >= kept_bytes + TRIMMED_BYTES_MIN) {
+        (void)malloc_trim(0);
+    }
+    gate_share_set(share, kept_bytes);
 }
 
 void gate_share_set(struct gate_share *share, size_t bytes)
@@ -146,7 +171,6 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                                struct gate_line_options options, struct kvctl_operation *ret)
 {
     const size_t before = share->bytes;
-    const bool waits = options.client != NULL;
     const size_t values = count_values(line);
     const size_t size = least(line.size, (size_t)KVCTL_LINE_BYTES_MAX); /* more is not parsed */
     if (values > VALUES_MAX) {
@@ -154,7 +178,7 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
                        VALUES_MAX);
         return GATE_LINE_TOO_LARGE;
     }
-    if (!add(share, PARSING_COPIES * size + values * VALUE_BYTES, waits, options.client)) {
+    if (!add_for_line(share, PARSING_COPIES * size + values * VALUE_BYTES, options.client)) {
         return GATE_LINE_NO_ROOM;
     }
     const bool valid =
@@ -164,7 +188,7 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
         return GATE_LINE_INVALID;
     }
     if ((options.sends_at_once && ret->op.code != KV_OP_SCAN) ||
-        add(share, gate_answer_bytes(&ret->op), waits, options.client)) {
+        add_for_line(share, gate_answer_bytes(&ret->op), options.client)) {
         return GATE_LINE_READY;
     }
     gate_share_set(share, before);

@@ -27,6 +27,13 @@ struct gate_share {
 /* Reserve more, and wait for room up to the gateway's timeout. False: nothing has changed. */
 bool gate_share_add(struct gate_share *share, size_t bytes);
 
+/* The same for the event of a watch. One change reaches all watches at once, so they leave as much
+ * to others as a large reservation does. */
+bool gate_share_add_event(struct gate_share *share, size_t bytes);
+
+/* As gate_share_set, after the memory has been freed. Much of it is returned to the system. */
+void gate_share_release(struct gate_share *share, size_t kept_bytes);
+
 /* Never fails: for giving back, and for memory that is in use already. */
 void gate_share_set(struct gate_share *share, size_t bytes);
 

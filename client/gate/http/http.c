@@ -343,7 +343,7 @@ static void completed_cb(void *context, struct MHD_Connection *connection, void 
     give_client(request);
     drop_body(request);
     http_writer_close(&request->writer);
-    gate_share_set(&request->share, 0);
+    gate_share_release(&request->share, 0);
     kv_buffer_close(&request->key);
     kv_buffer_close(&request->output);
     kv_free(request);

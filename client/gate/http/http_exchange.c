@@ -327,7 +327,7 @@ static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t r
         if (output->size > 0) {
             break;
         }
-        gate_share_set(&request->share, request->flying_bytes);
+        gate_share_release(&request->share, request->flying_bytes);
         if (output->capacity > GATE_MIB) {
             kv_buffer_close(output);
         }

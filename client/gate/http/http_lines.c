@@ -253,7 +253,7 @@ static bool more_events(struct http_request *request)
         changed = kv_watch_next(request->watch, GATE_LOOK_MS, &change);
     }
     /* Without room the stream ends, and the watcher resumes from its last event. */
-    if (changed && !gate_share_add(&request->share, EVENT_COPIES * change.value.size)) {
+    if (changed && !gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
         return false;
     }
     add_event(request, changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : NULL);

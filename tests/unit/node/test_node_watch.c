@@ -58,7 +58,7 @@ static bool app_changes(const void *state, uint64_t position, const struct node_
     }
     if (watching->from >= FIRST && watching->from <= CHANGE) {
         wire_changes_append(ret_bytes, &(struct wire_change){.index = CHANGE,
-                                                             .kind = WIRE_CHANGE_DELETED,
+                                                             .kind = WIRE_CHANGE_EXPIRED,
                                                              .key = kv_slice_of_text("k")});
     }
     return true;
@@ -152,6 +152,10 @@ static void hear(struct rig *rig, uint32_t client)
             rig->answer = rig->message.as.watch_reply;
             rig->changes = (uint32_t)rig->answer.changes.size;
             assert_int_equal(rig->answer.number, rig->numbers[client][slot]);
+            struct wire_change change; /* these questions are from before level 9 */
+            while (wire_changes_take(&rig->answer.changes, &change)) {
+                assert_int_equal(change.kind, WIRE_CHANGE_DELETED);
+            }
             rig->answered++;
             rig->later += rig->answer.state == WIRE_WATCH_LATER ? 1 : 0;
         }
