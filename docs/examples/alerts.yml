@@ -1,4 +1,5 @@
-# Alert rules for Prometheus; a job is one cluster. tests/operate/test_alerts.py causes each of them.
+# Alert rules for Prometheus. Use one job for each cluster; KvNodeDown expects the job name "kv".
+# operations/troubleshooting.md and operations/recovery.md in the manual have the remedies.
 groups:
   - name: kv
     rules:

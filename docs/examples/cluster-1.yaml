@@ -1,4 +1,5 @@
-# One machine: durable, but down when the machine is. For other machines: its name as endpoint, and security: keys.
+# One machine: writes are durable, but the store is down whenever the machine is.
+# To serve other machines, put this host's name in the endpoint and add "security: keys".
 cluster: main
 partitions: 1
 nodes:

@@ -1,4 +1,5 @@
-# Three machines: any one may fail.
+# Three machines with mutual TLS: the cluster tolerates the failure of any one.
+# Replace db1, db2 and db3 with your host names.
 cluster: main
 partitions: 3
 security: keys

@@ -1,4 +1,5 @@
-# Five machines, each group on all of them: any two may fail. Without `groups` each has three members, which is faster.
+# Five machines with a replica of every group on each: the cluster tolerates two failures.
+# Without `groups`, each group has three replicas, which is faster but tolerates only one.
 cluster: main
 partitions: 4
 security: keys
