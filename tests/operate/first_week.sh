@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # shellcheck disable=SC2016,SC2154 # remote shells expand; the manual sets variables
-# An operator's first week, by the commands of docs/operations.md: install, use, scrape, alert, upgrade, back up, restore, replace a machine.
+# An operator's first week, by the commands in docs/operations/: install, use, scrape, alert, upgrade, back up, restore,
+# replace a disk, salvage, replace a machine.
 # A host is a network namespace with a root of its own, in memory, over this machine's files; with "fresh", over a new minimal Debian.
 # All of it ends with the test's namespaces. Skipped where they cannot be had.
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -89,8 +90,20 @@ expect 0 ssh db1 'kvctl backup check /var/lib/kv-backup/*'
 expect 0 kvctl put day friday --timeout 60s
 manual backup
 expect 0 kvctl delete day --timeout 60s
-manual restore
+file="$(printf '%s\n' backups/*.kvb | tail -n 1)" manual restore
 same "what the increment had" friday "$(kvctl get day --timeout 60s)"
+
+say "a disk is replaced; later it is the only one left"
+manual rebuild
+for host in db1 db3; do ssh $host 'systemctl stop kvd; rm -r /var/lib/kv/data'; done
+manual salvage-stop
+survivors=db2 manual salvage-copy
+manual salvage-report
+has "the report" "1 of 3 members left" "$out"
+has "nothing is written yet" "exit code 4" "$out"
+manual salvage
+file=salvaged/saved.kvb manual restore
+same "what the survivor had" friday "$(kvctl get day --timeout 60s)"
 
 say "a machine dies"
 await 60 holds 'sum(kv_ready) == 3'

@@ -1,15 +1,23 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets $work
-# Sourced behind system/lib.sh. `manual NAME` runs the block of docs/operations.md behind "<!-- run: NAME -->" as it is written there;
-# its output is in $out. The first command that fails ends the test.
-page="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../docs/operations.md")"
+# Source this after system/lib.sh. `manual NAME` runs the block that follows "<!-- run: NAME -->" in
+# the manual, as it is written there, and leaves its output in $out. If the manual also has a block
+# "<!-- output: NAME -->", the output must equal it. The first command that fails ends the test.
+docs="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../docs")"
+
+# manual_block KIND NAME
+manual_block() {
+    sed -n "/^<!-- $1: $2 -->\$/,/^\`\`\`\$/p" "$docs/quickstart.md" "$docs"/operations/*.md |
+        sed '1,2d; $d'
+}
 
 manual() {
-    local block
-    block="$(sed -n "/^<!-- run: $1 -->\$/,/^\`\`\`\$/p" "$page" | sed '1,2d; $d')"
+    local block shown
+    block="$(manual_block run "$1")" shown="$(manual_block output "$1")"
     say "the manual: $1"
     (set -e; eval "${block:?no such block}") >"$work/manual" 2>&1 </dev/null
     local code=$?
     out="$(cat "$work/manual")"
     same "exit code of '$1', which said: $out" 0 "$code"
     [ "$code" = 0 ] || done_
+    [ -z "$shown" ] || same "output of '$1'" "$shown" "$out"
 }

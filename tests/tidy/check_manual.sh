@@ -5,7 +5,9 @@ cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
 
-for page in ../README.md {kvctl,client,gate,operations,limits,problems,security,bench}.md; do
+for page in ../{README,CONTRIBUTING}.md {README,quickstart,concepts,guarantees,limits}.md \
+    {kvctl,client,gate,procedures,operations,security,services,problems,compatibility,bench}.md \
+    {operations,reference}/*.md; do
     words="$(wc -w <"$page")"
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done
@@ -13,8 +15,8 @@ done
 while IFS=':#' read -r page target heading; do
     target="${target#](}"
     [ -z "$target" ] && file="$page" || file="$(dirname "$page")/$target"
-    sed -n 's/^#\+ //p' "$file" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-' | grep -x "$heading" >/dev/null || complain "$page: $file has no #$heading"
-done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../README.md ./*.md ./*/*.md)
+    sed -n 's/^#\+ //p; s/^<a id="\(.*\)"><\/a>$/\1/p' "$file" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-' | grep -x "$heading" >/dev/null || complain "$page: $file has no #$heading"
+done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../{README,CONTRIBUTING}.md ./*.md ./*/*.md)
 
 declare -A units=([bytes]=1 [MiB]=$((1 << 20)) [GiB]=$((1 << 30)) [day]=86400000 [days]=86400000)
 declare -A claims
