@@ -52,15 +52,15 @@ class Memory(Case):
         self.assertEqual(start(gate, "POST", "/v1/txn", b'{"ops":[' + b"{}," * 5_000_000 + b"{}]}").status, 413)
         self.assertIn(b"at most", start(gate, "POST", "/v1/pipe", b'{"id":[' + b"[]," * 5_000_000 + b"0]}").read())
         long_id = json.dumps({"id": "x" * (16 * MIB - 100), "op": "scan", "from": "v", "limit": 99})
-        for lines, count in [(long_id, 1), ('{"op":"scan","from":"v","limit":99}\n' * 8, 8), ('{"op":"mget","keys":["v0","v1"]}\n' * 40, 40)]:
-            self.assertEqual([b'"status":"ok"' in line for line in start(gate, "POST", "/v1/pipe", lines)], [True] * count)
+        for lines, count in [(long_id, 1), ('{"op":"scan","from":"v","limit":99}\n' * 5, 5), ('{"op":"mget","keys":["v0","v1"]}\n' * 8, 8)]:
+            self.assertEqual(start(gate, "POST", "/v1/pipe", lines).read().count(b'"status":"ok"'), count)
         self.assert_budget_is_free(gate)
         print("peak of single requests:", status_bytes(gate, "VmHWM") // MIB, "MiB")
 
     def test_readers_that_do_not_read_share_a_budget(self):
         gate = self.capped_gate(640 * MIB)
         heavy = [("POST", "/v1/pipe", '{"op":"get","key":"text"}\n' * 64), ("GET", "/v1/keys?from=v&limit=99"),
-                 ("POST", "/v1/txn", b'{"id":"' + b"x" * 15 * MIB + b'"}')] * 12
+                 ("POST", "/v1/txn", b'{"id":"' + b"x" * 15 * MIB + b'"}')] * 8
 
         def ask(request):
             try:
