@@ -179,6 +179,9 @@ void raft_append_entry(struct raft *raft, struct wire_entry *entry)
     uint64_t sequence = raft_emit_entry(raft, entry);
     raft_log_append(&raft->log, entry, sequence);
     raft->uncommitted_bytes += entry->body_size;
+    if (entry->index.value == raft->roll.admitted.value) {
+        raft_settle_role(raft); /* R11 */
+    }
 }
 
 void raft_remove_suffix(struct raft *raft, kv_index from)
@@ -189,6 +192,7 @@ void raft_remove_suffix(struct raft *raft, kv_index from)
     }
     raft_log_truncate(&raft->log, from);
     raft_config_truncate(raft, from);
+    raft_settle_role(raft); /* R11 */
     struct raft_effects *effects = raft->effects;
     if (effects != NULL &&
         (effects->truncated_from.value == 0 || effects->truncated_from.value > from.value)) {

@@ -29,8 +29,8 @@ bool raft_may_stand(const struct raft *raft)
     /* [Raft thesis 4.2.2] Until the configuration that removes it is committed, a voter may be
      * needed as leader: it can be the only one that has that entry. It needs the votes of the
      * new configuration, its own does not count. */
-    if (raft->blank) {
-        return false; /* R11 */
+    if (raft->blank || raft->log.last.value < raft->roll.admitted.value) {
+        return false; /* R11: until then its log may make a voter of an earlier life of this node */
     }
     bool may = false;
     uint32_t i = raft->config_count;

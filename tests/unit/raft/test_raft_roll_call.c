@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "multicast/wire/codec.h"
 #include "tests/support/raft_cluster.h"
 
 /* Longer than any readmission: calls come at least once in an election timeout. */
@@ -391,6 +392,34 @@ static void an_admitted_member_has_voted_for_the_leader_of_that_term(void **stat
     cluster_close(&cluster);
 }
 
+/* It catches up through the past, in which this node was the only voter. */
+static void an_admitted_member_does_not_lead_by_an_older_configuration(void **state)
+{
+    (void)state;
+    uint32_t leader;
+    const uint32_t node = open_with_learner(&leader);
+    const kv_term term = raft_term(cluster_raft(&cluster, leader));
+    struct wire_message *message = cluster_forge(WIRE_MESSAGE_ADMITTED, leader, node);
+    message->as.admitted = (struct wire_admitted){cluster_tag(&cluster, node), term,
+                                                  raft_last(cluster_raft(&cluster, leader))};
+    cluster_inject(&cluster, message);
+    struct kv_buffer alone = {0};
+    wire_config_encode(&(struct wire_config){1, {{{(uint16_t)node}, true}}}, &alone);
+    struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CONFIG, kv_buffer_slice(&alone));
+    entry->index.value = 1;
+    entry->term = term;
+    message = cluster_forge(WIRE_MESSAGE_APPEND, leader, node);
+    message->as.append = (struct wire_append){.term = term, .count = 1, .entries = &entry};
+    cluster_inject(&cluster, message);
+    assert_int_equal(raft_last(cluster_raft(&cluster, node)).value, 1);
+    cluster_run(&cluster, A_WHILE_US);
+    assert_int_equal(raft_role(cluster_raft(&cluster, node)), RAFT_LEARNER);
+    assert_int_equal(raft_term(cluster_raft(&cluster, node)).value, term.value);
+    wire_entry_drop(&entry);
+    kv_buffer_close(&alone);
+    cluster_close(&cluster);
+}
+
 static void what_was_meant_for_another_life_is_ignored(void **state)
 {
     (void)state;
@@ -465,6 +494,7 @@ int main(void)
         cmocka_unit_test(a_readmitted_member_may_crash),
         cmocka_unit_test(acknowledgements_of_a_former_life_do_not_count),
         cmocka_unit_test(an_admitted_member_has_voted_for_the_leader_of_that_term),
+        cmocka_unit_test(an_admitted_member_does_not_lead_by_an_older_configuration),
         cmocka_unit_test(what_was_meant_for_another_life_is_ignored),
         cmocka_unit_test(a_late_roll_call_takes_no_voter_away),
     };
