@@ -91,12 +91,23 @@ void node_port_append(const struct node_port *port, const struct order_remote *r
     step(port, &event);
 }
 
+static bool is_among(const struct order_delivery *deliveries, uint32_t count, kv_message_id id)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < count && !found; i++) {
+        found = kv_message_id_equal(deliveries[i].entry->id, id);
+    }
+    return found;
+}
+
 void node_port_submit(const struct node_port *port, const struct order_submit *submit)
 {
-    for (uint32_t i = 0; i < port->member->coming_count; i++) {
-        if (kv_message_id_equal(port->member->coming[i].entry->id, submit->id)) {
-            return; /* it is delivered: the application is about to hear of it */
-        }
+    const struct node_member *member = port->member;
+    /* The order may have delivered and forgotten it before the application has heard of that. A
+     * second copy would be delivered only by the replicas that have forgotten the first. */
+    if (is_among(member->coming, member->coming_count, submit->id) ||
+        is_among(member->effects.deliveries, member->effects.delivery_count, submit->id)) {
+        return;
     }
     struct order_event event = {.kind = ORDER_EVENT_SUBMIT, .submit = *submit};
     step(port, &event);

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "multicast/node/storage/node_records.h"
-#include "multicast/node/node_waiters.h"
+#include "multicast/node/node_internal.h"
 
 static struct kv_buffer scratch;
 
@@ -156,6 +156,19 @@ static void beyond_the_limit_the_oldest_waiter_is_forgotten(void **state)
     node_waiters_close(&waiters);
 }
 
+/* The order may have forgotten it already, and would take it for a new one. */
+static void what_is_delivered_and_not_yet_executed_is_not_submitted_again(void **state)
+{
+    static struct node node;
+    const struct order_submit submit = {.id = wire_level_id((kv_clock){7}), .by_application = true};
+    struct order_delivery delivery = {.entry = &(struct wire_entry){.id = submit.id}};
+    struct node_member *member = &node.members[0];
+    (void)state;
+    member->effects = (struct order_effects){.deliveries = &delivery, .delivery_count = 1};
+    node_port_submit(&(struct node_port){.node = &node, .member = member}, &submit);
+    assert_false(member->touched);
+}
+
 static int close_scratch(void **state)
 {
     (void)state;
@@ -171,6 +184,7 @@ int main(void)
         cmocka_unit_test(a_waiter_is_found_once_and_under_its_own_group_only),
         cmocka_unit_test(a_resend_moves_the_answer_to_the_newest_route),
         cmocka_unit_test(beyond_the_limit_the_oldest_waiter_is_forgotten),
+        cmocka_unit_test(what_is_delivered_and_not_yet_executed_is_not_submitted_again),
     };
     return cmocka_run_group_tests(tests, NULL, close_scratch);
 }
