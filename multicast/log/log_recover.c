@@ -442,8 +442,8 @@ void log_scan_close(struct log_scan *scan)
 }
 
 /* Whatever the walk will read must be on the disk, and META's name, which was the last step of
- * making the log. The names of segments are: one whose name is not yet durable has no seal that
- * leads to it and is a leftover. */
+ * making the log. So must the absence of a segment that a killed process has removed: if it came
+ * back after a power cut, its header would contradict what is written from now on. */
 static enum status sync_before_reading(const struct log_directory *directory,
                                        struct file_error *error)
 {
@@ -468,6 +468,11 @@ static enum status sync_before_reading(const struct log_directory *directory,
         file_close(directory->io, &handle);
     }
     kv_free(numbers);
+    struct file_path wal;
+    status = status != STATUS_OK ? status : log_wal_path(directory, &wal, error);
+    if (status == STATUS_OK && count > 0) {
+        status = file_sync_directory(directory->io, wal.text, error);
+    }
     return status != STATUS_OK ? status
                                : file_sync_directory(directory->io, directory->path.text, error);
 }

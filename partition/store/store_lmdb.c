@@ -154,10 +154,13 @@ static enum status open_generation(struct store_lmdb *lmdb, const char *director
         return status;
     }
     code = mdb_txn_commit(txn); /* of a reader, too: it keeps the handles of the tables */
-    if (code != 0 || !is_new) {
+    /* A killed process may have left its last commit, or the file's name, in the cache alone. The
+     * caller is about to rely on both, and gives up the log before them. */
+    code = code != 0 || is_new || lmdb->options.read_only ? code : mdb_env_sync(lmdb->env, 1);
+    if (code != 0 || lmdb->options.read_only) {
         return store_lmdb_file_status(lmdb->env, code);
     }
-    status = store_lmdb_failpoint(FAILPOINT_STATE_AFTER_MAKE);
+    status = is_new ? store_lmdb_failpoint(FAILPOINT_STATE_AFTER_MAKE) : STATUS_OK;
     return status != STATUS_OK ? status : file_sync_directory(NULL, directory, NULL);
 }
 

@@ -300,7 +300,9 @@ static enum status make_state_directory(const struct node *node, struct node_err
         snprintf(error->text, sizeof error->text, "the path of the data directory is too long");
         return STATUS_INVALID;
     }
-    const enum status status = file_make_directory(NULL, path, &failure);
+    enum status status = file_make_directory(NULL, path, &failure);
+    /* Also the names that a killed process has left unsynced: this one has read them. */
+    status = status != STATUS_OK ? status : file_sync_name(NULL, path, &failure);
     if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "%s", failure.text);
     }
