@@ -111,7 +111,8 @@ void node_members_follow(struct node *node)
         /* Asked for existing members too: the host reports what it lacks. */
         const bool equipped =
             wanted && (host == NULL || host->is_equipped(host->context, &copy->wanted));
-        if (member == NULL && equipped && !node->space.is_low) {
+        /* After a restart only a saved map explains the records of a new group in the log. */
+        if (member == NULL && equipped && !node->space.is_low && !node->directory.unsaved) {
             open_member(node, group);
         } else if (member != NULL && member->directed != version) {
             member->directed = version;

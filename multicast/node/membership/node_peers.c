@@ -16,6 +16,9 @@
 /* For so long a node without a cluster id ticks even when it is idle, so that it bootstraps soon. */
 #define BEGIN_US 2000000
 
+/* Between two greetings that only tell how far the log has come. */
+#define SHOW_US 100000
+
 /* Several times what the largest cluster needs. */
 #define FILE_BYTES_MAX (64 * 1024)
 
@@ -81,11 +84,21 @@ static void open_witness(struct node *node)
     kv_buffer_close(&saved);
 }
 
+/* A node that joins writes records before it has learned the cluster id, and may be killed then. */
+static bool is_empty(const struct node *node)
+{
+    bool empty = node->level.written.epoch.value == 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        empty = empty && raft_is_blank(order_raft(node->members[i].order));
+    }
+    return empty || log_counters(node->log).recovered == 0;
+}
+
 void node_peers_open(struct node *node)
 {
     struct node_peers *peers = &node->peers;
     open_witness(node);
-    peers->was_empty = log_counters(node->log).recovered == 0;
+    peers->was_empty = is_empty(node);
     peers->start_at = KV_INSTANT_NEVER;
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
@@ -156,8 +169,10 @@ static void ask_around(struct node *node)
             maybe_greet(node, peer);
         }
     }
-    const bool waits = !all && !peers->has_heard && !peers->was_empty &&
-                       !kv_instant_reached(peers->start_at, node->now);
+    /* An empty node needs one greeting: its start has to be named above those on its last disk. */
+    const bool is_free = peers->was_empty && peers->start_at.us != KV_INSTANT_NEVER.us;
+    const bool waits =
+        !all && !peers->has_heard && !is_free && !kv_instant_reached(peers->start_at, node->now);
     if (peers->witness.started || epoch_of(node).value == 0 || waits) {
         return;
     }
@@ -208,7 +223,9 @@ static void note_stamp(struct node *node, const struct wire_frame_reader *frame)
 {
     struct node_peers *peers = &node->peers;
     struct node_seen *seen = &peers->witness.peers[frame->from.value];
-    if (frame->stamp.start > seen->stamp.start) {
+    /* Starts are named by the wall clock, which may be behind on the machine with a new disk. */
+    const bool new_disk = seen->tag.value != peers->of[frame->from.value].tag.value;
+    if (frame->stamp.start > seen->stamp.start || (frame->stamp.start != 0 && new_disk)) {
         *seen = (struct node_seen){peers->of[frame->from.value].tag, frame->stamp};
         (void)node_peers_sync(node);
     } else if (frame->stamp.start == seen->stamp.start && frame->stamp.start != 0 &&
@@ -290,6 +307,28 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
 
 /* ---- Time ---- */
 
+/* The only replica of a group has no reason to talk to other nodes, so none of them would know how
+ * far its log has come. */
+static void show_progress(struct node *node)
+{
+    struct node_peers *peers = &node->peers;
+    bool alone = false;
+    if (peers->shown == node->outbox.stamp.synced ||
+        !kv_instant_reached(peers->show_at, node->now)) {
+        return;
+    }
+    peers->shown = node->outbox.stamp.synced;
+    peers->show_at = kv_instant_add(node->now, SHOW_US);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        alone = alone || raft_config(order_raft(node->members[i].order))->count == 1;
+    }
+    for (uint16_t id = 1; alone && id <= KV_NODES_MAX; id++) {
+        if (node->outbox.stamped[id]) {
+            greet(node, (kv_node_id){id});
+        }
+    }
+}
+
 void node_peers_turn(struct node *node)
 {
     struct node_peers *peers = &node->peers;
@@ -301,6 +340,7 @@ void node_peers_turn(struct node *node)
     node_problems_tick(node);
     node_level_tick(node);
     ask_around(node);
+    show_progress(node);
     node_doubts_tick(node);
     if (peers->changed) {
         note_commits(node);

@@ -24,7 +24,8 @@ struct node_peers {
     bool changed;   /* the witness knows more than the file */
     bool was_empty; /* the directory, at this start */
     bool has_heard; /* members of other nodes, since this start */
-    kv_instant tick_at;
+    kv_instant tick_at, show_at;
+    uint64_t shown;      /* batches that were synced at the last greeting of all peers */
     kv_instant start_at; /* when those who have not greeted are no longer waited for */
     uint64_t start_seen; /* the highest of this node that a peer remembers */
     struct node_peer {
