@@ -39,7 +39,8 @@ test-zeromq: deps-checks ## all system tests that apply to it, with libzmq as ev
 test: deps-checks ## every test of the main job; ends with "N passed, N failed, N skipped"
 	@tests/run.sh $(BUILD)
 
-sim: everything ## SEEDS=2000 fresh seeds of the simulator, ten times as many of the multicast one
+sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten times as many of the multicast one
+	@$(BUILD)/bin/kvsim-node --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim --seeds $(SEEDS) --first $$(date +%s) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 

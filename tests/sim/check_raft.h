@@ -22,7 +22,7 @@
 #include "tests/sim/sim_disk.h"
 #include "tests/sim/sim_report.h"
 
-#define CHECK_NODES_MAX 8u
+#define CHECK_NODES_MAX 32u
 
 /* Terms beyond this are an election storm: a million elections in seconds of virtual time. */
 #define CHECK_TERMS_MAX (1u << 20)

@@ -1,0 +1,51 @@
+# kvsim-node: the product's own objects on a simulated operating system (docs/simulator.md).
+set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hosts.c check_nodes.c faults.c
+  record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c)
+add_library(kv_sim_node OBJECT ${sources})
+
+# The linker can redirect LMDB's calls only if it is linked statically. It comes first, so that the shared one is not used.
+find_library(KV_LMDB_ARCHIVE liblmdb.a HINTS ${LMDB_LIBRARY_DIRS})
+if(NOT KV_LMDB_ARCHIVE)
+  message(FATAL_ERROR "kvsim-node needs liblmdb.a (Debian: liblmdb-dev); or configure with -DKV_TESTS=OFF")
+endif()
+target_link_libraries(kv_sim_node PUBLIC -Wl,--whole-archive ${KV_LMDB_ARCHIVE} -Wl,--no-whole-archive
+  kv_flags kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
+
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${sources} planted.cmake)
+foreach(source ${sources})
+  file(READ ${source} text)
+  string(REGEX MATCHALL "\nOS_(WRAP|IGNORE)\\([A-Za-z_0-9]+" wrapped "${text}")
+  list(TRANSFORM wrapped REPLACE ".*\\(" "-Wl,--wrap=")
+  target_link_options(kv_sim_node INTERFACE ${wrapped})
+endforeach()
+
+kv_program(kvsim-node main.c LIBS kv_sim_node)
+target_compile_definitions(kvsim-node PRIVATE HAS_PLANTED=0)
+
+# kvsim-node-planted: the same with copies of some sources, in which bugs are planted. The linker takes the rest from the libraries.
+file(STRINGS planted.cmake planted_files REGEX "^mutate\\(")
+list(TRANSFORM planted_files REPLACE "^mutate\\(" "")
+list(REMOVE_DUPLICATES planted_files)
+foreach(file ${planted_files})
+  add_custom_command(OUTPUT planted/${file}
+    COMMAND ${CMAKE_COMMAND} -DROOT=${PROJECT_SOURCE_DIR} -DFILE=${file} -DOUT=${CMAKE_CURRENT_BINARY_DIR}/planted/${file}
+      -DPLANTS=tests/sim/node/planted -P ${CMAKE_CURRENT_SOURCE_DIR}/../mutants/mutants.cmake
+    DEPENDS ${PROJECT_SOURCE_DIR}/${file} planted.cmake VERBATIM)
+endforeach()
+list(TRANSFORM planted_files PREPEND ${CMAKE_CURRENT_BINARY_DIR}/planted/)
+kv_program(kvsim-node-planted main.c ${planted_files} LIBS kv_sim_node)
+target_compile_definitions(kvsim-node-planted PRIVATE HAS_PLANTED=1)
+
+# The seeds are fixed, so that a test fails for everybody or for nobody; `make sim` takes fresh ones. One real thread has no races.
+if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
+  add_test(NAME sim.node_few COMMAND kvsim-node --seeds 10 --first 1)
+  add_test(NAME sim.node COMMAND kvsim-node --seeds 100 --first 11)
+  add_test(NAME sim.node_planted COMMAND kvsim-node-planted --all-planted --first 1)
+  set_tests_properties(sim.node_few sim.node sim.node_planted PROPERTIES LABELS sim TIMEOUT 14400)
+  kv_label(check sim.node_few)
+  kv_script(sim node_same_trace same_trace.sh)
+  set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_node_workers kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline
+    kvd_daemon kv_client kv_survey)
+  list(TRANSFORM simulated REPLACE ".+" "$<TARGET_FILE:\\0>")
+  kv_script(sim node_imports imports.sh ARGS ${simulated} ${KV_LMDB_ARCHIVE})
+endif()

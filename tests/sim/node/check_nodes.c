@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* check_nodes: what is checked inside of the nodes, so that a fault shows before a client suffers.
+ *
+ * 1. After each iteration of a node's loop: check_raft and check_digest, across all replicas.
+ * 2. When a vote or an acknowledgement leaves: the log holds its term, and its index unless a
+ *    checkpoint does. What the log holds is decoded from the bytes that have become durable. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "multicast/log/log_format.h"
+#include "multicast/node/node_internal.h"
+#include "tests/sim/check_digest.h"
+#include "tests/sim/check_raft.h"
+#include "tests/sim/node/world.h"
+
+static struct group {
+    struct check_raft raft;
+    struct check_digest digest;
+    uint64_t first;                    /* position that was seen first; a restore starts high */
+    uint64_t sampled[CHECK_NODES_MAX]; /* position of each node's last digest */
+} groups[KV_GROUPS_MAX];
+
+/* ---- 1 ---- */
+
+void check_nodes_forget(void)
+{
+    memset(groups, 0, sizeof groups);
+}
+
+void check_nodes_opened(const struct host *host)
+{
+    KV_ASSERT(host->node < CHECK_NODES_MAX);
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        groups[g].raft.members[host->node] = (struct check_raft_promise){0};
+        groups[g].sampled[host->node] = 0;
+    }
+}
+
+/* A restored group begins with a snapshot, whose entries nobody has seen. */
+static void skip_restored(struct check_raft *check, const struct raft *raft)
+{
+    if (check->count == 0 && raft_snapshot_index(raft).value > 0) {
+        check->count = check->capacity = raft_snapshot_index(raft).value;
+        check->committed = kv_alloc_zero(check->count, sizeof *check->committed);
+    }
+}
+
+void check_nodes_turned(const struct host *host)
+{
+    const struct node *node = host->open;
+    struct sim_report *report = &os.result->report;
+    if (world.mistaken || (host->suspect && node->level.in_force.epoch.value == 0)) {
+        return;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const uint64_t position = order_delivered(member->order);
+        struct group *group = &groups[member->group.value];
+        group->raft.group = group->digest.group = member->group;
+        skip_restored(&group->raft, order_raft(member->order));
+        check_raft_observe(&group->raft, report, node->self, order_raft(member->order));
+        if (position == group->sampled[host->node] || member->touched ||
+            member->effects.delivery_count > 0) {
+            continue;
+        }
+        const struct node_application_status status =
+            member->application.ops->status(member->application.state);
+        group->first = group->first == 0 ? position : group->first;
+        if (status.waiting == 0 && position >= group->first) {
+            group->sampled[host->node] = position;
+            check_digest_at(&group->digest, report, node->self, position - group->first,
+                            status.digest);
+        }
+    }
+    if (report->failed) {
+        os_finish();
+    }
+}
+
+/* ---- 2 ---- */
+
+static void raise_to(uint64_t *known, uint64_t value)
+{
+    *known = value > *known ? value : *known;
+}
+
+void check_nodes_on_durable(void *host, kv_slice file, size_t offset)
+{
+    struct log_segment_header segment;
+    struct log_batch_header batch;
+    struct log_record record;
+    const kv_slice rest = kv_slice_of(file.data + offset, file.size - offset);
+    if (log_segment_header_decode(file, &segment, &(uint32_t){0}) != LOG_HEADER_GOOD ||
+        !log_batch_header_decode(&segment.identity, rest, &batch) ||
+        LOG_BATCH_HEADER_BYTES + batch.payload_bytes > rest.size) {
+        return;
+    }
+    kv_slice records = kv_slice_of(rest.data + LOG_BATCH_HEADER_BYTES, batch.payload_bytes);
+    while (records.size > 0 && log_record_decode(&records, &record)) {
+        struct host_durable *durable = &((struct host *)host)->durable[record.group.value];
+        struct raft_persist persist;
+        if (node_record_decode(&record, &persist) != STATUS_OK) {
+            continue; /* one of the log's own, or a torn one */
+        }
+        raise_to(&durable->term, persist.term.value);
+        raise_to(&durable->index, persist.point.index.value);
+        if (persist.entry != NULL) {
+            raise_to(&durable->index, persist.entry->index.value);
+            wire_entry_drop(&persist.entry);
+        }
+    }
+}
+
+static void check_promise(const struct host *host, kv_group_id group, kv_term term, kv_index index)
+{
+    const struct host_durable *durable = &host->durable[group.value];
+    const struct node_member *member = node_member_of(host->open, group);
+    const bool in_checkpoint = member != NULL && member->cut.last.value >= index.value;
+    if (durable->term < term.value || (durable->index < index.value && !in_checkpoint)) {
+        os_fail("durable",
+                "group %u: node %u promises term %" PRIu64 " and index %" PRIu64
+                "; its disk has term %" PRIu64 " and index %" PRIu64,
+                (unsigned)group.value, (unsigned)host->node, term.value, index.value, durable->term,
+                durable->index);
+    }
+}
+
+void check_nodes_on_send(const struct host *host, kv_slice frame)
+{
+    static struct wire_frame_reader reader;
+    static struct wire_message message;
+    if (wire_frame_open(&reader, frame) != STATUS_OK) {
+        os_fail("wire", "node %u sends a frame that cannot be opened", (unsigned)host->node);
+    }
+    while (reader.to.value != 0 && wire_frame_next(&reader, &message) == STATUS_OK) {
+        const struct wire_vote_reply *vote = &message.as.vote_reply;
+        const struct wire_append_reply *reply = &message.as.append_reply;
+        if (message.kind == WIRE_MESSAGE_VOTE_REPLY && vote->granted && !vote->pre) {
+            check_promise(host, message.group, vote->term, (kv_index){0});
+        } else if (message.kind == WIRE_MESSAGE_APPEND_REPLY && reply->success) {
+            check_promise(host, message.group, reply->term, reply->match);
+        }
+    }
+}

@@ -1,0 +1,337 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* hosts: the real kvd on simulated machines, and the service manager that restarts it. */
+#include <string.h>
+
+#include "multicast/node/node_internal.h"
+#include "oracle/kvd/kvd.h"
+#include "tests/sim/node/network.h"
+#include "tests/sim/node/procedures.h"
+#include "tests/sim/node/world.h"
+
+/* Exit statuses of kvd. */
+enum { EXIT_BAD_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_BAD_CONFIG = 78 };
+
+#define RESTART_US_MAX (2 * OS_SECOND)
+
+/* What an iteration of the event loop takes, besides its calls. */
+#define TURN_US_MAX 100
+
+/* Several times what a node takes to hand its leaderships over, even on a slow disk. */
+#define STOP_US_MAX (120 * OS_SECOND)
+
+static struct wire_directory newest_map;
+
+/* ---- Inside of kvd ---- */
+
+static struct host *own_host(void)
+{
+    const uint32_t number = os.self->machine->number;
+    return number >= 1 && number <= WORLD_HOSTS ? &world.hosts[number - 1] : NULL;
+}
+
+/* kvd's options count in MiB and seconds, which a run would never reach. */
+OS_WRAP(node_open, enum status,
+        (const struct node_settings *settings, struct node **ret, struct node_error *error),
+        (settings, ret, error))
+{
+    struct node_settings small = *settings;
+    small.segment_bytes = world.segment_bytes;
+    small.checkpoint_bytes = world.checkpoint_bytes;
+    small.checkpoint_us = world.checkpoint_us;
+    small.reserve_bytes = world.reserve_bytes;
+    small.scrub_us = 4 * world.checkpoint_us;
+    const enum status status = __real_node_open(&small, ret, error);
+    own_host()->open = *ret;
+    own_host()->has_served = own_host()->has_served || *ret != NULL;
+    check_nodes_opened(own_host());
+    return status;
+}
+
+OS_WRAP(node_close, void, (struct node * *node), (node))
+{
+    own_host()->open = NULL;
+    __real_node_close(node);
+}
+
+OS_WRAP(node_turn, bool, (struct node * node), (node))
+{
+    os_sleep(os_between(1, TURN_US_MAX));
+    const bool busy = __real_node_turn(node);
+    if (node->failure == STATUS_OK) {
+        check_nodes_turned(own_host());
+    }
+    return busy;
+}
+
+/* With --decisions the cores tell theirs, without the calls of the clock that would change the run. */
+OS_WRAP(node_set_debug, void, (struct node * node, bool on), (node, on))
+{
+    __real_node_set_debug(node, on || world.tells_decisions);
+}
+
+OS_WRAP(monitor_log, void, (enum node_severity severity, const char *message, void *fields),
+        (severity, message, fields))
+{
+    if (severity == NODE_DEBUG) {
+        os_trace("%s", message);
+    }
+    __real_monitor_log(severity, message, fields);
+}
+
+static void on_send(kv_slice frame)
+{
+    if (own_host() != NULL && own_host()->open != NULL) {
+        check_nodes_on_send(own_host(), frame);
+    }
+}
+
+/* Crashes and full disks never damage data, so they are no reason for an alarm. */
+static void on_line(struct os_process *process, const char *line)
+{
+    const struct host *host = process->owner;
+    if (strstr(line, "procedures skip") != NULL) {
+        os_finish(); /* two kills during one batch of calls look like a procedure that crashes */
+    }
+    if (strstr(line, "ALARM") != NULL && !world.mistaken && !host->suspect) {
+        os_fail("alarm", "%s: %s", process->name, line);
+    }
+}
+
+static bool has_reason_to_exit(const struct host *host, const struct os_process *process)
+{
+    switch (process->exit_status) {
+    case OS_KILLED:
+        return true;
+    case 0:
+        return process->told_to_stop;
+    case KV_EXIT_DISK:
+        return host->machine->disk->errors > host->disk_errors;
+    case EXIT_UNAVAILABLE: /* it has reached nobody, */
+    case EXIT_BAD_CONFIG:  /* or a node that has not heard of it yet */
+        return host->join.of[0] != '\0';
+    case EXIT_BAD_DATA:
+        return world.mistaken || host->suspect;
+    default:
+        return false;
+    }
+}
+
+static void note_map(const struct host *host)
+{
+    if (host->open != NULL && !host->suspect) {
+        const struct wire_directory *copy = &host->open->directory.copy;
+        if (newest_map.founded == 0) {
+            newest_map = *copy;
+        }
+        (void)wire_directory_merge(&newest_map, copy);
+    }
+}
+
+static void on_kvd_exit(struct os_process *process)
+{
+    struct host *host = process->owner;
+    const struct kv_buffer *output = &process->output;
+    if (!has_reason_to_exit(host, process)) {
+        const char *line = memrchr(output->data, '\n', output->size > 0 ? output->size - 1 : 0);
+        os_fail("exit", "%s exits with %d: %s", process->name, process->exit_status,
+                line == NULL ? (const char *)output->data : line + 1);
+    }
+    os_say("%s exits with %d", process->name, process->exit_status);
+    note_map(host);
+    host->kvd = NULL;
+    host->open = NULL;
+    host->start_at = process->exit_status == EXIT_BAD_DATA
+                         ? OS_NEVER
+                         : os.now + os_spread(10 * OS_MS, RESTART_US_MAX);
+    hosts_look();
+}
+
+/* ---- The service manager ---- */
+
+const char *hosts_security(void)
+{
+    return world.secure ? "--security keys --identity " WORLD_KEY : "--security none";
+}
+
+static void start(struct host *host)
+{
+    static struct world_text level;
+    const struct world_text from =
+        host->join.of[0] == '\0'
+            ? world_format("--config " WORLD_FILE)
+            : world_format("--join %s --listen %s", host->join.of, host_address(host).of);
+    const struct world_text line =
+        world_format("kvd %s --node %u --dir " WORLD_DATA " %s --monitor off --slow-ms 60000%s%s",
+                     from.of, (unsigned)host->node, hosts_security(),
+                     world.workers == 0 ? "" : world_format(" --workers %u", world.workers).of,
+                     world.procedures ? " --procedures " PROCEDURES_DIRECTORY : "");
+    host->machine->off = false;
+    host->disk_errors = host->machine->disk->errors;
+    host->kvd =
+        os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
+    level = world_format("KV_LEVEL_MAX=%u", world.level_held);
+    host->kvd->environment[0] = host->level_held ? level.of : NULL;
+    host->kvd->owner = host;
+    host->kvd->on_line = on_line;
+    host->kvd->on_exit = on_kvd_exit;
+}
+
+static int manage(void *unused)
+{
+    (void)unused;
+    for (;;) {
+        uint64_t next = OS_NEVER;
+        EACH_HOST(host)
+        {
+            if (!host->wanted || host->kvd != NULL || host->held_down > 0) {
+                continue;
+            }
+            if (host->start_at <= os.now) {
+                start(host);
+            } else if (host->start_at < next) {
+                next = host->start_at;
+            }
+        }
+        (void)os_wait(world.hosts, next);
+    }
+    return 0;
+}
+
+void hosts_look(void)
+{
+    os_wake(world.hosts, os.now);
+}
+
+void hosts_begin(void)
+{
+    EACH_HOST(host)
+    {
+        host->machine = &world.machines[1 + host - world.hosts];
+        host->machine->disk->on_durable = check_nodes_on_durable;
+        host->machine->disk->context = host;
+        procedures_install(host->machine->disk);
+    }
+    network.on_send = on_send;
+    (void)os_spawn(&world.machines[0], "manager", manage, NULL);
+}
+
+void host_enable(struct host *host)
+{
+    host->wanted = true;
+    host->start_at = os.now + os_spread(OS_MS, 500 * OS_MS);
+    hosts_look();
+}
+
+void host_disable(struct host *host, bool gracefully)
+{
+    struct os_process *kvd = host->kvd;
+    host->wanted = false;
+    if (kvd == NULL || !gracefully) {
+        host_kill(host);
+        return;
+    }
+    kvd->told_to_stop = true;
+    os_wake(os_events_of(kvd), os.now);
+    if (!os_wait(kvd, os.now + STOP_US_MAX)) {
+        os_fail("liveness", "%s does not stop", kvd->name);
+    }
+}
+
+void host_kill(struct host *host)
+{
+    if (host->kvd != NULL) {
+        os_exit(host->kvd, OS_KILLED);
+    }
+}
+
+void host_cut_power(struct host *host)
+{
+    if (host->wanted) { /* else the operator may be at work there */
+        host->machine->off = true;
+        host_kill(host);
+        disk_cut_power(host->machine->disk);
+        host->machine->monotonic_base_us = os_spread(10 * OS_SECOND, 60 * OS_SECOND);
+    }
+}
+
+void host_empty_disk(struct host *host)
+{
+    KV_ASSERT(host->kvd == NULL);
+    os_say("empties the disk of machine %u", host->machine->number);
+    disk_put(host->machine->disk, WORLD_DATA, NULL);
+    world_certify(host->machine, host->node, NULL);
+    host->has_served = false;
+    memset(host->durable, 0, sizeof host->durable);
+}
+
+int host_run(struct host *host, const char *arguments)
+{
+    host->machine->off = false;
+    return os_join(os_exec(host->machine, "kvd", kvd_main, world_format("kvd %s", arguments).of));
+}
+
+/* ---- Questions ---- */
+
+struct world_text host_address(const struct host *host)
+{
+    return world_format("10.0.0.%u:7400", host->machine->number);
+}
+
+struct world_text hosts_addresses(void)
+{
+    struct world_text list = {""};
+    EACH_HOST(host)
+    {
+        if (host->wanted) {
+            list = world_format("%s%s%s", list.of, list.of[0] == '\0' ? "" : ",",
+                                host_address(host).of);
+        }
+    }
+    return list;
+}
+
+struct host *hosts_any(void)
+{
+    struct host *chosen = NULL;
+    uint64_t count = 0;
+    EACH_HOST(host)
+    {
+        chosen = host->wanted && os_one_in(++count) ? host : chosen;
+    }
+    return chosen;
+}
+
+uint32_t hosts_count(void)
+{
+    uint32_t count = 0;
+    EACH_HOST(host)
+    {
+        count += host->wanted;
+    }
+    return count;
+}
+
+bool hosts_are_up(void)
+{
+    bool all = true;
+    EACH_HOST(host)
+    {
+        all = all && (!host->wanted || host->open != NULL);
+    }
+    return all;
+}
+
+const struct wire_directory *hosts_map(void)
+{
+    EACH_HOST(host)
+    {
+        note_map(host);
+    }
+    return &newest_map;
+}
+
+void hosts_forget_cluster(void)
+{
+    memset(&newest_map, 0, sizeof newest_map);
+    check_nodes_forget();
+}

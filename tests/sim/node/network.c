@@ -1,0 +1,561 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* network: see the header. As in the product, a link moves only while its owner calls its set. */
+#include "tests/sim/node/network.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+
+#include "multicast/base/assert.h"
+#include "multicast/net/link.h"
+#include "multicast/net/net_internal.h"
+#include "tests/sim/node/disk.h"
+
+#define LINKS_MAX 256
+#define LANES     2
+
+/* TCP repeats a SYN after this time. */
+#define SYN_US OS_SECOND
+
+/* The kernel holds so much for a connection; the rest waits in the sender. */
+#define KERNEL_BYTES ((size_t)256 * 1024)
+
+struct frame {
+    STAILQ_ENTRY(frame) next;
+    uint64_t sent, arrives;
+    size_t size;
+    uint8_t bytes[];
+};
+
+STAILQ_HEAD(frames, frame);
+
+struct link {
+    struct link_set *set;
+    uint64_t id;
+    bool is_made, is_open;
+    uint32_t slot;     /* of a link that we made */
+    uint32_t from, to; /* machines, in the direction in which the connection was made */
+    struct link *peer; /* NULL while it is open: the other end has closed */
+    uint64_t due;      /* of the next attempt; or when the end of the connection arrives */
+    uint64_t pause_us;
+    const char *why;
+    struct keys_who who; /* is at the other end */
+    struct frames inbox[LANES], kept;
+    uint64_t last_arrival[LANES];
+    size_t inbox_bytes;
+};
+
+struct link_set {
+    LIST_ENTRY(link_set) others;
+    struct os_process *process;
+    struct link_settings settings;
+    struct keys_who who; /* by its certificate */
+    bool listens;
+    int wake_fd;
+    struct frame *received;
+    uint32_t count;
+    struct link *links[LINKS_MAX];
+};
+
+struct network network;
+
+static LIST_HEAD(, link_set) sets;
+static uint64_t cut_since[OS_MACHINES][OS_MACHINES]; /* 0: the route works */
+static const struct os_machine *machines[OS_MACHINES];
+static uint64_t last_id;
+
+/* ---- Connections ---- */
+
+static void drop_frames(struct frames *frames)
+{
+    for (struct frame *frame; (frame = STAILQ_FIRST(frames)) != NULL;) {
+        STAILQ_REMOVE_HEAD(frames, next);
+        kv_free(frame);
+    }
+}
+
+static void drop_inbox(struct link *link)
+{
+    drop_frames(&link->inbox[NET_PROMPT]);
+    drop_frames(&link->inbox[NET_BULK]);
+    link->inbox_bytes = 0;
+}
+
+static uint64_t draw_latency(const struct link *link)
+{
+    return os_between(network.latency_us / 2, 2 * network.latency_us + network.slow_us[link->from] +
+                                                  network.slow_us[link->to]);
+}
+
+static struct link *new_link(struct link_set *set, uint32_t from, uint32_t to)
+{
+    struct link *link = kv_alloc(sizeof *link);
+    KV_ASSERT(set->count < LINKS_MAX);
+    *link = (struct link){.set = set, .id = ++last_id, .from = from, .to = to};
+    STAILQ_INIT(&link->inbox[NET_PROMPT]);
+    STAILQ_INIT(&link->inbox[NET_BULK]);
+    STAILQ_INIT(&link->kept);
+    set->links[set->count++] = link;
+    return link;
+}
+
+/* The other end hears of it after the frames that are under way; without power, by its silence. */
+static void hang_up(struct link *link)
+{
+    struct link *peer = link->peer;
+    if (peer != NULL) {
+        peer->peer = NULL;
+        peer->due = os.now + (link->set->process->machine->off ? NET_SILENCE_MADE_MS * OS_MS
+                                                               : draw_latency(link));
+        os_wake(os_events_of(peer->set->process), peer->due);
+    }
+    link->peer = NULL;
+    link->is_open = false;
+    drop_inbox(link);
+}
+
+void link_close(struct link *link)
+{
+    struct link_set *set = link->set;
+    uint32_t place = 0;
+    while (set->links[place] != link) {
+        place++;
+    }
+    set->links[place] = set->links[--set->count];
+    hang_up(link);
+    drop_frames(&link->kept);
+    kv_free(link);
+}
+
+static void pause_link(struct link *link, const char *why)
+{
+    link->why = why;
+    link->pause_us = link->pause_us == 0
+                         ? NET_RECONNECT_MS * OS_MS
+                         : net_min(2 * link->pause_us, NET_RECONNECT_MS_MAX * OS_MS);
+    link->due = os.now + os_between(link->pause_us / 2, link->pause_us);
+}
+
+static void deliver(struct link *to, enum net_lane lane, struct frame *frame)
+{
+    uint64_t arrives = os.now + draw_latency(to) * (lane == NET_BULK ? os_between(1, 4) : 1);
+    for (uint32_t earlier = NET_PROMPT; earlier <= lane; earlier++) {
+        arrives = arrives > to->last_arrival[earlier] ? arrives : to->last_arrival[earlier] + 1;
+    }
+    frame->arrives = to->last_arrival[lane] = arrives;
+    to->inbox_bytes += frame->size * network.bloat;
+    STAILQ_INSERT_TAIL(&to->inbox[lane], frame, next);
+    os_wake(os_events_of(to->set->process), arrives);
+}
+
+static void try_to_connect(struct link *link)
+{
+    struct link_set *set = NULL;
+    LIST_FOREACH(set, &sets, others)
+    {
+        if (set->listens && set->process->machine->number == link->to) {
+            break;
+        }
+    }
+    if (cut_since[link->from][link->to] != 0 ||
+        (machines[link->to] != NULL && machines[link->to]->off)) {
+        link->why = "no answer from the host";
+        link->due = os.now + SYN_US;
+    } else if (set == NULL || set->process->paused) {
+        pause_link(link, set == NULL ? "connection refused" : "the program does not answer");
+    } else if (link->set->settings.slots_are_nodes && set->who.kind == KEYS_NODE &&
+               set->who.node.value != link->slot) {
+        pause_link(link, "has the certificate of another node");
+    } else {
+        link->peer = new_link(set, link->from, link->to);
+        link->peer->who = link->set->who;
+        link->who = set->who;
+        link->peer->peer = link;
+        link->is_open = link->peer->is_open = true;
+        link->pause_us = 0;
+        for (struct frame *frame; (frame = STAILQ_FIRST(&link->kept)) != NULL;) {
+            STAILQ_REMOVE_HEAD(&link->kept, next);
+            deliver(link->peer, NET_PROMPT, frame);
+        }
+    }
+}
+
+static struct frames *first_lane(struct link *link)
+{
+    const struct frame *prompt = STAILQ_FIRST(&link->inbox[NET_PROMPT]);
+    const struct frame *bulk = STAILQ_FIRST(&link->inbox[NET_BULK]);
+    const bool bulk_first = bulk != NULL && (prompt == NULL || bulk->arrives < prompt->arrives);
+    return &link->inbox[bulk_first ? NET_BULK : NET_PROMPT];
+}
+
+/* The frame that can be received next, now or later. Those that arrived before a cut still can. */
+static struct frame *next_frame(struct link *link)
+{
+    struct frame *frame = STAILQ_FIRST(first_lane(link));
+    const uint64_t cut = cut_since[link->from][link->to];
+    return frame == NULL || (cut != 0 && frame->arrives > cut) ? NULL : frame;
+}
+
+/* When the link next has a frame, or changes its state. */
+static uint64_t due_of(struct link *link)
+{
+    const uint64_t cut = cut_since[link->from][link->to];
+    const struct frame *frame = next_frame(link);
+    if (frame != NULL || !link->is_open) {
+        return frame != NULL ? frame->arrives : link->due;
+    }
+    if (cut != 0) {
+        return cut + (link->is_made ? NET_SILENCE_MADE_MS : NET_SILENCE_ACCEPTED_MS) * OS_MS;
+    }
+    return link->peer == NULL ? link->due : OS_NEVER;
+}
+
+/* Change the state of a link that is due and has no frame. An accepted one is gone afterwards. */
+static void advance(struct link *link)
+{
+    if (!link->is_made) {
+        link_close(link);
+    } else if (!link->is_open) {
+        try_to_connect(link);
+    } else {
+        const bool silent = link->peer != NULL;
+        if (silent) {
+            drop_inbox(link->peer);
+        }
+        hang_up(link);
+        pause_link(link, silent ? "has stopped answering" : "connection closed");
+    }
+}
+
+/* ---- Sets ---- */
+
+struct link_settings link_settings_default(void)
+{
+    return (struct link_settings){.made_bytes_max = NET_PEER_BYTES_MAX,
+                                  .accepted_bytes_max = NET_PEER_BYTES_MAX};
+}
+
+struct link_set *link_set_new(const struct link_settings *settings)
+{
+    struct link_set *set = kv_alloc(sizeof *set);
+    *set = (struct link_set){.process = os.self, .settings = *settings, .wake_fd = -1};
+    machines[os.self->machine->number] = os.self->machine;
+    LIST_INSERT_HEAD(&sets, set, others);
+    return set;
+}
+
+void link_set_destroy(struct link_set **set)
+{
+    while ((*set)->count > 0) {
+        link_close((*set)->links[0]);
+    }
+    LIST_REMOVE(*set, others);
+    kv_free((*set)->received);
+    kv_free(*set);
+    *set = NULL;
+}
+
+int link_set_listen(struct link_set *set, const union names_address *address)
+{
+    set->listens = true;
+    return ntohs(address->v4.sin_port);
+}
+
+/* The link that is due first, with all changes of state done that are due by now. */
+static struct link *first_due(struct link_set *set, uint64_t *ret_due)
+{
+    for (;;) {
+        struct link *first = NULL;
+        *ret_due = OS_NEVER;
+        for (uint32_t i = 0; i < set->count; i++) {
+            const uint64_t due = due_of(set->links[i]);
+            if (due < *ret_due) {
+                first = set->links[i];
+                *ret_due = due;
+            }
+        }
+        if (first == NULL || *ret_due > os.now || next_frame(first) != NULL) {
+            return first;
+        }
+        advance(first);
+    }
+}
+
+struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame)
+{
+    uint64_t due = 0;
+    struct link *link = first_due(set, &due);
+    if (due > os.now) {
+        return NULL;
+    }
+    struct frames *lane = first_lane(link);
+    kv_free(set->received);
+    set->received = STAILQ_FIRST(lane);
+    STAILQ_REMOVE_HEAD(lane, next);
+    link->inbox_bytes -= set->received->size * network.bloat;
+    *ret_frame = kv_slice_of(set->received->bytes, set->received->size);
+    return link;
+}
+
+void link_set_watch(struct link_set *set, int wake_fd)
+{
+    set->wake_fd = wake_fd;
+}
+
+bool link_set_wait(struct link_set *set, uint64_t timeout_us)
+{
+    const uint64_t until = os_after(timeout_us);
+    for (;;) {
+        uint64_t due = 0;
+        (void)first_due(set, &due);
+        const bool woken = set->wake_fd >= 0 && os_is_readable(set->wake_fd);
+        if (woken || due <= os.now || until <= os.now) {
+            return woken;
+        }
+        (void)os_wait(os_events_of(set->process), net_min(due, until));
+    }
+}
+
+int link_set_fd(const struct link_set *set)
+{
+    (void)set;
+    os_fail("simulator", "foreign event loops are not simulated");
+}
+
+/* ---- Links ---- */
+
+struct link *link_connect(struct link_set *set, const struct names_endpoint *endpoint,
+                          uint32_t slot)
+{
+    const char *last_dot = strrchr(endpoint->host, '.');
+    KV_ASSERT(last_dot != NULL);
+    const uint32_t to = (uint32_t)strtoul(last_dot + 1, NULL, 10);
+    KV_ASSERT(to < OS_MACHINES);
+    struct link *link = new_link(set, set->process->machine->number, to);
+    link->is_made = true;
+    link->slot = slot;
+    link->why = "no answer yet";
+    link->due = os.now + 4 * draw_latency(link); /* the handshakes of TCP and ZMTP */
+    return link;
+}
+
+uint64_t link_id(const struct link *link)
+{
+    return link->id;
+}
+
+struct link *link_find(const struct link_set *set, uint64_t id)
+{
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (set->links[i]->id == id && set->links[i]->is_open) {
+            return set->links[i];
+        }
+    }
+    return NULL;
+}
+
+bool link_is_made(const struct link *link, uint32_t *ret_slot)
+{
+    *ret_slot = link->slot;
+    return link->is_made;
+}
+
+int link_socket(const struct link *link)
+{
+    (void)link;
+    return -1;
+}
+
+void link_trust(struct link *link, bool trusted)
+{
+    (void)link, (void)trusted;
+}
+
+void link_hurry(struct link *link)
+{
+    if (!link->is_open) {
+        link->due = net_min(link->due, os.now + 4 * draw_latency(link));
+    }
+}
+
+bool link_send(struct link *link, enum net_lane lane, kv_slice bytes)
+{
+    const struct link_settings *settings = &link->set->settings;
+    if (link->is_made && link->is_open && next_frame(link) == NULL && due_of(link) <= os.now) {
+        advance(link); /* a write would have failed */
+    }
+    if (!link->is_open ? !settings->keeps_frames : link_waiting(link) > settings->made_bytes_max) {
+        return false;
+    }
+    os_digest(bytes.data, bytes.size);
+    network.on_send(bytes);
+    if (link->is_open && link->peer == NULL) {
+        return true;
+    }
+    struct frame *frame = kv_alloc(sizeof *frame + bytes.size);
+    *frame = (struct frame){.sent = os.now, .size = bytes.size};
+    memcpy(frame->bytes, bytes.data, bytes.size);
+    if (link->is_open) {
+        deliver(link->peer, lane, frame);
+    } else {
+        STAILQ_INSERT_TAIL(&link->kept, frame, next);
+    }
+    return true;
+}
+
+size_t link_waiting(const struct link *link)
+{
+    const size_t bytes = link->peer == NULL ? 0 : link->peer->inbox_bytes;
+    return bytes > KERNEL_BYTES ? bytes - KERNEL_BYTES : 0;
+}
+
+bool link_is_arriving(const struct link *link)
+{
+    const struct frame *frame = next_frame((struct link *)link);
+    return frame != NULL && frame->arrives > os.now && frame->sent + NET_BEHIND_US < os.now;
+}
+
+bool link_is_behind(struct link *link)
+{
+    return link->peer != NULL && link_is_arriving(link->peer);
+}
+
+const char *link_why(const struct link *link)
+{
+    return link->is_open ? "" : link->why;
+}
+
+struct link *link_next_accepted(const struct link_set *set, uint32_t *place)
+{
+    while (*place < set->count) {
+        struct link *link = set->links[(*place)++];
+        if (!link->is_made && link->is_open) {
+            return link;
+        }
+    }
+    return NULL;
+}
+
+/* ---- Certificates ---- */
+
+/* A simulated certificate file holds just what a real one proves. Nothing frees it. */
+OS_WRAP(keys_load, enum status, (const char *path, struct keys **ret, struct keys_error *error),
+        (path, ret, error))
+{
+    const struct disk_file *file = disk_find(os.self->machine->disk, path);
+    (void)snprintf(error->text, sizeof error->text, "%s: no such certificate", path);
+    *ret = file == NULL ? NULL : memcpy(kv_alloc(file->size), file->data, file->size);
+    return file == NULL ? STATUS_NOT_FOUND : STATUS_OK;
+}
+
+OS_WRAP(keys_who, const struct keys_who *, (const struct keys *keys), (keys))
+{
+    return (const struct keys_who *)keys;
+}
+
+OS_WRAP(keys_keep, struct keys *, (struct keys * keys), (keys))
+{
+    return keys;
+}
+
+OS_WRAP(keys_drop, void, (struct keys * *keys), (keys))
+{
+    *keys = NULL;
+}
+
+OS_WRAP(keys_may_replace, bool, (const struct keys *old, const struct keys *next), (old, next))
+{
+    return keys_who(old)->authority == keys_who(next)->authority;
+}
+
+void link_set_secure(struct link_set *set, struct keys *keys, bool closed)
+{
+    KV_ASSERT(closed == (keys != NULL));
+    set->who = closed ? *keys_who(keys) : (struct keys_who){0};
+}
+
+kv_node_id link_set_would_lose(const struct link_set *set, const struct keys *keys)
+{
+    (void)set, (void)keys;
+    return KV_NODE_NONE;
+}
+
+const struct keys_who *link_who(const struct link *link)
+{
+    static const struct keys_who nobody;
+    return link == NULL ? &nobody : &link->who;
+}
+
+void link_dismiss(struct link *link, const char *why, kv_slice frame)
+{
+    (void)why;
+    (void)link_send(link, NET_PROMPT, frame);
+    hang_up(link);
+    link->due = os.now;
+}
+
+void link_report_refusal(const struct link *link, const char *why, const char *consequence)
+{
+    os_say("machine %u: %s: %s", link->from, why, consequence);
+}
+
+uint64_t link_set_refused(const struct link_set *set)
+{
+    (void)set;
+    return 0;
+}
+
+void link_distrust(struct link *link, const char *why)
+{
+    hang_up(link);
+    pause_link(link, why);
+}
+
+bool link_is_distrusted(const struct link *link)
+{
+    (void)link;
+    return false;
+}
+
+/* ---- Faults ---- */
+
+void network_cut(uint32_t from, uint32_t to, bool cut)
+{
+    const struct link_set *set = NULL;
+    if (cut == (cut_since[from][to] != 0)) {
+        return;
+    }
+    cut_since[from][to] = cut ? os.now : 0;
+    LIST_FOREACH(set, &sets, others)
+    {
+        os_wake(os_events_of(set->process), os.now);
+    }
+}
+
+void network_reset(uint32_t machine)
+{
+    const struct link_set *set = NULL;
+    LIST_FOREACH(set, &sets, others)
+    {
+        for (uint32_t i = 0; i < set->count; i++) {
+            struct link *link = set->links[i];
+            if (link->from == machine && link->is_open) {
+                drop_inbox(link);
+                link->peer = NULL;
+                link->due = os.now;
+                os_wake(os_events_of(set->process), os.now);
+            }
+        }
+    }
+}
+
+void network_on_exit(const struct os_process *process)
+{
+    for (struct link_set *set = LIST_FIRST(&sets), *next; set != NULL; set = next) {
+        next = LIST_NEXT(set, others);
+        if (set->process == process) {
+            link_set_destroy(&set);
+        }
+    }
+}

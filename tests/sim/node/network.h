@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* network: connections between simulated processes. It implements multicast/net/link.h, so the
+ * product's net.c and direct.c run above it unchanged.
+ *
+ * Frames keep their order within a lane. A connection stalls while its route is cut, and fails when
+ * that lasts. Routes are cut by the direction in which connections are made, as a firewall does.
+ * Reconnecting follows the product's timing (net_internal.h). A machine listens on one port.
+ * There is no TLS: a connection just knows the certificate of its other end. */
+#ifndef KV_SIM_NODE_NETWORK_H
+#define KV_SIM_NODE_NETWORK_H
+
+#include "tests/sim/node/os.h"
+
+extern struct network {
+    uint64_t latency_us;             /* the usual time of a frame */
+    uint64_t slow_us[OS_MACHINES];   /* frames to and from a machine take up to this much longer */
+    uint32_t bloat;                  /* each byte counts so many times, so that links fill up */
+    void (*on_send)(kv_slice frame); /* of the running process, before the frame leaves */
+} network;
+
+/* Cut or mend the route on which `from` makes connections to `to`. */
+void network_cut(uint32_t from, uint32_t to, bool cut);
+
+/* Reset the connections that a machine has made; their frames are lost. */
+void network_reset(uint32_t machine);
+
+void network_on_exit(const struct os_process *process);
+
+#endif

@@ -1,0 +1,385 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* operator: see the header. The course of a run, routine tasks, and mistakes. */
+#include "tests/sim/node/operator.h"
+
+#include <stdarg.h>
+#include <string.h>
+
+#include "client/kvctl/commands.h"
+#include "multicast/base/assert.h"
+#include "tests/sim/node/procedures.h"
+
+#define TASKS_MAX 4
+
+/* How long a repaired cluster may take to become healthy, or to do what it was told. */
+#define HEAL_US (90 * OS_SECOND)
+
+/* Longer than links take to fail and groups to elect: status may be wrong until then. */
+#define NOTICE_US (8 * OS_SECOND)
+
+/* ---- kvctl ---- */
+
+static int run_kvctl(int count, char **words)
+{
+    return (int)kvctl_main(count, words);
+}
+
+struct os_process *operator_kvctl(const char *format, ...)
+{
+    struct world_text command;
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(command.of, sizeof command.of, format, arguments);
+    va_end(arguments);
+    command = world_format("kvctl %s --endpoints %s", command.of, hosts_addresses().of);
+    struct os_process *kvctl = os_exec(&world.machines[0], "kvctl", run_kvctl, command.of);
+    world_identify(kvctl);
+    return kvctl;
+}
+
+/* The last lines of what a process has printed. */
+static const char *tail_of(const struct os_process *process)
+{
+    const size_t most = 300;
+    const struct kv_buffer *output = &process->output;
+    return (const char *)output->data + (output->size > most ? output->size - most : 0);
+}
+
+static void repeat_until_done(const char *command, enum kvctl_exit done_before)
+{
+    const uint64_t until = os.now + HEAL_US;
+    faults_set(FAULTS_CALM);
+    for (;; os_sleep(500 * OS_MS)) {
+        struct os_process *kvctl = operator_kvctl("%s", command);
+        if (os_join(kvctl) == 0 || kvctl->exit_status == (int)done_before) {
+            return;
+        }
+        if (os.now > until) {
+            os_fail("liveness", "all is repaired, but 'kvctl %s' exits with %d: %s", command,
+                    kvctl->exit_status, tail_of(kvctl));
+        }
+    }
+}
+
+void operator_insist_or(const char *command, enum kvctl_exit done_before)
+{
+    const struct world_text patient = world_format("%s --timeout 10s", command);
+    if (os_join(operator_kvctl("%s", patient.of)) != 0) {
+        repeat_until_done(patient.of, done_before);
+    }
+}
+
+void operator_insist(const char *command)
+{
+    operator_insist_or(command, KVCTL_EXIT_OK);
+}
+
+static bool is_healthy(void)
+{
+    return os_join(operator_kvctl("status --timeout 1s")) == 0;
+}
+
+void operator_await_health(void)
+{
+    for (uint64_t tries = os_between(1, 6); tries > 0; tries--) {
+        os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
+        if (is_healthy()) {
+            return;
+        }
+    }
+    repeat_until_done("status --timeout 1s", KVCTL_EXIT_OK);
+}
+
+void operator_settle(void)
+{
+    faults_set(FAULTS_CALM);
+    const uint64_t until = os.now + HEAL_US;
+    do { /* status may be 0 while a node is down that no group needs */
+        os_sleep(500 * OS_MS);
+        if (os.now > until) {
+            os_fail("liveness", "all is repaired, but a node does not start");
+        }
+    } while (!hosts_are_up());
+    repeat_until_done("status --timeout 1s", KVCTL_EXIT_OK);
+}
+
+/* ---- The cluster file ---- */
+
+void operator_lay_out(uint32_t nodes, uint32_t replicas, uint32_t partitions)
+{
+    struct kv_buffer file = {0};
+    KV_ASSERT(nodes > 0);
+    FILE *text = open_memstream((char **)&file.data, &file.size);
+    fprintf(text, "cluster: " WORLD_NAME "\npartitions: %u\nnodes:\n", partitions);
+    for (uint32_t i = 0; i < nodes; i++) {
+        fprintf(text, "  - {id: %u, endpoint: \"tcp://%s\"}\n", i + 1,
+                host_address(&world.hosts[i]).of);
+    }
+    fputs("groups:\n", text);
+    for (uint32_t group = 0; group <= partitions; group++) {
+        fprintf(text, "  - {id: %u, members: [", group);
+        for (uint32_t i = 0; i < replicas; i++) {
+            fprintf(text, "%s%u", i == 0 ? "" : ", ", (group + i) % nodes + 1);
+        }
+        fputs("]}\n", text);
+    }
+    (void)fclose(text);
+    EACH_HOST(host)
+    {
+        host->node = host < world.hosts + nodes ? (uint16_t)(1 + host - world.hosts) : 0;
+        host->join.of[0] = '\0';
+        if (host->node != 0) {
+            host_empty_disk(host);
+            disk_put_bytes(host->machine->disk, WORLD_FILE, kv_buffer_slice(&file));
+        }
+    }
+}
+
+uint32_t operator_redundancy(const struct host *host)
+{
+    const struct wire_directory *map = hosts_map();
+    uint32_t least = UINT32_MAX;
+    for (uint32_t g = 0; g < map->wanted.group_count; g++) {
+        const struct wire_config *members = &map->members[g].config;
+        if (wire_config_find(members, (kv_node_id){host->node}) != NULL && members->count < least) {
+            least = members->count;
+        }
+    }
+    return least;
+}
+
+/* ---- Routine ---- */
+
+static bool let_faults_rage(void)
+{
+    os_sleep(os_spread(2 * OS_SECOND, 16 * OS_SECOND));
+    return true;
+}
+
+/* With some things broken: if status says healthy, everything has to work. */
+static bool audit_health(void)
+{
+    os_sleep(os_spread(OS_SECOND, 4 * OS_SECOND));
+    faults_set(FAULTS_FROZEN);
+    os_sleep(NOTICE_US);
+    if (is_healthy()) {
+        clients_probe();
+    }
+    return true;
+}
+
+static bool restart_all(void)
+{
+    EACH_HOST(host)
+    {
+        if (host->wanted) {
+            host_disable(host, true);
+            if (os_one_in(4) && host->machine->disk->errors == 0 && host->has_served &&
+                host_run(host, "check " WORLD_DATA) != 0) {
+                os_fail("check", "kvd check finds fault with node %u", (unsigned)host->node);
+            }
+            host_enable(host);
+            operator_await_health();
+        }
+    }
+    return true;
+}
+
+/* Both ways of the manual to let the feature level rise. */
+static void upgrade(void)
+{
+    if (os_one_in(2)) {
+        EACH_HOST(host)
+        {
+            host->level_held = false;
+        }
+        (void)restart_all();
+    }
+    operator_insist("upgrade");
+    EACH_HOST(host)
+    {
+        host->level_held = false;
+    }
+}
+
+static bool administer(void)
+{
+    const unsigned group = (unsigned)os_between(0, hosts_map()->partitions);
+    const struct world_text commands[] = {
+        world_format("leader transfer %u", group),
+        world_format("workers %u", (unsigned)os_between(0, 3)),
+        {"workers auto"},
+        {"checkpoint"},
+        {"rebalance on"},
+        {"partition list"},
+        {"locks"},
+        {"session list"},
+        {"doctor"},
+        {"slow"},
+        {"trace mput x 1 y 2"},
+    };
+    for (uint64_t left = os_between(1, 4); left > 0; left--) {
+        const size_t chosen = os_between(0, sizeof commands / sizeof commands[0] - 1);
+        (void)os_join(operator_kvctl("%s --timeout 5s", commands[chosen].of));
+    }
+    return true;
+}
+
+/* The exit status of a command that a user runs on a machine of their own. */
+static int run_as_user(const char *command)
+{
+    const struct world_text line =
+        world_format("kvctl %s --endpoints %s", command, hosts_addresses().of);
+    struct os_process *kvctl =
+        os_exec(&world.machines[OS_MACHINES - 1], "user", run_kvctl, line.of);
+    world_identify(kvctl);
+    return os_join(kvctl);
+}
+
+/* A user may do what was granted, nothing else, and nothing at all after being removed. */
+static bool manage_user(void)
+{
+    if (!world.secure) {
+        return false;
+    }
+    operator_insist("user add ann --role writer --prefix ann/");
+    world_certify(&world.machines[OS_MACHINES - 1], 0, "ann");
+    if (run_as_user("mput ann/1 x bob/1 y") == 0 || run_as_user("checkpoint") == 0) {
+        os_fail("rights", "a user exceeds her rights");
+    }
+    operator_settle();
+    if (run_as_user("put ann/1 x --timeout 30s") != 0 ||
+        run_as_user("scan --prefix ann/ --timeout 30s") != 0) {
+        os_fail("rights", "a user is denied her rights");
+    }
+    faults_set(FAULTS_RAGE);
+    (void)os_join(operator_kvctl("user list"));
+    const bool removed = os_join(operator_kvctl("user remove ann")) == 0;
+    (void)os_join(operator_kvctl("audit"));
+    operator_settle();
+    if (removed && run_as_user("get ann/1") == 0) {
+        os_fail("rights", "a removed user still reads");
+    }
+    return true;
+}
+
+/* ---- Mistakes: the last task of a run ---- */
+
+static bool use_old_copy(void)
+{
+    struct disk *shelf = disk_new(0);
+    struct host *host = hosts_any();
+    operator_settle();
+    if (hosts_count() == 1) { /* nobody could notice */
+        return false;
+    }
+    disk_put(shelf, WORLD_DATA, disk_find(host->machine->disk, WORLD_DATA));
+    clients_probe(); /* other nodes do not remember the last moments */
+    os_sleep(os_spread(OS_SECOND, 8 * OS_SECOND));
+    host_disable(host, os_one_in(2));
+    os_say("puts an old copy of its directory on node %u", (unsigned)host->node);
+    world.mistaken = true;
+    disk_put(host->machine->disk, WORLD_DATA, disk_find(shelf, WORLD_DATA));
+    host_enable(host);
+    return true;
+}
+
+static bool lose_needed_disk(void)
+{
+    struct host *host = hosts_any();
+    operator_settle();
+    if (operator_redundancy(host) >= 3 || hosts_count() == 1) {
+        return false;
+    }
+    host_disable(host, false);
+    world.mistaken = true;
+    host_empty_disk(host);
+    host_enable(host);
+    return true;
+}
+
+/* The cluster may refuse service. If it calls itself healthy, it must have lost nothing. */
+static void judge_mistake(void)
+{
+    os_sleep(2 * NOTICE_US);
+    if (is_healthy()) {
+        clients_finish();
+        clients_verify(NULL);
+    }
+}
+
+/* ---- A run ---- */
+
+static const struct task {
+    const char *name;
+    bool (*run)(void);
+    uint32_t weight;
+} tasks[] = {
+    {"lets faults rage", let_faults_rage, 4},
+    {"audits health", audit_health, 3},
+    {"restarts all nodes", restart_all, 1},
+    {"administers", administer, 2},
+    {"manages a user", manage_user, 3},
+    {"replaces a disk", operator_replace_disk, 4},
+    {"replaces a node", operator_replace_node, 2},
+    {"replaces all nodes", operator_replace_all, 1},
+    {"adds a node", operator_add_node, 2},
+    {"removes a node", operator_remove_node, 2},
+    {"changes the number of replicas", operator_change_replicas, 3},
+    {"adds a partition", operator_add_partition, 2},
+    {"retires a partition", operator_retire_partition, 2},
+    {"takes a backup", operator_back_up, 1},
+    {"restores a backup", operator_restore, 2},
+    {"salvages", operator_salvage, 1},
+    {"uses an old copy", use_old_copy, 2},
+    {"loses a disk that a group needs", lose_needed_disk, 1},
+};
+
+static const struct task *draw_task(void)
+{
+    const struct task *chosen = tasks;
+    uint64_t total = 0;
+    for (const struct task *task = tasks; task < tasks + sizeof tasks / sizeof *tasks; task++) {
+        total += task->weight;
+        chosen = os_between(1, total) <= task->weight ? task : chosen;
+    }
+    return chosen;
+}
+
+int operator_run(void *unused)
+{
+    (void)unused;
+    hosts_begin();
+    operator_lay_out(world.nodes, world.replicas, world.partitions);
+    for (uint32_t i = 0; i < world.nodes; i++) {
+        world.hosts[i].level_held = world.level_held != 0;
+        host_enable(&world.hosts[i]);
+    }
+    faults_begin();
+    clients_begin();
+    operator_await_health();
+    if (world.level_held != 0) {
+        faults_set(FAULTS_RAGE);
+        (void)let_faults_rage();
+        upgrade();
+    }
+    if (world.procedures) {
+        operator_insist("procedures use " PROCEDURES_FILE);
+        clients_allow_calls();
+    }
+    for (uint64_t left = os_between(1, TASKS_MAX); left > 0 && !world.mistaken;) {
+        const struct task *task = draw_task();
+        faults_set(FAULTS_RAGE);
+        os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
+        os_say("%s", task->name);
+        left -= task->run();
+    }
+    if (world.mistaken) {
+        judge_mistake();
+    } else {
+        operator_settle();
+        clients_finish();
+        clients_verify(NULL);
+    }
+    os_finish();
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* operator: the person who runs the cluster, with the real kvctl and by the manual. A run is a few
+ * tasks, one after the other, while clients work and faults rage. */
+#ifndef KV_SIM_NODE_OPERATOR_H
+#define KV_SIM_NODE_OPERATOR_H
+
+#include "client/format/exit_code.h"
+#include "tests/sim/node/world.h"
+
+/* Start kvctl against the nodes that are enabled now. */
+struct os_process *operator_kvctl(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Run a command that can be repeated. If it fails, faults are repaired, and then it has to work. */
+void operator_insist(const char *command);
+
+/* The same; a repetition may also end with this status. */
+void operator_insist_or(const char *command, enum kvctl_exit done_before);
+
+/* Wait until `kvctl status` exits with 0. If it takes long, faults are repaired, and then it must. */
+void operator_await_health(void);
+
+/* Repair all faults, and wait for health. */
+void operator_settle(void);
+
+/* Give the first `nodes` hosts ids and a cluster file, and no data. They are not started yet. */
+void operator_lay_out(uint32_t nodes, uint32_t replicas, uint32_t partitions);
+
+/* The fewest voters that any group with a replica on this host has; UINT32_MAX without a group. */
+uint32_t operator_redundancy(const struct host *host);
+
+/* Tasks. False: it does not apply to the cluster as it is. */
+bool operator_replace_disk(void);
+bool operator_replace_node(void);
+bool operator_replace_all(void);
+bool operator_add_node(void);
+bool operator_remove_node(void);
+bool operator_change_replicas(void);
+bool operator_add_partition(void);
+bool operator_retire_partition(void);
+bool operator_back_up(void);
+bool operator_restore(void);
+bool operator_salvage(void);
+
+#endif

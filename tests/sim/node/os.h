@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* os: the simulated operating system: machines, processes, threads and time.
+ *
+ * Every thread is a fiber, and all fibers share one real thread. A fiber runs until it waits; the
+ * one that is due first runs next, and virtual time jumps there. There is one such system in a real
+ * process, and nothing in it is ever freed: each seed runs in a process of its own.
+ *
+ * Times are microseconds of true virtual time, unless they are named after a machine's clock. */
+#ifndef KV_SIM_NODE_OS_H
+#define KV_SIM_NODE_OS_H
+
+#include <stdio.h>
+
+#include "multicast/base/bytes.h"
+#include "multicast/base/prng.h"
+#include "tests/sim/sim_report.h"
+
+#define OS_NEVER     UINT64_MAX
+#define OS_MS        UINT64_C(1000)
+#define OS_SECOND    UINT64_C(1000000)
+
+#define OS_MACHINES  16
+#define OS_WORDS_MAX 32
+
+/* The exit status of a process that was killed. */
+#define OS_KILLED (-1)
+
+struct os_machine {
+    uint32_t number; /* below OS_MACHINES; its address is 10.0.0.number */
+    struct disk *disk;
+    uint64_t monotonic_base_us; /* what its clocks show at true time 0 */
+    uint64_t wall_base_us;
+    uint32_t rate_permille; /* of its monotonic clock; 1000 is exact */
+    bool off;               /* it has no power, so it does not even refuse connections */
+};
+
+struct os_process {
+    char name[24];
+    int pid;
+    struct os_machine *machine;
+    const char *environment[4]; /* "NAME=VALUE", then NULL */
+    bool paused;                /* as by SIGSTOP */
+    bool told_to_stop;          /* SIGTERM has arrived */
+    bool ended;
+    int exit_status;
+    struct kv_buffer output; /* stdout and stderr together; a NUL follows its last byte */
+    size_t line_at;          /* where its unfinished line begins */
+    void *owner;             /* for whoever has started it; the three hooks may be NULL */
+    void (*on_line)(struct os_process *process, const char *line);
+    void (*on_exit)(struct os_process *process);
+    size_t (*on_input)(struct os_process *process, char *ret, size_t size);
+};
+
+/* What a run leaves behind, in memory that it shares with the real process that started it. */
+struct os_result {
+    struct sim_report report;
+    bool finished;
+    uint64_t digest; /* of everything that has happened */
+    uint64_t virtual_us, operations, faults;
+};
+
+extern struct os {
+    uint64_t now;
+    struct kv_prng prng;
+    struct os_process *self; /* whose fiber runs; NULL outside of a run */
+    bool forked;             /* this is a real child of a fiber, which only reads files */
+    FILE *trace;             /* NULL: none */
+    struct os_result *result;
+} os;
+
+/* Run `first` as a process of `machine`, until something calls os_finish or os_fail. */
+_Noreturn void os_run(struct os_machine *machine, int (*first)(void *context), void *context);
+_Noreturn void os_finish(void);
+_Noreturn void os_fail(const char *checker, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* A line of the trace that counts for the digest; one that does not; and bytes that only count. */
+void os_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void os_trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void os_digest(const void *data, size_t size);
+
+/* Uniform in [low, high]; spread evenly over the orders of magnitude; true once in `times`. */
+uint64_t os_between(uint64_t low, uint64_t high);
+uint64_t os_spread(uint64_t low, uint64_t high);
+bool os_one_in(uint64_t times);
+
+/* A process begins to run when its creator next waits. os_exec splits `line` at spaces. */
+struct os_process *os_spawn(struct os_machine *machine, const char *name, int (*run)(void *context),
+                            void *context);
+struct os_process *os_exec(struct os_machine *machine, const char *name,
+                           int (*run)(int count, char **words), const char *line);
+
+/* End a process at once: its fibers are dropped, its files and connections closed. */
+void os_exit(struct os_process *process, int status);
+
+/* Wait for the end of a process, and return its exit status. */
+int os_join(struct os_process *process);
+
+/* One more thread of the running process; and waiting for its end. */
+struct os_fiber *os_thread(void *(*run)(void *context), void *context);
+void os_thread_join(struct os_fiber *fiber);
+
+/* Wait until `until`, or until the channel, which is any address, is woken (then true). */
+bool os_wait(const void *channel, uint64_t until);
+void os_sleep(uint64_t us);
+void os_wake(const void *channel, uint64_t at);
+
+/* The channel on which a process waits for descriptors and connections. */
+static inline const void *os_events_of(const struct os_process *process)
+{
+    return &process->told_to_stop;
+}
+
+/* The running process's monotonic clock; and the true time at which it has advanced by `us`. */
+uint64_t os_monotonic_us(void);
+uint64_t os_after(uint64_t us);
+
+/* os_files.c */
+void os_close_files(const struct os_process *process);
+bool os_is_readable(int fd);
+
+/* Replace a function for all simulated processes, by the linker's --wrap. The body follows.
+ * CMakeLists.txt finds the names by this macro's name at the beginning of a line. */
+#define OS_WRAP(name, type, parameters, arguments)                                                 \
+    type __real_##name parameters;                                                                 \
+    type __wrap_##name parameters;                                                                 \
+    static type simulated_##name parameters;                                                       \
+    type __wrap_##name parameters                                                                  \
+    {                                                                                              \
+        return os.self != NULL ? simulated_##name arguments : __real_##name arguments;             \
+    }                                                                                              \
+    static type simulated_##name parameters
+
+/* The same for a function that only has to succeed. */
+#define OS_IGNORE(name, type, parameters, arguments)                                               \
+    type __real_##name parameters;                                                                 \
+    type __wrap_##name parameters;                                                                 \
+    type __wrap_##name parameters                                                                  \
+    {                                                                                              \
+        return os.self != NULL ? (type)0 : __real_##name arguments;                                \
+    }
+
+#endif

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* procedures: a file of procedures for the simulated nodes. Its code is part of the simulator. */
+#ifndef KV_SIM_NODE_PROCEDURES_H
+#define KV_SIM_NODE_PROCEDURES_H
+
+#include "tests/sim/node/disk.h"
+
+#define PROCEDURES_DIRECTORY "procedures"
+#define PROCEDURES_FILE      "counters"
+
+/* Adds 1 to the row that its argument names, and answers with the sum. */
+#define PROCEDURES_COUNT "count"
+
+void procedures_install(struct disk *disk);
+
+#endif

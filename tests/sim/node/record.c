@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* record: see the header. */
+#include "tests/sim/node/record.h"
+
+#include <string.h>
+
+#include "multicast/base/assert.h"
+#include "tests/sim/check_linear.h"
+#include "tests/sim/check_lives.h"
+#include "tests/sim/check_locks.h"
+
+#define PENDING_MAX 256
+
+static struct history history;
+
+/* By machine: a machine has one such process at a time. */
+static const struct os_process *recorded[OS_MACHINES];
+
+static struct pending {
+    const struct os_process *process; /* NULL: it is free */
+    const void *context;
+    uint32_t number;
+} pending[PENDING_MAX];
+
+void record_process(const struct os_process *process)
+{
+    recorded[process->machine->number] = process;
+}
+
+void record_stop(void)
+{
+    recorded[os.self->machine->number] = NULL;
+}
+
+uint64_t record_moment(void)
+{
+    return ++history.moment;
+}
+
+static uint32_t ask(const struct wire_command *command, bool stale)
+{
+    static struct kv_buffer body;
+    kv_buffer_clear(&body);
+    wire_command_encode(command, &body);
+    const uint32_t number =
+        history_ask(&history, os.self->machine->number, stale, kv_buffer_slice(&body));
+    history.operations[number].asked_us = os.now;
+    return number;
+}
+
+static void complete(uint32_t number, const struct client_completion *completion)
+{
+    history_complete(&history, number, completion);
+    history.operations[number].answered_us = os.now;
+    os.result->operations += completion->result == CLIENT_ANSWERED;
+}
+
+static void on_submit(const struct client_submit *submit)
+{
+    const struct wire_command *command = submit->command;
+    struct pending *slot = pending;
+    while (slot->process != NULL) {
+        KV_ASSERT(slot + 1 < pending + PENDING_MAX);
+        slot++;
+    }
+    *slot = (struct pending){os.self, submit->context, ask(command, submit->stale_ok)};
+    const kv_slice key = command->key_count > 0 ? command->keys[0] : kv_slice_of("", 0);
+    os_trace("operation %u: %s of %u keys: %.*s", slot->number, wire_op_name(command->op),
+             command->key_count, (int)key.size, (const char *)key.data);
+}
+
+static void on_complete(const struct client_completion *completion)
+{
+    for (struct pending *slot = pending; slot < pending + PENDING_MAX; slot++) {
+        if (slot->process == os.self && slot->context == completion->context) {
+            complete(slot->number, completion);
+            slot->process = NULL;
+            os_trace("operation %u: %s", slot->number,
+                     completion->answer != NULL ? wire_verdict_name(completion->answer->verdict)
+                                                : completion->why);
+            return;
+        }
+    }
+}
+
+OS_WRAP(client_step, enum status,
+        (struct client * client, const struct client_event *event, struct client_effects *effects),
+        (client, event, effects))
+{
+    const uint32_t before = effects->count;
+    const enum status status = __real_client_step(client, event, effects);
+    if (status == STATUS_OK && event->kind == CLIENT_EVENT_SUBMIT &&
+        recorded[os.self->machine->number] == os.self &&
+        event->submit.command->op != WIRE_OP_SCAN && event->submit.command->op != WIRE_OP_CALL) {
+        on_submit(&event->submit);
+    }
+    for (uint32_t i = before; i < effects->count; i++) {
+        if (effects->effects[i].kind == CLIENT_EFFECT_COMPLETE) {
+            on_complete(&effects->effects[i].as.complete);
+        }
+    }
+    return status;
+}
+
+void record_on_exit(struct os_process *process)
+{
+    for (struct pending *slot = pending; slot < pending + PENDING_MAX; slot++) {
+        if (slot->process == process) {
+            history_leave(&history, slot->number);
+            slot->process = NULL;
+        }
+    }
+}
+
+static uint32_t ask_about(enum wire_op op, kv_bytes key, int64_t number)
+{
+    static struct wire_command command = {.key_count = 1};
+    command.op = op;
+    command.keys[0] = kv_slice_of(key.data, key.size);
+    command.number = number;
+    return ask(&command, false);
+}
+
+void record_read(kv_bytes key, const kv_bytes *value, uint64_t from, uint64_t to)
+{
+    static struct wire_answer answer = {.rows = {{.present = true}}};
+    const uint32_t number = ask_about(WIRE_OP_GET, key, 0);
+    answer.verdict = value == NULL ? WIRE_VERDICT_NOT_FOUND : WIRE_VERDICT_OK;
+    answer.row_count = value != NULL;
+    if (value != NULL) {
+        answer.rows[0].value = kv_slice_of(value->data, value->size);
+    }
+    history_complete(&history, number, &(struct client_completion){.answer = &answer});
+    history.operations[number].asked = from;
+    history.operations[number].answered = to;
+}
+
+uint32_t record_count_begin(kv_bytes key)
+{
+    return ask_about(WIRE_OP_INCR, key, 1);
+}
+
+void record_count_end(uint32_t number, kv_status status, int64_t sum)
+{
+    static struct wire_answer answer = {.verdict = WIRE_VERDICT_OK};
+    answer.number = sum;
+    complete(number, &(struct client_completion){.answer = &answer,
+                                                 .result = status == KV_OK ? CLIENT_ANSWERED
+                                                           : kv_status_in_doubt(status)
+                                                               ? CLIENT_IN_DOUBT
+                                                               : CLIENT_UNAVAILABLE});
+}
+
+void record_check(uint32_t drift_permille)
+{
+    struct sim_report *report = &os.result->report;
+    struct check_linear linear;
+    check_linear_begin(&linear, report, &history);
+    linear.trace = os.trace;
+    check_linear_keys(&linear, report);
+    check_linear_close(&linear);
+    check_locks_run(&history, drift_permille, report, &(struct check_locks_found){0});
+    check_lives_run(&history, drift_permille, report, &(struct check_lives_found){0});
+    if (report->failed) {
+        os_finish();
+    }
+}

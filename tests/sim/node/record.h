@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* record: the history of a run, taken where the client library calls its core, and its checks. */
+#ifndef KV_SIM_NODE_RECORD_H
+#define KV_SIM_NODE_RECORD_H
+
+#include "client/lib/kv.h"
+#include "tests/sim/node/os.h"
+
+/* Record what this process asks of the library from now on, except scans and calls; or stop that. */
+void record_process(const struct os_process *process);
+void record_stop(void);
+
+/* The process is gone: nobody knows what became of its operations. */
+void record_on_exit(struct os_process *process);
+
+/* A new moment, after all others. */
+uint64_t record_moment(void);
+
+/* A read of one key that the history has not seen by itself, between two moments. NULL: absent. */
+void record_read(kv_bytes key, const kv_bytes *value, uint64_t from, uint64_t to);
+
+/* The same for adding 1 to a key: asked now, and answered with a status and the sum. */
+uint32_t record_count_begin(kv_bytes key);
+void record_count_end(uint32_t number, kv_status status, int64_t sum);
+
+/* Run check_linear, check_locks and check_lives on all of it. */
+void record_check(uint32_t drift_permille);
+
+#endif

@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* workload: see the header. A key is its era and a letter, which says what is done to it. */
+#include "tests/sim/node/workload.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "multicast/base/assert.h"
+#include "partition/command/call.h"
+#include "tests/sim/check_lives.h"
+#include "tests/sim/node/procedures.h"
+#include "tests/sim/node/record.h"
+
+#define ERA_OPERATIONS 64
+#define BURST_MAX      4
+
+/* Registers; one that is appended to; a counter; large values; one that is locked; and a counter
+ * that a procedure keeps, which is a row of TAG. */
+#define REGISTERS "rstu"
+#define LETTERS   REGISTERS "anblp"
+#define TAG       "{calls}"
+
+/* Transfers among these keep their sum at zero. */
+#define ACCOUNTS 6
+
+/* Enough to fall on every partition. */
+#define PROBE_KEYS      32
+
+#define LARGE_BYTES_MAX (64 * 1024)
+
+struct name {
+    char of[24];
+};
+
+/* An operation, and the memory that it points to. */
+struct request {
+    kv_op op;
+    struct name names[ACCOUNTS], texts[ACCOUNTS];
+    kv_bytes keys[ACCOUNTS], values[ACCOUNTS];
+    kv_step steps[2];
+    kv_done done;
+};
+
+struct workload workload;
+
+static kv_bytes bytes_of(const char *text)
+{
+    return kv_bytes_of(text, strlen(text));
+}
+
+static struct name key_of(uint32_t era, char letter)
+{
+    struct name name;
+    (void)snprintf(name.of, sizeof name.of, "%s%u.%c", letter == 'p' ? TAG : "", era, letter);
+    return name;
+}
+
+static int64_t number_of(kv_bytes value)
+{
+    struct name text = {""};
+    if (value.size > 0 && value.size < sizeof text.of) {
+        memcpy(text.of, value.data, value.size);
+    }
+    return strtoll(text.of, NULL, 10);
+}
+
+/* One more key, with a value that no other write has. */
+static void add_key(struct request *request, struct name name)
+{
+    static uint32_t written;
+    const uint32_t i = request->op.count++;
+    request->names[i] = name;
+    (void)snprintf(request->texts[i].of, sizeof request->texts[i].of, "v%u,", ++written);
+    request->keys[i] = bytes_of(request->names[i].of);
+    request->values[i] = bytes_of(request->texts[i].of);
+}
+
+static void on_key(struct request *request, kv_op_code code, const char *letters)
+{
+    add_key(request, key_of(workload.era, letters[os_between(0, strlen(letters) - 1)]));
+    request->op = (kv_op){.code = code, .key = request->keys[0], .value = request->values[0]};
+}
+
+static void on_keys(struct request *request, kv_op_code code)
+{
+    const uint64_t chosen = os_between(1, (1 << strlen(REGISTERS)) - 1);
+    request->op = (kv_op){.code = code, .keys = request->keys, .values = request->values};
+    for (size_t i = 0; i < strlen(REGISTERS); i++) {
+        if ((chosen >> i & 1) != 0) {
+            add_key(request, key_of(workload.era, REGISTERS[i]));
+        }
+    }
+}
+
+static void on_accounts(struct request *request)
+{
+    request->op = (kv_op){.code = KV_OP_MGET, .keys = request->keys};
+    for (uint32_t i = 0; i < ACCOUNTS; i++) {
+        struct name name;
+        (void)snprintf(name.of, sizeof name.of, "account%u", i);
+        add_key(request, name);
+    }
+}
+
+static void check_sum(void *unused, kv_status status, kv_result *result)
+{
+    int64_t sum = 0;
+    (void)unused;
+    for (uint32_t i = 0; status == KV_OK && i < ACCOUNTS; i++) {
+        sum += kv_result_present(result, i) ? number_of(kv_result_value(result, i)) : 0;
+    }
+    if (sum != 0 && !world.mistaken) {
+        os_fail("bank", "the accounts add up to %" PRId64 ", not to 0", sum);
+    }
+}
+
+/* ---- Operations that run beside others ---- */
+
+static void draw_get(struct request *request)
+{
+    on_key(request, KV_OP_GET, LETTERS);
+    request->op.stale_ok = os_one_in(8);
+}
+
+static void draw_put(struct request *request)
+{
+    static const kv_op_code codes[] = {KV_OP_PUT, KV_OP_PUT, KV_OP_PUT_IF_ABSENT, KV_OP_DELETE};
+    on_key(request, codes[os_between(0, 3)], REGISTERS);
+}
+
+static void draw_append(struct request *request)
+{
+    on_key(request, KV_OP_APPEND, "a");
+}
+
+static void draw_count(struct request *request)
+{
+    on_key(request, KV_OP_INCR, "n");
+    request->op.number = 1;
+}
+
+static void draw_large(struct request *request)
+{
+    static char value[LARGE_BYTES_MAX];
+    on_key(request, KV_OP_PUT, "b");
+    memset(value, 'a' + (int)(workload.asked % 26), sizeof value);
+    memcpy(value, request->texts[0].of, strlen(request->texts[0].of));
+    request->op.value = kv_bytes_of(value, os_spread(256, sizeof value));
+}
+
+static void draw_several(struct request *request)
+{
+    on_keys(request, os_one_in(2) ? KV_OP_MGET : KV_OP_MPUT);
+    request->op.policy = (kv_policy)os_between(KV_POLICY_DEFAULT, KV_POLICY_BORROW);
+}
+
+static void draw_move(struct request *request)
+{
+    on_key(request, KV_OP_MOVE, REGISTERS "anl");
+    request->op.partition = (uint32_t)os_between(1, world.partitions + 1);
+}
+
+static void draw_transfer(struct request *request)
+{
+    const uint64_t from = os_between(0, ACCOUNTS - 1);
+    const uint64_t to = (from + os_between(1, ACCOUNTS - 1)) % ACCOUNTS;
+    const int64_t money = (int64_t)os_between(1, 100);
+    on_accounts(request);
+    if (os_one_in(3)) {
+        request->done = check_sum;
+        return;
+    }
+    request->steps[0] = kv_step_number(KV_STEP_INCR, request->keys[from], -money);
+    request->steps[1] = kv_step_number(KV_STEP_INCR, request->keys[to], money);
+    request->op = (kv_op){.code = KV_OP_TXN, .steps = request->steps, .step_count = 2};
+    request->op.policy = (kv_policy)os_between(KV_POLICY_DEFAULT, KV_POLICY_BORROW);
+}
+
+/* Set a new key with a ttl, or read one of the last ones. */
+static void draw_brief(struct request *request)
+{
+    static uint32_t count, lost, first_era; /* a restore goes back to before the last keys */
+    struct name name;
+    lost = first_era == workload.first_era ? lost : count;
+    first_era = workload.first_era;
+    const bool sets = count == lost || os_one_in(3);
+    count += sets;
+    (void)snprintf(name.of, sizeof name.of, CHECK_LIVES_PREFIX "%u",
+                   count - (sets ? 0 : (uint32_t)os_between(0, count > lost + 3 ? 3 : 0)));
+    add_key(request, name);
+    request->op = (kv_op){.code = sets ? KV_OP_PUT : KV_OP_GET,
+                          .key = request->keys[0],
+                          .value = request->values[0],
+                          .ttl_ms = sets ? (uint32_t)os_spread(50, 10000) : 0};
+}
+
+/* ---- Operations that block ---- */
+
+static void run_swap(kv_client *client)
+{
+    struct request request = {0};
+    kv_result *old = NULL;
+    on_key(&request, KV_OP_CAS, REGISTERS);
+    if (kv_get(client, request.op.key, &old) == KV_OK) {
+        request.op.expect = kv_result_value(old, 0);
+        (void)kv_execute(client, &request.op, NULL);
+    }
+    kv_result_free(old);
+}
+
+static void run_locked(kv_client *client)
+{
+    const kv_lock_options options = {.ttl_ms = (uint32_t)os_spread(500, 4000)};
+    struct request request = {0};
+    on_key(&request, KV_OP_PUT, "l");
+    if (kv_lock(client, request.keys, 1, &options, &request.op.token) == KV_OK) {
+        (void)kv_client_run(client, (int)os_spread(1, 1000));
+        (void)kv_execute(client, &request.op, NULL);
+        (void)kv_unlock(client, request.op.token);
+    }
+}
+
+static void run_call(kv_client *client)
+{
+    const struct name key = key_of(workload.era, 'p');
+    kv_result *result = NULL;
+    if (workload.calls) {
+        const uint32_t number = record_count_begin(bytes_of(key.of));
+        const kv_status status =
+            kv_call(client, TAG, PROCEDURES_COUNT, bytes_of(key.of + strlen(TAG)), &result);
+        record_count_end(number, status, number_of(kv_result_value(result, 0)));
+        kv_result_free(result);
+    }
+}
+
+static void record_row(const struct name *key, const kv_result *result, uint64_t from, uint64_t to)
+{
+    const kv_bytes name = bytes_of(key->of);
+    for (uint32_t i = 0; i < kv_result_count(result); i++) {
+        const kv_bytes found = kv_result_key(result, i);
+        const kv_bytes value = kv_result_value(result, i);
+        if (kv_result_present(result, i) && found.size == name.size &&
+            memcmp(found.data, name.data, name.size) == 0) {
+            record_read(name, &value, from, to);
+            return;
+        }
+    }
+    record_read(name, NULL, from, to);
+}
+
+/* A scan is a linearizable read of each key in its range, even of one that moves meanwhile. */
+static void run_scan(kv_client *client)
+{
+    const uint32_t era = workload.era;
+    const uint64_t from = record_moment();
+    const struct name first = key_of(era, 'a');
+    const struct name last = key_of(era, 'z');
+    kv_result *result = NULL;
+    if (world.level_held == 0 &&
+        kv_scan(client, bytes_of(first.of), bytes_of(last.of), 0, &result) == KV_OK) {
+        const uint64_t to = record_moment();
+        for (const char *letter = LETTERS; *letter != 'p'; letter++) {
+            const struct name key = key_of(era, *letter);
+            record_row(&key, result, from, to);
+        }
+    }
+    kv_result_free(result);
+}
+
+/* A seed always has the first ALWAYS kinds, and half of the others. */
+#define ALWAYS 3
+
+static const struct {
+    void (*draw)(struct request *request);
+    void (*run)(kv_client *client);
+} kinds[] = {
+    {draw_get, NULL},      {draw_count, NULL}, {NULL, run_call},     {draw_put, NULL},
+    {draw_append, NULL},   {draw_large, NULL}, {draw_several, NULL}, {draw_move, NULL},
+    {draw_transfer, NULL}, {draw_brief, NULL}, {NULL, run_swap},     {NULL, run_locked},
+    {NULL, run_scan},
+};
+
+#define KINDS (sizeof kinds / sizeof kinds[0])
+
+void workload_draw(void)
+{
+    workload.enabled = os_between(0, (1 << KINDS) - 1) | ((1 << ALWAYS) - 1);
+}
+
+void workload_step(kv_client *client)
+{
+    for (uint64_t left = os_between(1, BURST_MAX); left > 0; left--) {
+        struct request request = {0};
+        uint64_t kind = 0;
+        do {
+            kind = os_between(0, KINDS - 1);
+        } while ((workload.enabled >> kind & 1) == 0);
+        if (++workload.asked % ERA_OPERATIONS == 0 && workload.era + 8 < WORKLOAD_ERAS_MAX) {
+            workload.era++;
+        }
+        if (kinds[kind].run != NULL) {
+            kinds[kind].run(client);
+        } else {
+            kinds[kind].draw(&request);
+            (void)kv_submit(client, &request.op, request.done, NULL);
+        }
+    }
+    while (kv_client_outstanding(client) > 0) {
+        (void)kv_client_run(client, 1000);
+    }
+}
+
+void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
+{
+    struct request accounts = {0};
+    on_accounts(&accounts);
+    for (uint32_t i = 0; i < ACCOUNTS; i++) {
+        ret[wire_bucket_in(homes, kv_slice_of_text(accounts.names[i].of))] = true;
+    }
+    for (uint32_t era = workload.first_era; era <= workload.era + 2; era++) {
+        for (const char *letter = LETTERS; *letter != '\0'; letter++) {
+            ret[wire_bucket_in(homes, kv_slice_of_text(key_of(era, *letter).of))] = true;
+        }
+    }
+}
+
+/* ---- Probes and final reads ---- */
+
+const char *workload_probe(kv_client *client)
+{
+    struct name names[PROBE_KEYS];
+    kv_bytes keys[PROBE_KEYS];
+    for (uint32_t i = 0; i < PROBE_KEYS; i++) {
+        (void)snprintf(names[i].of, sizeof names[i].of, "probe%u", i);
+        keys[i] = bytes_of(names[i].of);
+    }
+    if (kv_mput(client, keys, keys, PROBE_KEYS) != KV_OK) {
+        return "a write to all partitions";
+    }
+    if (kv_mget(client, keys, PROBE_KEYS, NULL) != KV_OK) {
+        return "a read of all partitions";
+    }
+    if (kv_scan(client, bytes_of("probe"), bytes_of("probf"), 0, NULL) != KV_OK) {
+        return "a scan";
+    }
+    return workload.calls &&
+                   kv_call(client, TAG, PROCEDURES_COUNT, bytes_of("probe"), NULL) != KV_OK
+               ? "a call"
+               : NULL;
+}
+
+static kv_result *must_execute(kv_client *client, const kv_op *op)
+{
+    kv_result *result = NULL;
+    const kv_status status = kv_execute(client, op, &result);
+    if (status != KV_OK) {
+        os_fail("health", "status says healthy, but a read fails with %s: %s",
+                kv_status_name(status), kv_client_error(client));
+    }
+    return result;
+}
+
+void workload_read_all(kv_client *client, const struct clients_span *span, bool now)
+{
+    enum { COUNT = sizeof LETTERS - 1 };
+    struct name names[COUNT];
+    kv_bytes keys[COUNT];
+    struct request accounts = {0};
+    for (uint32_t era = span->first_era; era <= span->last_era; era++) {
+        const uint64_t from = now ? record_moment() : span->from;
+        for (uint32_t i = 0; i < COUNT; i++) {
+            names[i] = key_of(era, LETTERS[i]);
+            keys[i] = bytes_of(names[i].of);
+        }
+        kv_result *result =
+            must_execute(client, &(kv_op){.code = KV_OP_MGET, .keys = keys, .count = COUNT});
+        const uint64_t to = now ? record_moment() : span->to;
+        for (uint32_t i = 0; i < COUNT; i++) {
+            record_row(&names[i], result, from, to);
+        }
+        kv_result_free(result);
+    }
+    on_accounts(&accounts);
+    check_sum(NULL, KV_OK, must_execute(client, &accounts.op));
+}
+
+/* ---- Watching ---- */
+
+void workload_on_change(struct workload_watcher *watcher, const kv_change *change)
+{
+    const char *key = change->key.data;
+    watcher->gaps += change->kind == KV_CHANGE_GAP;
+    if (change->kind != KV_CHANGE_PUT || key[change->key.size - 1] != 'n' || world.mistaken ||
+        world.level_held != 0) {
+        return;
+    }
+    int64_t *seen = &watcher->seen[number_of(change->key)];
+    const int64_t count = number_of(change->value);
+    if (count <= *seen || (*seen > 0 && watcher->gaps == 0 && count != *seen + 1)) {
+        os_fail("watch", "counter %.*s goes from %" PRId64 " to %" PRId64, (int)change->key.size,
+                key, *seen, count);
+    }
+    *seen = count;
+}
+
+bool workload_has_seen_all(const struct workload_watcher *watcher, kv_client *client)
+{
+    bool all = true;
+    for (uint32_t era = 0; era <= workload.era && all && watcher->gaps == 0; era++) {
+        const struct name key = key_of(era, 'n');
+        kv_result *result = NULL;
+        all = watcher->seen[era] == 0 ||
+              (kv_get(client, bytes_of(key.of), &result) == KV_OK &&
+               number_of(kv_result_value(result, 0)) == watcher->seen[era]);
+        kv_result_free(result);
+    }
+    return all;
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* workload: what clients ask of the real library, and the checks that need no history.
+ *
+ * Keys belong to an era, and a new era begins after some operations. So the history of a key stays
+ * short enough to check, and old keys are never written again, which shows any loss. */
+#ifndef KV_SIM_NODE_WORKLOAD_H
+#define KV_SIM_NODE_WORKLOAD_H
+
+#include "client/lib/kv.h"
+#include "tests/sim/node/world.h"
+
+extern struct workload {
+    uint32_t first_era, era; /* earlier ones were given up by a restore */
+    uint32_t asked;          /* operations so far */
+    uint64_t enabled;        /* kinds of operations */
+    bool calls;              /* their procedure is in use */
+} workload;
+
+void workload_draw(void);
+
+/* Run one to four random operations at once, until all have completed. */
+void workload_step(kv_client *client);
+
+/* Set ret[b] for the buckets of the keys that are in use now, or soon. */
+void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS]);
+
+/* Write, read and scan keys on all partitions. Returns what has failed, or NULL. */
+const char *workload_probe(kv_client *client);
+
+/* Read every key of the span's eras, as if within that span; or with `now`, when it happens. */
+void workload_read_all(kv_client *client, const struct clients_span *span, bool now);
+
+/* A watch sees each counter rise in steps of one, except across a gap. Zero is a new watcher. */
+#define WORKLOAD_ERAS_MAX 256
+struct workload_watcher {
+    int64_t seen[WORKLOAD_ERAS_MAX];
+    uint32_t gaps;
+};
+
+void workload_on_change(struct workload_watcher *watcher, const kv_change *change);
+
+/* Whether it has seen the last change of each counter of which it has seen any. */
+bool workload_has_seen_all(const struct workload_watcher *watcher, kv_client *client);
+
+#endif

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* world: see the header. */
+#include "tests/sim/node/world.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include "multicast/net/keys.h"
+#include "multicast/wire/level.h"
+#include "tests/sim/node/network.h"
+
+#define KIB UINT64_C(1024)
+
+/* Some day in 2030. */
+#define WALL_BASE_US (UINT64_C(1900000000) * OS_SECOND)
+
+struct world world;
+
+struct world_text world_format(const char *format, ...)
+{
+    struct world_text text;
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text.of, sizeof text.of, format, arguments);
+    va_end(arguments);
+    return text;
+}
+
+void world_certify(const struct os_machine *machine, uint16_t node, const char *user)
+{
+    struct keys_who who;
+    memset(&who, 0, sizeof who);
+    who.kind = node != 0 ? KEYS_NODE : KEYS_USER;
+    who.node.value = node;
+    who.made_us = world.machines[0].wall_base_us + os.now;
+    who.ends_s = (int64_t)(2 * WALL_BASE_US / OS_SECOND);
+    who.authority = 1;
+    (void)snprintf(who.cluster, sizeof who.cluster, WORLD_NAME);
+    (void)snprintf(who.name, sizeof who.name, "%.32s",
+                   node != 0 ? world_format("%u", (unsigned)node).of : user);
+    if (world.secure) {
+        disk_put_bytes(machine->disk, WORLD_KEY, kv_slice_of(&who, sizeof who));
+    }
+}
+
+void world_identify(struct os_process *process)
+{
+    process->environment[0] = world.secure ? "KV_IDENTITY=" WORLD_KEY : NULL;
+}
+
+static void draw_machines(void)
+{
+    const uint64_t sync_us = os_spread(100, 10 * OS_MS);
+    const uint64_t skew_us = os_one_in(2) ? OS_MS : os_spread(OS_MS, 3600 * OS_SECOND);
+    for (uint32_t i = 0; i < OS_MACHINES; i++) {
+        world.machines[i] = (struct os_machine){
+            .number = i,
+            .disk = disk_new(os_between(sync_us / 2, 2 * sync_us)),
+            .monotonic_base_us = os_spread(10 * OS_SECOND, 10000000 * OS_SECOND),
+            .wall_base_us = WALL_BASE_US + os_between(0, skew_us),
+            .rate_permille =
+                (uint32_t)os_between(1000 - world.drift_permille, 1000 + world.drift_permille)};
+    }
+}
+
+static int begin(void *unused)
+{
+    os_say("%u nodes, %u replicas, %u partitions, level held at %u, %u workers, secure %d, "
+           "procedures %d",
+           world.nodes, world.replicas, world.partitions, world.level_held, world.workers,
+           world.secure, world.procedures);
+    os_say("segments of %" PRIu64 " bytes, checkpoints after %" PRIu64 " bytes or %" PRIu64
+           " us, latency %" PRIu64 " us, syncs about %" PRIu64 " us",
+           world.segment_bytes, world.checkpoint_bytes, world.checkpoint_us, network.latency_us,
+           world.machines[1].disk->sync_us);
+    for (uint32_t i = 0; i < OS_MACHINES; i++) {
+        world_certify(&world.machines[i], 0, "admin");
+    }
+    world_identify(os.self);
+    return operator_run(unused);
+}
+
+void world_run(void)
+{
+    static const uint32_t sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5};
+    world.nodes = sizes[os_between(0, sizeof sizes / sizeof sizes[0] - 1)];
+    world.replicas = os_one_in(4) ? 1 : os_one_in(8) ? 2 : 3;
+    world.replicas = world.replicas < world.nodes ? world.replicas : world.nodes;
+    world.partitions = (uint32_t)os_between(1, os_one_in(4) ? 4 : 2);
+    world.level_held = os_one_in(8) ? (uint32_t)os_between(WIRE_LEVEL_EPOCH, WIRE_VERSION - 1) : 0;
+    world.drift_permille = os_one_in(2) ? 0 : (uint32_t)os_between(1, 50);
+    world.segment_bytes = 4 * KIB * os_spread(8, 256);
+    world.checkpoint_bytes = os_spread(4 * KIB, 256 * KIB);
+    world.checkpoint_us = os_spread(2 * OS_SECOND, 60 * OS_SECOND);
+    world.reserve_bytes = os_spread(2048 * KIB, 16384 * KIB);
+    world.workers = os_one_in(4) ? (uint32_t)os_between(1, 2) : 0;
+    world.secure = world.level_held == 0 && os_one_in(4);
+    world.procedures = os_one_in(5);
+    network.latency_us = os_spread(50, 10 * OS_MS);
+    network.bloat = os_one_in(4) ? (uint32_t)os_spread(16, 512) : 1;
+    draw_machines();
+    os_run(&world.machines[0], begin, NULL);
+}

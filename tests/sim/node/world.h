@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* world: one run of kvsim-node: what the seed has drawn, the machines, and the four actors on them:
+ * the daemons (hosts.c), the clients, the faults and the operator. docs/simulator.md describes it.
+ *
+ * Every function here is called by a fiber, and a violation ends the run by os_fail. */
+#ifndef KV_SIM_NODE_WORLD_H
+#define KV_SIM_NODE_WORLD_H
+
+#include "multicast/base/problem.h"
+#include "multicast/wire/directory.h"
+#include "tests/sim/node/disk.h"
+
+/* Machine 0 is the operator's. The hosts of nodes follow, and then the clients' machines. */
+#define WORLD_HOSTS   10
+#define WORLD_CLIENTS (OS_MACHINES - 1 - WORLD_HOSTS)
+
+#define WORLD_DATA    "data"
+#define WORLD_FILE    "cluster.yaml"
+#define WORLD_NAME    "simulated"
+#define WORLD_KEY     "identity.pem"
+
+struct world_text {
+    char of[512];
+};
+
+/* A machine that can run a node. */
+struct host {
+    struct os_machine *machine;
+    uint16_t node;          /* its id; 0: the machine is spare */
+    bool wanted;            /* the service manager keeps kvd running */
+    uint32_t held_down;     /* by so many faults */
+    bool suspect;           /* its data are wrong by the operator's mistake */
+    bool has_served;        /* from this disk */
+    bool level_held;        /* it starts with $KV_LEVEL_MAX */
+    struct world_text join; /* the argument of --join; empty: it starts with its cluster file */
+    struct os_process *kvd; /* NULL: it does not run */
+    struct node *open;      /* inside of that; NULL while it starts or reopens */
+    uint64_t start_at;      /* not before */
+    uint64_t disk_errors;   /* before this start */
+    struct host_durable {   /* the highest that its disk has ever held */
+        uint64_t term, index;
+    } durable[KV_GROUPS_MAX];
+};
+
+extern struct world {
+    uint32_t nodes, replicas, partitions; /* of the first cluster file */
+    uint32_t level_held;                  /* 0: none */
+    uint32_t drift_permille;              /* most that a monotonic clock is off */
+    uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes;
+    uint32_t workers;
+    bool secure;     /* all connections have certificates */
+    bool procedures; /* hosts have a file of them */
+    struct os_machine machines[OS_MACHINES];
+    struct host hosts[WORLD_HOSTS];
+    /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
+     * the cluster must not call itself healthy over a loss. */
+    bool mistaken;
+    bool tells_decisions; /* of the protocol cores, in the trace */
+} world;
+
+#define EACH_HOST(host)                                                                            \
+    for (struct host * (host) = world.hosts; (host) < world.hosts + WORLD_HOSTS; (host)++)
+
+struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* In a secure world, put the certificate of a node, or else of a user, on a machine as WORLD_KEY.
+ * Programs take it from there. */
+void world_certify(const struct os_machine *machine, uint16_t node, const char *user);
+void world_identify(struct os_process *process);
+
+/* Draw the world from os.prng, and run it. */
+_Noreturn void world_run(void);
+
+/* ---- hosts.c ---- */
+
+void hosts_begin(void);
+
+/* Have the service manager keep kvd running; or end it, by SIGTERM or SIGKILL, and wait for that. */
+void host_enable(struct host *host);
+void host_disable(struct host *host, bool gracefully);
+
+/* End kvd now; the service manager starts it again when nothing holds it down. */
+void host_kill(struct host *host);
+void host_cut_power(struct host *host);
+void hosts_look(void);
+
+/* Remove its data; and give it the certificate of its id. */
+void host_empty_disk(struct host *host);
+
+/* The options of kvd for that. */
+const char *hosts_security(void);
+
+/* Run another command of kvd there, and return its exit status. */
+int host_run(struct host *host, const char *arguments);
+
+struct world_text host_address(const struct host *host);
+struct world_text hosts_addresses(void); /* of all that are enabled */
+
+/* Of those that are enabled: a random one, or NULL; their number; whether all of them serve. */
+struct host *hosts_any(void);
+uint32_t hosts_count(void);
+bool hosts_are_up(void);
+
+/* The newest cluster map that any node has had. */
+const struct wire_directory *hosts_map(void);
+
+/* A restore begins another cluster, with a history and maps of its own. */
+void hosts_forget_cluster(void);
+
+/* ---- check_nodes.c ---- */
+
+void check_nodes_opened(const struct host *host);
+void check_nodes_turned(const struct host *host);
+void check_nodes_forget(void);
+void check_nodes_on_durable(void *host, kv_slice file, size_t offset);
+void check_nodes_on_send(const struct host *host, kv_slice frame);
+
+/* ---- faults.c ---- */
+
+enum faults_mode {
+    FAULTS_RAGE,   /* they come and go */
+    FAULTS_FROZEN, /* what is down, cut or full stays so; nothing else happens */
+    FAULTS_CALM    /* all are repaired */
+};
+
+void faults_begin(void);
+void faults_set(enum faults_mode mode);
+
+/* ---- clients.c ---- */
+
+/* Between two moments of the history, and which keys had been used by then. */
+struct clients_span {
+    uint64_t from, to;
+    uint32_t first_era, last_era;
+};
+
+void clients_begin(void);
+
+/* Calls of procedures may begin. */
+void clients_allow_calls(void);
+
+/* In a healthy cluster: every client that can know a node has to succeed once more. Then they end. */
+void clients_finish(void);
+void clients_kill(void);
+
+/* A new client writes, reads and scans all partitions, within ten election timeouts. */
+void clients_probe(void);
+
+/* Open and close the span in which a backup is taken. */
+struct clients_span clients_span_begin(void);
+void clients_span_end(struct clients_span *span);
+
+/* Read all keys, and check the whole history. With a span the cluster has been restored from that
+ * backup: the reads count as done within it, and new keys are used from now on. */
+void clients_verify(const struct clients_span *restored);
+
+/* ---- operator.c ---- */
+
+int operator_run(void *unused);
+
+#endif
