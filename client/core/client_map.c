@@ -262,17 +262,17 @@ static void client_set_refusal(struct client *client, uint32_t slot, const char 
 
 void client_on_refusal(struct client *client, uint32_t slot, const struct wire_refusal *refusal)
 {
-    const char *reason = "the node does not understand this client";
+    const char *reason = "the node could not decode this client's request";
     switch (refusal->reason) {
     case WIRE_REFUSAL_VERSION:
-        reason = "the node speaks other versions of the protocol";
+        reason = "the node supports no protocol version of this client";
         break;
     case WIRE_REFUSAL_CLUSTER:
         reason = "the node belongs to another cluster";
         break;
     case WIRE_REFUSAL_KEY:
     case WIRE_REFUSAL_USER:
-        reason = "not let in";
+        reason = "access denied";
         break;
     case WIRE_REFUSAL_FORBIDDEN:
         return; /* of a question that went past the core */
@@ -349,7 +349,7 @@ void client_on_welcome(struct client *client, const struct client_event *event)
         return;
     }
     if (welcome->version < WIRE_VERSION_MIN || welcome->version > WIRE_VERSION) {
-        client_set_refusal(client, slot, "the node speaks other versions of the protocol",
+        client_set_refusal(client, slot, "the node supports no protocol version of this client",
                            (kv_slice){NULL, 0});
         return;
     }

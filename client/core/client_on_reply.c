@@ -118,7 +118,7 @@ static void client_on_session_ended(struct client *client, struct client_operati
     /* An earlier sending may have been executed before the session, and its record with it, went
      * away. */
     client_fail(client, operation, CLIENT_IN_DOUBT,
-                "the session ended while the write was under way");
+                "the client session expired while the write was in flight");
 }
 
 static void client_on_session_unknown(struct client *client, struct client_operation *operation,
@@ -224,7 +224,7 @@ static void client_on_unsound(struct client *client, struct client_operation *op
         client_pause(client, operation, &operation->leg);
     } else {
         client_resolve_all(operation);
-        client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be understood");
+        client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be decoded");
     }
 }
 
@@ -281,8 +281,9 @@ static void client_on_verdict(struct client *client, struct client_operation *op
 
 static const char *client_why_unsupported(enum wire_op op)
 {
-    return wire_op_has(op, WIRE_TRAIT_TARGET) ? "a key with a tag stays at the home of its tag"
-                                              : "the cluster does not know the operation";
+    return wire_op_has(op, WIRE_TRAIT_TARGET)
+               ? "a key with a hash tag cannot leave its tag's partition"
+               : "the cluster does not support the operation";
 }
 
 static void client_on_answered(struct client *client, struct client_operation *operation,
@@ -353,7 +354,7 @@ static void client_on_malformed(struct client *client, struct client_operation *
 {
     client_resolve(leg, from);
     client_fail(client, operation, client_is_in_doubt(operation) ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
-                "the cluster does not understand the operation");
+                "the cluster could not decode the operation");
 }
 
 /* The other legs will hear the same; only then is it sure that none was ordered. */

@@ -320,13 +320,13 @@ static const char *client_why_waiting(const struct client *client,
                                       const struct client_operation *operation)
 {
     if (!client->map_known) {
-        return client->refusal[0] != '\0' ? client->refusal : "no node of the cluster has answered";
+        return client->refusal[0] != '\0' ? client->refusal : "no node of the cluster answered";
     }
     if (operation->list == &client->waiting_loads) {
-        return "the oracle does not say which partition has the fewest keys";
+        return "the oracle did not report which partition has the fewest keys";
     }
-    return client->session == NULL ? "no session could be registered"
-                                   : "writes in doubt fill the session";
+    return client->session == NULL ? "could not register a client session with the oracle"
+                                   : "the client session has too many writes in doubt";
 }
 
 /* Why an attempt that is under way has no answer. */
@@ -341,7 +341,7 @@ static const char *client_why_sent(const struct client_operation *operation)
     }
     if (operation->leg_count > 1) {
         return sent ? "no answer from the groups that own the keys"
-                    : "none of the groups that own the keys takes the operation";
+                    : "none of the groups that own the keys accepted the operation";
     }
     return sent   ? "no answer from the group that owns the key"
            : busy ? "the group that owns the key is busy"
@@ -357,7 +357,7 @@ static const char *client_why(const struct client *client, const struct client_o
     case CLIENT_OPERATION_SENT:
         return client_why_sent(operation);
     case CLIENT_OPERATION_PAUSED:
-        return "the last attempt was refused, the next one had no time";
+        return "the last attempt was rejected, and no time was left to retry";
     case CLIENT_OPERATION_FREE:
     case CLIENT_OPERATION_GATHERING:
         break;

@@ -120,7 +120,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
     }
     if (command->home_count > 0 && !wire_command_has_room(command, operation->command.size)) {
         client_fail(client, operation, CLIENT_REFUSED,
-                    "the command leaves no room for the homes of its keys");
+                    "the command is too large to also carry its keys' home partitions");
         return false;
     }
     operation->destinations = wire_command_destinations(command, client->founded);
@@ -134,7 +134,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
             return client_route_over(client, operation);
         }
         client_fail(client, operation, CLIENT_REFUSED,
-                    "a locked key that is away from home keeps its place until it is unlocked");
+                    "a locked key outside its home partition cannot move until it is unlocked");
         return false;
     }
     KV_ASSERT(

@@ -52,7 +52,7 @@ void client_scan_start(struct client *client, struct client_operation *operation
     const struct wire_command *command =
         client_decode(client, kv_buffer_slice(&operation->command));
     if (client->parts + client->partitions > CLIENT_PARTS_MAX) {
-        client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are under way");
+        client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are in progress");
         return;
     }
     struct client_scan *scan = kv_alloc_zero(1, sizeof *scan);
@@ -191,7 +191,7 @@ static bool client_scan_ask_again(struct client *client, struct client_operation
             continue;
         }
         if (client->parts == CLIENT_PARTS_MAX) {
-            client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are under way");
+            client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are in progress");
             return false;
         }
         client_scan_ask(client, operation, i);
@@ -208,7 +208,7 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
     kv_buffer_clear(copy);
     kv_buffer_append(copy, reply->body.data, reply->body.size);
     if (!client_is_page_sound(&client->answer, scan->limit)) {
-        client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be understood");
+        client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be decoded");
         return;
     }
     scan->arrived[part->part] = reply->timestamp;

@@ -207,7 +207,7 @@ bool client_verdicts_on_answer(struct client *client, struct client_operation *o
         return false;
     case CLIENT_SENSE_NONE:
         client_resolve_all(operation);
-        client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be understood");
+        client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be decoded");
         return true;
     case CLIENT_SENSE_KEYS:
         client_learn_verdicts(client, operation);

@@ -43,27 +43,29 @@ extern "C" {
     X(OK, 0, "ok")                                                                                 \
     X(NOT_FOUND, 1, "no such key")                                                                 \
     X(EXISTS, 2, "the key exists")                                                                 \
-    X(MISMATCH, 3, "the present value is not the expected one")                                    \
+    X(MISMATCH, 3, "the current value is not the expected one")                                    \
     X(NOT_A_NUMBER, 4, "the value is not a decimal 64-bit integer")                                \
-    X(OVERFLOW, 5, "the sum does not fit 64 bits")                                                 \
+    X(OVERFLOW, 5, "the sum does not fit in 64 bits")                                              \
     X(TOO_LARGE, 6, "a key, value or command exceeds its limit")                                   \
-    X(LOCKED, 7, "a key is locked, and the command would not wait; not executed")                  \
-    X(LOCK_LOST, 8, "the lock has ended, or does not hold the key; not executed")                  \
-    X(SESSION_ENDED, 9, "there is no such session, or it has ended; not executed")                 \
-    X(DECLINED, 10, "the procedure has refused; nothing was changed")                              \
-    X(TIMED_OUT, 11, "the call has waited for as long as it might; nothing was changed")           \
-    X(FAILED, 12, "the batch of the call has no result; nothing was changed")                      \
-    X(UNSUPPORTED, 13, "there is no such procedure")                                               \
-    X(INVALID, -1, "an argument is not valid")                                                     \
+    X(LOCKED, 7, "a key is locked, and the command asked not to wait; not executed")               \
+    X(LOCK_LOST, 8, "the lock has expired, or does not cover the key; not executed")               \
+    X(SESSION_ENDED, 9, "the session does not exist or has expired; not executed")                 \
+    X(DECLINED, 10, "the procedure rejected the call; nothing was changed")                        \
+    X(TIMED_OUT, 11, "the call's wait timed out; nothing was changed")                             \
+    X(FAILED, 12, "the call's batch failed; nothing was changed")                                  \
+    X(UNSUPPORTED, 13, "no such procedure")                                                        \
+    X(INVALID, -1, "invalid argument")                                                             \
     X(UNAVAILABLE, -2, "no answer before the deadline; not executed")                              \
-    X(IN_DOUBT, -3, "no answer before the deadline; may have been executed, or may yet be")        \
+    X(IN_DOUBT, -3, "no answer before the deadline; may have been executed, or may still be")      \
     X(BUSY, -4, "too many operations in flight; not executed")                                     \
-    X(CROSS_PARTITION, -5, "the keys live on several partitions; not executed")                    \
-    X(REFUSED, -6, "the cluster does not accept this client or operation; not executed")           \
+    X(CROSS_PARTITION, -5, "the keys are in several partitions; not executed")                     \
+    X(REFUSED, -6, "the cluster refused this client or operation; not executed")                   \
     X(CLOSED, -7, "the client was closed; not executed")                                           \
-    X(NETWORK, -8, "a socket could not be made")                                                   \
-    X(UNVERIFIED, -20, "no answer that the service's key confirms; may have been executed")        \
-    X(PROTOCOL, -9, "an answer could not be understood; may have been executed")                   \
+    X(NETWORK, -8, "a socket could not be created")                                                \
+    X(UNVERIFIED, -20,                                                                             \
+      "no answer could be verified with the service's key; may have been "                         \
+      "executed")                                                                                  \
+    X(PROTOCOL, -9, "an answer could not be decoded; may have been executed")                      \
     X(NO_SPACE, -10, "the disk of the group's leader is full; not executed")
 
 typedef enum kv_status {

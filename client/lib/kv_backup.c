@@ -99,7 +99,7 @@ static bool ask_around(kv_client *client, struct backup_listener *listener,
             pause_until(client, until_us);
         }
     }
-    kv_set_error(client, "no node has group %u's part of the backup", listener->group);
+    kv_set_error(client, "no node has the backup snapshot of group %u", listener->group);
     return false;
 }
 
@@ -124,8 +124,8 @@ static bool all_are_ready(kv_client *client, uint64_t until_us)
         struct backup_listener listener = {.listener = {hear}, .group = g, .client = client};
         const bool told = ask_around(client, &listener, &request, until_us);
         if (ready && (!told || listener.reply.state != WIRE_BACKUP_READY)) {
-            kv_set_error(client, "group %u is not ready to be cut: %s", g,
-                         told ? "its node is writing a checkpoint" : "nobody leads it");
+            kv_set_error(client, "group %u is not ready for a backup: %s", g,
+                         told ? "its node is writing a checkpoint" : "it has no leader");
             ready = false;
         }
     }
@@ -164,7 +164,10 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
             return kv_no_answer(client);
         }
         if (listener.reply.state == WIRE_BACKUP_FAILED) {
-            kv_set_error(client, "group %u could not be cut at the mark; its node says why", group);
+            kv_set_error(client,
+                         "group %u could not take its snapshot at the backup marker; see its "
+                         "node's log",
+                         group);
             return KV_REFUSED;
         }
         if (listener.reply.state == WIRE_BACKUP_WORKING) {
@@ -172,7 +175,7 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
         }
     } while (listener.reply.state == WIRE_BACKUP_WORKING && kv_may_wait(client, until_us));
     if (listener.reply.state == WIRE_BACKUP_WORKING) {
-        kv_set_error(client, "the image of group %u is still being made", group);
+        kv_set_error(client, "the snapshot of group %u is still being written", group);
         return client->spent ? KV_CLOSED : KV_BUSY;
     }
     *ret = (kv_backup_piece){.cut_clock = listener.reply.cut.clock.value,

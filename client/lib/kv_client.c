@@ -416,7 +416,7 @@ static void kv_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
     }
     if (status != STATUS_END) {
         client->frames_dropped++;
-        kv_set_error(client, "a frame could not be understood: %s", status_text(status));
+        kv_set_error(client, "a frame could not be decoded: %s", status_text(status));
     }
 }
 

@@ -46,7 +46,7 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
 {
     client->refused = false;
     if (client->sealed != NULL) {
-        kv_set_error(client, KV_SEALED_UNSUPPORTED "; 'kvctl service status' tells how it is");
+        kv_set_error(client, KV_SEALED_UNSUPPORTED "; see 'kvctl service status'");
         client->refused = true;
         return false;
     }
@@ -61,7 +61,7 @@ bool kv_find_cluster(kv_client *client, uint64_t until_us)
     if (client->spent || client_partitions(client->core) == 0) {
         const char *refusal = client_refusal(client->core);
         kv_set_error(client, "%s",
-                     refusal[0] != '\0' ? refusal : "no node of the cluster has answered");
+                     refusal[0] != '\0' ? refusal : "no node of the cluster answered");
         kv_explain_silence(client);
         return false;
     }
@@ -304,11 +304,11 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
     }
     if (client->spent || listener.left == asked) {
         if (asked == 0) {
-            kv_set_error(client, "there is no such node");
+            kv_set_error(client, "no such node");
         } else if (asked == 1) {
             kv_set_error(client, "node %u does not answer", status->nodes[0].node);
         } else {
-            kv_set_error(client, "none of %u nodes has answered", asked);
+            kv_set_error(client, "none of %u nodes answered", asked);
         }
         kv_explain_silence(client);
         kv_cluster_status_free(status);
@@ -508,7 +508,7 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
         asked = is_news ? hint : hint.value == asked.value ? asked : kv_next_node(client, asked);
     }
     client->listener = NULL;
-    kv_set_error(client, "no leader of group %u has begun to hand over", group);
+    kv_set_error(client, "no leader of group %u started the leadership transfer", group);
     return kv_no_answer(client);
 }
 
@@ -569,10 +569,10 @@ static bool kv_ask_nodes(kv_client *client, const struct kv_nodes *nodes,
     client->listener = NULL;
     const uint32_t silent = kv_nodes_first(&listener.silent);
     if (asked == 0) {
-        kv_set_error(client, "there is no such node");
+        kv_set_error(client, "no such node");
     } else if (silent != 0) {
         kv_set_error(client, "node %u does not answer%s", silent,
-                     asked > 1 ? "; those that do have done it" : "");
+                     asked > 1 ? "; the other nodes applied the change" : "");
     }
     return asked > 0 && silent == 0;
 }
@@ -673,9 +673,10 @@ kv_status kv_checkpoint(kv_client *client, uint32_t node, uint64_t timeout_ms)
         return status;
     }
     if (done) {
-        kv_set_error(client, "node %u does not answer; those that do have their checkpoints", down);
+        kv_set_error(client, "node %u does not answer; the other nodes wrote their checkpoints",
+                     down);
     } else {
-        kv_set_error(client, "not every member has written its checkpoint in time");
+        kv_set_error(client, "not every replica wrote its checkpoint before the timeout");
     }
     return kv_no_answer(client);
 }

@@ -140,7 +140,7 @@ static kv_status kv_sort_keys(kv_client *client, bool repeat)
     }
     kv_free(named);
     if (count < command->key_count && !repeat) {
-        kv_set_error(client, "a key is named twice");
+        kv_set_error(client, "a key is listed twice");
         return KV_INVALID;
     }
     command->key_count = count;
@@ -315,7 +315,7 @@ static kv_status kv_add_one(kv_client *client, const kv_op *op)
         status = kv_add_value(client, op->value);
     }
     if (op->code == KV_OP_TTL && (op->token.clock != 0 || op->no_wait)) {
-        kv_set_error(client, "a ttl is asked for without token and no_wait");
+        kv_set_error(client, "a ttl cannot be combined with a token or no_wait");
         return KV_INVALID;
     }
     client->command.number = wire_op_has(client->command.op, WIRE_TRAIT_SIGNED) ? op->number
@@ -337,22 +337,22 @@ static kv_status kv_add_place(kv_client *client, const kv_op *op)
 static kv_status kv_add_call(kv_client *client, const kv_op *op)
 {
     if (op->key.data == NULL || !wire_is_tag(kv_slice_of_bytes(op->key))) {
-        kv_set_error(client, "a tag is a word in braces, as in {bank}, of at most %d bytes",
+        kv_set_error(client,
+                     "a hash tag must be a word in braces, such as {bank}, of at most %d bytes",
                      WIRE_TAG_BYTES_MAX);
         return KV_INVALID;
     }
     if (op->number < 0 || op->number > WIRE_CALL_WAIT_MS_MAX) {
-        kv_set_error(client, "a call waits for at most %d ms", WIRE_CALL_WAIT_MS_MAX);
+        kv_set_error(client, "a call can wait for at most %d ms", WIRE_CALL_WAIT_MS_MAX);
         return KV_INVALID;
     }
-    kv_status status =
-        kv_check_bytes(client, op->expect, "procedure's name", 1, WIRE_NAME_BYTES_MAX);
+    kv_status status = kv_check_bytes(client, op->expect, "procedure name", 1, WIRE_NAME_BYTES_MAX);
     status = status == KV_OK ? kv_check_value(client, op->value) : status;
     status = status == KV_OK ? kv_check_count(client, op->count) : status;
     kv_buffer_clear(&client->names);
     for (uint32_t i = 0; i < op->count && op->keys != NULL && status == KV_OK; i++) {
         status =
-            kv_check_bytes(client, op->keys[i], "row's name", 0, KV_KEY_BYTES_MAX - op->key.size);
+            kv_check_bytes(client, op->keys[i], "row name", 0, KV_KEY_BYTES_MAX - op->key.size);
         if (status == KV_OK) {
             wire_call_add_name(&client->names, kv_slice_of_bytes(op->keys[i]),
                                op->count - i <= op->limit);
@@ -448,11 +448,11 @@ static bool kv_read_lock(kv_client *client, const kv_op *op)
     const bool has_token = op->token.clock != 0;
     if ((has_token && !about && !under) || (about && !has_token) ||
         op->token.group >= KV_GROUPS_MAX || (op->token.group != 0 && !has_token)) {
-        kv_set_error(client, "this operation needs a token, or may not have one");
+        kv_set_error(client, "this operation either requires a token or does not accept one");
         return false;
     }
     if (op->no_wait && (has_token || !waits)) {
-        kv_set_error(client, "this operation waits for no lock");
+        kv_set_error(client, "no_wait does not apply to this operation");
         return false;
     }
     client->command.token.clock.value = op->token.clock;
@@ -468,8 +468,7 @@ static bool kv_read_life(kv_client *client, const kv_op *op)
     if (wire_op_has(command->op, WIRE_TRAIT_GRANTS)) {
         command->ttl_ms = op->ttl_ms;
         if (op->ttl_ms == 0 || op->ttl_ms > KV_LOCK_TTL_MS_MAX) {
-            kv_set_error(client, "it lasts for 1 to %d ms (a day) without being renewed",
-                         KV_LOCK_TTL_MS_MAX);
+            kv_set_error(client, "the ttl must be 1 to %d ms (one day)", KV_LOCK_TTL_MS_MAX);
             return false;
         }
         return true;
@@ -479,15 +478,15 @@ static bool kv_read_life(kv_client *client, const kv_op *op)
     }
     const bool has_session = op->session.clock != 0;
     if (has_session && op->ttl_ms != 0) {
-        kv_set_error(client, "keys last for a time or as long as a session, not both");
+        kv_set_error(client, "a key can have a ttl or a session, not both");
         return false;
     }
     if (has_session && op->token.clock != 0) {
-        kv_set_error(client, "keys cannot be bound to a session under a lock");
+        kv_set_error(client, "keys cannot be bound to a session while writing under a lock");
         return false;
     }
     if (op->session.group >= KV_GROUPS_MAX || (op->session.group != 0 && !has_session)) {
-        kv_set_error(client, "there is no such session");
+        kv_set_error(client, "no such session");
         return false;
     }
     command->ttl_ms = op->ttl_ms;

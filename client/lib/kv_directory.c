@@ -13,12 +13,12 @@ kv_status kv_directory_get(kv_client *client, struct wire_directory *ret)
         return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
     }
     if (had_map && !kv_discovery_await(client, until_us)) {
-        kv_set_error(client, "no node of the cluster answers");
+        kv_set_error(client, "no node of the cluster answered");
         return kv_no_answer(client);
     }
     if (wire_directory_decode(client_directory(client->core), ret) != STATUS_OK) {
         kv_set_error(client,
-                     "this needs feature level %d, and the cluster has %u; upgrade all nodes",
+                     "this requires feature level %d, but the cluster is at %u; upgrade all nodes",
                      WIRE_LEVEL_ELASTIC, (unsigned)client_level(client->core).number);
         return KV_REFUSED;
     }

@@ -85,7 +85,7 @@ static bool try_file(kv_client *client, const char *path, uint64_t authority)
     }
     if (!net_client_secure(client->net, keys->tried)) {
         (void)snprintf(keys->error.text, sizeof keys->error.text,
-                       "the transport zeromq knows no keys; take direct");
+                       "the zeromq transport does not support TLS; use the direct transport");
         return false;
     }
     keys_drop(&keys->loaded);
@@ -161,15 +161,16 @@ static void on_closed(kv_client *client, uint32_t slot, const char *numbers)
     bool found = false;
     if (keys->keyless) {
         on_refusal(client, slot, WIRE_REFUSAL_USER,
-                   "the cluster is closed to those who give no name");
+                   "the cluster requires a user name and password");
         return;
     }
     if (keys->path[0] != '\0') {
         return;
     }
     (void)snprintf(keys->error.text, sizeof keys->error.text,
-                   "the cluster is closed, and no key to it was found; name one by --identity or "
-                   "$KV_IDENTITY, or put it at ~/.config/kv/%016llx.pem",
+                   "the cluster requires a client certificate, and none was found; give an "
+                   "identity file with --identity or $KV_IDENTITY, or put it at "
+                   "~/.config/kv/%016llx.pem",
                    id);
     for (size_t i = 0; i < PLACES && !found; i++) {
         found = find_place(keys, i, &place) && try_file(client, place.key, authority);

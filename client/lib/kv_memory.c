@@ -23,7 +23,7 @@ static void kv_leave(struct kv_rescue *rescue)
 
 void kv_spend(kv_client *client)
 {
-    kv_set_error(client, "out of memory: this client has closed itself; open another one");
+    kv_set_error(client, "out of memory: this client has closed itself; open a new one");
     client->spent = true;
 }
 

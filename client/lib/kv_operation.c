@@ -53,11 +53,11 @@ static kv_status kv_not_taken(kv_client *client, enum status status)
         return KV_BUSY;
     }
     if (status == STATUS_INVALID) {
-        kv_set_error(client, "there is no such partition, or it is not for this operation");
+        kv_set_error(client, "the partition does not exist, or this operation does not take one");
         return KV_INVALID;
     }
     if (status == STATUS_TOO_LARGE) {
-        kv_set_error(client, "the command leaves no room for the partitions of its keys");
+        kv_set_error(client, "the command is too large to also carry its keys' partitions");
         return KV_TOO_LARGE;
     }
     kv_set_error(client, "the client was closed");

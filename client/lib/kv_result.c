@@ -144,12 +144,12 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
             kv_set_error(client, "%.*s", (int)why.size, why.size > 0 ? (const char *)why.data : "");
         } else if (status == KV_TOO_LARGE) {
             kv_set_error(client,
-                         "a value has at most %d bytes, an answer %d, and what passes between "
-                         "partitions for one command %d",
+                         "the limits are %d bytes for a value, %d for an answer, and %d for the "
+                         "data that one command sends between partitions",
                          KV_VALUE_BYTES_MAX, KV_BODY_BYTES_MAX, KV_SIGNAL_BYTES_MAX);
         }
     } else {
-        kv_set_error(client, "%s (%u sendings)", completion->why, completion->attempts);
+        kv_set_error(client, "%s (requests sent: %u)", completion->why, completion->attempts);
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
             kv_explain_silence(client);
         }

@@ -301,7 +301,7 @@ static const char *on_reply(kv_client *client, uint32_t slot, const struct seale
     /* Ids are never used for two requests, so answers to this client are answers to these very requests. */
     const char *doubt = SEAL_SAME(reply->client, sealed->self)
                             ? sealed_doubt(&sealed->belief, reply, (uint64_t)time(NULL))
-                            : "it is the answer to another client";
+                            : "the answer was meant for another client";
     if (doubt != NULL) {
         return doubt;
     }
@@ -332,7 +332,8 @@ static const char *on_report(kv_client *client, uint32_t slot, const struct seal
     struct kv_sealed *sealed = client->sealed;
     sealed->target = sealed->target == slot ? NO_SLOT : sealed->target;
     if (!sealed_list_is_signed(&sealed->belief.trust, list)) {
-        return "it is of a service with another key; get the .kvs file anew from its operator";
+        return "it belongs to a service with a different signing key; get a current .kvs file "
+               "from its operator";
     }
     if (list->era < sealed->belief.list.era) {
         return NULL;
@@ -340,7 +341,8 @@ static const char *on_report(kv_client *client, uint32_t slot, const struct seal
     meet_members(client, list);
     return sealed_list_admits(&sealed->belief.trust, list, &sealed->secret.key)
                ? NULL
-               : "it serves only the keys under 'clients:'; name the file of one in KV_CLIENT_KEY";
+               : "it serves only the clients listed under 'clients:'; set KV_CLIENT_KEY to the "
+                 "key file of one";
 }
 
 void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
@@ -350,7 +352,7 @@ void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
     const char *doubt =
         read && message.kind == SEALED_REPLY    ? on_reply(client, slot, &message.reply)
         : read && message.kind == SEALED_REPORT ? on_report(client, slot, &message.report.list)
-                                                : "it does not speak like a member of a service";
+                                                : "it is not a replica of a BFT service";
     client->frames_in++;
     if (doubt != NULL) {
         client->frames_dropped++;
@@ -371,6 +373,6 @@ kv_status kv_sealed_explain(kv_client *client, kv_status status)
         (status != KV_UNAVAILABLE && status != KV_IN_DOUBT)) {
         return status;
     }
-    kv_set_error(client, "%s has answered, but %s", endpoint, sealed->doubt);
+    kv_set_error(client, "%s answered, but %s", endpoint, sealed->doubt);
     return KV_UNVERIFIED;
 }

@@ -12,8 +12,8 @@
 #include "multicast/wire/message.h"
 
 #define KV_SEALED_UNSUPPORTED                                                                      \
-    "a service whose members may lie reads and writes keys, and has no locks, ttl, sessions of "   \
-    "keys, watches, moves, users, backups or procedures"
+    "a BFT service supports reads and writes only: no locks, ttl, lease sessions, watches, "       \
+    "moves, users, backups or procedures"
 
 struct kv_sealed;
 

@@ -25,7 +25,7 @@ const char *kv_status_text(kv_status status)
         KV_STATUS_MAP(X)
 #undef X
     }
-    return "not a status";
+    return "unknown status";
 }
 
 bool kv_status_in_doubt(kv_status status)

@@ -52,7 +52,7 @@ static kv_status begin(kv_client *client)
     }
     if (level < WIRE_LEVEL_USERS) {
         kv_set_error(client,
-                     "users need feature level %d, and the cluster has %u; upgrade all nodes",
+                     "users require feature level %d, but the cluster is at %u; upgrade all nodes",
                      WIRE_LEVEL_USERS, level);
         return KV_REFUSED;
     }
@@ -113,7 +113,7 @@ static kv_status change_user(kv_client *client, struct change change, const char
     if (name == NULL || !wire_user_is_name(kv_slice_of_text(name))) {
         return invalid(
             client,
-            "a name has 1 to 64 letters, digits and ._@-, and begins with a letter or digit");
+            "a name must have 1 to 64 letters, digits or ._@-, and start with a letter or digit");
     }
     if (password != NULL && password[0] == '\0') {
         return invalid(client, "the password is empty");
@@ -135,7 +135,8 @@ static kv_status change_user(kv_client *client, struct change change, const char
         kv_set_error(client, "'%s' is the last admin; add another one first", name);
     } else if (status == KV_TOO_LARGE) {
         kv_set_error(client,
-                     "the table of users is full: %d names, removed ones included, or nearly 1 MiB",
+                     "the user table is full: it holds %d names, including removed ones, or "
+                     "about 1 MiB",
                      WIRE_USERS_MAX);
     }
     kv_result_free(result);
@@ -151,16 +152,16 @@ kv_status kv_user_set(kv_client *client, const kv_user *user, const char *passwo
             strcmp(user->role, wire_user_role_name(role)) == 0 ? role : change.user.role;
     }
     if (change.user.role == WIRE_USER_NONE) {
-        return invalid(client, "a user's role is reader, writer or admin; a node's comes with its "
-                               "key (kvctl keygen node)");
+        return invalid(client, "the role must be reader, writer or admin; for a node, use 'kvctl "
+                               "keygen node'");
     }
     for (uint32_t i = 0; i < user->prefix_count; i++) {
         const kv_bytes prefix = user->prefixes[i];
         if (i == WIRE_USER_PREFIXES_MAX || prefix.size == 0 || prefix.size > KV_KEY_BYTES_MAX ||
             change.user.role == WIRE_USER_ADMIN) {
             return invalid(
-                client,
-                "readers and writers have up to 16 prefixes of 1 to 480 bytes, admins none");
+                client, "readers and writers can have up to 16 prefixes of 1 to 480 bytes; admins "
+                        "cannot have any");
         }
         change.user.prefixes[change.user.prefix_count++] = kv_slice_of(prefix.data, prefix.size);
     }
@@ -284,7 +285,7 @@ kv_status kv_client_login(kv_client *client, const char *name, const char *passw
     struct wire_users users = {0};
     if (client == NULL || name == NULL || client->keys.login[0] != '\0' ||
         kv_client_outstanding(client) > 0) {
-        return invalid(client, "a client logs in once, with nothing in flight");
+        return invalid(client, "a client can log in only once, with no operations in flight");
     }
     kv_status status = kv_users_fetch(client, &users);
     const struct wire_user *user =
@@ -343,7 +344,7 @@ kv_status kv_audit(kv_client *client, uint32_t node,
         return status;
     }
     if (node == 0 || node > KV_NODES_MAX || client_node_endpoint(client->core, id).size == 0) {
-        return invalid(client, "there is no such node");
+        return invalid(client, "no such node");
     }
     const uint64_t until_us = kv_now_us() + client->timeout_ms * 1000;
     listener.slot = kv_ask(client, id, &question);

@@ -327,7 +327,7 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
         kv_turn(client);
         const uint64_t wake_us = next_step_us(watch);
         if (!has_begun(watch) && !kv_may_wait(client, until_us)) {
-            kv_set_error(client, "not every partition has said where it is");
+            kv_set_error(client, "not every partition reported its current position");
             status = kv_no_answer(client);
         } else if (!has_begun(watch)) {
             kv_wait(client, wake_us < until_us ? wake_us : until_us);

@@ -68,8 +68,8 @@ const char *service_card_read(const char *path, struct service_card *ret)
     }
     if (!copy(value_of(text, "service:"), ret->name, sizeof ret->name) ||
         !copy(value_of(text, "endpoints:"), ret->endpoints, sizeof ret->endpoints)) {
-        return "it lacks 'service:' or 'endpoints:'; take the file that 'kvctl service deploy' has "
-               "written";
+        return "it lacks 'service:' or 'endpoints:'; use the file that 'kvctl service deploy' "
+               "wrote";
     }
     if (!says(text, "security:", "none")) {
         snprintf(ret->identity, sizeof ret->identity, "%.*s%s.service/" KEYS_ADMIN_FILE,
@@ -86,7 +86,7 @@ const char *service_secret_read(const char *path, seal_secret *ret)
     struct stat about;
     const char *why = read_text(path, text);
     if (why == NULL && stat(path, &about) == 0 && (about.st_mode & S_IRWXO) != 0) {
-        why = "others may read it; chmod 600";
+        why = "other users can read it; run chmod 600 on it";
     }
     if (why == NULL && !seal_secret_parse(value_of(text, "secret:"), ret)) {
         why = "it has no 'secret:' of 64 hex digits";

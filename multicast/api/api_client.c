@@ -229,7 +229,7 @@ static multicast_status check_groups(multicast_client *client, const uint32_t *g
                                ? kv_group_set_of((kv_group_id){(uint16_t)groups[i]})
                                : (kv_group_set){0};
         if (one.bits == 0 || (ret->bits & one.bits) != 0) {
-            api_fail(client, "group %u does not exist or is named twice", groups[i]);
+            api_fail(client, "group %u does not exist or is listed twice", groups[i]);
             return MULTICAST_INVALID;
         }
         ret->bits |= one.bits;
@@ -277,17 +277,17 @@ static multicast_status verdict_of(multicast_client *client, const struct api_ca
     }
     if (!never_happened(call)) {
         new_session(client);
-        api_fail(client, "no group has answered in time");
+        api_fail(client, "no group answered before the timeout");
         return MULTICAST_UNKNOWN;
     }
     if (call->malformed) {
-        api_fail(client, "a group does not understand the message");
+        api_fail(client, "a group could not decode the message");
         return MULTICAST_INVALID;
     }
     if (client->refused) {
         return MULTICAST_REFUSED;
     }
-    api_fail(client, "no group had a leader that could take the message");
+    api_fail(client, "no group had a leader that could accept the message");
     return MULTICAST_UNAVAILABLE;
 }
 
@@ -297,7 +297,7 @@ static multicast_status begin(multicast_client *client, const uint32_t *groups,
 {
     client->error[0] = '\0';
     if (body.size > MULTICAST_BODY_BYTES_MAX) {
-        api_fail(client, "a body has at most %d bytes", MULTICAST_BODY_BYTES_MAX);
+        api_fail(client, "the message body exceeds %d bytes", MULTICAST_BODY_BYTES_MAX);
         return MULTICAST_TOO_LARGE;
     }
     multicast_status status = api_find_cluster(client, until);
@@ -359,8 +359,8 @@ multicast_status multicast_read(multicast_client *client, uint32_t group, multic
     if (client->refused) {
         return MULTICAST_REFUSED;
     }
-    api_fail(client, call.malformed ? "the group does not understand the question"
-                                    : "the group has not answered in time");
+    api_fail(client, call.malformed ? "the group could not decode the query"
+                                    : "the group did not answer before the timeout");
     return call.malformed ? MULTICAST_INVALID : MULTICAST_UNAVAILABLE;
 }
 
@@ -399,21 +399,21 @@ const char *multicast_status_text(multicast_status status)
     case MULTICAST_OK:
         return "ok";
     case MULTICAST_INVALID:
-        return "an argument is wrong; nothing happened";
+        return "invalid argument; not executed";
     case MULTICAST_TOO_LARGE:
-        return "too large; nothing happened";
+        return "too large; not executed";
     case MULTICAST_UNAVAILABLE:
-        return "unavailable; nothing happened";
+        return "unavailable; not executed";
     case MULTICAST_UNKNOWN:
-        return "no answer; it may have happened, or may happen later, once";
+        return "no answer; it may have been executed, or may still be (at most once)";
     case MULTICAST_PARTIAL:
-        return "it happened; not all groups have answered";
+        return "executed, but not all groups have answered";
     case MULTICAST_REFUSED:
-        return "refused; nothing happened";
+        return "refused; not executed";
     case MULTICAST_NETWORK:
-        return "a socket could not be used";
+        return "socket error";
     case MULTICAST_STORAGE:
-        return "files could not be used";
+        return "file error";
     }
     return "unknown status";
 }

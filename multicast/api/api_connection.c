@@ -84,7 +84,7 @@ static void on_message(struct multicast_client *client, struct api_call *call,
         return;
     case WIRE_MESSAGE_REFUSAL:
         client->refused = message->as.refusal.reason != WIRE_REFUSAL_MALFORMED;
-        api_fail(client, "a node refuses: %.*s", (int)message->as.refusal.text.size,
+        api_fail(client, "a node refused the connection: %.*s", (int)message->as.refusal.text.size,
                  (const char *)message->as.refusal.text.data);
         return;
     case WIRE_MESSAGE_REPLY:
@@ -124,7 +124,7 @@ multicast_status api_find_cluster(struct multicast_client *client, kv_instant un
             return MULTICAST_REFUSED;
         }
         if (kv_instant_reached(until, now)) {
-            api_fail(client, "no node of the cluster has answered");
+            api_fail(client, "no node of the cluster answered");
             return MULTICAST_UNAVAILABLE;
         }
         if (kv_instant_reached(hello_at, now)) {

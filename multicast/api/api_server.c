@@ -228,7 +228,8 @@ static multicast_status make_config(const multicast_cluster *cluster, struct nod
         strlen(cluster->name) > NODE_CONFIG_NAME_BYTES_MAX || cluster->group_count < 2 ||
         cluster->group_count > KV_GROUPS_MAX || cluster->node_count < 1 ||
         cluster->node_count > KV_NODES_MAX) {
-        return refuse(error, "a cluster has a name of at most 64 bytes, 2 to 64 groups, and nodes");
+        return refuse(error, "a cluster needs a name of at most 64 bytes, 2 to 64 groups, and at "
+                             "least one node");
     }
     *ret = (struct node_config){.partitions = cluster->group_count - 1,
                                 .node_count = cluster->node_count,
@@ -239,7 +240,7 @@ static multicast_status make_config(const multicast_cluster *cluster, struct nod
         if (node->node < 1 || node->node > KV_NODES_MAX || node->endpoint == NULL ||
             strlen(node->endpoint) >= WIRE_ENDPOINT_BYTES_MAX ||
             (i > 0 && node_config_find(ret, (kv_node_id){(uint16_t)node->node}) != NULL)) {
-            return refuse(error, "nodes have distinct numbers from 1 to 192, and endpoints");
+            return refuse(error, "each node needs an endpoint and a unique id from 1 to 192");
         }
         ret->nodes[i].node.value = (uint16_t)node->node;
         snprintf(ret->nodes[i].endpoint, sizeof ret->nodes[i].endpoint, "%s", node->endpoint);
@@ -289,7 +290,7 @@ multicast_status multicast_server_open_threaded(const multicast_server_settings 
     *ret = NULL;
     if (settings->service == NULL || settings->directory == NULL || settings->node > KV_NODES_MAX ||
         (settings->cluster_file == NULL && settings->cluster == NULL)) {
-        return refuse(error, "a service, a directory, a node and a cluster are needed");
+        return refuse(error, "service, directory, node and cluster are all required");
     }
     multicast_server *server = kv_alloc_zero(1, sizeof *server);
     struct node_config_error config_error = {{0}};

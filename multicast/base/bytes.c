@@ -28,7 +28,9 @@ static _Noreturn void no_memory(size_t size)
     if (rescue_of_thread != NULL) {
         rescue_of_thread->leave(rescue_of_thread);
     }
-    fprintf(stderr, "out of memory: %zu bytes wanted; give the process more or lower its load\n",
+    fprintf(stderr,
+            "out of memory: cannot allocate %zu bytes; raise the memory limit or "
+            "reduce the load\n",
             size);
     _Exit(EXIT_NO_MEMORY);
 }

@@ -103,7 +103,7 @@ static const char *take_action(const char **text, struct failpoint_armed *ret)
         }
     }
     if (ret->action == FAILPOINT_NOTHING) {
-        return "the actions are kill, abort, error, nospace, quota, delay:MS";
+        return "the action must be kill, abort, error, nospace, quota or delay:MS";
     }
     if (ret->action == FAILPOINT_DELAY &&
         !take_number(text, FAILPOINT_DELAY_MS_MAX, &ret->delay_ms)) {
@@ -111,11 +111,11 @@ static const char *take_action(const char **text, struct failpoint_armed *ret)
     }
     if (take(text, "@")) {
         if (!take_number(text, FAILPOINT_PASSINGS_MAX, &ret->at) || ret->at == 0) {
-            return "@ needs the number of a passing, from 1";
+            return "@ needs a hit count of 1 or more";
         }
         ret->and_later = take(text, "+");
     }
-    return **text == '\0' || take(text, ",") ? NULL : "a comma is needed before the next point";
+    return **text == '\0' || take(text, ",") ? NULL : "expected a comma before the next failpoint";
 }
 
 enum status failpoint_arm(const char *text, char *error)
@@ -127,11 +127,11 @@ enum status failpoint_arm(const char *text, char *error)
         const char *wrong = NULL;
         const enum failpoint point = take_point(&text);
         if (point == FAILPOINT_COUNT) {
-            wrong = "there is no such point";
+            wrong = "unknown failpoint";
         } else if (wanted[point].action != FAILPOINT_NOTHING) {
-            wrong = "the point is there twice";
+            wrong = "the failpoint is listed twice";
         } else if (!take(&text, "=")) {
-            wrong = "= and an action are needed";
+            wrong = "expected = and an action";
         } else {
             wrong = take_action(&text, &wanted[point]);
         }

@@ -29,45 +29,50 @@
 
 /* X(NAME, "name", "where it is"): the calls of the file layer, then steps in the order of a life */
 #define FAILPOINT_MAP(X)                                                                           \
-    X(FILE_OPEN, "file.open", "any file is about to be opened or made")                            \
-    X(FILE_READ, "file.read", "a piece of any file is about to be read")                           \
-    X(FILE_WRITE, "file.write", "a piece of any file is about to be written")                      \
-    X(FILE_SYNC, "file.sync", "any file is about to be synced")                                    \
-    X(FILE_RENAME, "file.rename", "any file or directory is about to get another name")            \
-    X(FILE_REMOVE, "file.remove", "any file is about to be removed")                               \
-    X(FILE_MAKE, "file.make", "any directory is about to be made")                                 \
-    X(FILE_SYNC_NAMES, "file.sync_names", "the names in any directory are about to be synced")     \
-    X(SEGMENT_BEFORE_CREATE, "segment.before_create", "a segment is about to be made")             \
-    X(SEGMENT_BEFORE_SYNC, "segment.before_sync", "its header and first zeros are written")        \
-    X(SEGMENT_BEFORE_RENAME, "segment.before_rename", "it is durable under its temporary name")    \
-    X(SEGMENT_AFTER_RENAME, "segment.after_rename", "it has its name, not durably")                \
-    X(SEGMENT_AFTER_CREATE, "segment.after_create", "its name is durable")                         \
-    X(META_BEFORE_WRITE, "meta.before_write", "the first segment is there, META is not")           \
+    X(FILE_OPEN, "file.open", "before any file is opened or created")                              \
+    X(FILE_READ, "file.read", "before any file read")                                              \
+    X(FILE_WRITE, "file.write", "before any file write")                                           \
+    X(FILE_SYNC, "file.sync", "before any file sync")                                              \
+    X(FILE_RENAME, "file.rename", "before any file or directory is renamed")                       \
+    X(FILE_REMOVE, "file.remove", "before any file is removed")                                    \
+    X(FILE_MAKE, "file.make", "before any directory is created")                                   \
+    X(FILE_SYNC_NAMES, "file.sync_names", "before any directory sync")                             \
+    X(SEGMENT_BEFORE_CREATE, "segment.before_create", "before a segment is created")               \
+    X(SEGMENT_BEFORE_SYNC, "segment.before_sync",                                                  \
+      "the segment's header and first zeros are written")                                          \
+    X(SEGMENT_BEFORE_RENAME, "segment.before_rename",                                              \
+      "the segment is synced under its temporary name")                                            \
+    X(SEGMENT_AFTER_RENAME, "segment.after_rename",                                                \
+      "the segment is renamed, the directory not yet synced")                                      \
+    X(SEGMENT_AFTER_CREATE, "segment.after_create", "the segment's name is synced")                \
+    X(META_BEFORE_WRITE, "meta.before_write", "the first segment exists, META does not")           \
     X(META_BEFORE_SYNC, "meta.before_sync", "META is written under its temporary name")            \
-    X(META_BEFORE_RENAME, "meta.before_rename", "META is durable under its temporary name")        \
-    X(META_AFTER_RENAME, "meta.after_rename", "META has its name, not durably")                    \
-    X(OPENING_BEFORE_WRITE, "opening.before_write", "the log is recovered, not opened")            \
-    X(OPENING_AFTER_SYNC, "opening.after_sync", "the mark of this opening is durable")             \
+    X(META_BEFORE_RENAME, "meta.before_rename", "META is synced under its temporary name")         \
+    X(META_AFTER_RENAME, "meta.after_rename", "META is renamed, the directory not yet synced")     \
+    X(OPENING_BEFORE_WRITE, "opening.before_write", "the log is recovered but not yet open")       \
+    X(OPENING_AFTER_SYNC, "opening.after_sync", "the log's open record is synced")                 \
     X(WAL_BEFORE_WRITE, "wal.before_write", "a batch with records is complete in memory")          \
     X(WAL_AFTER_WRITE, "wal.after_write", "the batch is written")                                  \
-    X(WAL_BEFORE_SYNC, "wal.before_sync", "the batch is about to be synced")                       \
-    X(WAL_AFTER_SYNC, "wal.after_sync", "the batch is durable, nobody knows")                      \
-    X(SEAL_BEFORE_WRITE, "seal.before_write", "the next segment is there, nothing leads to it")    \
-    X(SEAL_AFTER_SYNC, "seal.after_sync", "the seal that leads to it is durable")                  \
-    X(PRUNE_BEFORE_RECORD, "prune.before_record", "segments are about to be given up")             \
-    X(PRUNE_AFTER_RECORD, "prune.after_record", "the record that says so is durable")              \
-    X(PRUNE_BEFORE_UNLINK, "prune.before_unlink", "the first segment is about to be removed")      \
-    X(PRUNE_AFTER_UNLINK, "prune.after_unlink", "it is removed, not durably")                      \
-    X(PRUNE_AFTER_SYNC, "prune.after_sync", "its removal is durable")                              \
-    X(CLOSING_BEFORE_WRITE, "closing.before_write", "an orderly end is about to be marked")        \
-    X(CLOSING_AFTER_SYNC, "closing.after_sync", "the mark of an orderly end is durable")           \
-    X(STATE_BEFORE_MAKE, "state.before_make", "generation 0 of a checkpoint is about to be made")  \
-    X(STATE_AFTER_MAKE, "state.after_make", "generation 0 is there, its name not durably")         \
-    X(STATE_BEFORE_LAYER, "state.before_layer", "a table is about to be written")                  \
+    X(WAL_BEFORE_SYNC, "wal.before_sync", "before the batch is synced")                            \
+    X(WAL_AFTER_SYNC, "wal.after_sync", "the batch is synced but not yet acknowledged")            \
+    X(SEAL_BEFORE_WRITE, "seal.before_write", "the next segment exists but is not yet referenced") \
+    X(SEAL_AFTER_SYNC, "seal.after_sync", "the end marker that references it is synced")           \
+    X(PRUNE_BEFORE_RECORD, "prune.before_record", "before old segments are released")              \
+    X(PRUNE_AFTER_RECORD, "prune.after_record", "the release record is synced")                    \
+    X(PRUNE_BEFORE_UNLINK, "prune.before_unlink", "before the first segment is removed")           \
+    X(PRUNE_AFTER_UNLINK, "prune.after_unlink",                                                    \
+      "the segment is removed, the directory not yet synced")                                      \
+    X(PRUNE_AFTER_SYNC, "prune.after_sync", "the segment's removal is synced")                     \
+    X(CLOSING_BEFORE_WRITE, "closing.before_write", "before the clean shutdown record is written") \
+    X(CLOSING_AFTER_SYNC, "closing.after_sync", "the clean shutdown record is synced")             \
+    X(STATE_BEFORE_MAKE, "state.before_make", "before generation 0 of a checkpoint is created")    \
+    X(STATE_AFTER_MAKE, "state.after_make",                                                        \
+      "generation 0 exists, the directory is not yet synced")                                      \
+    X(STATE_BEFORE_LAYER, "state.before_layer", "before a table is written")                       \
     X(STATE_AFTER_LAYER, "state.after_layer", "the table is written, not committed")               \
-    X(STATE_BEFORE_BLOB, "state.before_blob", "a blob is about to be written")                     \
+    X(STATE_BEFORE_BLOB, "state.before_blob", "before a blob is written")                          \
     X(STATE_BEFORE_COMMIT, "state.before_commit", "a generation is complete in memory")            \
-    X(STATE_AFTER_COMMIT, "state.after_commit", "the generation is durable, nobody knows")
+    X(STATE_AFTER_COMMIT, "state.after_commit", "the generation is synced but not yet reported")
 
 enum failpoint {
 #define X(name, text, where) FAILPOINT_##name,

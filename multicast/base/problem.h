@@ -27,7 +27,7 @@ enum problem_flag {
     X(NO_LEADER, "no_leader", UNHEALTHY, STATUS, PLAIN, "a group has no leader")                   \
     X(NO_QUORUM, "no_quorum", UNHEALTHY, STATUS, PLAIN, "a group has no quorum")                   \
     X(DATA_SUSPECT, "data_suspect", UNHEALTHY, NODE, ALARM,                                        \
-      "data contradict what other nodes remember")                                                 \
+      "a node's data contradicts what its peers recorded")                                         \
     X(REPLICAS_DIFFER, "replicas_differ", UNHEALTHY, NODE, ALARM,                                  \
       "replicas have different states")                                                            \
     X(ORIGIN_DIFFERS, "origin_differs", UNHEALTHY, NODE, ALARM,                                    \
@@ -37,19 +37,20 @@ enum problem_flag {
     X(REPLICA_LOST, "replica_lost", UNHEALTHY, NODE, ALARM,                                        \
       "the only replica of a group has lost its data")                                             \
     X(BOOTSTRAP_WAITS, "bootstrap_waits", UNHEALTHY, NODE, UNREADY,                                \
-      "an empty node waits for the other nodes of its cluster file")                               \
+      "an empty node is waiting for the other nodes in its cluster file")                          \
     X(CALLS_STUCK, "calls_stuck", UNHEALTHY, NODE, ALARM, "a batch of calls cannot run")           \
     X(PROCEDURE_MISSING, "procedure_missing", UNHEALTHY, NODE, ALARM,                              \
-      "a replica lacks a file of procedures")                                                      \
+      "a replica lacks a procedure file")                                                          \
     X(DISK_FULL, "disk_full", UNHEALTHY, NODE, UNREADY, "the disk is almost full")                 \
     X(LOG_FULL, "log_full", UNHEALTHY, NODE, UNREADY, "the log has reached --log-mib-max")         \
     X(CHECKPOINT_FAILS, "checkpoint_fails", UNHEALTHY, NODE, PLAIN,                                \
       "there is no room for a checkpoint")                                                         \
     X(NO_SYNC, "no_sync", UNHEALTHY, NODE, PLAIN, "a node runs with --unsafe-no-sync")             \
     X(CATCHING_UP, "catching_up", RECOVERING, STATUS, PLAIN, "a replica does not vote yet")        \
-    X(NO_SPARE, "no_spare", DEGRADED, STATUS, PLAIN, "a group survives no further loss")           \
-    X(LINK_DOWN, "link_down", DEGRADED, STATUS, PLAIN, "a node does not reach another one")        \
-    X(REPLICA_ISOLATED, "replica_isolated", DEGRADED, NODE, UNREADY, "a replica hears no leader")  \
+    X(NO_SPARE, "no_spare", DEGRADED, STATUS, PLAIN, "a group cannot survive another failure")     \
+    X(LINK_DOWN, "link_down", DEGRADED, STATUS, PLAIN, "a node cannot reach another node")         \
+    X(REPLICA_ISOLATED, "replica_isolated", DEGRADED, NODE, UNREADY,                               \
+      "a replica has no contact with a leader")                                                    \
     X(SNAPSHOT_FAILS, "snapshot_fails", DEGRADED, NODE, PLAIN,                                     \
       "there is no room for the snapshot that a replica needs")                                    \
     X(NODE_DOWN, "node_down", ADVICE, STATUS, PLAIN, "a node does not answer")                     \
@@ -61,8 +62,9 @@ enum problem_flag {
     X(CERTIFICATE, "certificate", ADVICE, STATUS, PLAIN,                                           \
       "a certificate expires soon, or a new one was not accepted")                                 \
     X(SLOW_SYNC, "slow_sync", ADVICE, DOCTOR, PLAIN, "syncs are slow")                             \
-    X(IN_MEMORY, "in_memory", ADVICE, DOCTOR, PLAIN, "data are on tmpfs")                          \
-    X(DISK_LOW, "disk_low", ADVICE, DOCTOR, PLAIN, "less than four reserves are free")             \
+    X(IN_MEMORY, "in_memory", ADVICE, DOCTOR, PLAIN, "the data directory is on tmpfs")             \
+    X(DISK_LOW, "disk_low", ADVICE, DOCTOR, PLAIN,                                                 \
+      "free disk space is below four times the reserve")                                           \
     X(CLOCK, "clock", ADVICE, DOCTOR, PLAIN, "clocks differ")                                      \
     X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
     X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \

@@ -10,21 +10,21 @@
 #define STATUS_MAP(X)                                                                              \
     X(OK, 0, "ok")                                                                                 \
     X(FULL, -1, "a bounded queue, table or buffer is full")                                        \
-    X(CORRUPT, -2, "data does not have the form or the checksum it must have")                     \
+    X(CORRUPT, -2, "the data is malformed or has a wrong checksum")                                \
     X(TOO_LARGE, -3, "larger than the documented limit")                                           \
-    X(IO, -4, "a system call on a file failed")                                                    \
+    X(IO, -4, "a file operation failed")                                                           \
     X(NO_SPACE, -5, "no space left on the device")                                                 \
-    X(LOCKED, -6, "another process uses this directory")                                           \
-    X(VERSION, -7, "written by a version that this one does not read")                             \
+    X(LOCKED, -6, "another process is using this directory")                                       \
+    X(VERSION, -7, "written in a format that this version cannot read")                            \
     X(FOREIGN, -8, "belongs to another cluster, node or group")                                    \
     X(NOT_FOUND, -9, "does not exist")                                                             \
-    X(INVALID, -10, "an argument or a setting is not valid")                                       \
-    X(NOT_LEADER, -11, "this member does not lead its group")                                      \
-    X(UNAVAILABLE, -12, "no answer can be had at this time")                                       \
-    X(NETWORK, -13, "a socket could not be made, bound or used")                                   \
-    X(END, -14, "nothing is left to read")                                                         \
-    X(EXISTS, -15, "exists already")                                                               \
-    X(UNSAFE, -16, "keys are needed, and missing or not fit")
+    X(INVALID, -10, "invalid argument or setting")                                                 \
+    X(NOT_LEADER, -11, "this replica is not its group's leader")                                   \
+    X(UNAVAILABLE, -12, "temporarily unavailable")                                                 \
+    X(NETWORK, -13, "a socket could not be created, bound or used")                                \
+    X(END, -14, "end of data")                                                                     \
+    X(EXISTS, -15, "already exists")                                                               \
+    X(UNSAFE, -16, "a required TLS certificate is missing or invalid")
 
 enum status {
 #define X(name, code, text) STATUS_##name = code,

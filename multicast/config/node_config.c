@@ -129,7 +129,7 @@ static enum status read_node(struct reader *reader, const yaml_node_t *node)
     }
     read.node.value = (uint16_t)id;
     if (read.node.value == 0 || read.endpoint[0] == '\0') {
-        return fail(reader, node, "a node needs id and endpoint");
+        return fail(reader, node, "a node needs an id and an endpoint");
     }
     if (node_config_find(config, read.node) != NULL) {
         return fail(reader, node, "node %u is listed twice", (unsigned)read.node.value);
@@ -148,22 +148,23 @@ static enum status read_members(struct reader *reader, const yaml_node_t *node,
     const yaml_node_t *member;
     while ((member = config_yaml_item(&reader->document, node, ret->count)) != NULL) {
         uint64_t id = 0;
-        enum status status = read_number(reader, member, "a member", 1, KV_NODES_MAX, &id);
+        enum status status =
+            read_number(reader, member, "a node id in members", 1, KV_NODES_MAX, &id);
         if (status != STATUS_OK) {
             return status;
         }
         for (uint32_t i = 0; i < ret->count; i++) {
             if (ret->members[i].node.value == id) {
-                return fail(reader, member, "member %" PRIu64 " is listed twice", id);
+                return fail(reader, member, "node %" PRIu64 " is listed twice in members", id);
             }
         }
         if (ret->count == KV_MEMBERS_MAX) {
-            return fail(reader, member, "more than %d members", KV_MEMBERS_MAX);
+            return fail(reader, member, "members lists more than %d nodes", KV_MEMBERS_MAX);
         }
         ret->members[ret->count++] =
             (struct wire_config_member){.node = {(uint16_t)id}, .voter = true};
     }
-    return ret->count > 0 ? STATUS_OK : fail(reader, node, "a group needs a member");
+    return ret->count > 0 ? STATUS_OK : fail(reader, node, "members must list at least one node");
 }
 
 static enum status read_group(struct reader *reader, const yaml_node_t *node)
@@ -182,7 +183,7 @@ static enum status read_group(struct reader *reader, const yaml_node_t *node)
         return STATUS_INVALID;
     }
     if (id == UINT64_MAX || members.count == 0) {
-        return fail(reader, node, "a group needs id and members");
+        return fail(reader, node, "a group needs an id and members");
     }
     if (reader->config->groups[id].count != 0) {
         return fail(reader, node, "group %" PRIu64 " is listed twice", id);
@@ -274,7 +275,7 @@ static enum status check_relations(struct reader *reader, const yaml_node_t *roo
 {
     struct node_config *config = reader->config;
     if (config->name[0] == '\0' || config->partitions == 0 || config->node_count == 0) {
-        return fail(reader, root, "cluster, partitions and nodes are needed");
+        return fail(reader, root, "cluster, partitions and nodes are required");
     }
     config->group_count = config->partitions + 1;
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
@@ -285,8 +286,9 @@ static enum status check_relations(struct reader *reader, const yaml_node_t *roo
         }
         for (uint32_t i = 0; i < group->count; i++) {
             if (node_config_find(config, group->members[i].node) == NULL) {
-                return fail(reader, root, "group %u has a member on node %u, which is not listed",
-                            g, (unsigned)group->members[i].node.value);
+                return fail(reader, root,
+                            "group %u has a replica on node %u, which is not under nodes", g,
+                            (unsigned)group->members[i].node.value);
             }
         }
     }
@@ -336,8 +338,8 @@ enum status node_config_read(const char *path, struct node_config *ret,
     } else {
         yaml_node_t *root = yaml_document_get_root_node(&reader.document);
         if (root == NULL || root->type != YAML_MAPPING_NODE) {
-            status =
-                fail(&reader, root, "a cluster file is a mapping with cluster, partitions, nodes");
+            status = fail(&reader, root,
+                          "a cluster file must be a mapping with cluster, partitions and nodes");
         } else {
             status = read_root(&reader, root);
         }

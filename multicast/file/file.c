@@ -60,7 +60,7 @@ enum status file_fail_call(struct file_error *error, int64_t result, const char 
 enum status file_failpoint(enum failpoint point, const char *path, struct file_error *error)
 {
     const int result = failpoint(point);
-    return result < 0 ? file_fail_call(error, result, path, "failed on purpose") : STATUS_OK;
+    return result < 0 ? file_fail_call(error, result, path, "injected failure") : STATUS_OK;
 }
 
 enum status file_path_join(struct file_path *ret, const char *directory, const char *name,
@@ -68,7 +68,7 @@ enum status file_path_join(struct file_path *ret, const char *directory, const c
 {
     int size = snprintf(ret->text, sizeof ret->text, "%s/%s", directory, name);
     if (size < 0 || (size_t)size >= sizeof ret->text) {
-        return file_fail(error, STATUS_INVALID, "the path of the directory is too long");
+        return file_fail(error, STATUS_INVALID, "the directory path is too long");
     }
     return STATUS_OK;
 }
@@ -86,7 +86,7 @@ enum status file_path_parent(struct file_path *ret, const char *path, struct fil
         size--;
     }
     if (size >= sizeof ret->text) {
-        return file_fail(error, STATUS_INVALID, "the path of the directory is too long");
+        return file_fail(error, STATUS_INVALID, "the directory path is too long");
     }
     memcpy(ret->text, size == 0 ? "." : path, size == 0 ? 1 : size);
     ret->text[size == 0 ? 1 : size] = '\0';
@@ -241,7 +241,7 @@ enum status file_size(struct file_io *io, int handle, const char *path, uint64_t
 {
     int64_t result = io_of(io)->size(io, handle);
     if (result < 0) {
-        return file_fail_call(error, result, path, "cannot find out the size of");
+        return file_fail_call(error, result, path, "cannot get the size of");
     }
     *ret = (uint64_t)result;
     return STATUS_OK;
@@ -266,7 +266,7 @@ enum status file_make_directory(struct file_io *io, const char *path, struct fil
 {
     int result = failpoint(FAILPOINT_FILE_MAKE);
     result = result != 0 ? result : io_of(io)->mkdir(io, path);
-    return result < 0 && result != -EEXIST ? file_fail_call(error, result, path, "cannot make")
+    return result < 0 && result != -EEXIST ? file_fail_call(error, result, path, "cannot create")
                                            : STATUS_OK;
 }
 

@@ -66,8 +66,8 @@ bool file_reader_get(struct file_reader *reader, void *ret, size_t size)
         reader->at += part;
         done += part;
         if (done < size && !fill(reader) && reader->status == STATUS_OK) {
-            reader->status =
-                file_fail(&reader->error, STATUS_CORRUPT, "%s: it ends too early", reader->path);
+            reader->status = file_fail(&reader->error, STATUS_CORRUPT, "%s: unexpected end of file",
+                                       reader->path);
         }
     }
     if (reader->status != STATUS_OK) {

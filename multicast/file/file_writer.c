@@ -74,9 +74,9 @@ static enum status open_target(struct file_writer *writer, const char *path,
         (void)file_unlink(NULL, writer->making.text, NULL);
         writer->handle =
             open(writer->making.text, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
-        return writer->handle >= 0
-                   ? STATUS_OK
-                   : file_fail_call(&writer->error, -errno, writer->making.text, "cannot be made");
+        return writer->handle >= 0 ? STATUS_OK
+                                   : file_fail_call(&writer->error, -errno, writer->making.text,
+                                                    "cannot be created");
     }
     return file_open(NULL, writer->making.text, writer->streams ? FILE_STREAM : FILE_CREATE,
                      &writer->handle, &writer->error);

@@ -116,8 +116,8 @@ static enum status reader_advance(struct log *log, struct file_error *error)
     }
     if (state != LOG_BATCH_GOOD || !log_chain_continues(&reader->chain, &header)) {
         return file_fail(error, STATUS_CORRUPT,
-                         "%s: offset %" PRIu64 ": batch %" PRIu64
-                         " was good a moment ago and is damaged now; " LOG_ADVICE,
+                         "%s: offset %" PRIu64 ": batch %" PRIu64 " was valid when first read and "
+                         "is now damaged; " LOG_ADVICE,
                          reader->segment.path.text, reader->segment.position,
                          reader->chain.sequence + 1);
     }

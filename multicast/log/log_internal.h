@@ -15,7 +15,7 @@
 
 /* What to do about damage. Nothing is guessed: what is lost here may have been promised to others. */
 #define LOG_ADVICE                                                                                 \
-    "nothing was changed; restore this directory or replace the node, see docs/log.md"
+    "nothing was changed; replace the node's data directory (docs/operations/recovery.md)"
 
 /* A directory that is locked by us, and whose log it holds. */
 struct log_directory {

@@ -32,7 +32,7 @@ enum status log_segment_path(const struct log_directory *directory, uint64_t num
 {
     char name[32];
     if (number > META_SEGMENT_NUMBER_MAX) {
-        return file_fail(error, STATUS_FULL, "%s: no numbers are left for new segments",
+        return file_fail(error, STATUS_FULL, "%s: segment numbers are exhausted",
                          directory->path.text);
     }
     (void)snprintf(name, sizeof name, "wal/%08" PRIu64 "%s", number,
@@ -108,8 +108,8 @@ enum status log_directory_list(const struct log_directory *directory, uint64_t *
         }
         if (!parse_segment_name(name, &numbers[count])) {
             status = file_fail(error, STATUS_CORRUPT,
-                               "%s/wal/%s: this is not the name of a segment; nothing was changed; "
-                               "move the file away",
+                               "%s/wal/%s: not a valid segment name; nothing was changed; move the "
+                               "file elsewhere",
                                directory->path.text, name);
         }
         count++;
@@ -233,7 +233,7 @@ static enum status create_log(struct log_directory *directory, const struct log_
     int result =
         directory->io->random(directory->io, &directory->identity.log_id, sizeof(uint64_t));
     if (result < 0) {
-        return file_fail_call(error, result, directory->path.text, "no random numbers");
+        return file_fail_call(error, result, directory->path.text, "cannot get random numbers");
     }
     struct log_segment_header header = {
         .identity = directory->identity,
@@ -281,7 +281,7 @@ static enum status read_meta(struct log_directory *directory, bool *ret_exists,
         break;
     case LOG_HEADER_VERSION:
         return file_fail(error, STATUS_VERSION,
-                         "%s: written by format version %" PRIu32 ", this program reads version %d",
+                         "%s: has format version %" PRIu32 ", but this program reads version %d",
                          path.text, version, LOG_FORMAT_VERSION);
     case LOG_HEADER_DAMAGED:
         break;
@@ -299,7 +299,7 @@ static enum status lock_directory(struct log_directory *directory, bool create,
     }
     int handle = directory->io->lock(directory->io, path.text, create);
     if (handle == -EWOULDBLOCK) {
-        return file_fail(error, STATUS_LOCKED, "%s: another process uses this directory",
+        return file_fail(error, STATUS_LOCKED, "%s: another process is using this directory",
                          path.text);
     }
     if (handle == -ENOENT && !create) {
@@ -345,7 +345,7 @@ enum status log_directory_open(struct log_directory *ret, const char *path, stru
     struct log_directory directory = {.io = io != NULL ? io : file_io_system(), .lock = -1};
     size_t size = strlen(path);
     if (size == 0 || size >= sizeof directory.path.text) {
-        return file_fail(error, STATUS_INVALID, "the path of the directory is empty or too long");
+        return file_fail(error, STATUS_INVALID, "the directory path is empty or too long");
     }
     memcpy(directory.path.text, path, size + 1);
     enum status status = STATUS_OK;

@@ -41,11 +41,11 @@ static enum status check_header(const struct log_directory *directory, const cha
         break;
     case LOG_HEADER_VERSION:
         return file_fail(error, STATUS_VERSION,
-                         "%s: written by format version %" PRIu32 ", this program reads version %d",
+                         "%s: has format version %" PRIu32 ", but this program reads version %d",
                          path, version, LOG_FORMAT_VERSION);
     case LOG_HEADER_DAMAGED:
         return file_fail(error, STATUS_CORRUPT,
-                         "%s: offset 0: the header of the segment is damaged; " LOG_ADVICE, path);
+                         "%s: offset 0: the segment header is damaged; " LOG_ADVICE, path);
     }
     const struct log_identity *own = &directory->identity;
     const struct log_identity *its = &ret->identity;
@@ -59,7 +59,8 @@ static enum status check_header(const struct log_directory *directory, const cha
     if (its->log_id != own->log_id) {
         return file_fail(
             error, STATUS_FOREIGN,
-            "%s: belongs to another log of this node, made at another time; " LOG_ADVICE, path);
+            "%s: belongs to a different log of this node, created at another time; " LOG_ADVICE,
+            path);
     }
     if (ret->number != number) {
         return file_fail(error, STATUS_CORRUPT,
@@ -68,9 +69,10 @@ static enum status check_header(const struct log_directory *directory, const cha
     }
     if (ret->capacity % LOG_BLOCK_BYTES != 0 || ret->capacity < LOG_CAPACITY_BYTES_MIN ||
         ret->capacity > LOG_CAPACITY_BYTES_MAX || ret->durable >= ret->first_sequence) {
-        return file_fail(error, STATUS_CORRUPT,
-                         "%s: offset 0: a right checksum around a malformed header; " LOG_ADVICE,
-                         path);
+        return file_fail(
+            error, STATUS_CORRUPT,
+            "%s: offset 0: the header is malformed although its checksum is valid; " LOG_ADVICE,
+            path);
     }
     return STATUS_OK;
 }
@@ -194,8 +196,8 @@ static enum status walk_segment(const struct log_directory *directory, struct lo
         if (!scan_records(scan, &header) || header.durable >= header.sequence ||
             end + (sealed ? 0 : LOG_BLOCK_BYTES) > segment->capacity) {
             return file_fail(error, STATUS_CORRUPT,
-                             "%s: offset %" PRIu64 ": batch %" PRIu64
-                             " has a right checksum around malformed content; " LOG_ADVICE,
+                             "%s: offset %" PRIu64 ": batch %" PRIu64 " is malformed although its "
+                             "checksum is valid; " LOG_ADVICE,
                              segment->path.text, segment->position, header.sequence);
         }
         scan->chain = (struct log_chain){header.incarnation, header.sequence, header.hash};
@@ -351,8 +353,8 @@ static enum status check_continues(const struct log_scan *scan, size_t index,
     if (header->first_sequence != scan->chain.sequence + 1 ||
         header->previous_hash != scan->chain.hash || header->incarnation != incarnation) {
         return file_fail(error, STATUS_CORRUPT,
-                         "%s: begins with batch %" PRIu64 ", but does not continue batch %" PRIu64
-                         " of the segment before; " LOG_ADVICE,
+                         "%s: starts with batch %" PRIu64 ", which does not follow batch "
+                         "%" PRIu64 " of the previous segment; " LOG_ADVICE,
                          segment->path.text, header->first_sequence, scan->chain.sequence);
     }
     return STATUS_OK;
@@ -377,10 +379,10 @@ static enum status scan_segment(const struct log_directory *directory, struct lo
     if (status == STATUS_OK && !*ret_sealed) {
         status = judge(directory, scan, index, &segment, error);
     } else if (status == STATUS_OK && index + 1 == scan->segment_count) {
-        status = file_fail(error, STATUS_CORRUPT,
-                           "%s: ends by saying that the log goes on in segment %" PRIu64
-                           ", which is missing; " LOG_ADVICE,
-                           segment.path.text, segment.number + 1);
+        status =
+            file_fail(error, STATUS_CORRUPT,
+                      "%s: the log continues in segment %" PRIu64 ", which is missing; " LOG_ADVICE,
+                      segment.path.text, segment.number + 1);
     }
     file_close(directory->io, &segment.handle);
     return status;

@@ -172,7 +172,7 @@ static bool server_receive(void *self, struct net_route *ret_route, kv_slice *re
         return false;
     }
     if (link_is_made(link, &slot)) { /* where we send, a peer answers nothing else */
-        link_distrust(link, "turns this node away; its log says why");
+        link_distrust(link, "rejects this node; see its log");
         return false;
     }
     direct->last = link_id(link);

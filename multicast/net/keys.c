@@ -98,11 +98,10 @@ bool keys_is_untimely(const struct keys_who *who, char ret[KEYS_UNTIMELY_BYTES])
             (void)strftime(texts[i], sizeof texts[i], "%F %R UTC", &calendar);
         }
     }
-    (void)snprintf(ret, KEYS_UNTIMELY_BYTES,
-                   "%s %.20s, and the clock says %.20s; renew %s or set the clock",
-                   early ? "begins" : "ended", texts[0], texts[1],
-                   !early && who->ends_with_authority ? "its authority, which has expired,"
-                                                      : "it (kvctl keygen)");
+    (void)snprintf(
+        ret, KEYS_UNTIMELY_BYTES, "%s %.20s, and the clock says %.20s; renew %s or set the clock",
+        early ? "starts" : "expired", texts[0], texts[1],
+        !early && who->ends_with_authority ? "its CA, which has expired," : "it (kvctl keygen)");
     return early || now > who->ends_s;
 }
 
@@ -128,7 +127,9 @@ static enum status read_text(const char *path, gnutls_datum_t *text, struct keys
     text->data[text->size] = 0;
     return (file.st_mode & (S_IWGRP | S_IRWXO)) == 0
                ? STATUS_OK
-               : keys_fail(error, "others may read or change this key: chmod 600 '%s' (or 640)",
+               : keys_fail(error,
+                           "other users can read or change this private key; run chmod 600 '%s' "
+                           "(or 640)",
                            path);
 }
 
@@ -139,11 +140,12 @@ enum status keys_parse(const char *path, const gnutls_datum_t *text, struct keys
     if (gnutls_x509_privkey_init(&keys->key) < 0 ||
         gnutls_x509_privkey_import2(keys->key, text, GNUTLS_X509_FMT_PEM, NULL /* password */, 0) <
             0) {
-        return keys_fail(error, "%s has no whole private key in PEM without a passphrase", path);
+        return keys_fail(error, "%s contains no complete, unencrypted PEM private key", path);
     }
     if (gnutls_x509_crt_list_import(keys->certificates, &count, text, GNUTLS_X509_FMT_PEM,
                                     GNUTLS_X509_CRT_LIST_IMPORT_FAIL_IF_EXCEED) <= 0) {
-        return keys_fail(error, "%s has not 1 to %d whole certificates in PEM; was it cut off?",
+        return keys_fail(error,
+                         "%s must contain 1 to %d complete PEM certificates; it may be truncated",
                          path, KEYS_CERTIFICATES_MAX);
     }
     keys->count = count;
@@ -176,11 +178,11 @@ static enum status make_credentials(const char *path, struct keys *keys, struct 
     if (keys->who.kind == KEYS_NOBODY) {
         return keys_fail(
             error,
-            "%s: the certificate of its key must name O=CLUSTER, OU=node or user, CN=ID or NAME",
+            "%s: the certificate's subject must be O=CLUSTER, OU=node or user, CN=ID or NAME",
             path);
     }
     if (keys->count < 2) {
-        return keys_fail(error, "%s lacks the certificate of its authority", path);
+        return keys_fail(error, "%s lacks the CA certificate", path);
     }
     if (keys_is_untimely(&keys->who, when)) {
         return keys_fail(error, "%s: the certificate %s", path, when);

@@ -113,7 +113,7 @@ static enum status write_new(const char *path, const struct keys_who *who,
     keys_drop(&made);
     if (!whole) {
         file_writer_abort(&file, NULL);
-        return keys_fail(error, "%s: GnuTLS cannot make a certificate for '%s' of '%s'", path,
+        return keys_fail(error, "%s: GnuTLS cannot create a certificate for '%s' of '%s'", path,
                          who->name, who->cluster);
     }
     return file_writer_commit(&file, &failure) == STATUS_OK ? STATUS_OK
@@ -138,7 +138,7 @@ enum status keys_make(const char *path, const char *authority_path, const struct
     struct keys *authority;
     enum status status = keys_read(authority_path, &authority, error);
     if (status == STATUS_OK && authority->who.ends_s < time(NULL)) {
-        status = keys_fail(error, "%s has expired, so nobody would accept what it signs",
+        status = keys_fail(error, "%s has expired, so certificates that it signs would be rejected",
                            authority_path);
     } else if (status == STATUS_OK) {
         struct keys_who full = *who;

@@ -33,7 +33,7 @@ const char *link_error_text(int error)
         const char *text;
     } texts[] = {
         {ECONNREFUSED, "connection refused"},   {ECONNRESET, "connection closed"},
-        {EPIPE, "connection closed"},           {ETIMEDOUT, "has stopped answering"},
+        {EPIPE, "connection closed"},           {ETIMEDOUT, "stopped responding"},
         {EHOSTUNREACH, "no route to the host"}, {ENETUNREACH, "no route to the network"},
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -340,7 +340,7 @@ void link_on_time(struct link *link)
         link_set_wake_at(set, set->now_us + NET_RECONNECT_MS * NET_US_PER_MS);
     } else {
         if (link->state != LINK_DISMISSED) {
-            link_report_stranger(link, "does not finish its handshake");
+            link_report_stranger(link, "did not finish its handshake");
         }
         link_fail(link, link->state == LINK_CONNECT ? "no answer from the host"
                                                     : "connected, but the program does not answer");

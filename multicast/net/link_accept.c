@@ -80,7 +80,7 @@ void link_report_refusal(const struct link *link, const char *why, const char *c
     }
     const bool known = names_of_socket(link->fd, true /* other_side */, &from);
     link->set->refused++;
-    (void)snprintf(line, sizeof line, "%s%s from %s: %s -> %s", kinds[link_who(link)->kind],
+    (void)snprintf(line, sizeof line, "%s%s from %s: %s; %s", kinds[link_who(link)->kind],
                    link_who(link)->name, known ? from.host : "somewhere", why, consequence);
     report_once(link->set, line);
 }
@@ -121,7 +121,7 @@ static void pause_accepting(struct link_set *set)
     watch_listeners(set, 0);
     set->accept_us = set->now_us + ACCEPT_PAUSE_US;
     link_set_wake_at(set, set->accept_us);
-    report_once(set, "out of descriptors (ulimit -n) -> new connections wait");
+    report_once(set, "out of file descriptors, so new connections must wait; raise ulimit -n");
 }
 
 void link_accept(struct link_set *set, int listener)

@@ -87,7 +87,8 @@ void link_cut_stalled(struct link_set *set)
         struct link *link = set->links[i];
         if (link->reserved > 0 && link->input != LINK_INPUT_READY &&
             set->now_us - link->read_us >= set->settings.patience_us) {
-            link_report_stranger(link, "does not finish a frame while others wait");
+            link_report_stranger(link,
+                                 "stalled in the middle of a frame while others were waiting");
             link_close(link);
         }
     }
@@ -132,7 +133,7 @@ static void decrypt(struct link *link)
     struct link_set *set = link->set;
     const ssize_t size = tls_open(link->tls, set->input, set->opened);
     if (size < 0) {
-        link_fail(link, "has ended TLS, or its bytes were changed on the way");
+        link_fail(link, "closed TLS, or its data was altered in transit");
         return;
     }
     set->input = kv_slice_of(set->opened, (size_t)size);

@@ -37,7 +37,7 @@ void link_dismiss(struct link *link, const char *why, kv_slice frame)
 void link_turn_away(struct link *link, const char *why)
 {
     const struct link_settings *settings = &link->set->settings;
-    link_dismiss(link, why == NULL ? "has no key" : why,
+    link_dismiss(link, why == NULL ? "has no certificate" : why,
                  settings->refusal == NULL ? kv_slice_of(NULL, 0)
                                            : settings->refusal(why, settings->refusal_context));
 }
@@ -66,7 +66,7 @@ static void on_plain(struct link *link)
     if (link->target == NULL) {
         (void)link_say_hello(link);
     } else if (link->set->closed) {
-        link_distrust(link, "has no keys, so it cannot prove who it is");
+        link_distrust(link, "has no certificate, so it cannot be authenticated");
     } else {
         link->target->plain = true;
         renew(link);
@@ -80,7 +80,7 @@ static void on_proven(struct link *link)
         link->target == NULL || (who->kind == KEYS_NODE && (!link->set->settings.slots_are_nodes ||
                                                             who->node.value == link->target->slot));
     if (!wanted) {
-        link_distrust(link, "shows a certificate that is not this node's");
+        link_distrust(link, "presented another node's certificate");
     } else if (link_say_hello(link)) {
         link_note_input(link, LINK_INPUT_READY); /* its hello may have come along */
     }
@@ -98,7 +98,7 @@ static void on_unproven(struct link *link, const char *why)
 
 void link_step_tls(struct link *link)
 {
-    char why[TLS_WHY_BYTES] = "finds no memory here";
+    char why[TLS_WHY_BYTES] = "was dropped: out of memory";
     if (link->tls == NULL) {
         link->tls = tls_new(link->set->keys, link->fd, link->target == NULL);
     }
@@ -117,7 +117,7 @@ void link_step_tls(struct link *link)
         break;
     case TLS_BROKEN:
         link_report_stranger(link, why);
-        link_fail(link, "fails the handshake of TLS 1.3");
+        link_fail(link, "failed the TLS 1.3 handshake");
         break;
     }
 }

@@ -146,7 +146,7 @@ static void keep(struct link *link, enum link_lane lane, const struct iovec part
 
 static void cut_fullest(struct link_set *set)
 {
-    static const char why[] = "does not take what is sent to it";
+    static const char why[] = "is not reading what is sent to it";
     struct link *fullest = set->links[0];
     for (uint32_t i = 1; i < set->link_count; i++) {
         fullest = set->links[i]->output.bytes > fullest->output.bytes ? set->links[i] : fullest;

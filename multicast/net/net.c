@@ -254,7 +254,7 @@ const char *net_server_why(const struct net_server *server, kv_node_id peer)
 {
     const struct net_insight *insight = server->transport->insight;
     if (server->faults != NULL && server->faults[slot_of(peer)].fault.cut_out) {
-        return "cut by a fault";
+        return "disconnected by an injected fault";
     }
     return insight == NULL ? "" : insight->why(server->self, slot_of(peer));
 }

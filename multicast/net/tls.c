@@ -157,22 +157,22 @@ static enum tls_step judge(struct tls *tls, char why[TLS_WHY_BYTES])
     unsigned faults = 0;
     const char *fault = NULL;
     if (who.kind == KEYS_NOBODY) {
-        (void)snprintf(why, TLS_WHY_BYTES, "shows no certificate that names a node or a user");
+        (void)snprintf(why, TLS_WHY_BYTES, "presented no node or user certificate");
         return TLS_UNPROVEN;
     }
     if (keys_is_untimely(&who, when)) {
         fault = when;
     } else if (gnutls_certificate_verify_peers2(tls->session, &faults) < 0 || faults != 0) {
         fault = (faults & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0
-                    ? "is of another authority"
-                    : "its authority does not vouch for, or not at this time";
+                    ? "is from a different CA"
+                    : "its CA does not validate, or not at this time";
     } else if (strcmp(who.cluster, tls->keys->who.cluster) != 0) {
         fault = "is for another cluster";
     } else {
         tls->who = who;
         return TLS_PROVEN;
     }
-    (void)snprintf(why, TLS_WHY_BYTES, "shows a certificate of %s '%s' that %s",
+    (void)snprintf(why, TLS_WHY_BYTES, "presented a certificate of %s '%s' that %s",
                    who.kind == KEYS_NODE ? "node" : "user", who.name, fault);
     return TLS_UNPROVEN;
 }
@@ -210,7 +210,7 @@ enum tls_step tls_shake(struct tls *tls, char why[TLS_WHY_BYTES])
         return TLS_GONE;
     }
     if (result < 0) {
-        (void)snprintf(why, TLS_WHY_BYTES, "fails the handshake of TLS 1.3 (%s)",
+        (void)snprintf(why, TLS_WHY_BYTES, "failed the TLS 1.3 handshake (%s)",
                        tls->allowance == 0 ? "too long" : gnutls_strerror(result));
         return TLS_BROKEN;
     }

@@ -41,7 +41,7 @@ enum { TLS_ALERT = 0x15, TLS_HANDSHAKE = 0x16 };
 
 _Static_assert(sizeof GREETING - 1 == GREETING_END, "the greeting has its fixed size");
 
-static const char other_protocol[] = "speaks another protocol";
+static const char other_protocol[] = "uses a different protocol";
 
 kv_slice zmtp_hello(enum zmtp_role role)
 {
@@ -114,16 +114,16 @@ static const char *on_greeting_byte(struct zmtp_reader *reader, uint8_t byte)
     const uint32_t at = reader->at++;
     const uint8_t ours = (uint8_t)GREETING[at];
     if (at == 0 && (byte == TLS_ALERT || byte == TLS_HANDSHAKE)) {
-        return "wants TLS";
+        return "requires TLS";
     }
     if ((at == 0 || at == SIGNATURE_END_AT) && byte != ours) {
         return other_protocol;
     }
     if (at == MAJOR_AT && byte < ours) {
-        return "speaks a ZMTP older than 3.0";
+        return "uses a ZMTP version older than 3.0";
     }
     if (at >= MECHANISM_AT && at < MECHANISM_END && byte != ours) {
-        return "wants a security mechanism of ZeroMQ";
+        return "requires a ZeroMQ security mechanism";
     }
     if (reader->at == GREETING_END) {
         reader->stage = ZMTP_STAGE_HEAD;
@@ -143,7 +143,7 @@ static const char *on_head_byte(struct zmtp_reader *reader, uint8_t byte)
     const bool command = (reader->flags & FLAG_COMMAND) != 0;
     const uint64_t size = (uint64_t)reader->size << 8 | byte;
     if (size > (command ? ZMTP_COMMAND_BYTES_MAX : KV_FRAME_BYTES_MAX)) {
-        return "sends a frame above the limit";
+        return "sent a frame above the size limit";
     }
     reader->size = (uint32_t)size;
     if ((reader->flags & FLAG_LONG) != 0 && reader->at <= LONG_LENGTH_BYTES) {
@@ -188,7 +188,7 @@ static struct zmtp_event on_ready(struct zmtp_reader *reader, kv_slice propertie
     reader->ready =
         kv_slice_equal(type, LITERAL("ROUTER")) || (asks && reader->role == ZMTP_ROUTER);
     return reader->ready ? event_of(ZMTP_READY, NULL)
-                         : event_of(ZMTP_UNWANTED, "is another kind of ZeroMQ socket");
+                         : event_of(ZMTP_UNWANTED, "is an incompatible ZeroMQ socket type");
 }
 
 static struct zmtp_event on_command(struct zmtp_reader *reader, kv_slice body)
@@ -198,7 +198,7 @@ static struct zmtp_event on_command(struct zmtp_reader *reader, kv_slice body)
         return event_of(ZMTP_BROKEN, other_protocol);
     }
     if (kv_slice_equal(name, LITERAL("ERROR"))) {
-        return event_of(ZMTP_BROKEN, "refuses the handshake");
+        return event_of(ZMTP_BROKEN, "refused the handshake");
     }
     if (!reader->ready) {
         return kv_slice_equal(name, LITERAL("READY")) ? on_ready(reader, body)

@@ -141,7 +141,8 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
                 (unsigned long long)(node_clock().us - node->started.us) / 1000);
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (raft_is_blank(order_raft(node->members[i].order))) {
-            node_report(node, "group %u: nothing on disk -> calls the roll of its members",
+            node_report(node,
+                        "group %u: no local data; asking peers whether to bootstrap or rejoin",
                         (unsigned)node->members[i].group.value);
         }
     }
@@ -164,7 +165,7 @@ static void begin_stop(struct node *node)
 {
     node->now = node_clock();
     node->stop_by = kv_instant_add(node->now, STOP_US_MAX);
-    node_report(node, "told to stop: handing leaderships over");
+    node_report(node, "shutting down: transferring leadership");
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         if (raft_role(order_raft(member->order)) == RAFT_LEADER) {

@@ -163,7 +163,7 @@ void node_distrust(struct node *node, const struct node_member *member, const ch
 enum status node_set_aside(struct node *node, const struct node_member *member)
 {
     char kept[NODE_PATH_BYTES + 32];
-    struct file_error error = {"too many are kept already; remove some"};
+    struct file_error error = {"too many quarantined copies exist; remove some"};
     if (access(member->state_path, F_OK) != 0) {
         return STATUS_OK; /* done before */
     }
@@ -176,11 +176,11 @@ enum status node_set_aside(struct node *node, const struct node_member *member)
             file_sync_name(NULL, kept, &error) != STATUS_OK) {
             break;
         }
-        node_complain(node, NODE_WARN, "group %u: its checkpoint is kept in %s",
+        node_complain(node, NODE_WARN, "group %u: moved its checkpoint to %s",
                       (unsigned)member->group.value, kept);
         return STATUS_OK;
     }
-    node_complain(node, NODE_ERROR, "group %u: %s cannot be set aside: %s",
+    node_complain(node, NODE_ERROR, "group %u: cannot quarantine %s: %s",
                   (unsigned)member->group.value, member->state_path, error.text);
     return STATUS_IO;
 }

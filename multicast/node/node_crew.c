@@ -104,7 +104,9 @@ static void tune(struct node *node)
     if (wanted != before) {
         node_workers_set(crew->workers, wanted);
         node_report(
-            node, "workers: %u -> %u: in %llu ms %llu jobs took %llu us each and waited %llu us",
+            node,
+            "workers: from %u to %u: in %llu ms, %llu jobs took %llu us each and waited "
+            "%llu us",
             before, node_workers_count(crew->workers), (unsigned long long)period_us / 1000,
             (unsigned long long)sample.jobs,
             (unsigned long long)(sample.jobs == 0 ? 0 : sample.service_ns / sample.jobs / 1000),
@@ -177,11 +179,11 @@ void node_crew_on_request(struct node *node, const struct net_route *route,
     case WIRE_WORKERS_SET:
         crew->automatic = false;
         node_workers_set(crew->workers, request->workers);
-        node_report(node, "workers: %u, as told", node_workers_count(crew->workers));
+        node_report(node, "workers: set to %u", node_workers_count(crew->workers));
         break;
     case WIRE_WORKERS_AUTO:
         begin_automatic(node);
-        node_report(node, "workers: automatic, as told");
+        node_report(node, "workers: set to automatic");
         break;
     }
     reply.as.workers_reply = node_crew_status(node);

@@ -146,7 +146,7 @@ static const char *role_text(enum raft_role role)
     case RAFT_FOLLOWER:
         return "follows";
     case RAFT_CANDIDATE:
-        return "stands for election";
+        return "is a candidate";
     case RAFT_LEADER:
         return "leads";
     case RAFT_LEARNER:

@@ -52,8 +52,8 @@ static void note_member(const struct node *node, const struct node_member *membe
     }
     if (alone_us > ISOLATED_TIMEOUTS * node->settings.election_timeout_us) {
         node_problem(ret, PROBLEM_REPLICA_ISOLATED,
-                     "its replica of group %u has heard no leader for %" PRIu64
-                     " s; check that the other nodes run and reach it",
+                     "its replica of group %u has had no contact with a leader for %" PRIu64 " "
+                     "s; check that the other nodes are running and can reach it",
                      group, alone_us / 1000000);
     }
     if (member->cut.failed != STATUS_OK) {
@@ -61,7 +61,7 @@ static void note_member(const struct node *node, const struct node_member *membe
                      "there is no room for a checkpoint of group %u, so its log grows; %s", group,
                      member->cut.failed == STATUS_FULL
                          ? "restart it with a larger --state-gib-max, or add partitions"
-                         : "make room on its disk");
+                         : "free space on its disk");
     }
     if (member->snapshot_failed_at.us != 0 &&
         node->now.us - member->snapshot_failed_at.us < SNAPSHOT_FAILURE_US) {
@@ -95,8 +95,8 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
     }
     if (node->entry_bytes > node->settings.log_bytes_max) {
         node_problem(ret, PROBLEM_LOG_FULL,
-                     "its log holds more than --log-mib-max, so it refuses writes until "
-                     "checkpoints catch up; check its disk, or raise the limit");
+                     "its log exceeds --log-mib-max, so it rejects writes until checkpoints "
+                     "catch up; check its disk, or raise the limit");
     }
     if (node->directory.copy.wanted.nodes[node->self.value].state == WIRE_NODE_OUT) {
         node_problem(ret, PROBLEM_NODE_REMOVED, "it has been removed from the cluster; stop it");
@@ -165,7 +165,8 @@ void node_problems_hide_keys(struct kv_buffer *notes)
         const kv_slice line = take_line(&rest);
         const enum problem kind = kind_of(line);
         if (kind != PROBLEMS && problem_table[kind].flag == PROBLEM_PRIVATE) {
-            node_problem(&shown, kind, "%s; an admin sees why", problem_table[kind].summary);
+            node_problem(&shown, kind, "%s; details require the admin role",
+                         problem_table[kind].summary);
         } else if (!is_about_tag(line)) {
             node_note(&shown, "%.*s", (int)line.size - 1, (const char *)line.data);
         }

@@ -15,7 +15,7 @@ bool node_refuses_version(struct node *node, const struct net_route *route, uint
                          node->directory.copy.partitions > node->directory.copy.founded;
     if (refuses) {
         node_refuse(node, route, WIRE_REFUSAL_VERSION,
-                    "partitions have been added, which this libkv cannot follow; take a newer one");
+                    "this libkv is too old for a cluster with added partitions; upgrade it");
     }
     return refuses;
 }
@@ -30,7 +30,7 @@ static kv_node_id believed_leader(struct node *node, kv_group_id group)
 void node_on_hello(struct node *node, const struct net_route *route, const struct wire_hello *hello)
 {
     if (hello->version_min > WIRE_VERSION || hello->version_max < WIRE_VERSION_MIN) {
-        node_refuse(node, route, WIRE_REFUSAL_VERSION, "no common version of the protocol");
+        node_refuse(node, route, WIRE_REFUSAL_VERSION, "no common protocol version");
         return;
     }
     if (node_refuses_version(node, route, hello->version_max)) {

@@ -61,14 +61,15 @@ static void on_compare(struct node *node, struct node_member *member,
         return;
     case NODE_OPINION_OTHER:
         node_complain(node, NODE_ERROR,
-                      "group %u: ALARM: node %u has another state than this one at position %llu",
+                      "group %u: ALARM: the state of node %u differs from this node's at "
+                      "position %llu",
                       (unsigned)member->group.value, (unsigned)message->from.value,
                       (unsigned long long)at);
         return;
     case NODE_OPINION_SELF:
         node_complain(node, NODE_ERROR, "group %u: ALARM: at position %llu",
                       (unsigned)member->group.value, (unsigned long long)at);
-        node_distrust(node, member, "its state is another one than that of a majority");
+        node_distrust(node, member, "its state differs from the majority's");
         return;
     }
 }
@@ -209,7 +210,7 @@ static bool accepts_frame(struct node *node, const struct net_route *route,
         frame->epoch.value != node->level.in_force.epoch.value) {
         if (node->outbox.told_epoch.value != 0) { /* else it may be this node that has to learn */
             node_refuse(node, route, WIRE_REFUSAL_CLUSTER,
-                        "it has the same name and another id, as after a restore");
+                        "it has the same name but a different id, as after a restore");
         }
         return false;
     }
@@ -234,8 +235,7 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
     enum status status = wire_frame_open(reader, bytes);
     route->version = status == STATUS_OK ? reader->version : WIRE_LEVEL_FIRST;
     if (status == STATUS_VERSION && reader->from.value == 0) {
-        node_refuse(node, route, WIRE_REFUSAL_VERSION,
-                    "this version of the protocol is not spoken");
+        node_refuse(node, route, WIRE_REFUSAL_VERSION, "unsupported protocol version");
     }
     if (status != STATUS_OK || !node_guard_frame(node, route, reader->from) ||
         !accepts_frame(node, route, reader)) {

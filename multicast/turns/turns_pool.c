@@ -78,7 +78,7 @@ static void start(void (*work)(void *context), void *context)
     pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
     pthread_attr_setstacksize(&attributes, STACK_BYTES + SIGNAL_STACK_BYTES);
     if (pthread_create(&id, &attributes, serve, thread) != 0) {
-        fputs("the system gives no more threads: raise its limit of tasks or of memory\n", stderr);
+        fputs("cannot create a thread; raise the process's task or memory limit\n", stderr);
         _Exit(EXIT_NO_MEMORY);
     }
     pthread_attr_destroy(&attributes);

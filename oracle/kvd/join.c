@@ -32,7 +32,7 @@ static enum status ask(const struct join_settings *settings, struct wire_directo
         (void)kv_client_run(client, ASK_PAUSE_MS);
     }
     (void)snprintf(error->text, sizeof error->text, "--join %.100s: %s", settings->endpoints,
-                   client == NULL ? "give HOST:PORT of a node" : kv_client_error(client));
+                   client == NULL ? "expected the HOST:PORT of a node" : kv_client_error(client));
     kv_client_close(&client);
     return status == KV_OK ? STATUS_OK : status == KV_UNAVAILABLE ? STATUS_NETWORK : STATUS_INVALID;
 }
@@ -108,10 +108,10 @@ enum status join_cluster(const struct join_settings *settings, struct wire_direc
     }
     const enum wire_node_state state = ret->wanted.nodes[settings->self.value].state;
     const char *why =
-        state == WIRE_NODE_NONE ? "is none of its nodes; 'kvctl node add' gives an id"
+        state == WIRE_NODE_NONE ? "is not in the cluster; get an id with 'kvctl node add'"
         : state == WIRE_NODE_OUT
-            ? "has been removed, and an id is not given again; 'kvctl node add' gives a new one"
-        : ret->wanted.version == 0 ? "is one of the cluster file; start it with --config"
+            ? "was removed, and ids are never reused; get a new one with 'kvctl node add'"
+        : ret->wanted.version == 0 ? "is in the cluster file; start it with --config"
                                    : NULL;
     if (why != NULL) {
         (void)snprintf(error->text, sizeof error->text, "cluster %s: node %u %s", ret->wanted.name,

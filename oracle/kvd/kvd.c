@@ -310,7 +310,7 @@ static int run_dev(struct kvd_options *options)
     if (directory == NULL) {
         directory = mkdtemp(temporary);
         if (directory == NULL) {
-            fprintf(stderr, "kvd: cannot make a temporary directory: %s\n", strerror(errno));
+            fprintf(stderr, "kvd: cannot create a temporary directory: %s\n", strerror(errno));
             return EXIT_FAILED;
         }
     }
@@ -324,7 +324,8 @@ static int run_dev(struct kvd_options *options)
     node_config_single(config, endpoint, partitions);
     options->node = 1;
     fprintf(stderr,
-            "kvd: a whole store at %s, data in %s; try: kvctl --endpoints %s put hello world\n",
+            "kvd: single-process cluster at %s, data in %s; try: kvctl --endpoints %s put "
+            "hello world\n",
             endpoint, directory, endpoint + strlen("tcp://"));
     int result = run_node(options, config, directory);
     kv_free(config);
@@ -380,8 +381,8 @@ int kvd_main(int argc, char **argv)
     struct kvd_options options = {0};
     if (store_lmdb_unknown_library() != NULL) {
         fprintf(stderr,
-                "kvd: %s may have another file format; install a release of LMDB from 0.9.24 to "
-                "0.9.69\n",
+                "kvd: %s may use a different file format; install an LMDB release from 0.9.24 "
+                "to 0.9.69\n",
                 store_lmdb_unknown_library());
         return EXIT_BAD_CONFIG;
     }

@@ -137,56 +137,59 @@ static void print_and_exit(struct kvd_options *options, const struct row *row, c
 #define BY(function)             function, 0, 0, 0
 
 static const struct row table[] = {
-    {"config", "FILE", "the cluster file (docs/operations.md)", TEXT(config_path)},
-    {"node", "N", "which of its nodes this is", NUMBER(node, KV_NODES_MAX, 1)},
-    {"dir", "DIR", "the data directory; made if it does not exist", TEXT(directory)},
-    {"join", "HOST:PORT", "a node of the cluster, in place of --config", TEXT(join)},
-    {"dev", NULL, "a whole store; without --dir its data are removed at exit", FLAG(dev)},
-    {"listen", "HOST:PORT", "with --dev (127.0.0.1:7400) or --join: where to listen", TEXT(listen)},
-    {"partitions", "N", "with --dev: how many partitions (2)",
+    {"config", "FILE", "the cluster file (docs/operations/install.md)", TEXT(config_path)},
+    {"node", "N", "this node's id", NUMBER(node, KV_NODES_MAX, 1)},
+    {"dir", "DIR", "the data directory; created if missing", TEXT(directory)},
+    {"join", "HOST:PORT", "address of any node of the cluster; replaces --config", TEXT(join)},
+    {"dev", NULL, "single-process cluster; without --dir, data is deleted at exit", FLAG(dev)},
+    {"listen", "HOST:PORT", "address to listen on, with --dev (127.0.0.1:7400) or --join",
+     TEXT(listen)},
+    {"partitions", "N", "with --dev: number of partitions (2)",
      NUMBER(partitions, KV_GROUPS_MAX - 1, 1)},
-    {"log-mib-max", "N", "answer BUSY when the log holds more than N MiB (8192)",
+    {"log-mib-max", "N", "reject writes as BUSY when the log exceeds N MiB (8192)",
      NUMBER(log_bytes_max, MIB, MIB)},
-    {"state-gib-max", "N", "what the checkpoints of one group may take on disk (256)",
+    {"state-gib-max", "N", "maximum size of one group's checkpoints, in GiB (256)",
      NUMBER(state_bytes, 1024, GIB)},
-    {"checkpoint-mib", "N", "write a checkpoint after N MiB of log of a group (32)",
+    {"checkpoint-mib", "N", "checkpoint a group after N MiB of log (32)",
      NUMBER(checkpoint_bytes, 65536, MIB)},
-    {"checkpoint-seconds", "N", "and after this time, if anything has changed (60)",
+    {"checkpoint-seconds", "N", "checkpoint a changed group after N seconds (60)",
      NUMBER(checkpoint_us, DAY_S, SECOND)},
-    {"scrub-seconds", "N", "read each checkpoint through once in this time (3600)",
+    {"scrub-seconds", "N", "verify each checkpoint once every N seconds (3600)",
      NUMBER(scrub_us, 30 * DAY_S, SECOND)},
-    {"reserve-mib", "N", "refuse writes when less than N MiB of the disk are free (256)",
+    {"reserve-mib", "N", "reject writes when less than N MiB of disk is free (256)",
      NUMBER(reserve_bytes, MIB, MIB)},
-    {"segment-mib", "N", "size of new files of the log (64)", NUMBER(segment_bytes, 1024, MIB)},
-    {"workers", "N|auto", "threads for long commands (auto); kvctl workers changes it",
-     BY(set_workers)},
+    {"segment-mib", "N", "size of new log segments, in MiB (64)", NUMBER(segment_bytes, 1024, MIB)},
+    {"workers", "N|auto", "threads for long commands (auto); see 'kvctl workers'", BY(set_workers)},
     {"clock", "N", "with restore: start timestamps after N (Unix us); equal on all nodes",
      NUMBER(restore_clock, RESTORE_CLOCK_MAX, 1)},
-    {"transport", "NAME", "direct (default) or zeromq; also $KV_TRANSPORT (docs/links.md)",
+    {"transport", "NAME", "direct (default) or zeromq; or $KV_TRANSPORT (docs/links.md)",
      TEXT(transport_name)},
-    {"identity", "FILE", "its certificate (keys/node-N.pem beside the cluster file)",
+    {"identity", "FILE", "the node's identity file (keys/node-N.pem beside the cluster file)",
      TEXT(identity)},
     {"security", "WORD", "none, both or keys; overrides the cluster file (docs/security.md)",
      BY(set_security)},
-    {"monitor", "HOST:PORT", "status page, /metrics, /livez, /readyz (a free local port); or off",
+    {"monitor", "HOST:PORT",
+     "serves the status page, /metrics, /livez, /readyz (a free local "
+     "port); or off",
      TEXT(monitor.address)},
     {"log-format", "WORD", "text (default), logfmt or json", BY(set_log_format)},
-    {"log-level", "WORD", "error, warn, info (default) or debug; kvctl log changes it",
+    {"log-level", "WORD", "error, warn, info (default) or debug; see 'kvctl log'",
      BY(set_log_level)},
-    {"slow-ms", "N", "commands that take so long go into the slow log (100)",
+    {"slow-ms", "N", "record commands slower than N ms in the slow log (100)",
      NUMBER(monitor.slow_ms, MONITOR_SLOW_MS_MAX, 1)},
-    {"procedures", "DIR", "files of procedures; also $KVD_PROCEDURES (docs/procedures.md)",
+    {"procedures", "DIR", "directory of procedure files; or $KVD_PROCEDURES (docs/procedures.md)",
      TEXT(calls.directory)},
-    {"procedures-seconds", "N", "exit with 70 when a batch of calls runs for so long (60)",
+    {"procedures-seconds", "N", "exit with status 70 if a batch of calls runs for N seconds (60)",
      BY(set_patience)},
-    {"procedures-check", NULL, "with --dev: run each batch twice, and fail it if results differ",
-     FLAG(calls.checks)},
-    {"trace", NULL, "print the decisions of the protocol cores", BY(set_log_level)},
-    {"unsafe-no-sync", NULL, "answer before data are durable; for measurements only",
+    {"procedures-check", NULL,
+     "with --dev: run each batch twice, and fail it if the results differ", FLAG(calls.checks)},
+    {"trace", NULL, "log the decisions of the protocol cores", BY(set_log_level)},
+    {"unsafe-no-sync", NULL, "acknowledge writes before they are durable; for benchmarks only",
      FLAG(unsafe_no_sync)},
-    {"failpoints", NULL, "list the points for $KV_FAILPOINTS (docs/log.md)", BY(print_and_exit)},
+    {"failpoints", NULL, "list the failpoints for $KV_FAILPOINTS (docs/log.md)",
+     BY(print_and_exit)},
     {"version", NULL, "print the version", BY(print_and_exit)},
-    {"help", NULL, "print this", BY(print_and_exit)},
+    {"help", NULL, "print this help", BY(print_and_exit)},
 };
 #define ROWS (sizeof table / sizeof table[0])
 
@@ -202,34 +205,31 @@ static const struct {
 
 static void print_help(FILE *to)
 {
-    fputs(
-        "usage: kvd --config FILE --node N --dir DIR     run node N of a cluster\n"
-        "       kvd --join HOST:PORT --node N --dir DIR  run a node that 'kvctl node add' has "
-        "named\n"
-        "       kvd --dev [--listen HOST:PORT]           run a whole store in one process\n"
-        "       kvd member DIR HOST:PORT SOCKET [KEY]    run a member for 'kvctl service'\n"
-        "       kvd check DIR                            verify the files of a stopped node\n"
-        "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
-        "                                                make the data of a node of a new cluster\n"
-        "       kvd salvage BACKUP DIR...                make a backup of what is left of a "
-        "cluster\n"
-        "\n",
-        to);
+    fputs("usage: kvd --config FILE --node N --dir DIR     run node N of a cluster\n"
+          "       kvd --join HOST:PORT --node N --dir DIR  run a node added with 'kvctl node add'\n"
+          "       kvd --dev [--listen HOST:PORT]           run a single-process cluster\n"
+          "       kvd member DIR HOST:PORT SOCKET [KEY]    run a BFT replica for 'kvctl service'\n"
+          "       kvd check DIR                            verify the files of a stopped node\n"
+          "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
+          "                                                restore one node of a new cluster\n"
+          "       kvd salvage BACKUP DIR...                build a backup from surviving disks\n"
+          "\n",
+          to);
     for (size_t i = 0; i < ROWS; i++) {
         char form[32];
         (void)snprintf(form, sizeof form, "%s %s", table[i].name,
                        table[i].argument == NULL ? "" : table[i].argument);
         fprintf(to, "  --%-21s %s\n", form, table[i].help);
     }
-    fputs("\noptions are also taken from $KVD_OPTIONS, before those of the command line\n"
+    fputs("\n"
+          "$KVD_OPTIONS holds further options; the command line overrides them\n"
           "$KV_LEVEL_MAX=N keeps the feature level from rising above N (docs/compatibility.md)\n"
           "$KVD_NEW_CLUSTER=1 lets an empty node bootstrap without waiting for an older cluster\n"
           "\n"
-          "exit status: 0 told to stop; 1 failed; 2 usage; 65 files corrupt, foreign or of another "
-          "version;\n"
-          "             69 directory or port in use; 70 a procedure did not end; 74 the disk "
-          "failed;\n"
-          "             78 cluster file or keys are wrong\n",
+          "exit status: 0 stopped on request; 1 failed; 2 usage; 65 files corrupt, foreign or "
+          "too new;\n"
+          "             69 directory or port in use; 70 a procedure timed out; 74 disk failure;\n"
+          "             78 invalid cluster file or certificate\n",
           to);
 }
 
@@ -276,27 +276,27 @@ static char **all_words(int argc, char **argv, int *ret_count)
 static void check_options(const struct kvd_options *options)
 {
     if (options->calls.checks && !options->dev) {
-        usage_error("%s", "--procedures-check goes with --dev");
+        usage_error("%s", "--procedures-check requires --dev");
     }
     if (options->restore_file == NULL && options->restore_clock != 0) {
-        usage_error("%s", "--clock goes with restore");
+        usage_error("%s", "--clock is only for 'kvd restore'");
     }
     if (options->join != NULL) {
         if (options->dev || options->config_path != NULL || options->restore_file != NULL ||
             options->partitions != 0 || options->node == 0 || options->directory == NULL) {
-            usage_error("%s", "--join goes with --node and --dir, in the place of --config");
+            usage_error("%s", "--join requires --node and --dir, and replaces --config");
         }
     } else if (options->dev) {
         if (options->restore_file != NULL) {
             usage_error("%s", "restore needs a cluster file, not --dev");
         }
         if (options->config_path != NULL || options->node != 0) {
-            usage_error("%s", "--dev needs neither --config nor --node");
+            usage_error("%s", "--dev cannot be combined with --config or --node");
         }
     } else if (options->config_path == NULL || options->node == 0 || options->directory == NULL) {
-        usage_error("%s", "--config, --node and --dir are needed (or --dev)");
+        usage_error("%s", "--config, --node and --dir are required (or use --dev)");
     } else if (options->listen != NULL || options->partitions != 0) {
-        usage_error("%s", "--listen and --partitions go with --dev");
+        usage_error("%s", "--listen and --partitions require --dev");
     }
 }
 
@@ -315,7 +315,7 @@ void kvd_options_read(int argc, char **argv, struct kvd_options *ret)
         table[code - OPTION_BASE].set(ret, &table[code - OPTION_BASE], optarg);
     }
     if (!net_transport_named(ret->transport_name, &ret->transport)) {
-        usage_error("%s", "--transport and KV_TRANSPORT take direct or zeromq");
+        usage_error("%s", "--transport and KV_TRANSPORT must be direct or zeromq");
     }
     if (optind + 2 == argc && strcmp(words[optind], "check") == 0) {
         ret->check_directory = words[optind + 1];

@@ -41,7 +41,8 @@ static enum status read_own(const struct link *link, uint64_t offset, void *ret,
     size_t got = 0;
     const enum status status =
         file_read(NULL, link->handle, link->path.text, ret, size, offset, &got, error);
-    return status == STATUS_OK && got < size ? damaged(link, "it ends too early", error) : status;
+    return status == STATUS_OK && got < size ? damaged(link, "unexpected end of file", error)
+                                             : status;
 }
 
 bool backup_is_increment(const char *path)
@@ -80,7 +81,7 @@ static enum status read_runs(struct link *link, uint64_t at, uint64_t file_bytes
             return STATUS_OK;
         }
         if (run.bytes == 0 || run.bytes > BYTES_MAX - link->bytes || run.from > BYTES_MAX) {
-            return damaged(link, "a run makes no sense", error);
+            return damaged(link, "it contains an invalid block range", error);
         }
         add_run(link, run);
         at += own ? run.bytes : 0;
@@ -107,7 +108,7 @@ static enum status open_link(struct link *link, char ret_parent[NAME_MAX + 1],
     if (name_bytes == 0 || name_bytes > NAME_MAX ||
         read_own(link, sizeof head, ret_parent, name_bytes, error) != STATUS_OK ||
         strcspn(ret_parent, "/") != name_bytes) {
-        return damaged(link, "it names no parent", error);
+        return damaged(link, "it names no parent backup", error);
     }
     return read_runs(link, sizeof head + name_bytes, file_bytes, error);
 }
@@ -140,10 +141,10 @@ static enum status read_some(const struct link *link, uint64_t offset, void *ret
             return read_own(link, offset, ret, *size, error);
         }
         if (offset >= link[1].bytes) {
-            return damaged(link, "it wants more than its parent has", error);
+            return damaged(link, "it refers to data beyond the end of its parent", error);
         }
     }
-    return damaged(link, "it ends too early", error);
+    return damaged(link, "unexpected end of file", error);
 }
 
 static enum status read_all(const struct link *link, uint64_t offset, void *ret, size_t size,
@@ -165,7 +166,7 @@ static enum status check_parent(const struct link *link, struct file_error *erro
         read_all(&link[1], link[1].bytes - sizeof digest, &digest, sizeof digest, error);
     return status != STATUS_OK || digest == link->parent_digest
                ? status
-               : file_fail(error, STATUS_CORRUPT, "%s is not the backup that %s was made since",
+               : file_fail(error, STATUS_CORRUPT, "%s is not the parent backup of %s",
                            link[1].path.text, link->path.text);
 }
 
@@ -194,7 +195,9 @@ static enum status open_links(struct backup_chain *chain, const char *path,
         }
         status = file_path_join(&next, directory.text, parent, error);
     }
-    return status == STATUS_OK ? damaged(chain->links, "its parents have no end", error) : status;
+    return status == STATUS_OK
+               ? damaged(chain->links, "its chain of parent backups is too long or circular", error)
+               : status;
 }
 
 enum status backup_chain_open(const char *path, struct backup_chain **ret, struct file_error *error)

@@ -67,11 +67,11 @@ static uint64_t get_number(struct reader *reader, size_t bytes)
 static void get_head(struct reader *reader, struct backup_head *ret)
 {
     if (get_number(reader, 8) != BACKUP_MAGIC) {
-        fail(reader, STATUS_CORRUPT, "this is no backup");
+        fail(reader, STATUS_CORRUPT, "not a backup file");
     }
     const uint64_t version = get_number(reader, 4);
     if (version != BACKUP_VERSION && version != BACKUP_VERSION_GROWN) {
-        fail(reader, STATUS_VERSION, "it was written by another version");
+        fail(reader, STATUS_VERSION, "it was written in an unsupported format version");
     }
     ret->partitions = (uint32_t)get_number(reader, 4);
     ret->added = version == BACKUP_VERSION_GROWN ? (uint32_t)get_number(reader, 4) : 0;
@@ -82,13 +82,13 @@ static void get_head(struct reader *reader, struct backup_head *ret)
     if (ret->partitions <= ret->added || ret->partitions >= KV_GROUPS_MAX ||
         ret->cut.group.value >= KV_GROUPS_MAX || ret->cut.clock.value > BACKUP_CLOCK_MAX ||
         name > BACKUP_NAME_BYTES_MAX) {
-        fail(reader, STATUS_CORRUPT, "its head makes no sense");
+        fail(reader, STATUS_CORRUPT, "its header is invalid");
         return;
     }
     get(reader, ret->cluster, name);
     ret->cluster[name] = '\0';
     if (get_number(reader, 2) != ret->partitions + 1) {
-        fail(reader, STATUS_CORRUPT, "its head makes no sense");
+        fail(reader, STATUS_CORRUPT, "its header is invalid");
     }
 }
 
@@ -102,7 +102,7 @@ static void tell(const struct reader *reader)
 static void get_part(struct reader *reader, uint32_t group, uint8_t *piece, struct backup_part *ret)
 {
     if (get_number(reader, 2) != group) {
-        fail(reader, STATUS_CORRUPT, "the image of another group was expected here");
+        fail(reader, STATUS_CORRUPT, "expected the snapshot of a different group");
     }
     ret->bytes = get_number(reader, 8);
     ret->digest = get_number(reader, 8);
@@ -118,7 +118,7 @@ static void get_part(struct reader *reader, uint32_t group, uint8_t *piece, stru
         tell(reader);
     }
     if (reader->status == STATUS_OK && XXH3_64bits_digest(hash) != ret->digest) {
-        fail(reader, STATUS_CORRUPT, "the image that ends here is damaged");
+        fail(reader, STATUS_CORRUPT, "the snapshot that ends here is damaged");
     }
     XXH3_freeState(hash);
 }
@@ -127,12 +127,12 @@ static void get_end(struct reader *reader)
 {
     const uint64_t digest = XXH3_64bits_digest(reader->hash);
     if (get_number(reader, 8) != digest) {
-        fail(reader, STATUS_CORRUPT, "its digest is not the one of its bytes");
+        fail(reader, STATUS_CORRUPT, "its checksum does not match its contents");
     }
     if (reader->status == STATUS_OK &&
         (reader->chain != NULL ? reader->done < reader->total
                                : !file_reader_is_at_end(reader->file))) {
-        fail(reader, STATUS_CORRUPT, "there is something behind its end");
+        fail(reader, STATUS_CORRUPT, "unexpected data after its end");
     }
 }
 
@@ -215,7 +215,7 @@ static kv_epoch get_id(struct reader *reader)
         }
         skip(reader, bytes);
     }
-    fail(reader, STATUS_CORRUPT, "the oracle's image has no state");
+    fail(reader, STATUS_CORRUPT, "the oracle's snapshot has no state");
     return (kv_epoch){0};
 }
 

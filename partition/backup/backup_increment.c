@@ -140,12 +140,13 @@ static enum status learn_parent(struct backup_increment *increment, const char *
 {
     const struct backup_chain *chain = increment->parent;
     if (backup_chain_files(chain) == BACKUP_CHAIN_FILES_MAX) {
-        return file_fail(error, STATUS_FULL, "%s ends a chain of %d files; make a full backup",
-                         parent, BACKUP_CHAIN_FILES_MAX);
+        return file_fail(error, STATUS_FULL,
+                         "%s already ends a chain of %d files; take a full backup", parent,
+                         BACKUP_CHAIN_FILES_MAX);
     }
     if (backup_chain_has(chain, path) || realpath(parent, increment->parent_path.text) == NULL) {
-        return file_fail(error, STATUS_INVALID,
-                         "%s cannot take the place of a backup that it needs", path);
+        return file_fail(error, STATUS_INVALID, "%s cannot overwrite a backup that it depends on",
+                         path);
     }
     const enum status status = backup_chain_walk(chain, parent_cb, increment, error);
     cut(increment);

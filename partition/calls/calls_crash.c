@@ -56,7 +56,7 @@ static void report(const char *cause)
         const kv_slice parts[] = {
             text_of("kvd: ALARM: loading the procedure file "),
             text_of(calls_suspect.file),
-            text_of(" ended this node with "),
+            text_of(" crashed this node with "),
             text_of(cause),
             text_of(". Remove it from the --procedures directory, and restart the node."),
         };
@@ -70,9 +70,9 @@ static void report(const char *cause)
         text_of(calls_suspect.file),
         text_of(" on tag "),
         calls_suspect.tag,
-        text_of(" ended this node with "),
+        text_of(" crashed this node with "),
         text_of(cause),
-        text_of(". Restart the node. After the second time the batch is set aside: fix the "
+        text_of(". Restart the node. After a second crash the batch is quarantined: fix the "
                 "procedure, then run 'kvctl procedures skip' with the tag."),
     };
     write_line(parts, sizeof parts / sizeof parts[0]);

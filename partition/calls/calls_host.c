@@ -94,9 +94,9 @@ static void run_again(const struct calls_host *host, const struct job *job,
     calls_run(batch, &setting);
     if (!kv_slice_equal(kv_buffer_slice(&first), kv_buffer_slice(&batch->outcome)) &&
         !is_cancelled(job)) {
-        raise_alarm(
-            host, batch,
-            "has another result when it runs again -> FAILED; see what kv_procedure.h forbids");
+        raise_alarm(host, batch,
+                    "gave a different result when run again, so it FAILED; see what kv_procedure.h "
+                    "forbids");
         kv_buffer_clear(&batch->outcome);
     }
     kv_buffer_close(&first);
@@ -110,8 +110,9 @@ static bool find_modules(struct calls_host *host, const struct wire_plan *plan,
             calls_modules_find_named(&host->modules, plan->modules[i], &ret->files[i]);
         if (ret->modules[i] == NULL) {
             (void)file_fail(why, STATUS_NOT_FOUND,
-                            "waits for a file of procedures: copy " CALLS_DIRECTORY "/%016" PRIx64
-                            ".so from the data of another node into this one's --procedures",
+                            "is waiting for a procedure file: copy " CALLS_DIRECTORY "/%016" PRIx64
+                            ".so from another node's data directory into this node's "
+                            "--procedures directory",
                             plan->modules[i]);
             return false;
         }
@@ -127,8 +128,8 @@ static bool may_run(struct calls_host *host, struct job *job, struct file_error 
     job->strikes = calls_strikes_of(&host->strikes, job->batch->timestamp);
     if (job->strikes >= CALLS_STRIKES_MAX) {
         (void)file_fail(why, STATUS_INVALID,
-                        "has ended this node twice, and is set aside: its tag waits for 'kvctl "
-                        "procedures skip'");
+                        "crashed this node twice and is quarantined; its tag is blocked until "
+                        "'kvctl procedures skip'");
         return false;
     }
     return job->strikes == 0 || !host->suspect_runs;
@@ -222,7 +223,7 @@ static void look_at_batches(struct calls_host *host)
     TAILQ_FOREACH(job, &host->running, link)
     {
         if (++job->rounds > ROUNDS_PER_SECOND * host->settings.seconds) {
-            raise_alarm(host, job->batch, "does not end -> the node does");
+            raise_alarm(host, job->batch, "exceeded its time limit, so the node exits");
             _exit(CALLS_EXIT_ENDLESS);
         }
     }
@@ -384,7 +385,7 @@ void calls_host_notes(struct calls_host *host,
         }
     }
     if (alarm[0] != '\0') {
-        note(ret, "calls_alarm=a batch of calls, which its log names, %s", alarm);
+        note(ret, "calls_alarm=a batch of calls (see the node's log) %s", alarm);
     }
     if (host->calls > 0) {
         note(ret, "calls=%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,

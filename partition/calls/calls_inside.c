@@ -40,7 +40,7 @@ static void require(struct calls_task *task, bool fits, const char *limit)
 static void charge(struct calls_task *task, size_t size)
 {
     require(task, size <= CALLS_MEMORY_BYTES_MAX && task->memory + size <= CALLS_MEMORY_BYTES_MAX,
-            "a call reads and uses at most 32 MiB");
+            "a call may read and use at most 32 MiB");
     task->memory += size + BLOCK_COST;
 }
 
@@ -61,7 +61,7 @@ static kv_text copy_of(struct calls_task *task, kv_slice bytes)
 
 static kv_text keep(struct calls_task *task, kv_text text)
 {
-    require(task, text.size <= KV_VALUE_BYTES_MAX, "a value or an answer has at most 1 MiB");
+    require(task, text.size <= KV_VALUE_BYTES_MAX, "a value or an answer may have at most 1 MiB");
     charge(task, text.size);
     return copy_of(task, kv_slice_of(text.data, text.size));
 }
@@ -87,7 +87,7 @@ static struct calls_touch *touch_of(struct calls_task *task, const char *name, b
     HASH_FIND(hh, task->touches, name, size, touch);
     if (touch == NULL) {
         require(task, batch->tag.size + size <= KV_KEY_BYTES_MAX,
-                "a tag and a name have at most 480 bytes");
+                "a tag and a name together may have at most 480 bytes");
         charge(task, ROW_COST + size);
         turns_row_before(&task->row);
         struct calls_row *row = calls_row_of(task->attempt, kv_slice_of(name, size));
@@ -175,8 +175,7 @@ static void on_refuse(kv_call *call, const char *why)
 
 static kv_text signal_named(struct calls_task *task, const char *signal)
 {
-    require(task, strlen(signal) <= WIRE_NAME_BYTES_MAX,
-            "the name of a signal has at most 64 bytes");
+    require(task, strlen(signal) <= WIRE_NAME_BYTES_MAX, "a signal name may have at most 64 bytes");
     charge(task, CALLS_MEMORY_BYTES_MAX / KV_COMMAND_KEYS_MAX /
                      2); /* each may be compared with all who wait, on the node's thread */
     return keep(task, kv_text_of(signal));
@@ -218,8 +217,7 @@ static kv_text on_run(kv_call *call, const char *procedure, kv_text argument)
     struct calls_task *task = task_of(call);
     const kv_text outer_argument = task->argument;
     const kv_text outer_answer = task->answer;
-    require(task, ++task->depth <= CALLS_DEPTH_MAX,
-            "at most 16 procedures run inside of one another");
+    require(task, ++task->depth <= CALLS_DEPTH_MAX, "procedures may be nested at most 16 deep");
     task->argument = keep(task, argument);
     run_named(task, kv_slice_of_text(procedure));
     const kv_text answer = task->answer;

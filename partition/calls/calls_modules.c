@@ -66,7 +66,7 @@ static const kv_procedure *load(const char *path, struct file_error *error)
     const kv_procedure *procedures = library == NULL ? NULL : dlsym(library, "kv_procedures_1");
     if (procedures == NULL) {
         (void)file_fail(error, STATUS_INVALID, "%s",
-                        library == NULL ? dlerror() : "it has no KV_PROCEDURES");
+                        library == NULL ? dlerror() : "it does not define KV_PROCEDURES");
     }
     return procedures;
 }
@@ -173,7 +173,8 @@ static void look_at(const struct calls_modules *modules, const char *path, struc
         STATUS_OK) { /* the text says it */
     } else if (file_has_changed(path, &(uint64_t){file->stamp}) ||
                !is_whole(kv_buffer_slice(&bytes))) {
-        (void)file_fail(&file->text, STATUS_INVALID, "it is no shared object, or not all of one");
+        (void)file_fail(&file->text, STATUS_INVALID,
+                        "it is not a shared object, or it is truncated");
     } else if (keep_copy(modules, kv_buffer_slice(&bytes), file) != STATUS_OK) {
         file->stamp = 0; /* the disk may have room later */
     }

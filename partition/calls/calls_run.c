@@ -51,7 +51,7 @@ static void make_room(struct calls_task *task)
     if (keys > KV_COMMAND_KEYS_MAX || bytes > most) {
         task->verdict = WIRE_VERDICT_TOO_LARGE;
         task->answer =
-            kv_text_of("a call changes at most 1024 keys and 4 MiB; in the mode verify 1020 KiB");
+            kv_text_of("a call may change at most 1024 keys and 4 MiB (1020 KiB in verify mode)");
         keys = 0;
         bytes = task->answer.size;
     }

@@ -25,13 +25,13 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
 {
     const enum wire_user_role needs = wire_command_needs(command);
     if (user->role < needs) {
-        return needs <= WIRE_USER_WRITER  ? "this is for writers"
-               : needs == WIRE_USER_ADMIN ? "this is for admins"
-                                          : "this is for nodes";
+        return needs <= WIRE_USER_WRITER  ? "this requires the writer role"
+               : needs == WIRE_USER_ADMIN ? "this requires the admin role"
+                                          : "this requires a node certificate";
     }
     for (uint32_t i = 0; i < command->key_count && !wire_op_lists_keys(command->op); i++) {
         if (!wire_prefixes_reach(user->prefixes, user->prefix_count, command->keys[i])) {
-            return "a key is outside of its prefixes";
+            return "a key is outside the user's prefixes";
         }
     }
     return NULL;

@@ -99,7 +99,7 @@ for host in db1 db3; do ssh $host 'systemctl stop kvd; rm -r /var/lib/kv/data'; 
 manual salvage-stop
 survivors=db2 manual salvage-copy
 manual salvage-report
-has "the report" "1 of 3 members left" "$out"
+has "the report" "1 of 3 replicas left" "$out"
 has "nothing is written yet" "exit code 4" "$out"
 manual salvage
 file=salvaged/saved.kvb manual restore

@@ -47,7 +47,7 @@ same "the rows" "a 6 c 3" "$(xargs <<<"$out")"
 for refused in "put t 1 --ttl 1s" "lock a -- true" "watch" "status" "backup file"; do
     # shellcheck disable=SC2086 # words are wanted
     ask $refused 2>err && complain "$refused is served"
-    has "$refused" "a service whose members may lie" "$(cat err)"
+    has "$refused" "a BFT service supports" "$(cat err)"
 done
 sed 's/$/\r/' vault.kvs | iconv -t UTF-16 >windows.kvs
 expect 0 ask --endpoints windows.kvs get a
@@ -55,13 +55,13 @@ expect 0 ask --endpoints windows.kvs get a
 say "with another key no answer counts"
 sed "s/^key: .*/key: $(kvctl service keygen other.key)/" vault.kvs >other.kvs
 await 120 exits 6 kvctl --cluster other.kvs --timeout 300ms put a 0
-await 120 sh -c 'kvctl --cluster other.kvs --timeout 300ms get a 2>&1 | grep "a service with another key"'
+await 120 sh -c 'kvctl --cluster other.kvs --timeout 300ms get a 2>&1 | grep "a service with a different signing key"'
 ask get --receipt a >receipt
 
 say "an operator who has lost his directory, and copies it back, destroys nothing"
 mv vault.service kept
 expect 5 service deploy --anyway
-has "the reason" "with another key" "$err"
+has "the reason" "with a different signing key" "$err"
 cp -a kept/. vault.service
 expect 5 service deploy --anyway
 has "the reason" "founded already" "$err"
@@ -84,7 +84,7 @@ halt c kvd
 halt c kvcounter
 cp older "$state"
 expect 5 service deploy
-has "older" "an older copy" "$err"
+has "older" "an old copy" "$err"
 halt c kvcounter
 head -c 1024 /dev/zero >"$state"
 expect 65 kvcounter run "$state" socket

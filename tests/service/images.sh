@@ -7,7 +7,7 @@ liar=$(home_of b) # whom a new member asks first
 touch "$liar/lie-images"
 watch_history
 # Who is asked is a matter of time, so members are renewed until the liar has been.
-is_refused() { service renew a; grep -q "ALARM: the image from b is not the certified state" at/vault/a/*/kvd.log; }
+is_refused() { service renew a; grep -q "ALARM: the snapshot from b differs from the certified state" at/vault/a/*/kvd.log; }
 await 200 is_refused
 await 60 serves_at "a b c"
 

@@ -82,7 +82,7 @@ bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
 static void report(const char *line, void *unused)
 {
     (void)unused;
-    if (strstr(line, "made anew") != NULL) {
+    if (strstr(line, "rebuilding it") != NULL) {
         (void)unlink("lie-state"); /* it stands for a fault that passes */
     }
     fprintf(stderr, "%s\n", line);

@@ -10,7 +10,7 @@ describe machine 4 "security: none"
 deploy
 expect 0 ask put a 1
 
-has_ended() { { later --timeout 500ms get a 2>&1 || true; } | grep "list of members has ended"; }
+has_ended() { { later --timeout 500ms get a 2>&1 || true; } | grep "membership list has expired"; }
 await 120 has_ended
 expect 9 later service status vault.yaml
 expect 0 later service deploy vault.yaml

@@ -13,5 +13,5 @@ expect 0 service destroy --yes
 describe process 3
 deploy
 expect 7 ask call '{api}' limit 'eve 100'
-has "the reason" "a service whose members may lie" "$err"
+has "the reason" "a BFT service supports" "$err"
 done_

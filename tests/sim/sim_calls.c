@@ -238,7 +238,7 @@ void sim_calls_unmask(struct sim *sim, const struct history_operation *operation
 {
     const struct wire_answer *answer = completion->answer;
     if (sim->parameters.calls_percent > 0 && completion->result == CLIENT_REFUSED &&
-        strstr(completion->why, "home of its tag") != NULL) {
+        strstr(completion->why, "its tag's partition") != NULL) {
         completion->result = CLIENT_UNAVAILABLE;
     }
     if (!operation->call || completion->result != CLIENT_ANSWERED) {

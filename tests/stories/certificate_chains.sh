@@ -60,13 +60,13 @@ wait $gate
 say "a file of a foreign authority is not taken"
 leaf node 1 new
 give node-1 node-1.key node-1.crt new.crt
-warns "is not of the authority in use"
+warns "is not from the current CA"
 
 say "nor one that a peer does not trust yet; it is taken when all do"
 give node-1 node-1.key node-1.crt new.crt old.crt
-warns "would cut this node off"
+warns "would disconnect this node"
 give node-2 old.crt middle.crt node-2.crt node-2.key new.crt
-warns "would cut this node off from node 3"
+warns "would disconnect this node from node 3"
 expect 0 status_is '.healthy'
 give user-admin old.crt user-admin.crt middle.crt user-admin.key new.crt
 give node-3 middle.crt node-3.key old.crt node-3.crt new.crt
@@ -75,7 +75,7 @@ await 20 kvctl status # its peers have connected again
 
 say "nor one that drops the authority of a peer"
 give node-1 node-1.key node-1.crt new.crt
-warns "would cut this node off"
+warns "would disconnect this node"
 
 say "one that is not valid yet is taken when it is"
 leaf node 2 new -startdate "$(date -u -d '4 seconds' +%Y%m%d%H%M%SZ)"

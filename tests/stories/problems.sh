@@ -14,7 +14,7 @@ await 30 status_is '.degraded and any(.warnings[]; contains("gets no answers fro
 printf '3 cut_in cut_out\n' >"$KV_LINK_FAULTS"
 await 30 has_metric 3 replica_isolated
 await 10 exits 10 kvctl status
-await 10 page_has "has heard no leader"
+await 10 page_has "no contact with a leader"
 expect 0 fetch 1 /readyz; same "a node that serves" ok "$out"
 rm "$KV_LINK_FAULTS"
 await 30 kvctl status

@@ -23,7 +23,7 @@ fi
 say "the log names file, procedure, tag and cause, also from inside another procedure"
 for way in null:SIGSEGV stack:SIGSEGV abort:SIGABRT exit:'a call of exit'; do
     kvctl call '{bad}' nest "fail ${way%:*}" --timeout 60s 2>/dev/null &
-    await 60 grep "procedure 'fail' of file unruly.so .* on tag {bad} ended this node with ${way#*:}" "$log"
+    await 60 grep "procedure 'fail' of file unruly.so .* on tag {bad} crashed this node with ${way#*:}" "$log"
     kill $!
     expect 0 kvctl cluster destroy -q
     start --nodes 1 --partitions 1
@@ -34,5 +34,5 @@ say "so does a file that fails as it is loaded"
 touch "$KV_UNRULY_LOAD"
 { cat "$KV_BIN/procedures/unruly.so" && echo "another file"; } >"$work/early.so"
 mv "$work/early.so" "$KV_CLUSTER/procedures/"
-await 60 grep "loading the procedure file early ended this node with SIGABRT" "$log"
+await 60 grep "loading the procedure file early crashed this node with SIGABRT" "$log"
 done_

@@ -18,7 +18,7 @@ say "a lease is its user's"
 bobs="$(as bob session open --ttl 5m)" anns="$(as ann session open --ttl 5m)"
 for key in 1 2 3 4; do
     expect 7 as ann put ann/$key 1 --session "$bobs"
-    has "reason" "lease is another user's" "$err"
+    has "reason" "lease belongs to another user" "$err"
     expect 0 as ann put ann/$key 1 --session "$anns"
 done
 expect 0 kvctl put admin 1 --session "$anns"
@@ -47,7 +47,7 @@ as ann call '{ann}' take --wait 60s >"$work/call" 2>&1 &
 as ann lock ann/1 -- true
 expect 0 kvctl user add ann --role writer --prefix ann/
 same "no warning when rights shrink" "" "$(grep warning <<<"$err")"
-for what in lock append get call; do await 20 grep -q "outside of its prefixes" "$work/$what"; done
+for what in lock append get call; do await 20 grep -q "outside the user's prefixes" "$work/$what"; done
 expect 0 kvctl unlock "$token"
 expect 6 wait $locker
 expect 7 wait $reader
@@ -67,7 +67,7 @@ has "warning" "the restored cluster is open to all" "$err"
 cp "$work/restored/cluster.yaml" "$work/open.yaml"
 expect 0 kvctl cluster destroy --dir "$work/restored"
 expect 0 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/node" "$work/saved.kvb"
-has "note" "will be open to all" "$err"
+has "note" "will run without TLS" "$err"
 
 say "the audit tells what was refused"
 expect 3 kvctl user remove eve
@@ -84,7 +84,7 @@ kvctl watch --identity "$keys/node-4.pem" --timeout 5m 2>"$work/watch" >/dev/nul
 await 20 test -s "$work/watch"
 kvctl cluster kill 4 -q
 expect 0 kvctl node remove 4 --timeout 60s
-await 30 grep -q "no member" "$work/watch"
+await 30 grep -q "not part of the cluster" "$work/watch"
 expect 7 kvctl put admin 2 --identity "$keys/node-4.pem" --endpoints "$(kvctl status -o json | jq -r '.nodes[0].endpoint')"
 expect 0 kvctl cluster restart 1 2 3
 kvd --config "$KV_CLUSTER/cluster.yaml" --node 4 --dir "$KV_CLUSTER/node-4/data" 2>"$work/removed" &

@@ -45,7 +45,7 @@ expect 5 kvctl --endpoints nowhere:7401 --timeout 500ms get a
 has "reason" "tcp://nowhere:7401: no such host" "$err"
 ip address add 192.0.2.1/32 dev lo
 expect 69 kvd --dev --listen 192.0.2.2:7410
-has "advice" "not an address of this machine; 'listen: tcp://*:7410' takes all" "$err"
+has "advice" "not an address of this machine; 'listen: tcp://*:7410' listens on all" "$err"
 expect 2 kvd --dev --transport pigeon
 expect 2 env KV_TRANSPORT=pigeon kvctl get a
 has "reason" "KV_TRANSPORT" "$err"

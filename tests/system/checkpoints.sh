@@ -53,13 +53,13 @@ expect 0 kvctl put a1 other
 expect 0 kvctl delete a2
 for life in 1 2 3; do
     expect 0 kvctl cluster start
-    await 20 grep -q "receives an image" "$KV_CLUSTER/node-3/log"
+    await 20 grep -q "receiving a snapshot" "$KV_CLUSTER/node-3/log"
     kvctl cluster kill 3 >/dev/null 2>&1
 done
 expect 0 kvctl cluster start
 await 60 agree
 checks=$((checks + 1))
-[ "$(said 3 'goes on from an image')" -ge 1 ] || complain "node 3 has taken no image"
+[ "$(said 3 'installed a snapshot')" -ge 1 ] || complain "node 3 has taken no image"
 
 say "it has everything: the others may go"
 expect 0 kvctl cluster kill 1

@@ -23,7 +23,7 @@ await 20 exits 10 kvctl status --timeout 200ms
 cp -a "$(data 1)" "$work/older"
 put_back 1 foreign
 expect 65 timeout 30 kvd --config "$KV_CLUSTER/cluster.yaml" --node 1 --dir "$(data 1)"
-has "both ids" "that of the other nodes $id" "$err"
+has "both ids" "the other nodes have $id" "$err"
 same "nothing of it came in" 1 "$(kvctl get k)"
 put_back 1 older
 expect 0 kvctl cluster restart 1
@@ -37,7 +37,7 @@ expect 0 kvctl cluster kill 1 2
 put_back 1 older
 run_node 3
 run_node 1
-await 20 logged 1 "ALARM: .* is an older copy"
+await 20 logged 1 "ALARM: .* is an old copy"
 expect 5 kvctl get k --timeout 3s
 expect 9 kvctl status --timeout 200ms
 run_node 2

@@ -46,7 +46,7 @@ say "found at the start"
 expect 0 kvctl cluster kill 2
 damage "$KV_CLUSTER/node-2/data/state/1/data.mdb"
 expect 0 kvctl cluster start
-await 30 said 2 "begins anew" 1
+await 30 said 2 "rebuilding this replica" 1
 await 60 agree
 expect 0 test -s "$(kept 2 1)"
 same "wrong values" 0 "$(wrong_values)"

@@ -41,5 +41,5 @@ has "the error" "bad.yaml:2" "$err"
 say "an LMDB whose file format is not known is refused before any file is opened"
 echo 'char *mdb_version(int *a, int *b, int *c) { *a = 1; *b = *c = 0; return "LMDB 1.0.0"; }' | cc -shared -fPIC -x c -o "$work/lmdb.so" -
 expect 78 env LD_PRELOAD="$work/lmdb.so" ASAN_OPTIONS=verify_asan_link_order=0 timeout 10 kvd --dev --dir "$work/never" --listen 127.0.0.1:0
-has "why" "LMDB 1.0.0 may have another file format" "$err"
+has "why" "LMDB 1.0.0 may use a different file format" "$err"
 done_

@@ -31,7 +31,7 @@ for i in 1 2 3 4 5 6 7 8; do expect 0 kvctl put "k$i" "$i"; done
 say "more partitions in the cluster file, before any checkpoint"
 start_with 's/^partitions: 2/partitions: 3/'
 check_content "young, 3 partitions"
-has "both numbers" "made for 2 partitions, and the cluster file says 3" "$(said 1 'partitions, and')"
+has "both numbers" "created with 2 partitions, but the cluster file says 3" "$(said 1 'partitions, but')"
 start_with 's/^partitions: 3/partitions: 2/'
 
 say "more, and fewer, with checkpoints"
@@ -47,7 +47,7 @@ rm "$KV_CLUSTER"/node-*/data/IDENTITY
 sed -i 's/^partitions: 1/partitions: 3/' "$file"
 expect 0 kvctl cluster start --timeout 30s
 check_content "no IDENTITY, 3 partitions"
-has "who says so" "made for 2 partitions, and the cluster file says 3" "$(said 2 'partitions, and')"
+has "who says so" "created with 2 partitions, but the cluster file says 3" "$(said 2 'partitions, but')"
 has "it has one now" "partitions: 2" "$(cat "$(data 2)/IDENTITY")"
 
 say "other members"
@@ -57,7 +57,7 @@ cp "$file" "$work/cluster.yaml"
 printf 'groups:\n  - id: 1\n    members: [1]\n' >>"$file"
 expect 0 kvctl cluster start --timeout 30s
 check_content "one member"
-has "both lists" "the members 2 3 1 of group 1, and the cluster file says 1" "$(said 1 'the members')"
+has "both lists" "nodes 2 3 1 for group 1, but the cluster file says 1" "$(said 1 'replicas on nodes')"
 expect 0 kvctl cluster stop
 cp "$work/cluster.yaml" "$file"
 

@@ -46,7 +46,7 @@ expect 0 kvctl node replace 2 "$four" --timeout 60s
 await 30 nodes_are 'map(.members) == [3, 0, 3, 3] and .[1].state == "out"'
 await 30 kvctl status
 expect 78 kvd --node 2 --join "$one" --dir "$work/joined-2"
-has "an id is given once" "not given again" "$err"
+has "an id is given once" "never reused" "$err"
 
 say "it comes back with its old directory, and gives its members up"
 expect 0 kvctl cluster restart 2

@@ -47,7 +47,7 @@ rm -rf "$KV_CLUSTER/node-$emptied/data"
 expect 0 kvctl cluster restart "$emptied"
 wait "$pipe"
 await 30 all_well
-has "the node's log" "nothing on disk -> calls the roll" "$(tail -n 40 "$KV_CLUSTER/node-$emptied/log")"
+has "the node's log" "no local data; asking peers" "$(tail -n 40 "$KV_CLUSTER/node-$emptied/log")"
 has "the node's log" "learns in term" "$(tail -n 40 "$KV_CLUSTER/node-$emptied/log")"
 all_present
 

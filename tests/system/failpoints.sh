@@ -50,8 +50,8 @@ lead_all() {
 }
 
 say "a text that names no point is refused"
-expect 2 env KV_FAILPOINTS=wal.never=kill kvd --dev; has "why" "no such point" "$err"
-expect 2 env KV_FAILPOINTS=wal.before_sync=explode kvd --dev; has "why" "the actions are" "$err"
+expect 2 env KV_FAILPOINTS=wal.never=kill kvd --dev; has "why" "unknown failpoint" "$err"
+expect 2 env KV_FAILPOINTS=wal.before_sync=explode kvd --dev; has "why" "the action must be" "$err"
 expect 0 kvd --failpoints
 # The calls of the file layer are what the steps are made of: here they fail by chance only, unit tests let each fail.
 all="$(kvd --failpoints | cut -d ' ' -f 1 | grep -v '^file\.')"

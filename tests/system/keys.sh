@@ -37,7 +37,7 @@ expect 0 kvctl cluster secure
 same "modes" 600 "$(stat -c %a "$keys"/* | sort -u)"
 expect 0 elsewhere get a
 XDG_CONFIG_HOME="$work/none" expect 7 elsewhere get a
-has "reason" "no key to it was found" "$err"
+has "reason" "requires a client certificate" "$err"
 KV_TRANSPORT=zeromq expect 7 kvctl get a
 expect 78 kvd --dev --transport zeromq --security keys
 chmod 644 "$keys/user-admin.pem"
@@ -49,7 +49,7 @@ say "a lost line does not open it, and libzmq does not serve it"
 describe '*' >"$file"
 kvctl cluster kill 3 -q
 expect 78 kvd --config "$file" --node 3 --dir "$KV_CLUSTER/node-3/data" --transport zeromq
-has "reason" "zeromq knows no keys" "$err"
+has "reason" "does not support TLS" "$err"
 expect 78 kvd --config "$file" --node 3 --dir "$KV_CLUSTER/node-3/data" --identity "$keys/node-2.pem"
 expect 0 kvctl cluster restart 3
 expect 0 status_is 'all(.nodes[]; .security == "keys")'
@@ -101,11 +101,11 @@ KV_SECURE='' start
 expect 0 status_is 'all(.nodes[]; .security == "keys")'
 expect 0 kvctl put a 1
 expect 7 kvctl get a --identity former.pem
-has "reason" "another authority" "$err"
+has "reason" "a different CA" "$err"
 expect 7 kvctl get a --identity other.pem
 has "reason" "another cluster" "$err"
 timeout 10 openssl s_client -quiet -connect 127.0.0.1:7401 </dev/null >told 2>/dev/null
-expect 0 grep -a "shows no certificate" told
+expect 0 grep -a "presented no node or user certificate" told
 printf 'GET / HTTP/1.0\r\n\r\n' >/dev/tcp/127.0.0.1/7401
 await 10 status_is '.healthy and .nodes[0].refused > 1'
 done_

@@ -16,7 +16,7 @@ expect 0 timeout 30 kvctl leader transfer 1 --timeout 1h
 
 say "a command about all nodes acts on the living, and names the dead"
 expect 5 timeout 30 kvctl checkpoint --timeout 1h
-has "checkpoint" "node 3 does not answer; those that do have their checkpoints" "$err"
+has "checkpoint" "node 3 does not answer; the other nodes wrote their checkpoints" "$err"
 expect 5 kvctl workers 0 --timeout 3s; has "workers" "node 3 does not answer" "$err"
 expect 5 kvctl checkpoint 9; has "a node that never was" "no such node" "$err"
 

@@ -28,7 +28,7 @@ say "files that cannot be used"
 cp first.so "$KV_CLUSTER/procedures/twin.so"
 head -c 5000 first.so >"$KV_CLUSTER/procedures/cut.so"
 expect 4 kvctl procedures use twin; has "twice" "has a procedure 'first', too" "$err"
-expect 4 kvctl procedures use cut; has "cut short" "not all of one" "$err"
+expect 4 kvctl procedures use cut; has "cut short" "truncated" "$err"
 expect 4 kvctl procedures use absent; has "absent" "at node 1" "$err"
 
 say "a file that is overwritten counts from its next use; a log keeps its own"
@@ -92,7 +92,7 @@ await 30 call '{bank}' transfer 'bob ann 1'
 
 say "keys of a tag stay together"
 other=$((3 - $(kvctl where '{bank}ann' -o json | jq '.result[0].partition')))
-expect 7 kvctl move '{bank}ann' --to $other; has "why" "home of its tag" "$err"
+expect 7 kvctl move '{bank}ann' --to $other; has "why" "its tag's partition" "$err"
 expect 7 kvctl create '{bank}new' 1 --on $other
 expect 0 kvctl mput '{bank}dan' 0 x 1 y 1 z 1 w 1 --policy move --on $other
 expect 0 call '{bank}' transfer 'cid dan 1'

@@ -76,7 +76,7 @@ expect 0 kvctl cluster destroy
 
 say "nobody is left of a group"
 expect 0 agreeing 1 "$work/without" "$old"/*/data
-has "the loss" "group 1: no member is left" "$out"
+has "the loss" "group 1: no replica is left" "$out"
 has "its buckets" "group 1: no survivor owns 2048 of its buckets" "$out"
 restored without
 same "rows" "leaves new" "$(kvctl scan | xargs)"

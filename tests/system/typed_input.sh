@@ -43,7 +43,7 @@ expect 0 kvctl pipe <<<"{\"op\":\"get\",\"key\":\"$(printf '%0481d' 0)\"}"; has 
 expect 0 kvctl put full - < <(head -c 1048576 /dev/zero)
 expect 8 kvctl append full x; has "append" 1048576 "$err"
 expect 2 kvctl put k v --ttl 50d; has "ttl" "49 days" "$err"
-expect 2 kvctl lock k --ttl 2d; has "lock" "a day" "$err"
+expect 2 kvctl lock k --ttl 2d; has "lock" "one day" "$err"
 
 say "slips get a hint"
 expect 2 kvctl cluster; has "a family" "kvctl cluster start" "$err"

@@ -31,14 +31,14 @@ expect 0 as bob kvctl mget a/1 a/2 a/3 b/1 b/2 b/3
 refused "not for reader 'bob'" as bob kvctl put a/1 2
 for command in checkpoint "workers 2" "leader transfer 1" "backup $work/backup" "user list" "user add ann --role admin" audit; do
     # shellcheck disable=SC2086
-    refused "this is for admins" as ann kvctl $command
+    refused "requires the admin role" as ann kvctl $command
 done
 
 say "prefixes"
 expect 0 kvctl --identity "$keys/user-ann.pem" put a/1 1
 for command in "get b/1" "get --stale b/1" "ttl b/1" "where b/1" "move b/1 --to 1" "lock b/1 -- true" "mput a/1 9 a/2 9 a/3 9 c/1 9 b/1 9"; do
     # shellcheck disable=SC2086
-    refused "outside of its prefixes" as ann kvctl $command
+    refused "outside the user's prefixes" as ann kvctl $command
 done
 same "scan" "a/1 1 a/2 2 a/3 3 c/1 4" "$(as ann kvctl scan | xargs)"
 same "a page behind a gap" "c/1 4" "$(as ann kvctl scan --after a/3 --limit 1 -q | xargs)"
@@ -50,11 +50,11 @@ expect 0 as ann status_is '[.groups[].members[].keys] | add == 0'
 say "locks and sessions are their user's, and a node's voice is that node's"
 expect 0 as ann kvctl lock a/1 -- kvctl put a/1 1
 # shellcheck disable=SC2016
-refused "another user's" kvctl lock a/1 -- sh -c 'kvctl unlock "$KV_LOCK_TOKEN" --identity "$0"' "$keys/user-ann.pem"
+refused "belongs to another user" kvctl lock a/1 -- sh -c 'kvctl unlock "$KV_LOCK_TOKEN" --identity "$0"' "$keys/user-ann.pem"
 same "a session of the admin's is unknown" "outcome 4" "$(as ann guest session "$last" $(($(date +%s%6N) / 1024 * 1024 + 1)))"
-has "user" "speaks as a node that it is not" "$(as admin guest node "$last" 2)"
-has "node" "speaks as a node that it is not" "$(KV_IDENTITY="$keys/node-1.pem" guest node "$last" 2)"
-refused "no member" kvctl get d --identity "$(kvctl keygen node 9)"
+has "user" "claims to be a different node" "$(as admin guest node "$last" 2)"
+has "node" "claims to be a different node" "$(KV_IDENTITY="$keys/node-1.pem" guest node "$last" 2)"
+refused "not part of the cluster" kvctl get d --identity "$(kvctl keygen node 9)"
 
 say "a password makes a client the user's"
 expect 1 guest login "$last" ann "open says me"
@@ -64,7 +64,7 @@ logged_in_put() { echo "$1" >&"${COPROC[1]}" && read -r -t 30 out <&"${COPROC[0]
 logged_in_put a/1
 same "its own" OK "$out"
 logged_in_put b/1
-has "another's" "outside of its prefixes" "$out"
+has "another's" "outside the user's prefixes" "$out"
 
 say "a watch shows the user's keys, and ends with the user; so does a login"
 as ann kvctl watch --timeout 60s >"$work/watched" 2>"$work/watcher" &
@@ -86,7 +86,7 @@ kill $holder
 expect 7 wait $watcher
 expect 1 grep hidden "$work/watched"
 logged_in_put a/1
-has "login" "the login has ended" "$out"
+has "login" "the login is no longer valid" "$out"
 kill "$COPROC_PID"
 
 say "old certificates stay dead: behind a return, a rotation, a restart, and on an emptied node"
@@ -98,7 +98,7 @@ expect 0 kvctl checkpoint
 kvctl cluster kill 1 2 3 4 -q
 rm -r "$KV_CLUSTER/node-4/data" "$KV_CLUSTER"/node-*/data/USERS 2>/dev/null
 start --secure
-refused "was revoked: kvctl keygen user ann" as ann kvctl get d
+refused "was revoked; issue a new one with 'kvctl keygen user ann'" as ann kvctl get d
 refused "was revoked" as old kvctl get d --endpoints "$last"
 expect 0 as bob kvctl get d
 
@@ -107,7 +107,7 @@ expect 0 kvctl audit
 has "audit" "admin  user add ann: writer, 2 prefixes, a password" "$out"
 has "audit" "admin  checkpoint" "$out"
 expect 0 status_is '[.nodes[].refused] | add > 0'
-same "once at a node" 1 "$(grep -ch "user ann from 127.0.0.1: .*outside of its prefixes" "$KV_CLUSTER"/node-*/log | sort -n | tail -n 1)"
+same "once at a node" 1 "$(grep -ch "user ann from 127.0.0.1: .*outside the user's prefixes" "$KV_CLUSTER"/node-*/log | sort -n | tail -n 1)"
 expect 1 grep -E 'hidden|b/1|argon2' "$KV_CLUSTER"/node-*/log
 expect 1 grep -r sesame "$KV_CLUSTER"
 done_

@@ -80,8 +80,8 @@ enum status counter_file_read(struct file_io *io, const char *path, struct count
         return status;
     }
     return file_fail(error, status == STATUS_NOT_FOUND ? status : STATUS_CORRUPT,
-                     "the counter's file %s is %s; never put a copy back, but renew this member: "
-                     "kvctl service renew",
+                     "the counter file %s is %s; never restore it from a copy; replace this "
+                     "replica with 'kvctl service renew'",
                      path, status == STATUS_NOT_FOUND ? "missing" : "damaged");
 }
 

@@ -16,11 +16,12 @@
 #define EXIT_USAGE 2
 
 static const char usage[] =
-    "usage: kvcounter init FILE SERVICE_KEY   make FILE unless it is there; print its public key\n"
-    "       kvcounter run FILE SOCKET         sign for the member that connects to SOCKET\n"
+    "usage: kvcounter init FILE SERVICE_KEY   create FILE if it is missing; print its public "
+    "key\n"
+    "       kvcounter run FILE SOCKET         sign for the replica that connects to SOCKET\n"
     "\n"
-    "'kvctl service' does both (docs/services.md).\n"
-    "exit status: 2 usage; 65 FILE is missing, damaged or foreign; 69 in use; 74 the disk failed\n";
+    "'kvctl service' runs both for you (docs/services.md).\n"
+    "exit status: 2 usage; 65 FILE is missing, damaged or foreign; 69 in use; 74 disk failure\n";
 
 static enum status init(const char *path, seal_key service, struct file_error *error)
 {
@@ -34,7 +35,8 @@ static enum status init(const char *path, seal_key service, struct file_error *e
         return status;
     }
     if (!SEAL_SAME(service, file.counter.view.service)) {
-        return file_fail(error, STATUS_FOREIGN, "%s is of a service with another key", path);
+        return file_fail(error, STATUS_FOREIGN,
+                         "%s belongs to a service with a different signing key", path);
     }
     puts(seal_text_of(file.counter.view.key.bytes).text);
     return STATUS_OK;
@@ -61,7 +63,7 @@ static enum status run(const char *path, const char *socket_path, struct file_er
     struct counter_file file;
     const int lock = open(path, O_RDONLY | O_CLOEXEC); /* held until the process ends */
     if (lock >= 0 && flock(lock, LOCK_EX | LOCK_NB) != 0) {
-        return file_fail(error, STATUS_LOCKED, "another kvcounter has %s", path);
+        return file_fail(error, STATUS_LOCKED, "another kvcounter is using %s", path);
     }
     enum status status = counter_file_open(NULL, path, &file, error);
     const int door =
@@ -69,7 +71,7 @@ static enum status run(const char *path, const char *socket_path, struct file_er
     while (status == STATUS_OK) {
         const int fd = door < 0 ? -1 : accept4(door, NULL, NULL, SOCK_CLOEXEC);
         status = fd >= 0 ? serve(&file, fd, error)
-                         : file_fail(error, STATUS_LOCKED, "cannot listen at %s: %s", socket_path,
+                         : file_fail(error, STATUS_LOCKED, "cannot listen on %s: %s", socket_path,
                                      strerror(errno));
     }
     counter_file_close(&file);

@@ -48,7 +48,7 @@ struct file_path member_path(const struct member *member, const char *name)
 void member_accuse(struct member *member, uint32_t members, const char *what)
 {
     for (uint32_t left = members & ~member->accused; left != 0; left &= left - 1) {
-        member_say(member, "ALARM: the member at %s has signed %s",
+        member_say(member, "ALARM: the replica at %s has signed %s",
                    member->list.members[__builtin_ctz(left)].place, what);
     }
     member->accused |= members;
@@ -61,9 +61,10 @@ bool member_sign(struct member *member, struct counter_request request, struct s
         return false;
     }
     if (!counter_socket_ask(member->counter, request, &view, ret) || ret->kind != request.kind) {
-        return member_check(member, file_fail(member->error, STATUS_NETWORK,
-                                              "the counter at %s does not sign; its log says why",
-                                              member->settings->counter));
+        return member_check(member,
+                            file_fail(member->error, STATUS_NETWORK,
+                                      "the trusted counter at %s refuses to sign; see its log",
+                                      member->settings->counter));
     }
     ret->member = sealed_status(member->core).self;
     return true;
@@ -145,7 +146,8 @@ static enum status meet_counter(struct member *member, struct counter_view *ret)
     if (member->counter < 0 ||
         !counter_socket_ask(member->counter, (struct counter_request){0}, ret, &none)) {
         return file_fail(member->error, STATUS_NETWORK,
-                         "no counter answers at %s: %s; 'kvctl service deploy' starts it",
+                         "cannot reach the trusted counter at %s: %s; start it with 'kvctl "
+                         "service deploy'",
                          member->settings->counter, strerror(errno));
     }
     member->trust = (struct sealed_trust){seal_sodium(), ret->service};

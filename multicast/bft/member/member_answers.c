@@ -75,7 +75,7 @@ static void maybe_reply(struct member *member, struct member_batch *batch)
         }
         if (!SEAL_SAME(*mark, batch->mark)) {
             member_accuse(member, (uint32_t)is_true(member, batch, i) << i,
-                          "other answers than this one");
+                          "answers that differ from this replica's");
         } else if (quorum.count < needed && is_true(member, batch, i)) {
             quorum.seals[quorum.count++] = batch->seals[i];
         }

@@ -58,10 +58,11 @@ bool member_check_state(struct member *member, enum status status)
     }
     file_remove_tree(aside.text);
     return member_check(member, file_rename(NULL, state.text, aside.text, member->error)) &&
-           member_check(member, file_fail(member->error, STATUS_END,
-                                          "ALARM: the state is damaged, or not the certified one; "
-                                          "it is set aside as %s, and made anew",
-                                          aside.text));
+           member_check(
+               member, file_fail(member->error, STATUS_END,
+                                 "ALARM: the state is damaged or differs from the certified state; "
+                                 "moved it to %s and rebuilding it",
+                                 aside.text));
 }
 
 static bool open_state(struct member *member)
@@ -86,12 +87,14 @@ static enum status replay(struct member *member)
     while ((status = log_next(member->log, &record, member->error)) == STATUS_OK) {
         status = sealed_replay(member->core, record.payload, &tag);
         if (status != STATUS_OK) {
-            return file_fail(member->error, status,
-                             "the log in %s %s; renew this member: kvctl service renew",
-                             member->settings->directory,
-                             status == STATUS_FOREIGN ? "shows that the counter's file is an older "
-                                                        "copy or another one, which must never sign"
-                                                      : "has a record that cannot be read");
+            return file_fail(
+                member->error, status,
+                "the log in %s %s; replace this replica with 'kvctl service renew'",
+                member->settings->directory,
+                status == STATUS_FOREIGN
+                    ? "shows that the counter file is an old copy or another replica's, so "
+                      "it must never sign"
+                    : "contains an unreadable record");
         }
         note_record(member, (struct segment){record.segment, tag});
     }
@@ -207,7 +210,8 @@ static void on_prepared(struct member *member)
     const char *place = member->list.members[member->giver].place;
     if (member->job_status == STATUS_CORRUPT) {
         member_say(member,
-                   "ALARM: the image from %s is not the certified state; another member is asked",
+                   "ALARM: the snapshot from %s differs from the certified state; asking "
+                   "another replica",
                    place);
     } else if (member_check_state(member, member->job_status) &&
                sealed_may_adopt(member->core, &member->taken.certificate) &&
@@ -217,7 +221,7 @@ static void on_prepared(struct member *member)
         member->saved = member->taken.certificate;
         member->executed = member->saved.at.index;
         member->executed_list = member->saved.list;
-        member_say(member, "goes on from the image of index %" PRIu64 " from %s", member->executed,
+        member_say(member, "installed the snapshot at index %" PRIu64 " from %s", member->executed,
                    place);
         retire(member, &member->saved);
     }
@@ -242,7 +246,8 @@ static void on_job_done(struct member *member)
         break;
     case MEMBER_JOB_DUMP:
         if (member->job_status == STATUS_NO_SPACE) {
-            member_say(member, "the disk has no room for an image that another member asks for");
+            member_say(member,
+                       "not enough disk space for the snapshot that another replica requested");
         } else if (member_check_state(member, member->job_status)) {
             member->given.certificate = member->saved;
         }

@@ -36,7 +36,7 @@ enum status member_listen(struct member *member)
     struct names_addresses addresses = {0};
     const char *why = endpoint_of(member->settings->address, &endpoint)
                           ? names_to_bind(&endpoint, &addresses)
-                          : "it is not HOST:PORT";
+                          : "expected HOST:PORT";
     bool listens = false;
     settings.report = member->settings->report;
     member->links = link_set_new(&settings);
@@ -44,7 +44,7 @@ enum status member_listen(struct member *member)
         listens = link_set_listen(member->links, &addresses.at[i]) >= 0 || listens;
     }
     if (!listens) {
-        return file_fail(member->error, STATUS_NETWORK, "cannot listen at %s: %s",
+        return file_fail(member->error, STATUS_NETWORK, "cannot listen on %s: %s",
                          member->settings->address, why != NULL ? why : strerror(errno));
     }
     return member->settings->key_path == NULL ? STATUS_OK : secure(member);
@@ -64,7 +64,8 @@ enum status member_read_list(struct member *member, const char *name, struct sea
                    (coder_is_done(&coder) && sealed_list_is_signed(&member->trust, ret))
                ? status
                : file_fail(error, STATUS_CORRUPT,
-                           "%s is no list of this service; renew this member: kvctl service renew",
+                           "%s is not a membership list of this service; replace this replica "
+                           "with 'kvctl service renew'",
                            path.text);
 }
 
@@ -99,9 +100,9 @@ static void enter_era(struct member *member, const struct sealed_status *status)
         lasts_longer(member, &renewed)) {
         member->list = renewed;
     }
-    member_say(member, "era %u: %s", member->list.era,
-               status->self == SEALED_NOBODY ? "this one is no member, and only learns"
-                                             : "this one is a member");
+    member_say(member, "configuration epoch %u: %s", member->list.era,
+               status->self == SEALED_NOBODY ? "this replica is a learner"
+                                             : "this replica is a voter");
 }
 
 void member_follow_era(struct member *member)
@@ -113,7 +114,7 @@ void member_follow_era(struct member *member)
     }
     if (status.term != member->term && status.serves) {
         member->term = status.term;
-        member_say(member, "term %u: %s is to lead", (uint32_t)status.term,
+        member_say(member, "term %u: the leader is %s", (uint32_t)status.term,
                    member->list.members[sealed_leader_of(&member->list, status.term)].place);
         TAILQ_FOREACH(request, &member->requests, link)
         {
@@ -121,7 +122,7 @@ void member_follow_era(struct member *member)
         }
     }
     member_accuse(member, status.accused,
-                  "one index twice, or another state than the certified one");
+                  "the same index twice, or a state that differs from the certified state");
 }
 
 void member_send_frame(struct member *member, uint64_t to, kv_slice frame)

@@ -118,19 +118,19 @@ const char *sealed_doubt(struct sealed_belief *belief, const struct sealed_reply
     sealed_code_list(&coder, &list);
     if (!coder_is_done(&coder) ||
         !(is_believed(belief, &list) || sealed_list_is_signed(trust, &list))) {
-        return "its list of members is not signed with the service's key";
+        return "its membership list is not signed with the service's signing key";
     }
     if (list.era < belief->list.era) {
-        return "its list of members is of an era that is over";
+        return "its membership list is from an earlier configuration epoch";
     }
     if (list.ends_s != 0 && list.ends_s < now_s) {
-        return "its list of members has ended; 'kvctl service deploy' signs it again";
+        return "its membership list has expired; sign it again with 'kvctl service deploy'";
     }
     const struct seal_mark mark = sealed_answers_mark(
         trust->crypto, &list, reply->seals.seals[0].mark.index, root_of(trust->crypto, reply));
     if (!sealed_is_quorum(trust, &list, &reply->seals, SEAL_ANSWERS, mark,
                           sealed_witnesses_of(&list))) {
-        return "too few members have signed this answer";
+        return "too few replicas signed this answer";
     }
     belief->list = list;
     return NULL;

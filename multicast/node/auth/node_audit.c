@@ -38,7 +38,7 @@ static void save(struct node *node)
     }
     /* A full disk must not keep an admin from mending it. */
     if (!node_door_save(node, AUDIT_FILE, kv_buffer_slice(audit))) {
-        node_report(node, "audit: the last line is not on disk");
+        node_report(node, "audit: the last line could not be written to disk");
     }
 }
 

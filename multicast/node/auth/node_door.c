@@ -19,11 +19,12 @@
 /* Between two tries of a file that was not taken: time or the peers may have caught up with it. */
 #define RETRY_US 1000000
 
-static const char no_tls[] = "the transport zeromq knows no keys; take --transport direct";
+static const char no_tls[] = "the zeromq transport does not support TLS; use --transport direct";
 
 static const char not_founded[] =
-    "other machines could reach this new store, and it has no keys: make them with 'kvctl keygen', "
-    "or write 'security: none' into the cluster file (kvd --security none)";
+    "refusing to create a cluster without TLS on an address that other machines can reach; "
+    "create certificates with 'kvctl keygen', or set 'security: none' in the cluster file (kvd "
+    "--security none)";
 
 /* The files end with a checksum. */
 bool node_door_load(const struct node *node, const char *name, struct kv_buffer *ret)
@@ -66,16 +67,17 @@ static bool peers_accept(struct node *node, const struct keys *keys)
     const kv_node_id lost = net_server_would_lose(node->net, keys);
     if (door->keys != NULL && !keys_may_replace(door->keys, keys)) {
         snprintf(door->trouble.text, sizeof door->trouble.text,
-                 "%s is not of the authority in use, or lacks a certificate of its chain, so the "
-                 "other nodes would refuse it; add a new authority to all files first, or restart "
-                 "all nodes",
+                 "%s is not from the current CA, or its chain is incomplete, so the other "
+                 "nodes would reject it; first add the new CA to all identity files, or "
+                 "restart all nodes",
                  node->settings.key_path);
         return false;
     }
     if (lost.value != 0) {
         snprintf(door->trouble.text, sizeof door->trouble.text,
-                 "%s would cut this node off from node %u, because one would not trust the other's "
-                 "authority; it is taken once that node's file fits, or at a restart",
+                 "%s would disconnect this node from node %u, because one would not trust the "
+                 "other's CA; it will be loaded once that node's identity file matches, or at "
+                 "a restart",
                  node->settings.key_path, (unsigned)lost.value);
     }
     return lost.value == 0;
@@ -88,7 +90,8 @@ static bool load_key(struct node *node, struct keys **ret)
     if (status == STATUS_NOT_FOUND) {
         snprintf(
             trouble->text, sizeof trouble->text,
-            "this node has no key '%s': make it with 'kvctl keygen', or name it with --identity",
+            "this node's identity file '%s' is missing; create it with 'kvctl keygen', or give "
+            "its path with --identity",
             node->settings.key_path);
     }
     if (status != STATUS_OK) {
@@ -97,7 +100,7 @@ static bool load_key(struct node *node, struct keys **ret)
     const struct keys_who *who = keys_who(*ret);
     if (!kv_node_equal(who->node, node->self) || strcmp(who->cluster, node->config->name) != 0) {
         snprintf(trouble->text, sizeof trouble->text,
-                 "%s is the key of '%s' in cluster %s, not of node %u in %s",
+                 "%s is the certificate of '%s' in cluster %s, not of node %u in %s",
                  node->settings.key_path, who->name, who->cluster, (unsigned)node->self.value,
                  node->config->name);
         keys_drop(ret);
@@ -111,10 +114,12 @@ static bool load_key(struct node *node, struct keys **ret)
 static bool apply(struct node *node, bool new_key)
 {
     static const char *const texts[] = {
-        [NODE_SECURITY_NONE] = "open to all who reach it; 'kvctl cluster secure' closes it",
+        [NODE_SECURITY_NONE] =
+            "TLS is off, so anyone who can connect has full access; enable it with "
+            "'kvctl cluster secure'",
         [NODE_SECURITY_BOTH] =
-            "takes keys, and is still open without; 'kvctl cluster secure' closes it",
-        [NODE_SECURITY_KEYS] = "closed to those without a key"};
+            "accepts connections with and without TLS; require TLS with 'kvctl cluster secure'",
+        [NODE_SECURITY_KEYS] = "mutual TLS is required"};
     struct node_door *door = &node->door;
     const bool needs_key = door->wanted != NODE_SECURITY_NONE;
     struct keys *keys = needs_key && !new_key ? keys_keep(door->keys) : NULL;
@@ -132,7 +137,8 @@ static bool apply(struct node *node, bool new_key)
     door->keys = keys;
     door->trouble.text[0] = '\0';
     node_report(node, "%s",
-                door->security == door->wanted ? "its key was read anew" : texts[door->wanted]);
+                door->security == door->wanted ? "reloaded the identity file"
+                                               : texts[door->wanted]);
     door->security = door->wanted;
     return true;
 }
@@ -204,8 +210,8 @@ enum status node_door_open(struct node *node, struct node_error *error)
         return STATUS_UNSAFE;
     }
     if (door->shy) {
-        node_report(node, "no data, no keys and no 'security: none' -> joins a store that exists, "
-                          "and founds none");
+        node_report(node, "no local data, no certificate and no 'security: none'; this node can "
+                          "join an existing cluster but will not bootstrap one");
     }
     ensure_mark(node);
     node_users_open(node);
@@ -276,7 +282,7 @@ static void follow(struct node *node, enum node_security wanted, bool changed)
         door->trouble = trouble;
     }
     if (changed || strcmp(before.text, trouble.text) != 0) {
-        node_complain(node, NODE_WARN, "%s -> goes on as before", trouble.text);
+        node_complain(node, NODE_WARN, "%s; keeping the previous settings", trouble.text);
     }
 }
 

@@ -59,9 +59,12 @@ static bool admits_user(struct node *node, struct net_route *route, const struct
     route->user = (uint16_t)wire_users_find(&node->door.users, kv_slice_of_text(who->name));
     const struct wire_user *user = wire_users_at(&node->door.users, route->user);
     if (user == NULL || user->role == WIRE_USER_NONE) {
-        snprintf(text, sizeof text, "no user '%s': kvctl user add %s", who->name, who->name);
+        snprintf(text, sizeof text, "no user '%s'; add it with 'kvctl user add %s'", who->name,
+                 who->name);
     } else if (who->made_us < user->since_us) {
-        snprintf(text, sizeof text, "this certificate of '%s' was revoked: kvctl keygen user %s",
+        snprintf(text, sizeof text,
+                 "this certificate of '%s' was revoked; issue a new one with 'kvctl "
+                 "keygen user %s'",
                  who->name, who->name);
     } else {
         return true;
@@ -89,12 +92,14 @@ static bool admits(struct node *node, struct net_route *route, kv_node_id from, 
         return node->door.security != NODE_SECURITY_KEYS;
     }
     if (time(NULL) > who->ends_s) {
-        why = who->ends_with_authority ? "an authority of the certificate has expired; renew both"
-                                       : "the certificate has ended; renew it (kvctl keygen)";
+        why = who->ends_with_authority
+                  ? "a CA in the certificate's chain has expired; renew the CA and the "
+                    "certificate"
+                  : "the certificate has expired; renew it with 'kvctl keygen'";
     } else if (from.value != 0 && !kv_node_equal(from, who->node)) {
-        why = "speaks as a node that it is not";
+        why = "claims to be a different node";
     } else if (who->kind == KEYS_NODE && !admits_node(node, who->node, as_peer)) {
-        why = "this node is no member of the cluster";
+        why = "this node is not part of the cluster";
         if (from.value != 0) {
             node_directory_on_stranger(node, from);
         }
@@ -177,7 +182,7 @@ static void act_as(struct node *node, struct net_route *route,
     } else if (user->role == WIRE_USER_NONE || request->number < user->generation) {
         route->user = USER_BARRED;
         dismiss_user(node, route,
-                     "the login has ended: its user was removed, or has another password");
+                     "the login is no longer valid: the user was removed or the password changed");
     }
 }
 
@@ -186,8 +191,9 @@ static void forbid(struct node *node, const struct net_route *route,
                    const char *why)
 {
     char text[TEXT_BYTES];
-    snprintf(text, sizeof text, "not for %s '%.*s': %s", wire_user_role_name(user->role),
-             (int)user->name.size, (const char *)user->name.data, why);
+    snprintf(text, sizeof text, "permission denied for %s '%.*s': %s",
+             wire_user_role_name(user->role), (int)user->name.size, (const char *)user->name.data,
+             why);
     net_server_refuse(node->net, route, text);
     if (message->kind != WIRE_MESSAGE_REQUEST) {
         node_refuse(node, route, WIRE_REFUSAL_FORBIDDEN, text);
@@ -208,7 +214,7 @@ static bool guard_lease(struct node *node, const struct net_route *route,
     if (lease.state == NODE_LEASE_ASKED) {
         node_answer_outcome(node, route, message->group, message->as.request.id, WIRE_OUTCOME_BUSY);
     } else if (lease.state == NODE_LEASE_OWNED && lease.user != route->user) {
-        forbid(node, route, message, permit->user, "that lease is another user's");
+        forbid(node, route, message, permit->user, "the lease belongs to another user");
     } else {
         return true;
     }
@@ -292,8 +298,9 @@ bool node_guard_message(struct node *node, struct net_route *route, struct wire_
     }
     if (user->role < wire_message_needs(message->kind)) {
         forbid(node, route, message, user,
-               wire_message_needs(message->kind) == WIRE_USER_ADMIN ? "this is for admins"
-                                                                    : "this is for nodes");
+               wire_message_needs(message->kind) == WIRE_USER_ADMIN
+                   ? "this requires the admin role"
+                   : "this requires a node certificate");
         route->user = acts ? USER_BARRED : route->user;
         return false;
     }

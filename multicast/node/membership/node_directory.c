@@ -52,8 +52,8 @@ enum status node_directory_read(const char *path, struct wire_directory *ret,
     if (status == STATUS_OK && (wire_read_u64(&reader) != checksum ||
                                 wire_directory_decode(directory, ret) != STATUS_OK)) {
         status = file_fail(&failure, STATUS_CORRUPT,
-                           "%.300s: damaged; nothing was changed; give the node an empty "
-                           "directory, and it gets its data from the others",
+                           "%.300s: damaged; nothing was changed; start the node with an empty "
+                           "data directory, and it will copy its data from the other nodes",
                            file.text);
     }
     (void)snprintf(error->text, sizeof error->text, "%s", failure.text);
@@ -115,9 +115,9 @@ static void explain_difference(struct node *node)
     }
     if (!same) {
         node_report(node,
-                    "the cluster has changed since its file was written: it has %u nodes and %u "
-                    "partitions, the file %u and %u, or other members -> the cluster counts; "
-                    "'kvctl cluster export' writes today's file",
+                    "the cluster file is out of date and its layout is ignored: the cluster "
+                    "has %u nodes and %u partitions, the file has %u and %u, or different "
+                    "replicas; update it with 'kvctl cluster export'",
                     truth->node_count, truth->partitions, file->node_count, file->partitions);
     }
 }
@@ -176,7 +176,7 @@ static void follow_addresses(struct node *node, const struct wire_wanted *next)
         const struct wire_directory_node *before = &node->directory.copy.wanted.nodes[id];
         if (next->nodes[id].state == WIRE_NODE_OUT && before->state != WIRE_NODE_OUT) {
             node->directory.of[id].heard_at = node->now;
-            node_report(node, "node %u is out of the cluster", (unsigned)id);
+            node_report(node, "node %u was removed from the cluster", (unsigned)id);
         } else if (id != node->self.value &&
                    strcmp(before->endpoint, next->nodes[id].endpoint) != 0) {
             (void)!node_links_set(node, (kv_node_id){id}, next->nodes[id].endpoint);
@@ -200,7 +200,7 @@ static void learn(struct node *node, const struct wire_directory *other)
         const bool saved = node_directory_save(node, directory->hosted);
         node->failure =
             file_fail(&node->failure_text, saved ? STATUS_END : STATUS_IO,
-                      "the store began with %u partitions -> the node begins again with that",
+                      "the cluster was created with %u partitions; restarting with that number",
                       directory->copy.founded);
     } else if (age != age_of_members(&directory->copy)) {
         directory->unsaved = true;

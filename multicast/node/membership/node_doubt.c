@@ -20,8 +20,7 @@ static void raise_alarm(struct node *node, const char *what)
     char text[WIRE_ALARM_BYTES_MAX];
     node_complain(node, NODE_ERROR, "ALARM: %s", what);
     if (file_path_join(&path, node->settings.directory, ALARM_FILE, NULL) == STATUS_OK) {
-        snprintf(text, sizeof text, "%.400s; remove %.400s when that is dealt with", what,
-                 path.text);
+        snprintf(text, sizeof text, "%.400s; remove %.400s once this is resolved", what, path.text);
         (void)file_replace(NULL, path.text, kv_slice_of_text(text), NULL);
     }
 }
@@ -35,9 +34,9 @@ static bool is_stuck(const struct node *node, const struct node_doubt *doubt)
 void node_doubts_alarm(const struct node *node, struct kv_buffer *ret)
 {
     static const char stuck[] =
-        "its data contradict what other nodes remember, and it waits until they have a majority "
-        "without it; "
-        "to go on with what is left, stop all nodes and remove the file PEERS of each";
+        "its data contradicts what other nodes recorded, so it waits until they form a "
+        "majority without it; to continue with the remaining data, stop all nodes and remove "
+        "the PEERS file of each";
     struct file_path path;
     for (uint32_t i = 0; i < node->member_count; i++) {
         if (is_stuck(node, &node->members[i].doubt)) {
@@ -62,7 +61,8 @@ static void doubt(struct node *node, struct node_member *member)
     node->peers.witness.doubted.bits |= kv_group_set_of(member->group).bits;
     node_complain(
         node, NODE_WARN,
-        "group %u: takes no part, and begins anew when the others have a leader without it",
+        "group %u: suspended; this replica will be rebuilt once the others elect a leader "
+        "without it",
         (unsigned)member->group.value);
 }
 
@@ -82,7 +82,7 @@ void node_doubt_directory(struct node *node, kv_node_id witness, bool used)
 {
     bool late = false;
     node_complain(node, NODE_ERROR,
-                  "ALARM: %s is an older copy: node %u has seen this node further than it is",
+                  "ALARM: %s is an old copy: node %u has seen this node at a later state",
                   node->settings.directory, (unsigned)witness.value);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
@@ -96,8 +96,8 @@ void node_doubt_directory(struct node *node, kv_node_id witness, bool used)
     (void)node_peers_sync(node);
     if (late) {
         raise_alarm(
-            node,
-            "it has served from an older copy of its directory: acknowledged writes may be lost");
+            node, "it served requests from an old copy of its data directory; acknowledged writes "
+                  "may be lost");
     }
 }
 
@@ -107,11 +107,10 @@ void node_doubt_contradicted(struct node *node, struct node_member *member)
     if (member->doubt.doubted || node->settings.level_max == 0) {
         return;
     }
-    snprintf(
-        text, sizeof text,
-        "acknowledged writes are lost: the leader of group %u lacks entries that were committed; "
-        "this node keeps them in %.200s.damaged-*",
-        (unsigned)member->group.value, member->state_path);
+    snprintf(text, sizeof text,
+             "acknowledged writes are lost: the leader of group %u lacks committed entries; this "
+             "node keeps them in %.200s.damaged-*",
+             (unsigned)member->group.value, member->state_path);
     raise_alarm(node, text);
     doubt(node, member);
     (void)node_peers_sync(node);
@@ -148,7 +147,7 @@ static enum status keep_entries(struct node *node, const struct node_member *mem
 
 static enum status begin_anew(struct node *node, struct node_member *member)
 {
-    struct node_error error = {"a checkpoint cannot be set aside"};
+    struct node_error error = {"a checkpoint cannot be quarantined"};
     enum status status = keep_entries(node, member);
     if (status != STATUS_OK) {
         return status;
@@ -179,6 +178,6 @@ void node_doubts_tick(struct node *node)
     }
     if (due && node->failure == STATUS_OK) {
         node->failure = file_fail(&node->failure_text, STATUS_END,
-                                  "the doubted members begin anew, from their peers");
+                                  "rebuilding the suspended replicas from their peers");
     }
 }

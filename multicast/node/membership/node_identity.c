@@ -244,9 +244,9 @@ static enum status check_versions(const char *path, uint64_t version,
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
         if (forms[i].has > forms[i].knows) {
             snprintf(error->text, sizeof error->text,
-                     "%.300s: %s of this directory has form %" PRIu64
-                     ", and this program knows forms up to %" PRIu64
-                     "; nothing was changed; start the node with the newer program that wrote it",
+                     "%.300s: %s of this directory has version %" PRIu64 ", but this program "
+                     "supports up to %" PRIu64 "; nothing was changed; start the node with the "
+                     "newer kvd that wrote it",
                      path, forms[i].what, forms[i].has, forms[i].knows);
             return STATUS_VERSION;
         }
@@ -275,8 +275,8 @@ enum status node_identity_read(const char *directory, struct node_identity *ret,
     if (version == 0) {
         snprintf(
             error->text, sizeof error->text,
-            "%.300s: damaged; nothing was changed; move the file away, and the next start makes "
-            "it anew from the log and the checkpoints",
+            "%.300s: damaged; nothing was changed; move the file elsewhere, and the next start "
+            "recreates it from the log and the checkpoints",
             path.text);
         return STATUS_CORRUPT;
     }
@@ -292,9 +292,9 @@ static enum status refuse(const char *directory, const struct node_identity *ide
     char number[32];
     snprintf(number, sizeof number, "number %016" PRIx64, identity->cluster.value);
     snprintf(error->text, sizeof error->text,
-             "%.200s: this is the data directory of node %u of cluster %s, and not of node %u of "
-             "cluster %s; nothing was changed; start it with the cluster file, --node and --dir "
-             "that belong together, or give the node an empty directory",
+             "%.200s: this is the data directory of node %u of cluster %s, not of node %u of "
+             "cluster %s; nothing was changed; check that --config, --node and --dir belong "
+             "together, or use an empty directory",
              directory, (unsigned)identity->node.value,
              identity->name[0] == '\0' ? number : identity->name, (unsigned)self.value,
              config->name);
@@ -326,8 +326,8 @@ enum status node_identity_settle(const char *directory, const struct node_identi
     }
     if (identity->partitions != 0 && identity->partitions != config->partitions) {
         snprintf(text, sizeof text,
-                 "%.300s was made for %u partitions, and the cluster file says %u: %u it is, since "
-                 "a file cannot change that; put that back into the cluster file",
+                 "%.300s was created with %u partitions, but the cluster file says %u; using "
+                 "%u, because the file cannot change it; correct the cluster file",
                  directory, identity->partitions, config->partitions, identity->partitions);
         report(text, report_context);
         config->partitions = identity->partitions;
@@ -342,8 +342,8 @@ enum status node_identity_settle(const char *directory, const struct node_identi
         members_text(&identity->groups[g], has, sizeof has);
         members_text(&config->groups[g], says, sizeof says);
         snprintf(text, sizeof text,
-                 "%.300s was made for the members %s of group %u, and the cluster file says %s: "
-                 "%s it is; put that back into the cluster file",
+                 "%.300s was created with replicas on nodes %s for group %u, but the cluster "
+                 "file says %s; using %s; correct the cluster file",
                  directory, has, g, says, has);
         report(text, report_context);
         config->groups[g] = identity->groups[g];

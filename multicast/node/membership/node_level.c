@@ -33,18 +33,20 @@ void node_level_learn(struct node *node, struct wire_level level)
 {
     const struct wire_level raised = wire_level_raised(node->level.in_force, level);
     if (level.epoch.value != 0 && level.epoch.value != raised.epoch.value) {
-        node->failure = file_fail(&node->failure_text, STATUS_FOREIGN,
-                                  "%s is of the cluster with id %016" PRIx64
-                                  ", and a state in it of the one with id %016" PRIx64
-                                  "; give the node its own directory, whole, or an empty one",
-                                  node->settings.directory, raised.epoch.value, level.epoch.value);
+        node->failure =
+            file_fail(&node->failure_text, STATUS_FOREIGN,
+                      "%s belongs to the cluster with id %016" PRIx64 ", but contains a "
+                      "checkpoint of cluster id %016" PRIx64 "; start the node with its own "
+                      "complete data directory, or an empty one",
+                      node->settings.directory, raised.epoch.value, level.epoch.value);
         return;
     }
     if (raised.number > WIRE_VERSION) {
-        node->failure = file_fail(&node->failure_text, STATUS_VERSION,
-                                  "the cluster has feature level %u, and this program knows levels "
-                                  "up to %d; start the node with a newer one",
-                                  (unsigned)raised.number, WIRE_VERSION);
+        node->failure =
+            file_fail(&node->failure_text, STATUS_VERSION,
+                      "the cluster is at feature level %u, but this program supports up to "
+                      "%d; start the node with a newer kvd",
+                      (unsigned)raised.number, WIRE_VERSION);
         return;
     }
     if (wire_level_equal(raised, node->level.in_force)) {

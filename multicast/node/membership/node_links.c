@@ -55,8 +55,8 @@ enum status node_links_open(struct node *node, struct node_error *error)
     enum status status = net_server_open(&settings, &node->net, &why);
     if (status != STATUS_OK && errno == EADDRNOTAVAIL) {
         snprintf(error->text, sizeof error->text,
-                 "cannot listen on %s: %s; 'listen: tcp://*%s' takes all", settings.listen, why,
-                 strrchr(settings.listen, ':'));
+                 "cannot listen on %s: %s; 'listen: tcp://*%s' listens on all interfaces",
+                 settings.listen, why, strrchr(settings.listen, ':'));
     } else if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", settings.listen, why);
     }
@@ -82,7 +82,7 @@ static void follow_endpoints(struct node *node, const struct node_config *file)
         if (is_peer(node, now->node.value) &&
             (before == NULL || strcmp(before->endpoint, now->endpoint) != 0) &&
             node_links_set(node, now->node, now->endpoint) == STATUS_OK) {
-            node_report(node, "the cluster file has changed -> node %u is at %s",
+            node_report(node, "the cluster file changed: node %u is now at %s",
                         (unsigned)now->node.value, now->endpoint);
         }
     }
@@ -93,7 +93,7 @@ static void read_file(struct node *node)
     struct node_config *file = kv_alloc(sizeof *file);
     struct node_config_error error;
     if (node_config_read(node->settings.config_path, file, &error) != STATUS_OK) {
-        node_complain(node, NODE_WARN, "%s -> goes on as before", error.text);
+        node_complain(node, NODE_WARN, "%s; keeping the previous settings", error.text);
     } else if (strcmp(file->name, node->config->name) == 0) {
         follow_endpoints(node, file);
         node->links.file = *file;
@@ -113,8 +113,8 @@ static void read_faults(struct node *node)
     for (uint16_t id = 1; id <= KV_NODES_MAX && sound; id++) {
         net_server_fault(node->net, (kv_node_id){id}, faults[id]);
     }
-    node_report(node, "faults of links in %s -> %s", node->settings.faults_path,
-                sound ? "in force" : "not understood");
+    node_report(node, "injected link faults in %s: %s", node->settings.faults_path,
+                sound ? "applied" : "invalid");
     kv_buffer_close(&text);
 }
 

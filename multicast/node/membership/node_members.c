@@ -33,7 +33,10 @@ static void open_member(struct node *node, kv_group_id group)
     if (node->writer == NULL) {
         node_writer_open(node);
     }
-    node_report(node, "group %u: wants a member here -> calls the roll", (unsigned)group.value);
+    node_report(node,
+                "group %u: adding a replica on this node; asking peers whether to "
+                "bootstrap or rejoin",
+                (unsigned)group.value);
 }
 
 /* [N6] That it is not wanted is no reason: the others may still need its vote. */
@@ -69,7 +72,7 @@ static void maybe_close_member(struct node *node, struct node_member *member)
     }
     *last = (struct node_member){0};
     node->member_count--;
-    node_report(node, "group %u: has no member here any more", (unsigned)group.value);
+    node_report(node, "group %u: removed the replica on this node", (unsigned)group.value);
 }
 
 /* The leader promotes a learner that has acknowledged the log, whether it could execute it or not.

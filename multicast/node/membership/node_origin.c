@@ -156,31 +156,32 @@ static struct text explain(const struct node *node, kv_node_id id)
         break;
     case OTHER_LAYOUT:
         (void)snprintf(text.of, sizeof text.of,
-                       "nodes %u and %u were %s with cluster files that differ in partitions or "
-                       "groups, so they form no group; %s",
+                       "nodes %u and %u were %s with cluster files that differ in partitions "
+                       "or groups, so they cannot form a group; %s",
                        self, other, is_restored(node) ? "restored" : "first started",
-                       is_restored(node) ? again
-                                         : "give the new node the file of the others, and start "
-                                           "it again with an empty data directory");
+                       is_restored(node)
+                           ? again
+                           : "copy the other nodes' cluster file to the new node, and restart it "
+                             "with an empty data directory");
         break;
     case OTHER_BACKUP:
         (void)snprintf(text.of, sizeof text.of,
-                       "node %u %.90s, but node %u %.90s, so they form no group; %s", self,
+                       "node %u %.90s, but node %u %.90s, so they cannot form a group; %s", self,
                        source_of(&node->origin.restore).of, other,
                        source_of(&peer->said.restore).of, again);
         break;
     case OTHER_CLOCK:
         (void)snprintf(text.of, sizeof text.of,
-                       "node %u was restored with --clock %" PRIu64 ", but node %u with %" PRIu64
-                       ", so they form no group; %s",
+                       "node %u was restored with --clock %" PRIu64 ", but node %u with "
+                       "%" PRIu64 ", so they cannot form a group; %s",
                        self, node->origin.restore.clock_us, other, peer->said.restore.clock_us,
                        again);
         break;
     case NOT_TOLD:
         (void)snprintf(text.of, sizeof text.of,
-                       "node %u runs a kvd before version 0.3, which cannot tell from which backup "
-                       "it was restored, so node %u forms no group with it; restore and start all "
-                       "nodes with one version",
+                       "node %u runs a kvd older than 0.3, which cannot report the backup that "
+                       "it was restored from, so node %u cannot form a group with it; restore "
+                       "and start all nodes with one version",
                        other, self);
         break;
     }
@@ -436,8 +437,8 @@ static void note_waiting(const struct node *node, struct kv_buffer *ret)
     }
     if (used > 0) {
         node_problem(ret, PROBLEM_BOOTSTRAP_WAITS,
-                     "it has no data, and bootstraps no group until every node of its cluster file "
-                     "has confirmed that the cluster is new; start or reconnect node %.300s",
+                     "it has no data, and will not bootstrap until every node in its cluster "
+                     "file confirms that the cluster is new; start or reconnect node %.300s",
                      list);
     }
 }
@@ -454,8 +455,8 @@ static void note_lost(const struct node *node, struct kv_buffer *ret)
             node_config_hosts(node->config, group, node->self)) {
             node_problem(
                 ret, PROBLEM_REPLICA_LOST,
-                "it had the only replica of group %u, and its data are gone; start it with "
-                "its old data directory, or restore a backup, or salvage the other groups",
+                "it had the only replica of group %u, and that data is gone; start it with its "
+                "old data directory, restore a backup, or salvage the other groups",
                 (unsigned)group.value);
             return;
         }
@@ -477,9 +478,10 @@ void node_origin_problems(const struct node *node, struct kv_buffer *ret)
     note_lost(node, ret);
     if (rival->node.value != 0 && node->now.us - rival->at.us < RIVAL_US) {
         node_problem(ret, PROBLEM_OTHER_CLUSTER,
-                     "node %u of another cluster named %s (id %016" PRIx64 ", not %016" PRIx64
-                     ") takes this node for its own; stop whichever is wrong; to return a node to "
-                     "its cluster, start it with an empty data directory while that cluster runs",
+                     "node %u of another cluster named %s (id %016" PRIx64 ", not %016" PRIx64 ") "
+                     "treats this node as its peer; stop whichever is wrong; to return a node "
+                     "to its cluster, start it with an empty data directory while that cluster "
+                     "runs",
                      (unsigned)rival->node.value, node->config->name, rival->epoch.value,
                      node->level.in_force.epoch.value);
     }

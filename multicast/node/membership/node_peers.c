@@ -76,7 +76,7 @@ static void open_witness(struct node *node)
                            &error);
     }
     if (status != STATUS_OK) {
-        node_complain(node, NODE_WARN, "%s; an older copy of a data directory may go unnoticed",
+        node_complain(node, NODE_WARN, "%s; a rollback of a data directory may go undetected",
                       error.text);
     }
     node_witness_init(&peers->witness, (wire_tag){log_id(node->log)}, log_recovered(node->log),
@@ -204,7 +204,7 @@ static void on_foreign(struct node *node, kv_node_id from, kv_epoch theirs)
     }
     peers->of[from.value].foreign = theirs;
     node_complain(node, NODE_WARN,
-                  "node %u is of another cluster named %s, with id %016" PRIx64 " -> not heard",
+                  "ignoring node %u: it belongs to another cluster named %s, with id %016" PRIx64,
                   (unsigned)from.value, node->config->name, theirs.value);
     for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
         count += peers->of[i].foreign.value == theirs.value;
@@ -212,9 +212,9 @@ static void on_foreign(struct node *node, kv_node_id from, kv_epoch theirs)
     if (2 * count > node->config->node_count) {
         node->failure = file_fail(
             &node->failure_text, STATUS_FOREIGN,
-            "%s has the data of another cluster named %s: its id is %016" PRIx64
-            ", that of the other nodes %016" PRIx64
-            "; no data were exchanged; give the node its own directory, or an empty one",
+            "%s holds the data of another cluster named %s: its id is %016" PRIx64 ", but the "
+            "other nodes have %016" PRIx64 "; no data was exchanged; start the node with its own "
+            "data directory, or an empty one",
             node->settings.directory, node->config->name, epoch_of(node).value, theirs.value);
     }
 }

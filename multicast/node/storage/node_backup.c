@@ -32,8 +32,9 @@ void node_backup_forget(struct node_member *member)
 
 static void fail(struct node *node, struct node_member *member, const char *why)
 {
-    node_complain(node, NODE_WARN, "group %u: no backup at %llu: %s", (unsigned)member->group.value,
-                  (unsigned long long)member->backup.cut.clock.value, why);
+    node_complain(node, NODE_WARN, "group %u: backup at %llu failed: %s",
+                  (unsigned)member->group.value, (unsigned long long)member->backup.cut.clock.value,
+                  why);
     member->backup.phase = NODE_BACKUP_FAILED;
 }
 
@@ -72,7 +73,7 @@ static void on_reached(struct node *node, struct node_member *member, kv_timesta
     }
     if (raft_is_sending_snapshot(order_raft(member->order))) {
         application->ops->pass_mark(application->state, false);
-        fail(node, member, "the state is being sent to another member");
+        fail(node, member, "a snapshot is being sent to another replica");
         return; /* for long: nobody shall wait for that */
     }
     if (node_writer_has(node, member) || member->incoming.preparing ||
@@ -99,7 +100,7 @@ static void look_at_mark(struct node *node, struct node_member *member)
         return;
     case NODE_MARK_MISSED:
         if (begin(member, mark.timestamp) && member->backup.phase == NODE_BACKUP_CUTTING) {
-            fail(node, member, "the state before the mark was not reached in time");
+            fail(node, member, "the replica did not reach the backup marker in time");
         }
         return;
     }
@@ -114,7 +115,9 @@ void node_backup_turn(struct node *node)
             look_at_mark(node, member);
         }
         if (backup->phase == NODE_BACKUP_READY && kv_instant_reached(backup->until, node->now)) {
-            node_report(node, "group %u: nobody reads the image at %llu any more: dropped",
+            node_report(node,
+                        "group %u: deleted the backup snapshot at %llu, which is no longer "
+                        "being read",
                         (unsigned)member->group.value, (unsigned long long)backup->cut.clock.value);
             node_backup_forget(member);
         }
@@ -175,7 +178,7 @@ void node_backup_on_dumped(struct node *node, struct node_member *member, enum s
     backup->file = file;
     backup->phase = NODE_BACKUP_READY;
     backup->until = kv_instant_add(node->now, NODE_BACKUP_KEEP_US);
-    node_report(node, "group %u: an image of its state at %llu for a backup, %llu bytes",
+    node_report(node, "group %u: wrote a backup snapshot at %llu, %llu bytes",
                 (unsigned)member->group.value, (unsigned long long)backup->cut.clock.value,
                 (unsigned long long)backup->bytes);
 }
@@ -219,7 +222,7 @@ static enum wire_backup_state read_piece(struct node *node, struct node_member *
     if (!node_transfer_read(backup->file, member->backup_path, request->offset, size,
                             &node->piece)) {
         file_close(NULL, &backup->file);
-        fail(node, member, "its image cannot be read");
+        fail(node, member, "its snapshot cannot be read");
         return WIRE_BACKUP_FAILED;
     }
     backup->until = kv_instant_add(node->now, NODE_BACKUP_KEEP_US);

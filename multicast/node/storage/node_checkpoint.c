@@ -210,7 +210,9 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
     cut->not_before = kv_instant_add(node->now, CHECKPOINT_RETRY_US);
     cut->wanted = true;
     cut->shrinks = result == STATUS_NO_SPACE; /* what the failed one has written is of no use */
-    node_complain(node, NODE_WARN, "group %u: no room for a checkpoint (%s); the log grows",
+    node_complain(node, NODE_WARN,
+                  "group %u: no room for a checkpoint (%s), so the log keeps growing; "
+                  "free disk space",
                   (unsigned)member->group.value, status_text(result));
 }
 

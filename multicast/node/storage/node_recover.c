@@ -104,8 +104,8 @@ static enum status stage_record(struct node *node, struct node_staging *staging,
     if (member == NULL) {
         snprintf(
             error->text, sizeof error->text,
-            "the log has records of group %u, which the cluster file does not place on node %u; "
-            "restore the cluster file that this directory was written with",
+            "the log has records of group %u, but the cluster file gives node %u no replica of "
+            "it; restore the cluster file that this directory was created with",
             (unsigned)record->group.value, (unsigned)node->self.value);
         return STATUS_FOREIGN;
     }
@@ -123,8 +123,9 @@ static enum status stage_record(struct node *node, struct node_staging *staging,
     }
     if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text,
-                 "a record of group %u in the log does not continue what is before it (%s); "
-                 "this member's state cannot be trusted: rebuild the node from its peers",
+                 "a log record of group %u does not follow the previous one (%s); this replica "
+                 "cannot be trusted; start the node with an empty data directory to rebuild it "
+                 "from its peers",
                  (unsigned)record->group.value, status_text(status));
     }
     return status;
@@ -203,7 +204,9 @@ static enum status say_installed(struct node *node, const struct node_member *me
     node_record_encode(
         &(struct raft_persist){.kind = RAFT_PERSIST_SNAPSHOT, .point = *point, .keeps_log = false},
         member->group, &node->record, &record);
-    node_report(node, "group %u: goes on from an image up to %llu, which the log did not know",
+    node_report(node,
+                "group %u: resuming from a snapshot at index %llu that the log had not "
+                "recorded",
                 (unsigned)member->group.value, (unsigned long long)point->index.value);
     return append_now(node, &record, error);
 }
@@ -223,8 +226,9 @@ static enum status restore_member(struct node *node, struct node_member *member,
                        : STATUS_CORRUPT;
         if (status != STATUS_OK) {
             snprintf(error->text, sizeof error->text,
-                     "the checkpoint of group %u and the log do not continue each other (%s); "
-                     "this member's state cannot be trusted: rebuild the node from its peers",
+                     "the checkpoint of group %u does not match the log (%s); this replica "
+                     "cannot be trusted; start the node with an empty data directory to "
+                     "rebuild it from its peers",
                      (unsigned)member->group.value, status_text(status));
             kv_buffer_close(&mark);
             return status;
@@ -278,7 +282,7 @@ static enum status discard(struct node *node, struct node_member *member, struct
         status = open_state(node, member, &mark, error);
     }
     kv_buffer_close(&mark);
-    node_complain(node, NODE_WARN, "group %u: begins anew, from its peers",
+    node_complain(node, NODE_WARN, "group %u: rebuilding this replica from its peers",
                   (unsigned)member->group.value);
     return status;
 }

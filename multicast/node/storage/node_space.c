@@ -112,12 +112,12 @@ void node_look_at_space(struct node *node)
     if (node->space.is_low) {
         node_complain(
             node, NODE_WARN,
-            "the disk of %s is almost full: %llu MiB are free, the reserve is %llu; what "
-            "clients want to have ordered is refused until %llu MiB are free, but for deletes",
+            "the disk of %s is almost full: %llu MiB free, reserve %llu MiB; rejecting writes "
+            "and multi-partition reads until %llu MiB are free; deletes still work",
             settings->directory, mib(free_bytes), mib(settings->reserve_bytes),
             mib(node_space_enough(settings->reserve_bytes)));
     } else {
-        node_report(node, "the disk of %s has room again: %llu MiB are free; orders are taken",
+        node_report(node, "the disk of %s has room again: %llu MiB free; accepting writes again",
                     settings->directory, mib(free_bytes));
     }
 }

@@ -91,14 +91,13 @@ void node_transfer_on_dumped(struct node *node, struct node_member *member, enum
     }
     member->snapshot_failed_at = result == STATUS_OK ? (kv_instant){0} : node->now;
     if (result != STATUS_OK) {
-        node_complain(node, NODE_WARN,
-                      "group %u: no image of its state could be written to %s (%s)",
+        node_complain(node, NODE_WARN, "group %u: cannot write a snapshot to %s (%s)",
                       (unsigned)member->group.value, member->image_path, status_text(result));
         return;
     }
     image->file = file;
     image->index = image->next;
-    node_report(node, "group %u: an image of its state up to %llu, %llu bytes",
+    node_report(node, "group %u: wrote a snapshot at index %llu, %llu bytes",
                 (unsigned)member->group.value, (unsigned long long)image->index.value,
                 (unsigned long long)image->bytes);
 }
@@ -159,8 +158,8 @@ static bool has_room(struct node *node, struct node_member *member,
     member->snapshot_failed_at = node->now;
     if (member->incoming.refused.value != chunk->index.value) {
         node_complain(node, NODE_WARN,
-                      "group %u: no room for an image of %llu bytes: it takes twice as much, %llu "
-                      "MiB are free, and the reserve is %llu; it is taken when there is room",
+                      "group %u: no room for a snapshot of %llu bytes: it needs twice that, "
+                      "%llu MiB are free, and the reserve is %llu MiB; free disk space",
                       (unsigned)member->group.value, (unsigned long long)chunk->total,
                       (unsigned long long)free_bytes >> 20, (unsigned long long)reserve >> 20);
         member->incoming.refused = chunk->index;
@@ -209,7 +208,9 @@ static enum status open_incoming(struct node *node, struct node_member *member,
         .bytes = chunk->total,
         .digest = chunk->digest,
         .received = there};
-    node_report(node, "group %u: receives an image up to %llu, %llu bytes, %llu of them are here",
+    node_report(node,
+                "group %u: receiving a snapshot at index %llu, %llu bytes, %llu already "
+                "received",
                 (unsigned)member->group.value, (unsigned long long)chunk->index.value,
                 (unsigned long long)chunk->total, (unsigned long long)there);
     return STATUS_OK;
@@ -308,16 +309,16 @@ void node_transfer_on_prepared(struct node *node, struct node_member *member, en
     close_incoming(incoming);
     (void)file_unlink(NULL, member->incoming_path, NULL);
     if (result != STATUS_OK || !wanted) {
-        node_report(node, "group %u: an image up to %llu is not taken: %s",
+        node_report(node, "group %u: discarded the snapshot at index %llu: %s",
                     (unsigned)member->group.value, (unsigned long long)point.index.value,
-                    result != STATUS_OK ? status_text(result) : "not needed any more");
+                    result != STATUS_OK ? status_text(result) : "no longer needed");
         return;
     }
     const enum status status = adopt(node, member, &point);
     if (status != STATUS_OK) {
         node->failure = status;
         snprintf(node->failure_text.text, sizeof node->failure_text.text,
-                 "group %u: the state of another member cannot be taken over: %s",
+                 "group %u: cannot install the snapshot of another replica: %s",
                  (unsigned)member->group.value, status_text(status));
         return;
     }
@@ -327,7 +328,7 @@ void node_transfer_on_prepared(struct node *node, struct node_member *member, en
     member->cut.at = node->now;
     member->cut.log_bytes = 0;
     node_checkpoint_moved(node, member, &point);
-    node_report(node, "group %u: goes on from an image up to %llu", (unsigned)member->group.value,
+    node_report(node, "group %u: installed a snapshot at index %llu", (unsigned)member->group.value,
                 (unsigned long long)point.index.value);
 }
 

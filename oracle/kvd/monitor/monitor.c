@@ -57,7 +57,7 @@ static void tell_service_manager(void)
     const int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || sendto(fd, ready, strlen(ready), 0, (struct sockaddr *)&address,
                          (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path))) < 0) {
-        monitor_log(NODE_WARN, "$NOTIFY_SOCKET takes no message", NULL);
+        monitor_log(NODE_WARN, "cannot send to $NOTIFY_SOCKET", NULL);
     }
     if (fd >= 0) {
         close(fd);
@@ -194,7 +194,9 @@ void monitor_snapshot(struct monitor *monitor, struct monitor_snapshot *ret)
 
 static const char *why_hangs(const struct monitor_snapshot *snapshot, uint64_t patience_us)
 {
-    return kv_now_us() > snapshot->at.us + patience_us ? "the node hangs; look at its disk" : NULL;
+    return kv_now_us() > snapshot->at.us + patience_us
+               ? "the node is not responding; check its disk"
+               : NULL;
 }
 
 /* One that replays a long log must not be killed for it. */
@@ -215,7 +217,7 @@ const char *monitor_why_unready(const struct monitor_snapshot *snapshot)
             return "a group has no leader";
         }
         if (member->role == WIRE_ROLE_LEARNER) {
-            return "a member is catching up";
+            return "a replica is catching up";
         }
     }
     for (enum problem kind = 0; kind < PROBLEMS; kind++) {

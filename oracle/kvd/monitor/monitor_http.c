@@ -90,11 +90,13 @@ static void get(struct monitor *monitor, const char *path, struct reply *reply)
     } else if (strcmp(path, "/readyz") == 0) {
         say_health(reply, monitor_why_unready(&snapshot));
     } else if (strcmp(path, "/status.json") != 0) {
-        say(reply, MHD_HTTP_NOT_FOUND, "there are /, /status.json, /metrics, /livez and /readyz");
+        say(reply, MHD_HTTP_NOT_FOUND,
+            "not found; the paths are /, /status.json, /metrics, /livez and /readyz");
     } else if (snapshot.at.us != 0 && monitor_write_view(monitor, &snapshot.facts, reply->body)) {
         reply->type = "application/json";
     } else {
-        say(reply, MHD_HTTP_SERVICE_UNAVAILABLE, "this node is starting, or hangs; try another");
+        say(reply, MHD_HTTP_SERVICE_UNAVAILABLE,
+            "this node is starting or not responding; try another node");
     }
 }
 
@@ -137,9 +139,9 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
     }
     if (monitor->loopback &&
         !is_local_host(MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Host"))) {
-        say(&reply, MHD_HTTP_FORBIDDEN, "the Host must be localhost or an address of loopback");
+        say(&reply, MHD_HTTP_FORBIDDEN, "the Host header must be localhost or a loopback address");
     } else if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
-        say(&reply, MHD_HTTP_METHOD_NOT_ALLOWED, "nothing can be changed here");
+        say(&reply, MHD_HTTP_METHOD_NOT_ALLOWED, "this server is read-only");
     } else {
         get(monitor, path, &reply);
     }
@@ -172,7 +174,7 @@ static const char *serve(struct monitor *monitor, const union names_address *add
         request_cb, monitor, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
         (unsigned)CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S, MHD_OPTION_END);
     if (monitor->daemon == NULL) {
-        return "no thread is to be had";
+        return "cannot create a thread";
     }
     names_format(&bound, text);
     snprintf(monitor->address, sizeof monitor->address, "%s", text + strlen(SCHEME));

@@ -8,38 +8,52 @@
 
 /* X("name", value, "help") */
 #define NODE_METRICS(X)                                                                            \
-    X("kv_alarm", is_alarmed(facts), "Whether a person has to look at this node's data.")          \
-    X("kv_feature_level", facts->level, "Feature level in force.")                                 \
-    X("kv_feature_level_max", facts->level_max, "Level to which this node lets it rise.")          \
-    X("kv_disk_free_bytes", facts->disk_free_bytes, "Free below the data directory.")              \
-    X("kv_disk_reserve_bytes", facts->reserve_bytes, "With less free, writes are refused.")        \
-    X("kv_log_written_bytes_total", facts->log_written_bytes, "Written to the log.")               \
-    X("kv_log_held_bytes", facts->log_held_bytes, "Log that checkpoints have not replaced.")       \
-    X("kv_log_held_max_bytes", facts->log_held_bytes_max, "With more, writes are refused.")        \
-    X("kv_network_received_bytes_total", facts->received_bytes, "From clients and nodes.")         \
-    X("kv_network_sent_bytes_total", facts->sent_bytes, "To clients and nodes.")                   \
-    X("kv_frames_dropped_total", facts->frames_dropped, "Malformed or foreign frames.")            \
-    X("kv_access_refused_total", facts->refusals, "Refusals for want of a key or right.")          \
+    X("kv_alarm", is_alarmed(facts), "1 if this node's data needs an operator's attention.")       \
+    X("kv_feature_level", facts->level, "The cluster's active feature level.")                     \
+    X("kv_feature_level_max", facts->level_max, "Highest feature level that this node allows.")    \
+    X("kv_disk_free_bytes", facts->disk_free_bytes, "Free space on the data directory's disk.")    \
+    X("kv_disk_reserve_bytes", facts->reserve_bytes,                                               \
+      "Free space below which writes are rejected.")                                               \
+    X("kv_log_written_bytes_total", facts->log_written_bytes,                                      \
+      "Bytes written to the write-ahead log.")                                                     \
+    X("kv_log_held_bytes", facts->log_held_bytes, "Log bytes not yet covered by checkpoints.")     \
+    X("kv_log_held_max_bytes", facts->log_held_bytes_max,                                          \
+      "Log size above which writes are rejected.")                                                 \
+    X("kv_network_received_bytes_total", facts->received_bytes,                                    \
+      "Frames received from clients and nodes.")                                                   \
+    X("kv_network_sent_bytes_total", facts->sent_bytes, "Frames sent to clients and nodes.")       \
+    X("kv_frames_dropped_total", facts->frames_dropped,                                            \
+      "Frames dropped as malformed or from another cluster.")                                      \
+    X("kv_access_refused_total", facts->refusals,                                                  \
+      "Requests denied for lack of a certificate or permission.")                                  \
     X("kv_certificate_expiry_timestamp_seconds", facts->key_ends_s,                                \
-      "Earliest in the node's chain; 0: it has none.")                                             \
-    X("kv_peers_unreachable", facts->peers_unreachable, "Nodes that this one has no link to.")     \
-    X("kv_pool_threads", facts->workers, "Threads of the thread pool.")
+      "Earliest expiry in the node's certificate chain; 0 without TLS.")                           \
+    X("kv_peers_unreachable", facts->peers_unreachable,                                            \
+      "Nodes that this node is not connected to.")                                                 \
+    X("kv_pool_threads", facts->workers, "Threads in the thread pool.")
 
 #define GROUP_METRICS(X)                                                                           \
-    X("kv_group_has_leader", member->status.leader.value != 0, "Whether a leader is known.")       \
-    X("kv_group_is_leader", member->status.role == WIRE_ROLE_LEADER, "Whether this node leads.")   \
+    X("kv_group_has_leader", member->status.leader.value != 0,                                     \
+      "1 if this replica knows a leader.")                                                         \
+    X("kv_group_is_leader", member->status.role == WIRE_ROLE_LEADER,                               \
+      "1 if this replica is the leader.")                                                          \
     X("kv_group_term", member->status.term.value, "Raft term; rises with each election.")          \
-    X("kv_group_voters", member->voters, "Members that vote.")                                     \
-    X("kv_group_commit_index", member->status.commit.value, "Last committed log entry.")           \
-    X("kv_group_applied_index", member->status.applied.value, "Last applied log entry.")           \
-    X("kv_group_checkpoint_index", member->status.checkpoint.value, "Last entry in a checkpoint.") \
+    X("kv_group_voters", member->voters, "Voting replicas in the group.")                          \
+    X("kv_group_commit_index", member->status.commit.value,                                        \
+      "Index of the last committed log entry.")                                                    \
+    X("kv_group_applied_index", member->status.applied.value,                                      \
+      "Index of the last applied log entry.")                                                      \
+    X("kv_group_checkpoint_index", member->status.checkpoint.value,                                \
+      "Index of the last checkpointed log entry.")                                                 \
     X("kv_group_checkpoints_total", member->checkpoints, "Checkpoints written.")                   \
-    X("kv_group_replay_bytes", member->log_bytes_since_checkpoint, "Log since the checkpoint.")    \
+    X("kv_group_replay_bytes", member->log_bytes_since_checkpoint,                                 \
+      "Log bytes since the last checkpoint.")                                                      \
     X("kv_group_commands_total", member->status.commands, "Ordered commands applied.")             \
     X("kv_group_reads_total", member->status.reads, "Reads served.")                               \
-    X("kv_group_waiting_commands", member->status.waiting, "Ordered, and not finished.")           \
-    X("kv_group_clients", member->status.sessions, "Client registrations.")                        \
-    X("kv_group_buckets", member->buckets, "Hash buckets that are at home here.")
+    X("kv_group_waiting_commands", member->status.waiting,                                         \
+      "Commands ordered but not yet finished.")                                                    \
+    X("kv_group_clients", member->status.sessions, "Registered client sessions.")                  \
+    X("kv_group_buckets", member->buckets, "Hash buckets assigned to this partition.")
 
 #define LABELS_BYTES 96
 
@@ -87,14 +101,14 @@ static void write_commands(const struct monitor *monitor, FILE *out)
     static const char whole[] = "kv_command_duration_seconds";
     static const char phases[] = "kv_command_phase_seconds";
     char labels[LABELS_BYTES];
-    write_head(out, whole, "histogram", "From taking a command to answering it.");
+    write_head(out, whole, "histogram", "Time from receiving a command to answering it.");
     for (uint32_t kind = 0; kind < MONITOR_KINDS; kind++) {
         if (latency_count(&monitor->kinds[kind].whole) > 0) {
             snprintf(labels, sizeof labels, "command=\"%s\"", wire_op_name((enum wire_op)kind));
             write_latency(out, whole, labels, &monitor->kinds[kind].whole);
         }
     }
-    write_head(out, phases, "histogram", "The parts of a command's duration.");
+    write_head(out, phases, "histogram", "Time that commands spend in each stage.");
     for (uint32_t kind = 0; kind < MONITOR_KINDS; kind++) {
         for (uint32_t i = 0; i < NODE_PHASES && latency_count(&monitor->kinds[kind].whole) > 0;
              i++) {
@@ -115,7 +129,8 @@ static void write_turned_away(const struct monitor *monitor, FILE *out)
                                           [WIRE_OUTCOME_MALFORMED] = "malformed",
                                           [WIRE_OUTCOME_WRONG_GROUP] = "wrong_group",
                                           [WIRE_OUTCOME_NO_SPACE] = "no_space"};
-    write_head(out, name, type_of(name), "Requests that were not taken; clients retry most.");
+    write_head(out, name, type_of(name),
+               "Rejected requests, by reason; clients retry most of them.");
     for (size_t i = WIRE_OUTCOME_NOT_LEADER; i < sizeof reasons / sizeof reasons[0]; i++) {
         fprintf(out, "%s{reason=\"%s\"} %" PRIu64 "\n", name, reasons[i],
                 (uint64_t)monitor->turned_away[i]);
@@ -127,13 +142,13 @@ static void write_process(const struct monitor *monitor, FILE *out)
     struct rusage usage = {0};
     (void)getrusage(RUSAGE_SELF, &usage);
     write_number(out, "process_start_time_seconds", (double)monitor->started_us / 1e6,
-                 "Since 1970.");
+                 "Process start time, in seconds since the Unix epoch.");
     write_number(out, "process_cpu_seconds_total",
                  (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
                      (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6,
-                 "User and system time.");
+                 "User and system CPU time.");
     write_number(out, "kv_resident_memory_peak_bytes", (double)usage.ru_maxrss * 1024,
-                 "With the pages of checkpoints that are mapped.");
+                 "Resident memory, including mapped checkpoint pages.");
 }
 
 static bool is_alarmed(const struct node_facts *facts)
@@ -147,7 +162,7 @@ static bool is_alarmed(const struct node_facts *facts)
 
 static void write_problems(const struct node_facts *facts, FILE *out)
 {
-    write_head(out, "kv_problem", "gauge", "Whether this node has the problem; see problems.md.");
+    write_head(out, "kv_problem", "gauge", "1 if this node has the problem; see problems.md.");
     for (enum problem kind = 0; kind < PROBLEMS; kind++) {
         const struct problem_row *row = &problem_table[kind];
         if (row->source == PROBLEM_BY_NODE) {
@@ -161,7 +176,7 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
 {
     /* What is left of a text is quoted in JSON as in a label. */
     json_t *cluster = survey_text(monitor->settings.cluster, strlen(monitor->settings.cluster));
-    write_head(out, "kv_node_info", "gauge", "Which node this is.");
+    write_head(out, "kv_node_info", "gauge", "The node's identity, as labels.");
     fprintf(out, "kv_node_info{node=\"%u\",version=\"%s\",cluster=", (unsigned)facts->node.value,
             monitor->settings.version);
     json_dumpf(cluster, out, JSON_ENCODE_ANY);
@@ -180,7 +195,7 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
     }
     GROUP_METRICS(X)
     if (monitor_shows_counts(monitor, facts)) {
-        X("kv_group_keys", member->status.keys, "Keys in the state of the group.")
+        X("kv_group_keys", member->status.keys, "Keys stored by the group.")
     }
 #undef X
 }
@@ -188,17 +203,18 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
 void monitor_write_metrics(const struct monitor *monitor, const struct monitor_snapshot *snapshot,
                            FILE *out)
 {
-    write_number(out, "kv_ready", monitor_why_unready(snapshot) == NULL, "What /readyz says.");
+    write_number(out, "kv_ready", monitor_why_unready(snapshot) == NULL,
+                 "1 if /readyz reports ready.");
     write_number(out, "kv_errors_total", (double)monitor->errors,
-                 "Errors in the log, such as damage that was found.");
+                 "Errors logged, such as detected damage.");
     write_number(out, "kv_slow_commands_total", (double)monitor->slow_count,
-                 "Commands above --slow-ms.");
+                 "Commands slower than --slow-ms.");
     write_process(monitor, out);
     if (snapshot->at.us != 0) {
         write_facts(monitor, &snapshot->facts, out);
     }
     write_turned_away(monitor, out);
-    write_head(out, "kv_log_sync_seconds", "histogram", "Writing and syncing a batch of the log.");
+    write_head(out, "kv_log_sync_seconds", "histogram", "Time to write and sync one log batch.");
     write_latency(out, "kv_log_sync_seconds", "", &monitor->sync);
     write_commands(monitor, out);
 }

@@ -127,7 +127,7 @@ static enum status check_state(const char *path, kv_cluster_id cluster, kv_group
     fprintf(output, "%s: ", path);
     (void)fflush(output); /* else a child would print it, too */
     if (!look_in_child(&options, &found)) {
-        fprintf(output, "damaged: its pages cannot be read without a crash\n");
+        fprintf(output, "damaged: reading its pages crashes\n");
         return STATUS_CORRUPT;
     }
     if (found.status == STATUS_NOT_FOUND) {
@@ -174,7 +174,7 @@ enum status check_directory(const char *directory, FILE *output)
     fprintf(output, "%s: cluster %016llx, node %u, opened %llu times, %s\n", directory,
             (unsigned long long)found.cluster.value, (unsigned)found.node.value,
             (unsigned long long)found.incarnation,
-            found.closed ? "closed in good order" : "not closed");
+            found.closed ? "closed cleanly" : "not closed cleanly");
     fprintf(output,
             "segments %llu, batches %llu, bytes %llu, records %llu (votes %llu, entries %llu, "
             "snapshots %llu)\n",
@@ -184,7 +184,7 @@ enum status check_directory(const char *directory, FILE *output)
             (unsigned long long)found.snapshots);
     if (found.torn_bytes > 0) {
         fprintf(output,
-                "a torn tail of %llu bytes, never acknowledged, will be cut off at the next "
+                "a torn tail of %llu bytes, never acknowledged, will be truncated at the next "
                 "start\n",
                 (unsigned long long)found.torn_bytes);
     }

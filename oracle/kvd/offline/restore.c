@@ -121,7 +121,7 @@ static enum status restore_state(struct restore *restore, kv_group_id group, str
         status = status == STATUS_OK ? state_thaw(state, true) : status;
     }
     kv_buffer_close(&mark);
-    snprintf(path, sizeof path, "the image of group %u", (unsigned)group.value);
+    snprintf(path, sizeof path, "the snapshot of group %u", (unsigned)group.value);
     return status == STATUS_OK ? STATUS_OK : fail(restore, status, path);
 }
 
@@ -271,8 +271,8 @@ static enum status check_directory(struct restore *restore)
         restore,
         result == 0 || result == -ENOTDIR
             ? file_fail(&error, STATUS_EXISTS,
-                        "%.300s: exists already, and is no empty directory; nothing was "
-                        "changed; move its content away, or give another --dir",
+                        "%.300s: already exists and is not an empty directory; nothing was "
+                        "changed; move its contents elsewhere, or use another --dir",
                         path)
             : file_fail_call(&error, result, path, "cannot be used"),
         &error);
@@ -372,8 +372,9 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
     if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "%s", found.text);
     } else if (restore->head.partitions != settings->config->partitions) {
-        snprintf(error->text, sizeof error->text, "%s has %u partitions, the cluster file has %u",
-                 settings->file, restore->head.partitions, settings->config->partitions);
+        snprintf(error->text, sizeof error->text,
+                 "%s has %u partitions, but the cluster file has %u", settings->file,
+                 restore->head.partitions, settings->config->partitions);
         status = STATUS_INVALID;
     } else {
         restore->anew = restore->head.cut;
@@ -385,9 +386,11 @@ enum status restore_node(const struct restore_settings *settings, struct node_er
     if (status == STATUS_OK) {
         fprintf(stderr, "kvd: note: %s\n",
                 node_door_restores_closed(settings->door)
-                    ? "users are as in the backup: repeat any later 'kvctl user remove' or 'rotate'"
-                    : "this node will be open to all who reach it, even if the original was "
-                      "secured; to close it, give it its identity file and write 'security: keys'");
+                    ? "users are restored as of the backup; repeat any later 'kvctl user "
+                      "remove' or 'rotate'"
+                    : "this node will run without TLS, even if the original cluster required "
+                      "it; to require TLS, give the node its identity file and set 'security: "
+                      "keys'");
     }
     kv_free(restore);
     return status;

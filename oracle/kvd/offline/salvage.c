@@ -25,7 +25,7 @@ static bool tell_group(const struct salvage *salvage, kv_group_id group)
     uint32_t voters = 0, left = 0;
     printf("group %u: ", (unsigned)group.value);
     if (member->node.value == 0) {
-        puts("no member is left. ALL THAT IT HAD IS LOST.");
+        puts("no replica is left. ALL OF ITS DATA IS LOST.");
         return true;
     }
     const struct raft *raft = order_raft(member->order);
@@ -40,8 +40,8 @@ static bool tell_group(const struct salvage *salvage, kv_group_id group)
         puts("majority present, nothing lost");
         return false;
     }
-    printf("%u of %u members left (node %u, term %" PRIu64 ", index %" PRIu64
-           "). WHAT ONLY THE OTHERS HAD IS LOST.\n",
+    printf("%u of %u replicas left (node %u, term %" PRIu64 ", index %" PRIu64 "). WRITES THAT "
+           "ONLY THE OTHERS HAD ARE LOST.\n",
            left, voters, (unsigned)member->node.value, member->term.value, raft_last(raft).value);
     return true;
 }
@@ -58,7 +58,8 @@ static void tell_dropped(void *context, kv_slice body)
     if (wire_command_decode(body, &dropping->command) != STATUS_OK) {
         return;
     }
-    printf("group %u: cannot be finished, dropped: %s", dropping->group, wire_op_name(command->op));
+    printf("group %u: dropped a command that cannot be finished: %s", dropping->group,
+           wire_op_name(command->op));
     for (uint32_t i = 0; i < command->key_count; i++) {
         putchar(' ');
         for (size_t at = 0; at < command->keys[i].size; at++) {
@@ -78,7 +79,7 @@ static kv_group_set drop_the_rest(struct salvage *salvage)
         const struct salvage_member *member = &salvage->members[g];
         const uint32_t undelivered = order_undelivered(member->order);
         if (undelivered > 0) {
-            printf("group %u: %u commands cannot be put in order: dropped\n", g, undelivered);
+            printf("group %u: dropped %u commands that cannot be ordered\n", g, undelivered);
         }
         dropping->group = g;
         const uint32_t dropped =
@@ -123,7 +124,8 @@ static bool is_agreed(kv_group_set losing, const char *file)
             snprintf(phrase + strlen(phrase), sizeof phrase - strlen(phrase), " %u", (unsigned)g);
         }
     }
-    printf("A command over several partitions may be left done in part.\nType '%s' to write %s: ",
+    printf("A multi-partition command may remain partly applied.\n"
+           "Type '%s' to write %s: ",
            phrase, file);
     (void)fflush(stdout);
     const bool answered = fgets(answer, sizeof answer, stdin) != NULL;
@@ -208,21 +210,21 @@ static int make_backup(struct salvage *salvage, const char *file, const char *sc
         }
     }
     if (salvage_settle(salvage) != STATUS_OK) {
-        salvage->error = (struct node_error){.text = "the logs cannot be continued"};
+        salvage->error = (struct node_error){.text = "the logs cannot be replayed"};
         return EXIT_FAILURE;
     }
     losing.bits |= drop_the_rest(salvage).bits;
     salvage_mend(salvage);
     losing.bits |= tell_unowned(salvage).bits;
-    printf("keys in two partitions, of which the newer version is kept: %" PRIu64
-           "; placed keys that are nowhere: %" PRIu64 "\n",
+    printf("keys found in two partitions (the newer version is kept): %" PRIu64 "; placed keys "
+           "found nowhere: %" PRIu64 "\n",
            salvage->doubled, salvage->vanished);
     if (kv_group_set_has(losing, KV_GROUP_ORACLE)) {
-        printf("changes of users may be lost, so removed users and revoked certificates may be "
-               "valid again: check 'kvctl user list' after the restore\n");
+        printf("changes to users may be lost, so removed users and revoked certificates may be "
+               "valid again; check 'kvctl user list' after the restore\n");
     }
     if (losing.bits != 0 && !is_agreed(losing, file)) {
-        salvage->error = (struct node_error){.text = "not agreed to: nothing is written"};
+        salvage->error = (struct node_error){.text = "not confirmed; nothing was written"};
         return EXIT_REFUSED;
     }
     return write_file(salvage, file, scratch) == STATUS_OK ? EXIT_SUCCESS : EXIT_FAILURE;
@@ -249,7 +251,7 @@ int salvage_run(const char *file, char *const *directories, uint32_t count)
     }
     const int result = status == STATUS_OK ? make_backup(salvage, file, scratch) : EXIT_FAILURE;
     if (result == EXIT_SUCCESS) {
-        printf("%s is written: restore it, and never start the old nodes again\n", file);
+        printf("wrote %s; restore it, and never start the old nodes again\n", file);
     } else {
         fprintf(stderr, "salvage: %s\n", salvage->error.text);
     }

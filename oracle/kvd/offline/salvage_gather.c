@@ -85,7 +85,7 @@ static enum status identify(struct salvage *salvage, struct source *source)
     }
     if (status != STATUS_OK) {
         return status == STATUS_NOT_FOUND
-                   ? refuse(salvage, source, "is no data directory of a node")
+                   ? refuse(salvage, source, "is not a node's data directory")
                    : status;
     }
     status =
@@ -98,7 +98,7 @@ static enum status identify(struct salvage *salvage, struct source *source)
     }
     if (source->directory.founded == 0) {
         return refuse(salvage, source,
-                      "does not say how many partitions there are: start kvd on it once");
+                      "does not record the number of partitions; start kvd on it once");
     }
     if (salvage->founded == 0) {
         salvage->identity = *identity;
@@ -108,10 +108,10 @@ static enum status identify(struct salvage *salvage, struct source *source)
     if (identity->cluster.value != salvage->identity.cluster.value ||
         source->directory.founded != salvage->founded ||
         (epoch != 0 && first != 0 && epoch != first)) {
-        return refuse(salvage, source, "is of another cluster than the first directory");
+        return refuse(salvage, source, "belongs to a different cluster than the first directory");
     }
     if (identity->node.value > KV_NODES_MAX || salvage->given[identity->node.value]) {
-        return refuse(salvage, source, "is of a node that was given already");
+        return refuse(salvage, source, "belongs to a node that was already given");
     }
     salvage->given[identity->node.value] = true;
     salvage->partitions = MAX(salvage->partitions, source->directory.partitions);
@@ -143,7 +143,7 @@ static enum status read_log(struct salvage *salvage, struct source *source)
     const struct log_settings settings = {.directory = source->path,
                                           .cluster = source->identity.cluster,
                                           .node = source->identity.node};
-    struct file_error error = {"a record of a log does not continue what is before it"};
+    struct file_error error = {"a log record does not follow the previous one"};
     struct log *log = NULL;
     enum status status = log_open(&settings, &log, &error);
     while (status == STATUS_OK) {
@@ -206,7 +206,7 @@ static void consider(struct salvage *salvage, const struct source *source, kv_gr
     struct salvage_member member = {0}, *best = &salvage->members[group.value];
     const enum status status = load(salvage, source, group, &member);
     if (status != STATUS_OK) {
-        printf("group %u: the member on node %u is passed over: %s\n", (unsigned)group.value,
+        printf("group %u: skipping the replica on node %u: %s\n", (unsigned)group.value,
                (unsigned)member.node.value, status_text(status));
         salvage_member_close(&member);
         return;

@@ -133,7 +133,7 @@ static void run_batches(struct settling *settling)
         settling->batches.size -= sizeof(void *);
         memcpy(&batch, settling->batches.data + settling->batches.size, sizeof(void *));
         if (!batch->cancelled && !run_batch(settling, batch)) {
-            printf("lost: %u calls in group %u, whose file of procedures no directory has\n",
+            printf("lost: %u calls in group %u, because no directory has their procedure file\n",
                    batch->plan.count, (unsigned)batch->group.value);
         }
         step_engine(settling, batch->group.value,

@@ -393,14 +393,14 @@ static const struct {
     const char *before, *after;
 } obstacle_texts[] = {
     [ENGINE_OBSTACLE_LOCK] = {"a client has locked",
-                              "; wait until the lock ends, or find its token with 'kvctl locks' "
-                              "and end it with 'kvctl unlock'"},
+                              "; wait until the lock expires, or find its token with 'kvctl locks' "
+                              "and release it with 'kvctl unlock'"},
     [ENGINE_OBSTACLE_COMMAND] = {"a command on",
                                  " waits for a lock on another key, or for a partition that is "
                                  "down; see 'kvctl locks' and 'kvctl status'"},
     [ENGINE_OBSTACLE_BATCH] = {"a batch of calls on",
-                               " does not finish; see 'kvctl status', and if the batch is set "
-                               "aside, run 'kvctl procedures skip' with this tag"},
+                               " does not finish; see 'kvctl status', and if the batch is "
+                               "quarantined, run 'kvctl procedures skip' with this tag"},
     [ENGINE_OBSTACLE_PIN] = {"the oracle has pinned",
                              " for a command that waits for a lock, or for a partition that is "
                              "down; see 'kvctl locks' and 'kvctl status'"},
@@ -450,9 +450,8 @@ static void application_notes(const void *state, struct kv_buffer *ret)
     }
     if (oracle_machine_alarms(&application->oracle) > 0) {
         node_note(ret,
-                  "%s=the oracle has had to dispatch %" PRIu64
-                  " commands again, which should not happen; they were executed once, but please "
-                  "report it as a bug",
+                  "%s=the oracle had to dispatch %" PRIu64 " commands again; each was executed "
+                  "once, but please report this as a bug",
                   problem_table[PROBLEM_ORACLE_RETRIED].note,
                   oracle_machine_alarms(&application->oracle));
     }

@@ -48,7 +48,7 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     const bool of_another =
         !kv_session_is_none(owner) && wire_user_of_session(owner) != permit->number;
     permit->forbidden = of_another && permit->user->role < WIRE_USER_ADMIN
-                            ? "that lock, session or client is another user's"
+                            ? "the lock, session or client belongs to another user"
                             : wire_command_forbidden(command, permit->user);
     /* Clients from before the store was closed seem to be another's: their many unlocks are no deeds. */
     if (wire_command_needs(command) == WIRE_USER_ADMIN ||

@@ -222,7 +222,7 @@ static void without_any_server_operations_are_unavailable(void **state)
     assert_int_equal(kv_put(client, text("k"), text("v")), KV_UNAVAILABLE);
     assert_true(kv_now_us() - start >= 100 * 1000);
     assert_non_null(strstr(kv_client_error(client),
-                           "no node of the cluster has answered (0 sendings); tcp://"));
+                           "no node of the cluster answered (requests sent: 0); tcp://"));
     assert_int_equal(kv_client_partition_of(client, text("k")), 0);
     kv_cluster_status *status = NULL;
     assert_int_equal(kv_cluster_status_get(client, 50, &status), KV_UNAVAILABLE);

@@ -250,7 +250,7 @@ static void what_was_never_sent_was_not_executed(void **state)
     assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, "k", SECOND), STATUS_OK);
     bench_advance(bench, SECOND);
     bench_assert_completed(bench, 1, CLIENT_UNAVAILABLE); /* no map */
-    assert_string_equal(bench_completion(bench, 1)->why, "no node of the cluster has answered");
+    assert_string_equal(bench_completion(bench, 1)->why, "no node of the cluster answered");
     bench_skip(bench);
     bench_welcome(bench, 1, 16);
     assert_int_equal(bench_submit(bench, 2, WIRE_OP_PUT, "k", SECOND), STATUS_OK);

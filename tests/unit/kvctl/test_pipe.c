@@ -50,7 +50,7 @@ static void every_operation_has_its_answer(void **state)
                    "\"index\":1}\n");
     assert_answers("{\"id\":[7],\"op\":\"cas\",\"key\":\"a\",\"expect\":\"2\",\"value\":\"3\"}\n",
                    "{\"id\":[7],\"op\":\"cas\",\"status\":\"failed\",\"result\":null,"
-                   "\"error\":\"MISMATCH\",\"text\":\"the present value is not the expected one\","
+                   "\"error\":\"MISMATCH\",\"text\":\"the current value is not the expected one\","
                    "\"present\":\"1\",\"group\":1,\"index\":2,"
                    "\"timestamp\":\"9007199254740995\"}\n");
     assert_answers("{\"id\":5,\"op\":\"delete\",\"key\":\"b\"}\n",

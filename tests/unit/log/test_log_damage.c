@@ -191,7 +191,7 @@ static void test_damage_before_a_proof_names_file_offset_and_groups(void **state
     (void)snprintf(words, sizeof words, "%s: offset %zu: batch ", segment_path(number), begin);
     check_refused(&fixture, STATUS_CORRUPT, words);
     check_refused(&fixture, STATUS_CORRUPT, ", groups ");
-    check_refused(&fixture, STATUS_CORRUPT, "docs/log.md");
+    check_refused(&fixture, STATUS_CORRUPT, "docs/operations/recovery.md");
     fixture_close(&fixture);
 }
 
@@ -502,7 +502,7 @@ static void test_swapped_and_renamed_segments_are_refused(void **state)
     size_t size;
     fixture_clone(&fixture, &whole, 2);
     file_io_fault_put(fixture.fault, FIXTURE_DIRECTORY "/wal/1.seg", "", 0);
-    check_refused(&fixture, STATUS_CORRUPT, "wal/1.seg: this is not the name of a segment");
+    check_refused(&fixture, STATUS_CORRUPT, "wal/1.seg: not a valid segment name");
     fixture_close(&fixture);
 
     fixture_clone(&fixture, &whole, 3);
@@ -534,7 +534,7 @@ static void test_a_segment_of_another_node_cluster_or_time_is_refused_as_foreign
         check_refused(&fixture, STATUS_FOREIGN,
                       i == 0   ? "node 4"
                       : i == 1 ? "cluster 1122334455667789"
-                               : "another log of this node");
+                               : "a different log of this node");
         fixture_close(&fixture);
         fixture_close(&other);
     }
@@ -563,7 +563,7 @@ static void test_a_segment_that_does_not_continue_the_one_before_is_refused(void
         header.incarnation += i == 2;
         log_segment_header_encode(&header, bytes);
         file_io_fault_changed(fixture.fault, path);
-        check_refused(&fixture, STATUS_CORRUPT, "does not continue");
+        check_refused(&fixture, STATUS_CORRUPT, "does not follow");
         fixture_close(&fixture);
     }
     fixture_close(&whole);
@@ -591,7 +591,7 @@ static void test_a_header_with_a_right_checksum_and_senseless_numbers_is_refused
         header.durable = i == 4 ? 1 : header.durable;
         log_segment_header_encode(&header, bytes);
         file_io_fault_changed(fixture.fault, segment_path(1));
-        check_refused(&fixture, STATUS_CORRUPT, "a right checksum around");
+        check_refused(&fixture, STATUS_CORRUPT, "although its checksum is valid");
         fixture_close(&fixture);
     }
     fixture_close(&whole);
@@ -614,7 +614,7 @@ static void test_another_format_version_is_refused_with_both_numbers(void **stat
     struct log_fixture fixture;
     make_log(&fixture, 14, 9, true);
     set_version(&fixture, segment_path(2), LOG_SEGMENT_HEADER_BYTES);
-    check_refused(&fixture, STATUS_VERSION, "version 7, this program reads version 1");
+    check_refused(&fixture, STATUS_VERSION, "version 7, but this program reads version 1");
     set_version(&fixture, META_PATH, LOG_META_BYTES);
     check_refused(&fixture, STATUS_VERSION, "/data/META: written by format version 7");
     fixture_close(&fixture);

@@ -47,7 +47,7 @@ void step(const void *awaited)
 static kv_slice refusal(const char *why, void *context)
 {
     (void)context;
-    return text(why == NULL ? "no key" : why);
+    return text(why == NULL ? "no certificate" : why);
 }
 
 enum status try_server(const char *endpoint, struct net_server **ret)

@@ -172,12 +172,12 @@ static void who_has_no_key_is_served_until_the_server_is_closed(void **state)
     secure(server, KEYS_NODE, "1", false);
     assert_served("open", "");
     secure(server, KEYS_NODE, "1", true);
-    assert_turned_away("no key");
+    assert_turned_away("no certificate");
     client_close(&client);
     other_transport = NET_TRANSPORT_ZEROMQ;
     client = client_of(server);
     other_transport = NET_TRANSPORT_DIRECT;
-    assert_turned_away("no key");
+    assert_turned_away("no certificate");
 }
 
 static void neither_side_believes_another_authority(void **state)
@@ -185,12 +185,12 @@ static void neither_side_believes_another_authority(void **state)
     (void)state;
     make("theirs", KEYS_USER, "ann");
     come_with_key();
-    assert_distrusts("node '1' that is of another authority");
+    assert_distrusts("node '1' that is from a different CA");
     struct kv_buffer ours = bytes_of("ours");
     write_key("a", ours.data, ours.size);
     kv_buffer_close(&ours);
     come_with_key();
-    assert_turned_away("user 'ann' that is of another authority");
+    assert_turned_away("user 'ann' that is from a different CA");
 }
 
 static void a_user_is_no_authority(void **state)
@@ -199,7 +199,7 @@ static void a_user_is_no_authority(void **state)
     assert_int_equal(rename("key", "ann"), 0);
     make("ann", KEYS_NODE, "2");
     come_with_key();
-    assert_turned_away("does not vouch");
+    assert_turned_away("does not validate");
 }
 
 static void a_certificate_counts_only_in_its_time(void **state)
@@ -217,10 +217,10 @@ static void a_client_with_a_key_talks_only_to_nodes(void **state)
     (void)state;
     come_with_key();
     secure(server, KEYS_USER, "bob", true);
-    assert_distrusts("not this node's");
+    assert_distrusts("another node's certificate");
     assert_true(net_server_secure(server, NULL, false));
     come_with_key();
-    assert_distrusts("has no keys");
+    assert_distrusts("cannot be authenticated");
 }
 
 static uint16_t sender_at(struct net_server *to)
@@ -247,7 +247,7 @@ static void nodes_reach_each_other_at_each_step_of_closing_and_no_other_one(void
     assert_int_equal(sender_at(peer), 1);
     assert_int_equal(net_server_connect(server, (kv_node_id){3}, net_server_endpoint(peer)),
                      STATUS_OK);
-    while (strstr(net_server_why(server, (kv_node_id){3}), "not this node's") == NULL) {
+    while (strstr(net_server_why(server, (kv_node_id){3}), "another node's certificate") == NULL) {
         go_on(NULL);
     }
     server_close(&peer);

@@ -70,21 +70,21 @@ static void every_mistake_names_its_line(void **state)
         const char *text;
         const char *says;
     } cases[] = {
-        {"", ":1: a cluster file is a mapping"},
+        {"", ":1: a cluster file must be a mapping"},
         {"cluster: [", ":2: "},
         {"cluster: demo\nnoddes: 3\n", ":2: unknown or repeated key 'noddes'"},
         {"cluster: demo\npartitions: many\n", ":2: partitions must be a number"},
         {"cluster: demo\npartitions: 64\n", ":2: partitions must be 1..63, not 64"},
-        {"cluster: demo\npartitions: 1\n", ":1: cluster, partitions and nodes are needed"},
+        {"cluster: demo\npartitions: 1\n", ":1: cluster, partitions and nodes are required"},
         {THREE_NODES "  - id: 3\n    endpoint: tcp://127.0.0.1:7404\n",
          ":10: node 3 is listed twice"},
         {THREE_NODES "  - id: 4\n    endpoint: 127.0.0.1\n", ":11: endpoint must look like"},
         {THREE_NODES "  - id: 4\n    endpoint: tcp://h:99999\n", ":11: the port of tcp://h:99999"},
-        {THREE_NODES "  - id: 4\n", ":10: a node needs id and endpoint"},
+        {THREE_NODES "  - id: 4\n", ":10: a node needs an id and an endpoint"},
         {THREE_NODES "groups:\n  - id: 7\n    members: [1]\n", ": group 7 does not exist"},
-        {THREE_NODES "groups:\n  - id: 1\n    members: [9]\n", ": group 1 has a member on node 9"},
-        {THREE_NODES "groups:\n  - id: 1\n    members: [1, 1]\n", ":12: member 1 is listed twice"},
-        {THREE_NODES "groups:\n  - id: 1\n    members: []\n", ": a group needs"},
+        {THREE_NODES "groups:\n  - id: 1\n    members: [9]\n", ": group 1 has a replica on node 9"},
+        {THREE_NODES "groups:\n  - id: 1\n    members: [1, 1]\n", ":12: node 1 is listed twice"},
+        {THREE_NODES "groups:\n  - id: 1\n    members: []\n", ": members must list"},
         {"cluster: a\ncluster: b\n", ":2: unknown or repeated key 'cluster'"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

@@ -107,7 +107,7 @@ static void report(const char *line, void *context)
 {
     struct test *test = context;
     unsigned before, after;
-    if (sscanf(line, "workers: %u -> %u", &before, &after) == 2 && after > before) {
+    if (sscanf(line, "workers: from %u to %u", &before, &after) == 2 && after > before) {
         test->rises++;
     }
 }

@@ -119,7 +119,7 @@ static void other_partitions_are_told_and_those_of_the_directory_count(void **st
         assert_int_equal(config->partitions, 2);
         assert_int_equal(config->group_count, 3);
         assert_memory_equal(config->groups, made.groups, 3 * sizeof made.groups[0]);
-        snprintf(says, sizeof says, "made for 2 partitions, and the cluster file says %u",
+        snprintf(says, sizeof says, "created with 2 partitions, but the cluster file says %u",
                  others[i]);
         assert_non_null(strstr(report_text(), says));
         kv_free(config);
@@ -135,7 +135,7 @@ static void other_members_are_told_and_those_of_the_directory_count(void **state
     config->groups[1].members[2].node.value = 1;
     assert_int_equal(settle(config, 1), STATUS_OK);
     assert_memory_equal(config->groups, made.groups, 3 * sizeof made.groups[0]);
-    assert_non_null(strstr(report_text(), "the members 2 3 4 of group 1, and the cluster file says "
+    assert_non_null(strstr(report_text(), "nodes 2 3 4 for group 1, but the cluster file says "
                                           "2 3 1"));
     kv_free(config);
 }
@@ -180,8 +180,8 @@ static void later_forms_of_log_and_checkpoints_are_refused(void **state)
     made.log_version++;
     assert_int_equal(node_identity_write(directory, &made, &error), STATUS_OK);
     assert_int_equal(node_identity_read(directory, &found, &error), STATUS_VERSION);
-    assert_non_null(strstr(error.text, "the log of this directory has form 2, and this program "
-                                       "knows forms up to 1"));
+    assert_non_null(strstr(error.text, "the log of this directory has version 2, but this program "
+                                       "supports up to 1"));
     made.log_version--;
     made.state_version = 7;
     assert_int_equal(node_identity_write(directory, &made, &error), STATUS_OK);
