@@ -6,6 +6,7 @@
 #include "client/core/client.h"
 #include "client/core/client_operation.h"
 #include "client/core/client_places.h"
+#include "multicast/base/round_trip.h"
 #include "multicast/wire/directory.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/prng.h"
@@ -135,6 +136,8 @@ struct client {
     uint32_t parts;
     uint32_t ending;
     uint64_t read_count;
+    /* From the launch of an ordered attempt to its answer: [0] to one group, [1] to several. */
+    struct kv_round_trip response_times[2];
     struct client_operation *pool[CLIENT_POOL_MAX];
     uint32_t pool_end; /* places in use or used before */
     struct client_operation_list free_operations;
@@ -250,6 +253,8 @@ void client_pause_busy(struct client *client, struct client_operation *operation
                        struct client_leg *leg);
 void client_pause_for(struct client *client, struct client_operation *operation,
                       struct client_leg *leg, uint64_t pause_us);
+/* An ordered attempt has been answered: note how long it took. */
+void client_note_response(struct client *client, const struct client_operation *operation);
 /* What is due on the legs. */
 void client_on_legs_time(struct client *client, struct client_operation *operation);
 struct client_leg *client_leg_of(struct client_operation *operation, kv_group_id group);

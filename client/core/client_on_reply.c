@@ -300,6 +300,9 @@ static void client_on_answered(struct client *client, struct client_operation *o
         return;
     }
     operation->answered_by = response->group;
+    if (client_is_ordered(operation)) {
+        client_note_response(client, operation);
+    }
     if (client_verdicts_on_answer(client, operation, response->reply)) {
         return;
     }

@@ -170,6 +170,7 @@ void client_launch(struct client *client, struct client_operation *operation)
     uint64_t left = client_legs_wanted(operation).bits;
     KV_ASSERT(left != 0 && !client_is_in_doubt(operation));
     client_set_state(operation, CLIENT_OPERATION_SENT);
+    operation->launched = client->now;
     for (operation->leg_count = 0; left != 0; left &= left - 1) {
         client_reserve_legs(operation, operation->leg_count + 1);
         *client_leg_at(operation, operation->leg_count++) = (struct client_leg){
@@ -329,6 +330,34 @@ static bool client_maybe_wait_on(struct client *client, struct client_leg *leg)
     return true;
 }
 
+void client_note_response(struct client *client, const struct client_operation *operation)
+{
+    if (operation->op != WIRE_OP_LOCK && operation->op != WIRE_OP_CALL) { /* they wait by design */
+        kv_round_trip_note(&client->response_times[operation->leg_count > 1],
+                           client->now.us - operation->launched.us, CLIENT_TIMEOUT_US);
+    }
+}
+
+/* [multicast rule 43] Resending to a cluster that is merely busy adds to its load. So an ordered
+ * attempt gets four response times, unless it concerns one group and that node has gone silent. */
+static bool client_maybe_wait_for_load(struct client *client,
+                                       const struct client_operation *operation,
+                                       struct client_leg *leg)
+{
+    const bool several = operation->leg_count > 1;
+    const kv_instant heard = client->nodes[leg->target.value].heard;
+    const kv_instant due =
+        kv_instant_add(leg->sent_at, kv_round_trip_retry_us(client->response_times[several], 0));
+    const kv_instant silent = several ? KV_INSTANT_NEVER : kv_instant_add(heard, CLIENT_TIMEOUT_US);
+    const kv_instant wake = kv_instant_min(due, silent);
+    if (!client_is_ordered(operation) || kv_instant_reached(wake, client->now)) {
+        return false;
+    }
+    leg->wake = wake;
+    client_wake_at(client, wake);
+    return true;
+}
+
 void client_on_legs_time(struct client *client, struct client_operation *operation)
 {
     for (uint32_t i = 0; i < operation->leg_count; i++) {
@@ -339,7 +368,8 @@ void client_on_legs_time(struct client *client, struct client_operation *operati
         }
         switch (leg->state) {
         case CLIENT_LEG_SENT:
-            if (!client_maybe_wait_on(client, leg)) {
+            if (!client_maybe_wait_on(client, leg) &&
+                !client_maybe_wait_for_load(client, operation, leg)) {
                 client_on_timeout(client, operation, leg);
             }
             break;

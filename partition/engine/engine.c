@@ -59,6 +59,7 @@ void engine_destroy(struct engine **engine)
     engine_forecasts_close(&(*engine)->forecasts);
     engine_batches_close(&(*engine)->batches);
     kv_free((*engine)->jobs.slots);
+    kv_free((*engine)->early);
     kv_free(*engine);
     *engine = NULL;
 }

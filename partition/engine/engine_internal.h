@@ -69,6 +69,14 @@ struct engine_owed {
     struct kv_buffer payload;
 };
 
+/* Acknowledgements that came before this member had voted [placement.md, S7]. A slot holds those of
+ * one message, and the next message that maps to it takes it over. Not saved. */
+#define ENGINE_EARLY_SLOTS 4096
+struct engine_early {
+    kv_message_id id;
+    kv_group_set groups;
+};
+
 struct engine_run {
     struct kv_message_key key;
     kv_message_id id;
@@ -162,6 +170,7 @@ struct engine {
     struct engine_errands errands;
     struct engine_batches batches;
     struct engine_forecasts forecasts;
+    struct engine_early *early; /* ENGINE_EARLY_SLOTS of them; NULL until the first is needed */
     struct kv_round_trip round_trip; /* from a vote to its acknowledgement */
     uint32_t run_count, bringing_count, waiting_count, expected_count, gated_count;
     uint32_t open[ENGINE_OPENS];     /* of `waiting`; of NOTHING it says nothing */

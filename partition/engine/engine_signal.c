@@ -78,6 +78,37 @@ void engine_signal_keep_awaited(struct engine *engine, struct engine_run *run)
     }
 }
 
+/* ---- Early acknowledgements [S7] ---- */
+
+/* Consecutive sequences of one session never share a slot. */
+static struct engine_early *engine_early_slot(const struct engine *engine, kv_message_id id)
+{
+    const uint64_t first = id.session.registered.clock.value * UINT64_C(0x9e3779b97f4a7c15) >> 32;
+    return &engine->early[(first + id.sequence) % ENGINE_EARLY_SLOTS];
+}
+
+static void engine_early_keep(struct engine *engine, kv_message_id id, kv_group_id group)
+{
+    if (kv_session_is_none(id.session) || kv_message_id_is_execution(id)) {
+        return; /* such an id may be delivered again, and then needs its vote again */
+    }
+    if (engine->early == NULL) {
+        engine->early = kv_alloc_zero(ENGINE_EARLY_SLOTS, sizeof *engine->early);
+    }
+    struct engine_early *early = engine_early_slot(engine, id);
+    if (!kv_message_id_equal(early->id, id)) {
+        *early = (struct engine_early){.id = id};
+    }
+    early->groups.bits |= kv_group_set_of(group).bits;
+}
+
+static bool engine_early_has(const struct engine *engine, kv_message_id id, kv_group_id group)
+{
+    const struct engine_early *early = engine->early == NULL ? NULL : engine_early_slot(engine, id);
+    return early != NULL && kv_group_set_has(early->groups, group) &&
+           kv_message_id_equal(early->id, id);
+}
+
 /* ---- Sending ---- */
 
 /* A message about a run to another group; the driver adds who speaks. */
@@ -123,6 +154,10 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
     KV_ASSERT(owed != NULL && !owed->ready); /* E7 */
     owed->ready = true;
     owed->verdict = (uint8_t)verdict;
+    if (engine_early_has(engine, run->id, group)) {
+        owed->acknowledged = true;
+        return;
+    }
     if (payload && run->fenced.fence != NULL && kv_group_set_has(run->tells, group)) {
         const struct kv_buffer *decided = &engine_signal_of(run, engine->group)->payload;
         kv_buffer_append(&owed->payload, decided->data, decided->size);
@@ -243,8 +278,12 @@ static void engine_on_acknowledged(struct engine *engine, kv_message_id id, kv_g
     if (run == NULL && kv_message_id_is_own(id)) {
         engine_on_receipt(engine, id.sequence);
     }
-    if (owed == NULL || !owed->ready || owed->acknowledged) {
-        return; /* a member that is behind hears it before it has voted: it will ask */
+    if (owed == NULL || !owed->ready) {
+        engine_early_keep(engine, id, group);
+        return;
+    }
+    if (owed->acknowledged) {
+        return;
     }
     if (owed->sent == engine->steps) {
         return; /* it has voted in this very step; what it has sent will be acknowledged again */

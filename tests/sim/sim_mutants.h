@@ -124,6 +124,8 @@
       "a vote goes ahead while its keys are taken (rule 42c)")                                     \
     X(CROSS_FORECAST_ANY_TIME, cross_forecast_any_time, CORE,                                      \
       "a vote ahead counts for another timestamp (rule 42)")                                       \
+    X(CROSS_EARLY_ACK_ANY_ID, cross_early_ack_any_id, CORE,                                        \
+      "an early acknowledgement counts for another attempt (S7)")                                  \
     X(ELASTIC_HOME_UNJUDGED, elastic_home_unjudged, CORE,                                          \
       "whoever is named as home does not judge whether it is")                                     \
     X(ELASTIC_UNLISTED, elastic_unlisted, CORE, "a key that is put behind the walk is not listed") \

@@ -522,6 +522,11 @@ mutate(partition/engine/engine_forecast.c
   "kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0"
   "(PLANTED(CROSS_FORECAST_ANY_TIME) || kv_timestamp_compare(forecast->timestamp, run->timestamp) == 0)")
 
+# cross_early_ack_any_id
+mutate(partition/engine/engine_signal.c
+  "&& kv_message_id_equal(early->id, id);"
+  "&& (PLANTED(CROSS_EARLY_ACK_ANY_ID) || kv_message_id_equal(early->id, id));")
+
 # elastic_home_unjudged
 mutate(partition/kv/kv_places.c
   "return (duties & WIRE_DUTY_HOME) != 0 ||"
