@@ -6,6 +6,7 @@
 #include "client/core/client.h"
 #include "client/core/client_operation.h"
 #include "client/core/client_places.h"
+#include "client/core/client_scan.h"
 #include "multicast/base/round_trip.h"
 #include "multicast/wire/directory.h"
 #include "multicast/base/assert.h"
@@ -293,13 +294,5 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
 bool client_is_silent(const struct client *client, kv_node_id node);
 void client_heard(struct client *client, kv_node_id node);
 uint32_t client_connect_node(struct client *client, kv_node_id node);
-
-/* client_scan.c */
-void client_scan_start(struct client *client, struct client_operation *scan);
-void client_scan_on_part(struct client *client, struct client_operation *part,
-                         const struct wire_reply *reply);
-/* Release the parts that are left and the merge. */
-void client_scan_drop(struct client *client, struct client_operation *scan);
-void client_scan_free(struct client_operation *scan);
 
 #endif

@@ -20,6 +20,9 @@ struct order *order_new(const struct order_settings *settings, kv_instant now)
     if (order->settings.retry_us == 0) {
         order->settings.retry_us = ORDER_RETRY_US;
     }
+    if (order->settings.bare_bytes == 0) {
+        order->settings.bare_bytes = ORDER_BARE_BYTES;
+    }
     order->group = settings->raft.group;
     order->self = settings->raft.self;
     order->now = now;
@@ -96,6 +99,7 @@ static bool keeps_promise(const struct order *order, const struct wire_entry *en
     case WIRE_ENTRY_PROPOSE:
         return above && ours && groups > 1 && reaches;
     case WIRE_ENTRY_RESOLVE:
+    case WIRE_ENTRY_VOTES:
         return reaches;
     case WIRE_ENTRY_REMOTE:
     case WIRE_ENTRY_RESOLVING:

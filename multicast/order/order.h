@@ -14,6 +14,7 @@
  *             O5  The delivered sequences of two members of a group are prefixes of one another.
  *             O6  A fact (the committed proposal of a group) and a final timestamp never change.          (rules 15, 16, 19)
  *             O7  A message has the same final timestamp at all of its groups, and all deliveries are acyclic.
+ *             O8  DONE settles only committed votes; a message is proposed only with its body. (rules 44, 45)
  *             Asserted in order_deliver.c, order_facts.c and order_invariants.c; O5-O7 in tests/sim/check_order.c.
  * Ownership.  Inputs are borrowed until the call returns; effects are appended to the caller's struct and valid until
  *             order_effects_clear. */
@@ -35,6 +36,10 @@ struct order;
 /* How long a RESOLVE or a REMOTE waits for entries that it can travel with. With rule 40 and a round trip it stays below a retry. (rule 39) */
 #define ORDER_COMPANY_US 5000
 
+/* The first SOFTs of a message have no body if its copies would take this much. Smaller ones are
+ * cheap, and spare a retry when a group has missed the request. (rule 45) */
+#define ORDER_BARE_BYTES 512
+
 /* A follower asks for DONE itself when its leader has not told it to forget for this long. */
 #define ORDER_FOLLOWER_DONE_US 3000000
 
@@ -54,6 +59,7 @@ struct order_settings {
     uint64_t retry_us;      /* 0: ORDER_RETRY_US */
     uint64_t
         company_us; /* 0: nothing waits, and retries follow no measure; else usually ORDER_COMPANY_US */
+    uint32_t bare_bytes;  /* 0: ORDER_BARE_BYTES */
     uint32_t group_count; /* of `groups` */
     const struct wire_config *
         groups; /* borrowed while the core lives; [g] are the members of group g as far as known, and may change between steps */
@@ -80,6 +86,8 @@ struct order_remote {
     kv_group_id source;
     kv_timestamp timestamp; /* final, of the message */
     kv_slice body;
+    kv_group_set
+        awaits; /* all groups whose votes on it are needed here; none: not known (rule 44) */
 };
 
 enum order_event_kind {
@@ -114,7 +122,7 @@ struct order_effects {
     struct order_delivery *deliveries;
     uint32_t delivery_count, delivery_capacity;
     struct wire_entry **
-        remotes; /* REMOTE entries that have become committed, in the order of the log; one reference each */
+        remotes; /* entries with votes that have become committed, in the order of the log; one reference each */
     uint32_t remote_count, remote_capacity;
     struct raft_send *sends; /* order's own messages, to members of other groups and of this one */
     uint32_t send_count, send_capacity;

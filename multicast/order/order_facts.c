@@ -7,6 +7,9 @@
  * 4. Delivered, RESOLVE committed, and every group done: the record goes, the id stays (rules 33-36). */
 #include "multicast/order/order_internal.h"
 
+/* Votes that are gathered for one entry; a larger one is not worth copying twice. */
+#define VOTES_BYTES_MAX ((size_t)64 * 1024)
+
 void order_fact_fixed(struct order *order, struct order_message *message, struct order_fact *fact,
                       kv_timestamp lts)
 {
@@ -33,6 +36,17 @@ void order_take_oracle(struct order *order, struct order_message *message)
     }
 }
 
+/* [rule 44] Votes follow delivery, so F must reach the final timestamp without the RESOLVE. If they
+ * are late, the timer resolves the message. */
+static void await_votes(struct order *order, struct order_message *message)
+{
+    message->gathers = true;
+    if (message->final.clock.value > order->soft_clock.value) {
+        order->soft_clock = message->final.clock;
+    }
+    order_schedule(order, message, order_retry_us(order));
+}
+
 void order_maybe_know_final(struct order *order, struct order_message *message)
 {
     if (message->has_final || !message->committed) {
@@ -52,7 +66,12 @@ void order_maybe_know_final(struct order *order, struct order_message *message)
                            order->settings.retry_us); /* rule 43 */
     }
     order_final_known(order, message, final);
-    order_maybe_resolve(order, message);
+    if (order->level >= WIRE_LEVEL_WIDE && order_leads(order) &&
+        order_is_lean(order, message->entry)) {
+        await_votes(order, message);
+    } else {
+        order_maybe_resolve(order, message);
+    }
 }
 
 void order_final_known(struct order *order, struct order_message *message, kv_timestamp final)
@@ -78,7 +97,13 @@ void order_maybe_resolve(struct order *order, struct order_message *message)
         message->resolve_committed || order_message_is_command(message)) {
         return;
     }
-    struct wire_entry *resolve = wire_entry_new(WIRE_ENTRY_RESOLVE, kv_slice_of(NULL, 0));
+    struct wire_entry *resolve =
+        wire_entry_new(message->voters.bits != 0 ? WIRE_ENTRY_VOTES : WIRE_ENTRY_RESOLVE,
+                       kv_buffer_slice(&message->votes));
+    resolve->destinations = message->voters;
+    message->gathers = false;
+    message->voters = (kv_group_set){0};
+    kv_buffer_close(&message->votes);
     kv_clock tail = order_tail_reach(order);
     resolve->id = message->id;
     resolve->timestamp = message->final;
@@ -89,6 +114,24 @@ void order_maybe_resolve(struct order *order, struct order_message *message)
             order, message,
             order->settings.retry_us); /* a full log or a hand-over: later, or the next leader */
     }
+}
+
+bool order_gather(struct order *order, const struct order_remote *remote)
+{
+    struct order_message *message = order_messages_find(&order->messages, remote->id);
+    if (message == NULL || !message->gathers || message->resolve.value != 0 ||
+        message->resolve_committed || order_message_fact(message, remote->source) == NULL) {
+        return false;
+    }
+    const bool fits = message->votes.size + remote->body.size <= VOTES_BYTES_MAX;
+    if (fits && !kv_group_set_has(message->voters, remote->source)) {
+        message->voters.bits |= kv_group_set_of(remote->source).bits;
+        wire_votes_append(&message->votes, remote->source, remote->body);
+    }
+    if (!fits || (remote->awaits.bits & ~message->voters.bits) == 0) {
+        order_maybe_resolve(order, message);
+    }
+    return fits;
 }
 
 void order_maybe_forget(struct order *order, struct order_message *message)

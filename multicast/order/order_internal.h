@@ -79,6 +79,8 @@ struct order {
         kv_node_id leader; /* believed; none: unknown */
         bool doubted; /* it has not answered: the next speaker is believed, whatever its term */
     } peers[KV_GROUPS_MAX];
+    kv_instant
+        introduce_at[KV_GROUPS_MAX]; /* when a SOFT next goes to all of its members (rule 46) */
     struct order_question questions[ORDER_QUESTIONS_MAX];
     uint32_t question_next;
     bool questions_open; /* some may be in use: saves the search for most messages */
@@ -134,6 +136,14 @@ static inline bool order_waits_for_commit(const struct order *order)
     return order->settings.oracle_first && kv_group_equal(order->group, KV_GROUP_ORACLE);
 }
 
+/* Whether rules 44 to 46 apply, which trade redundancy for fewer messages: to a client's command
+ * that the client itself sends to every destination. */
+static inline bool order_is_lean(const struct order *order, const struct wire_entry *entry)
+{
+    return order->settings.company_us != 0 && !kv_message_id_is_execution(entry->id) &&
+           !kv_group_set_has(entry->destinations, KV_GROUP_ORACLE);
+}
+
 /* Whether this group is among the destinations and all of them exist. */
 bool order_knows_groups(const struct order *order, kv_group_set destinations);
 
@@ -174,6 +184,8 @@ void order_take_oracle(struct order *order, struct order_message *message);
 void order_maybe_know_final(struct order *order, struct order_message *message);
 void order_final_known(struct order *order, struct order_message *message, kv_timestamp gts);
 void order_maybe_resolve(struct order *order, struct order_message *message);
+/* Keep a vote for its message's RESOLVE. False: it needs an entry of its own. */
+bool order_gather(struct order *order, const struct order_remote *remote);
 void order_maybe_forget(struct order *order, struct order_message *message);
 
 /* order_company.c: as order_append, now or later. */

@@ -50,7 +50,8 @@ static void on_message_entry(struct order *order, struct wire_entry *entry, bool
     }
     /* rule 17: the entry's term is the own current one, and no configuration is on its way */
     bool own_term = entry->term.value == raft_term(order->raft).value;
-    if (own_term && !order->settings.no_fast_path && raft_config_is_settled(order->raft) &&
+    bool wide = message->fact_count > 1 && order_is_lean(order, entry); /* rule 46 */
+    if (own_term && !wide && !order->settings.no_fast_path && raft_config_is_settled(order->raft) &&
         !order_waits_for_commit(order)) {
         order_send_acks(order, entry, sequence);
     }
@@ -90,6 +91,7 @@ static void on_entry(struct order *order, struct wire_entry *entry, bool restori
         on_resolve_entry(order, entry);
         return;
     case WIRE_ENTRY_RESOLVING:
+    case WIRE_ENTRY_VOTES:
         on_resolve_entry(order, entry);
         order_tail_last(&order->tail)->remote = wire_entry_keep(entry);
         return;
@@ -154,7 +156,8 @@ static void commit_resolve(struct order *order, struct order_message *message,
                            const struct wire_entry *vote)
 {
     if (vote != NULL) {
-        message->settles = kv_group_set_of(vote->source);
+        message->settles =
+            vote->kind == WIRE_ENTRY_VOTES ? vote->destinations : kv_group_set_of(vote->source);
     }
     message->resolve_committed = true;
     if (order_leads(order)) {

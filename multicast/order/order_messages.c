@@ -89,8 +89,11 @@ void order_messages_remove(struct order_messages *messages, struct order_message
     HASH_DELETE(hh, messages->by_id, message->hash);
     messages->count--;
     wire_entry_drop(&message->entry);
-    kv_free(message->facts);
-    message->facts = NULL;
+    if (message->facts != NULL) {
+        kv_buffer_close(&message->votes);
+        kv_free(message->facts);
+        message->facts = NULL;
+    }
     message->next = messages->free;
     messages->free = message;
 }

@@ -41,7 +41,10 @@ struct order_message {
     kv_timestamp key;    /* while a candidate */
     uint32_t fact_count; /* other destinations; 0 for a CMD */
     struct order_fact *facts;
-    kv_group_set settles;   /* the group whose vote is in its RESOLVE (rule 41) */
+    bool gathers;           /* its RESOLVE waits for the votes of other groups (rule 44) */
+    kv_group_set voters;    /* whose votes have been gathered */
+    struct kv_buffer votes; /* those votes, as the body of a VOTES entry */
+    kv_group_set settles;   /* the groups whose votes are in its RESOLVE (rules 41, 44) */
     kv_group_set settled;   /* groups that have said so of this group's */
     bool forecast;          /* it has been given as one */
     kv_instant proposed_at; /* by this member; 0: by another */

@@ -88,6 +88,9 @@ void order_on_soft(struct order *order, const struct wire_message *message)
     }
     lift_clock(order, soft->now);
     struct order_message *known = order_messages_find(&order->messages, soft->id);
+    if (known == NULL && soft->bare) {
+        return; /* rule 45: the request is on its way, or the retry brings the body */
+    }
     if (known == NULL && order_leads(order)) {
         propose_unknown(order, message);
     } else if (known != NULL && known->entry->destinations.bits != soft->destinations.bits) {

@@ -7,6 +7,9 @@
 
 #define SENDS_FIRST 64
 
+/* How often a leader makes itself known to all members of another group. */
+#define INTRODUCE_US 1000000
+
 static void grow_sends(struct order_effects *effects)
 {
     if (effects->send_count == effects->send_capacity) {
@@ -93,15 +96,31 @@ static kv_clock oracle_fact(const struct order *order, struct order_message *mes
     return fact != NULL && fact->fixed ? fact->lts.clock : (kv_clock){0};
 }
 
+/* [rule 46] Followers must know who leads here, to address their ACKs. */
+static bool introduces(struct order *order, const struct order_message *message, kv_group_id group)
+{
+    kv_instant *at = &order->introduce_at[group.value];
+    if (message->fact_count > 1 || !order_is_lean(order, message->entry) ||
+        !kv_instant_reached(*at, order->now)) {
+        return false;
+    }
+    *at = kv_instant_add(order->now, INTRODUCE_US);
+    return true;
+}
+
 void order_send_soft(struct order *order, struct order_message *message, bool everyone)
 {
     kv_node_id to[KV_MEMBERS_MAX];
     if (order_waits_for_commit(order) && !message->committed) {
         return;
     }
+    const bool bare =
+        !everyone && order->level >= WIRE_LEVEL_WIDE && order_is_lean(order, message->entry) &&
+        (uint64_t)message->entry->body_size * message->fact_count >= order->settings.bare_bytes;
     for (uint32_t f = 0; f < message->fact_count; f++) {
         kv_group_id group = message->facts[f].group;
-        uint32_t count = order_receivers(order, group, everyone, to);
+        uint32_t count =
+            order_receivers(order, group, everyone || introduces(order, message, group), to);
         for (uint32_t i = 0; i < count; i++) {
             struct wire_soft *soft =
                 &order_emit(order, WIRE_MESSAGE_SOFT, group, to[i], 0)->as.soft;
@@ -111,7 +130,8 @@ void order_send_soft(struct order *order, struct order_message *message, bool ev
             soft->lts = message->entry->timestamp;
             soft->now = order_now(order);
             soft->oracle = oracle_fact(order, message);
-            soft->body = wire_entry_body(message->entry);
+            soft->bare = bare;
+            soft->body = bare ? (kv_slice){0} : wire_entry_body(message->entry);
         }
     }
     hold(order->effects, message->entry);

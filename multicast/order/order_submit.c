@@ -108,6 +108,9 @@ enum status order_on_remote(struct order *order, const struct order_remote *remo
         return STATUS_NOT_LEADER;
     }
     KV_ASSERT(remote->body.size <= KV_BODY_BYTES_MAX);
+    if (order_gather(order, remote)) {
+        return STATUS_OK;
+    }
     struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_REMOTE, remote->body);
     entry->id = remote->id;
     entry->source = remote->source;

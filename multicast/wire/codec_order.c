@@ -31,7 +31,11 @@ void wire_pack_soft(struct kv_buffer *packer, const struct wire_soft *message)
     wire_pack_uint(packer, message->lts.clock.value);
     wire_pack_uint(packer, message->now.value);
     wire_pack_uint(packer, message->oracle.value);
-    wire_pack_bytes(packer, message->body);
+    if (message->bare) {
+        wire_pack_nil(packer);
+    } else {
+        wire_pack_bytes(packer, message->body);
+    }
 }
 
 void wire_read_soft(struct wire_reader *reader, struct wire_soft *ret)
@@ -45,7 +49,8 @@ void wire_read_soft(struct wire_reader *reader, struct wire_soft *ret)
     ret->lts.group = ret->speaker.group;
     ret->now.value = wire_read_u64(reader);
     ret->oracle.value = wire_read_u64(reader);
-    ret->body = wire_read_bytes(reader, KV_BODY_BYTES_MAX);
+    ret->bare = wire_read_nil(reader);
+    ret->body = ret->bare ? (kv_slice){0} : wire_read_bytes(reader, KV_BODY_BYTES_MAX);
 }
 
 void wire_pack_fix(struct kv_buffer *packer, const struct wire_fix *message)

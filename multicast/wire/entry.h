@@ -21,7 +21,8 @@
     X(CLOCK, 5, "raises reach")                                                                    \
     X(RESOLVE, 6, "the final timestamp of a proposed message")                                     \
     X(REMOTE, 7, "the vote of another group on a message: source group, verdict and payload")      \
-    X(RESOLVING, 8, "a REMOTE that is the RESOLVE of its message, too")
+    X(RESOLVING, 8, "a REMOTE that is the RESOLVE of its message, too")                            \
+    X(VOTES, 9, "a RESOLVE with the votes of the groups in `destinations`; body: wire_votes_append")
 
 enum wire_entry_kind {
 #define X(name, number, purpose) WIRE_ENTRY_##name = number,
@@ -37,7 +38,7 @@ struct wire_entry {
     kv_clock reach;
     kv_timestamp timestamp; /* CMD, PROPOSE: ts; RESOLVE, REMOTE: gts of the message; else {0,0} */
     kv_message_id id;       /* CMD, PROPOSE, RESOLVE, REMOTE */
-    kv_group_set destinations; /* CMD, PROPOSE */
+    kv_group_set destinations; /* CMD, PROPOSE; VOTES: the groups whose votes it has */
     uint64_t floor; /* CMD, PROPOSE: all sequences of the session up to here are answered (X5) */
     kv_group_id source; /* REMOTE: the group that said it */
     kv_clock oracle;    /* PROPOSE: the committed proposal of group 0, if it is known; else 0 */
@@ -62,6 +63,11 @@ static inline kv_slice wire_entry_body(const struct wire_entry *entry)
 
 /* The name of a kind, e.g. "CMD"; never NULL. */
 const char *wire_entry_kind_name(enum wire_entry_kind kind);
+
+/* Add a vote, which is what the body of a REMOTE would be, to the body of a VOTES entry. */
+void wire_votes_append(struct kv_buffer *votes, kv_group_id source, kv_slice vote);
+/* Take the first vote off *rest; *ret_vote borrows from it. False: no well-formed one is left. */
+bool wire_votes_take(kv_slice *rest, kv_group_id *ret_source, kv_slice *ret_vote);
 
 /* The members of a group, as CONFIG entries, snapshots and the bootstrap carry them. Node ids are distinct. */
 struct wire_config {

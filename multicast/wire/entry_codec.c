@@ -101,6 +101,25 @@ enum status wire_entry_decode(kv_slice bytes, struct wire_entry **ret)
     return STATUS_OK;
 }
 
+void wire_votes_append(struct kv_buffer *votes, kv_group_id source, kv_slice vote)
+{
+    wire_pack_group(votes, source);
+    wire_pack_bytes(votes, vote);
+}
+
+bool wire_votes_take(kv_slice *rest, kv_group_id *ret_source, kv_slice *ret_vote)
+{
+    struct wire_reader reader = wire_reader_of(*rest);
+    *ret_source = wire_read_group(&reader);
+    *ret_vote = wire_read_bytes(&reader, KV_BODY_BYTES_MAX);
+    if (reader.status != STATUS_OK) {
+        return false;
+    }
+    const size_t left = wire_reader_rest(&reader);
+    *rest = kv_slice_of(rest->data + rest->size - left, left);
+    return true;
+}
+
 /* What a decoded configuration promises: members, all distinct, with a voter among them. */
 static bool config_is_sound(const struct wire_config *config)
 {

@@ -28,11 +28,14 @@ enum {
     WIRE_LEVEL_CALLS = 8,
     /* What version 0.3 adds: docs/compatibility.md lists it. */
     WIRE_LEVEL_TRUST = 9,
+    /* Cheaper commands on several partitions: VOTES entries, SOFTs without a body, votes without a
+     * payload, and stamps for MGET. */
+    WIRE_LEVEL_WIDE = 10,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_TRUST
+#define WIRE_VERSION     WIRE_LEVEL_WIDE
 
 /* A level, and the cluster that has it. */
 struct wire_level {

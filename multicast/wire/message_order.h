@@ -26,6 +26,7 @@ struct wire_soft {
     /* The committed proposal of the oracle, if it is a destination and the sender knows it; 0: it is not or does not. A fact
      * is true whoever tells it: so nobody waits for an oracle that has ordered the message and then lost its quorum. */
     kv_clock oracle;
+    bool bare; /* [rule 45] the body is left out, and is nil on the wire */
     kv_slice body;
 };
 

@@ -16,6 +16,10 @@
 /* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered. The answer's is ms, or one of the other two. */
 enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
+/* The `number` of an MGET that is not ordered and asks for a stamp of its keys, which is the
+ * `number` of its answer: with their values, or without [placement.md, R5]. */
+enum { WIRE_MGET_STAMPED = 1, WIRE_MGET_STAMP_ONLY = 2 };
+
 /* `number` of a SCAN whose rows have no values; the answer's is how many keys the partition has. */
 enum { WIRE_SCAN_KEYS = 1 };
 

@@ -67,7 +67,7 @@ struct engine;
 
 enum engine_event_kind {
     ENGINE_EVENT_DELIVER, /* `entry`, `timestamp`: the next message of the delivered sequence */
-    ENGINE_EVENT_REMOTE,  /* `entry`: a REMOTE entry of the group's log is committed */
+    ENGINE_EVENT_REMOTE,  /* `entry`: an entry with votes is committed */
     ENGINE_EVENT_MESSAGE, /* `message`: of another group's engine; or a DONE or FORGET that tells of settled votes */
     ENGINE_EVENT_FORECAST, /* `entry`, `timestamp`: the next delivery, if that is its final timestamp */
     ENGINE_EVENT_READ, /* `token`, `body`: a linearizable read; all that it must see is delivered */
@@ -117,6 +117,7 @@ struct engine_append {
     kv_timestamp timestamp;
     uint8_t verdict;
     kv_slice payload;
+    kv_group_set awaits; /* all groups whose votes the message needs here */
 };
 
 struct engine_read_answer {

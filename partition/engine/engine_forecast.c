@@ -71,9 +71,10 @@ bool engine_forecast_was_said(const struct engine *engine, const struct engine_r
     if (!is_for(said, run)) {
         return false;
     }
-    KV_ASSERT((owed->verdict == WIRE_VERDICT_OK &&
-               kv_slice_equal(kv_buffer_slice(&said->payload), kv_buffer_slice(&owed->payload))) ||
-              engine_status(engine) != STATUS_OK);
+    /* A snapshot may have raised the level since, and with it a plain OK loses its payload. */
+    const bool same = owed->payload.size == 0 || kv_slice_equal(kv_buffer_slice(&said->payload),
+                                                                kv_buffer_slice(&owed->payload));
+    KV_ASSERT((owed->verdict == WIRE_VERDICT_OK && same) || engine_status(engine) != STATUS_OK);
     return true;
 }
 

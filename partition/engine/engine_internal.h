@@ -69,14 +69,6 @@ struct engine_owed {
     struct kv_buffer payload;
 };
 
-/* Acknowledgements that came before this member had voted [placement.md, S7]. A slot holds those of
- * one message, and the next message that maps to it takes it over. Not saved. */
-#define ENGINE_EARLY_SLOTS 4096
-struct engine_early {
-    kv_message_id id;
-    kv_group_set groups;
-};
-
 struct engine_run {
     struct kv_message_key key;
     kv_message_id id;

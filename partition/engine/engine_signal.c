@@ -183,7 +183,8 @@ void engine_maybe_append(struct engine *engine, struct engine_run *run,
                                .source = signal->group,
                                .timestamp = run->timestamp,
                                .verdict = signal->verdict,
-                               .payload = kv_buffer_slice(&signal->payload)};
+                               .payload = kv_buffer_slice(&signal->payload),
+                               .awaits = run->awaits};
 }
 
 /* ---- Early votes ---- */
@@ -354,21 +355,38 @@ void engine_on_message(struct engine *engine, const struct wire_message *message
     }
 }
 
+/* False: the vote is a second one, or one that nobody needs. */
+static bool engine_take_logged(struct engine_run *run, kv_group_id source, kv_slice vote)
+{
+    struct engine_signal *signal = run == NULL ? NULL : engine_signal_slot(run, source);
+    if (signal == NULL || vote.size == 0) {
+        return false;
+    }
+    engine_signal_take(signal, vote.data[0], kv_slice_of(vote.data + 1, vote.size - 1));
+    signal->logged = true;
+    return true;
+}
+
 void engine_on_remote(struct engine *engine, const struct wire_entry *entry)
 {
-    const kv_slice body = wire_entry_body(entry);
+    kv_slice body = wire_entry_body(entry);
     struct engine_run *run = engine_signal_run(engine, entry->id, entry->timestamp, true);
-    struct engine_signal *signal = run == NULL ? NULL : engine_signal_slot(run, entry->source);
     const bool decision = kv_group_equal(entry->source, engine->group);
-    if (engine->leads && !decision &&
-        entry->kind == WIRE_ENTRY_REMOTE) { /* of a RESOLVING, DONE says it */
+    if (engine->leads && !decision && entry->kind == WIRE_ENTRY_REMOTE) { /* else DONE says it */
         engine_send_ack(engine, entry->id, entry->source, KV_NODE_NONE);
     }
-    if (signal == NULL || body.size == 0) {
-        return; /* a second one, or one that nobody needs */
+    bool taken = false;
+    if (entry->kind == WIRE_ENTRY_VOTES) {
+        kv_group_id source;
+        for (kv_slice vote; wire_votes_take(&body, &source, &vote);) {
+            taken = engine_take_logged(run, source, vote) || taken;
+        }
+    } else {
+        taken = engine_take_logged(run, entry->source, body);
     }
-    engine_signal_take(signal, body.data[0], kv_slice_of(body.data + 1, body.size - 1));
-    signal->logged = true;
+    if (!taken) {
+        return;
+    }
     engine_fence_advance(engine, run);
     if (run->state == ENGINE_RUN_FINISHED) {
         engine_run_maybe_forget(engine, run);

@@ -5,6 +5,14 @@
 
 #include "partition/engine/engine.h"
 
+/* Acknowledgements that came before this member had voted [placement.md, S7]. A slot holds those of
+ * one message, and the next message that maps to it takes it over. Not saved. */
+#define ENGINE_EARLY_SLOTS 4096
+struct engine_early {
+    kv_message_id id;
+    kv_group_set groups;
+};
+
 struct engine_owed;
 struct engine_run;
 struct engine_signal;

@@ -18,6 +18,27 @@ static bool is_target(const struct kv_machine *machine)
     return kv_group_equal(machine->command.target, machine->group);
 }
 
+/* [S8] The plain OKs of these groups. Their steps have no results, but each takes room in the
+ * answer, and TOO_LARGE must come out the same everywhere. */
+static void add_plain_votes(struct kv_machine *machine, kv_group_set groups)
+{
+    const struct wire_command *command = &machine->command;
+    struct placement_vote *sum = &machine->others;
+    placement_vote_begin(sum);
+    for (uint32_t b = 0; b < WIRE_BRANCHES; b++) {
+        const enum wire_branch branch = (enum wire_branch)b;
+        const uint32_t steps = wire_command_steps(command, branch);
+        for (uint32_t s = 0; s < steps; s++) {
+            const uint32_t key =
+                command->op == WIRE_OP_TXN ? wire_command_step(command, branch, s).key : s;
+            if (kv_group_set_has(groups, (kv_group_id){command->owners[key]})) {
+                sum->branches[branch].bytes += KV_ANSWER_ROW_OVERHEAD_MAX;
+            }
+        }
+    }
+    placement_tally_add(&machine->tally, WIRE_VERDICT_OK, sum);
+}
+
 /* The votes of all who have one, this partition's included. */
 static void add_votes(struct kv_machine *machine, const struct machine_vote *votes, uint32_t count)
 {
@@ -34,8 +55,17 @@ static void add_votes(struct kv_machine *machine, const struct machine_vote *vot
     if (!said_no) {
         placement_tally_add(&machine->tally, WIRE_VERDICT_OK, &machine->own);
     }
+    const bool may_be_plain = kv_has_plain_votes(machine);
+    kv_group_set plain = {0};
     for (uint32_t i = 0; i < count; i++) {
-        placement_tally_add_payload(&machine->tally, &votes[i], &machine->others);
+        if (may_be_plain && votes[i].verdict == WIRE_VERDICT_OK && votes[i].payload.size == 0) {
+            plain.bits |= kv_group_set_of(votes[i].group).bits;
+        } else {
+            placement_tally_add_payload(&machine->tally, &votes[i], &machine->others);
+        }
+    }
+    if (plain.bits != 0) {
+        add_plain_votes(machine, plain);
     }
 }
 

@@ -10,6 +10,7 @@
 #define KV_KV_KV_INTERNAL_H
 
 #include "multicast/base/assert.h"
+#include "multicast/wire/level.h"
 #include "partition/kv/kv_arena.h"
 #include "partition/kv/kv_bonds.h"
 #include "partition/kv/kv_calls.h"
@@ -72,6 +73,7 @@ struct kv_machine {
     struct kv_drive drive;
     struct kv_calls calls;
     uint32_t copy_rows; /* that make a COPY full */
+    bool always_wide;   /* kv_machine_set_wide */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct kv_buffer report; /* of the HANDOVER that is open, for the oracle */
 
@@ -93,6 +95,20 @@ struct kv_machine {
     struct wire_command dispatch; /* scratch: an EXPIRE or a TICK */
     struct kv_buffer ticked;      /* the body of the last TICK */
 };
+
+/* Whether every node knows the forms of WIRE_LEVEL_WIDE. */
+static inline bool kv_is_wide(const struct kv_machine *machine)
+{
+    return machine->context.level >= WIRE_LEVEL_WIDE || machine->always_wide;
+}
+
+/* [S8] Whether a vote on the open command may be a plain OK, which has no payload. */
+static inline bool kv_has_plain_votes(const struct kv_machine *machine)
+{
+    return wire_op_is_access(machine->command.op) &&
+           machine->command.policy == WIRE_POLICY_EXCHANGE &&
+           !kv_group_set_has(machine->context.destinations, KV_GROUP_ORACLE);
+}
 
 /* ---- kv_step.c ---- */
 

@@ -316,3 +316,9 @@ void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows)
     KV_ASSERT(machine->ops == &kv_machine_ops && rows >= 1 && rows <= WIRE_COPY_ROWS_MAX);
     ((struct kv_machine *)machine->state)->copy_rows = rows;
 }
+
+void kv_machine_set_wide(const struct machine *machine)
+{
+    KV_ASSERT(machine->ops == &kv_machine_ops);
+    ((struct kv_machine *)machine->state)->always_wide = true;
+}

@@ -18,4 +18,8 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions);
 /* So many rows of a bucket go ahead together. For tests, whose buckets are small. */
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows);
 
+/* Use the forms of WIRE_LEVEL_WIDE whatever the engine's level is. For the simulator, which orders
+ * no LEVEL. */
+void kv_machine_set_wide(const struct machine *machine);
+
 #endif

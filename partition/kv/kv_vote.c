@@ -224,11 +224,24 @@ static void send_values(struct kv_machine *machine, bool *spoken_of)
     }
 }
 
+/* [S8] The vote says nothing that its receivers cannot tell from the command. */
+static bool is_plain(const struct kv_machine *machine)
+{
+    const struct placement_vote *own = &machine->own;
+    return kv_has_plain_votes(machine) && !machine->stale && own->guards_hold &&
+           own->item_count == 0 && own->row_count == 0 &&
+           own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK &&
+           own->branches[WIRE_BRANCH_ELSE].verdict == WIRE_VERDICT_OK;
+}
+
 void kv_vote_payload(struct kv_machine *machine, kv_group_id to, struct kv_buffer *ret)
 {
     const struct wire_command *command = &machine->command;
     const struct placement_vote *own = &machine->own;
     struct placement_vote *sent = &machine->sent;
+    if (kv_is_wide(machine) && is_plain(machine)) {
+        return;
+    }
     bool spoken_of[KV_COMMAND_KEYS_MAX] = {false};
     placement_vote_begin(sent);
     sent->guards_hold = own->guards_hold;

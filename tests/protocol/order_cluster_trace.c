@@ -153,6 +153,7 @@ void cluster_trace_append(struct cluster *cluster, const struct cluster_member *
     case WIRE_ENTRY_CONFIG:
     case WIRE_ENTRY_REMOTE:
     case WIRE_ENTRY_RESOLVING:
+    case WIRE_ENTRY_VOTES:
         return;
     }
 }

@@ -64,7 +64,7 @@ if(KV_TESTS)
 endif()
 
 set(sim_tests ${PROJECT_SOURCE_DIR}/tests/unit/sim)
-foreach(test wgl doubles checkers)
+foreach(test wgl doubles checkers costs)
   kv_test(unit sim_${test} ${sim_tests}/test_${test}.c LIBS kv_sim)
 endforeach()
 add_subdirectory(multicast)

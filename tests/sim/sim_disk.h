@@ -15,7 +15,7 @@
 #include "multicast/base/prng.h"
 #include "multicast/raft/raft.h"
 
-#define SIM_GROUPS_MAX 4u
+#define SIM_GROUPS_MAX 9u
 
 struct sim_record {
     kv_group_id group;

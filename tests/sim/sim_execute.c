@@ -17,6 +17,9 @@ struct machine sim_machine_new(const struct sim *sim, kv_group_id group)
         return oracle_machine_new(partitions, 0);
     }
     const struct machine machine = kv_machine_new(group, partitions);
+    if (sim->now >= sim->parameters.level_us) { /* so restarted members may differ from others */
+        kv_machine_set_wide(&machine);
+    }
     if (sim->parameters.copy_rows > 0) {
         kv_machine_set_copy_rows(&machine, (uint32_t)sim->parameters.copy_rows);
     }
@@ -98,7 +101,7 @@ static void carry_proposals(struct sim *sim, struct sim_node *node, struct sim_m
             sim, node, member,
             (struct order_event){.kind = ORDER_EVENT_REMOTE,
                                  .remote = {append->id, append->source, append->timestamp,
-                                            kv_buffer_slice(&member->remote)}});
+                                            kv_buffer_slice(&member->remote), append->awaits}});
     }
     for (uint32_t i = 0; i < effects->submit_count; i++) {
         struct machine_dispatch *submit = &effects->submits[i];

@@ -35,6 +35,7 @@ void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
                                       .groups = sim->addressees,
                                       .look_ahead_us = sim->parameters.look_ahead_us,
                                       .company_us = sim->parameters.company_us,
+                                      .bare_bytes = (uint32_t)sim->parameters.bare_bytes,
                                       .no_fast_path = sim->parameters.no_fast_path != 0,
                                       .oracle_first = true};
     member->group = group;
@@ -117,9 +118,7 @@ enum status sim_member_step(struct sim *sim, struct sim_node *node, struct sim_m
 {
     event.raft.now = sim_node_now(sim, node);
     event.physical = wall_clock(sim, node);
-    if (sim->now >= sim->parameters.level_us * node->id.value) {
-        order_set_level(member->order, WIRE_VERSION);
-    }
+    order_set_level(member->order, sim_level(sim, node));
     enum status status = order_step(member->order, &event, &member->effects);
     if (sim->options.trace != NULL) {
         trace_step(sim, member);
@@ -154,6 +153,7 @@ static void persist(struct sim *sim, struct sim_node *node, struct sim_member *m
         written.vote = KV_NODE_NONE;
     }
     sim_disk_append(&node->disk, member->group, sequence, &written);
+    sim->counters.entries += record->kind == RAFT_PERSIST_ENTRY;
     if (sim->options.mutant == SIM_MUTANT_EXECUTE_UNCOMMITTED &&
         record->kind == RAFT_PERSIST_ENTRY && record->entry->kind == WIRE_ENTRY_CMD &&
         raft_role(order_raft(member->order)) == RAFT_LEADER &&

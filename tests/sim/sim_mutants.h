@@ -126,6 +126,15 @@
       "a vote ahead counts for another timestamp (rule 42)")                                       \
     X(CROSS_EARLY_ACK_ANY_ID, cross_early_ack_any_id, CORE,                                        \
       "an early acknowledgement counts for another attempt (S7)")                                  \
+    X(CROSS_VOTES_SETTLE_ALL, cross_votes_settle_all, CORE,                                        \
+      "DONE settles votes that the VOTES entry lacks (rule 44)")                                   \
+    X(CROSS_BARE_PROPOSED, cross_bare_proposed, CORE,                                              \
+      "a SOFT without a body is proposed (rule 45)")                                               \
+    X(CROSS_BARE_AGAIN, cross_bare_again, CORE, "a repeated SOFT has no body either (rule 45)")    \
+    X(CROSS_PLAIN_HIDES_GUARD, cross_plain_hides_guard, CORE,                                      \
+      "a vote whose guard fails is a plain OK (S8)")                                               \
+    X(CROSS_PLAIN_HIDES_STEP, cross_plain_hides_step, CORE,                                        \
+      "a vote whose step fails is a plain OK (S8)")                                                \
     X(ELASTIC_HOME_UNJUDGED, elastic_home_unjudged, CORE,                                          \
       "whoever is named as home does not judge whether it is")                                     \
     X(ELASTIC_UNLISTED, elastic_unlisted, CORE, "a key that is put behind the walk is not listed") \

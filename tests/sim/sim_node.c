@@ -206,6 +206,23 @@ void sim_node_on_packet(struct sim *sim, struct sim_node *node, struct sim_packe
     }
 }
 
+static void count_message(struct sim *sim, enum wire_message_kind kind)
+{
+    switch (kind) {
+        WIRE_CASES_OF(ORDER)
+        WIRE_CASES_OF(APPLICATION)
+        sim->counters.exchanges++;
+        return;
+        WIRE_CASES_OF(ASKED)
+        sim->counters.requests += kind == WIRE_MESSAGE_REQUEST;
+        return;
+        WIRE_CASES_OF(RAFT)
+        WIRE_CASES_OF(NODE)
+        WIRE_CASES_OF(ANSWERED)
+        return;
+    }
+}
+
 static void handle_packet(struct sim *sim, struct sim_node *node, struct sim_packet *packet)
 {
     enum status status = sim_packet_open(packet, &sim->reader, &sim->message);
@@ -217,6 +234,7 @@ static void handle_packet(struct sim *sim, struct sim_node *node, struct sim_pac
     const struct wire_message *message = &sim->message;
     SIM_TRACE(sim, "node %u group %u: takes %s from %u", node->id.value, message->group.value,
               wire_message_kind_name(message->kind), packet->from);
+    count_message(sim, message->kind);
     if (message->kind == WIRE_MESSAGE_REQUEST) {
         sim_serve_request(sim, node, packet->from, message->group, &message->as.request);
         return;

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "multicast/base/prng.h"
+#include "multicast/order/order.h"
 #include "partition/engine/engine.h"
+#include "tests/sim/sim_disk.h"
 
 #define MILLISECOND 1000u
 #define SECOND      (1000u * MILLISECOND)
@@ -153,6 +155,7 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
     case SIM_PROFILE_ALL:
     case SIM_PROFILE_ELASTIC:
     case SIM_PROFILE_CALLS:
+    case SIM_PROFILE_WIDE:
         return;
     case SIM_PROFILE_CALM:
         clear_network(p);
@@ -187,6 +190,36 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
     }
 }
 
+/* A healthy cluster with the settings of kvd. The seed's last digit gives the partitions, an odd
+ * tens digit makes the commands read, and an odd hundreds digit keeps the feature level low. */
+static void set_wide(uint64_t seed, struct sim_parameters *p)
+{
+    const uint64_t partitions = seed % 10;
+    *p = (struct sim_parameters){
+        .wide = 1,
+        .partitions = partitions >= 1 && partitions < SIM_GROUPS_MAX ? partitions : 1,
+        .reads_percent = seed / 10 % 2 * 100,
+        .level_us = seed / 100 % 2 * 3600 * SECOND,
+        .nodes = 3,
+        .members = 3,
+        .clients = 2,
+        .outstanding = 4,
+        .operations = 600,
+        .keys = 4,
+        .safety_us = 3 * (uint64_t)SECOND,
+        .election_us = 150 * (uint64_t)MILLISECOND,
+        .heartbeat_us = 50 * (uint64_t)MILLISECOND,
+        .delay_us_min = 200,
+        .delay_us_max = 200,
+        .sync_us_min = 300,
+        .sync_us_max = 300,
+        .chunk_bytes = 2000,
+        .news_us = ORDER_COMPANY_US,
+        .company_us = ORDER_COMPANY_US,
+        .look_ahead_us = ORDER_LOOK_AHEAD_US,
+        .bare_bytes = 1};
+}
+
 void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_parameters *ret)
 {
     struct kv_prng prng;
@@ -219,6 +252,11 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     ret->level_us = kv_prng_chance(&prng, 1, 4) ? kv_prng_below(&prng, ret->safety_us / 2) : 0;
     ret->look_ahead_us = sometimes(&prng, 1, 50) * MILLISECOND;
     ret->no_fast_path = kv_prng_chance(&prng, 1, 2);
+    ret->partitions += kv_prng_chance(&prng, 1, 4) ? 3 : 0; /* up to six; such runs take longer */
+    ret->bare_bytes = kv_prng_chance(&prng, 3, 4) ? 1 : 60;
+    if (profile == SIM_PROFILE_WIDE) {
+        set_wide(seed, ret);
+    }
 }
 
 void sim_parameters_print(const struct sim_parameters *parameters, FILE *out)

@@ -71,6 +71,8 @@
     X(one_way_weight, "random links cut in one direction")                                         \
     X(isolate_weight, "a leader cut off from everybody, or from one direction")                    \
     X(bridge_weight, "two nodes cannot talk, all others can")                                      \
+    X(wide, "1: every command is an MPUT or MGET of one key in each partition")                    \
+    X(bare_bytes, "from which size the first SOFTs have no body; 0: as in kvd")                    \
     X(heal_weight, "all links mended")                                                             \
     X(flap_us, "longest life of a cut; 0: until the next heal")                                    \
     X(crash_weight, "a node crashes and loses a part of what it had not synced")                   \
@@ -105,7 +107,8 @@ struct sim_parameters {
     X(ELASTIC, elastic,                                                                            \
       "every fault, while members, homes and partitions change by the directory")                  \
     X(CALLS, calls, "the same, with tags, calls, and a member that computes wrongly")              \
-    X(LIVES, lives, "every fault, and keys that do not last")
+    X(LIVES, lives, "every fault, and keys that do not last")                                      \
+    X(WIDE, wide, "no faults, and every command on all partitions: for counting what they cost")
 
 enum sim_profile {
 #define X(NAME, name, meaning) SIM_PROFILE_##NAME,

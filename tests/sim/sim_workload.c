@@ -293,9 +293,29 @@ static void draw_single(struct sim *sim, bool read_only)
     command->keys[0] = kv_slice_of_text(sim->work.keys[group][family][key]);
 }
 
+/* One key of each partition; commands that follow each other have none in common. */
+static void draw_wide(struct sim *sim)
+{
+    struct wire_command *command = &sim->work.command;
+    const bool reads = happens(sim, sim->parameters.reads_percent);
+    const uint64_t turn = sim->work.asked;
+    wire_command_begin(command, reads ? WIRE_OP_MGET : WIRE_OP_MPUT);
+    for (uint32_t group = 1; group <= sim->parameters.partitions; group++) {
+        command->keys[command->key_count++] = kv_slice_of_text(
+            sim->work.keys[group][SIM_FAMILY_MIXED + turn % 2][turn / 2 % SIM_KEYS_MAX]);
+        if (!reads) {
+            command->values[command->value_count++] = new_value(sim, 0, 'w');
+        }
+    }
+}
+
 void sim_workload_draw(struct sim *sim, struct client_submit *ret)
 {
     const struct sim_parameters *p = &sim->parameters;
+    if (p->wide != 0) {
+        draw_wide(sim);
+        return;
+    }
     if (p->marks_percent > 0 && happens(sim, p->marks_percent)) {
         wire_command_begin(&sim->work.command, WIRE_OP_MARK);
         return;

@@ -72,7 +72,7 @@ static void step_engine(struct settling *settling, uint32_t g, struct engine_eve
         const struct engine_append *append = &settling->done.appends[i];
         engine_append_body(append, &settling->body);
         const struct order_remote remote = {append->id, append->source, append->timestamp,
-                                            kv_buffer_slice(&settling->body)};
+                                            kv_buffer_slice(&settling->body), append->awaits};
         step_order(settling, g, (struct order_event){.kind = ORDER_EVENT_REMOTE, .remote = remote});
     }
 }

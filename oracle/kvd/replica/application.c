@@ -170,6 +170,7 @@ static void carry_out(struct application *application, const struct node_port *p
                                    .source = append->source,
                                    .timestamp = append->timestamp,
                                    .body = kv_buffer_slice(&application->remote),
+                                   .awaits = append->awaits,
                                });
     }
     for (uint32_t i = 0; i < effects->submit_count; i++) {

@@ -38,6 +38,7 @@ void world_member_new(struct world *world, struct world_member *member)
         .look_ahead_us = p->look_ahead_us,
         .retry_us = p->retry_us,
         .company_us = p->company_us,
+        .bare_bytes = 1,
         .group_count = (uint32_t)p->groups,
         .groups = world->configs,
         .no_fast_path = !p->fast_path,
@@ -45,6 +46,7 @@ void world_member_new(struct world *world, struct world_member *member)
     };
     member->trace.level = world->options.trace ? TRACE_DETAIL : TRACE_NONE;
     member->order = order_new(&settings, (kv_instant){world->now});
+    order_set_level(member->order, p->company_us % 2 == 1 ? WIRE_VERSION : WIRE_LEVEL_FIRST);
     member->delivered = 0;
     member->cursor = (kv_timestamp){{0}, {0}};
     member->checked = member->durable = 0;

@@ -527,6 +527,31 @@ mutate(partition/engine/engine_signal.c
   "&& kv_message_id_equal(early->id, id);"
   "&& (PLANTED(CROSS_EARLY_ACK_ANY_ID) || kv_message_id_equal(early->id, id));")
 
+# cross_votes_settle_all
+mutate(multicast/order/order_log.c
+  "? vote->destinations :"
+  "? (PLANTED(CROSS_VOTES_SETTLE_ALL) ? message->entry->destinations : vote->destinations) :")
+
+# cross_bare_proposed
+mutate(multicast/order/order_on_soft.c
+  "if (known == NULL && soft->bare) {"
+  "if (known == NULL && soft->bare && !PLANTED(CROSS_BARE_PROPOSED)) {")
+
+# cross_bare_again
+mutate(multicast/order/order_send.c
+  "bare = !everyone &&"
+  "bare = (!everyone || PLANTED(CROSS_BARE_AGAIN)) &&")
+
+# cross_plain_hides_guard
+mutate(partition/kv/kv_vote.c
+  "&& own->guards_hold &&"
+  "&& (own->guards_hold || PLANTED(CROSS_PLAIN_HIDES_GUARD)) &&")
+
+# cross_plain_hides_step
+mutate(partition/kv/kv_vote.c
+  "own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK"
+  "(own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK || PLANTED(CROSS_PLAIN_HIDES_STEP))")
+
 # elastic_home_unjudged
 mutate(partition/kv/kv_places.c
   "return (duties & WIRE_DUTY_HOME) != 0 ||"

@@ -87,7 +87,7 @@ static void there_are_as_many_legs_as_groups(void **state)
             groups |= UINT64_C(1) << bench_expect_send(bench).group.value;
         }
         bench_expect_nothing(bench);
-        bench_advance(bench, CLIENT_TIMEOUT_US + CLIENT_TIMEOUT_US / 4); /* each is resent */
+        bench_advance(bench, 3 * (uint64_t)CLIENT_TIMEOUT_US); /* each is resent */
         uint64_t resent = 0;
         struct bench_send send = {.group = {0}};
         while (bench->send_next < bench->send_count) {
@@ -520,10 +520,28 @@ static void nothing_is_sent_again_while_its_link_is_slow_and_deadlines_hold(void
     bench_destroy(&slow);
 }
 
+/* Every command takes 300 ms. Once that is measured, none is sent twice; one that is lost still is. */
+static void a_busy_cluster_gets_each_request_once(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send sends[PARTITIONS];
+    (void)bench_begin_session(bench, PARTITIONS);
+    for (uintptr_t tag = 1; tag <= 20; tag++) {
+        submit(bench, tag, WIRE_OP_MPUT, 10 * SECOND, sends);
+        bench_advance(bench, 300000);
+        bench_answer(bench, &sends[0], WIRE_VERDICT_OK);
+        assert_true(tag < 10 || bench_completion(bench, tag)->attempts == PARTITIONS);
+        bench_skip(bench);
+    }
+    submit(bench, 21, WIRE_OP_MPUT, 10 * SECOND, sends);
+    assert_true(kv_message_id_equal(bench_next_request(bench, SECOND).id, sends[0].id));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_is_sent_again_while_its_link_is_slow_and_deadlines_hold),
+        TEST(a_busy_cluster_gets_each_request_once),
         TEST(all_legs_carry_the_same_message),
         TEST(there_are_as_many_legs_as_groups),
         TEST(the_answer_of_any_leg_completes_the_operation_once),

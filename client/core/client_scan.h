@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client_scan: a scan, whose parts are operations of their own. For the client core's files. */
+#ifndef KV_CLIENT_CLIENT_SCAN_H
+#define KV_CLIENT_CLIENT_SCAN_H
+
+#include "client/core/client_operation.h"
+
+void client_scan_start(struct client *client, struct client_operation *scan);
+void client_scan_on_part(struct client *client, struct client_operation *part,
+                         const struct wire_reply *reply);
+/* Release the parts that are left and the merge. */
+void client_scan_drop(struct client *client, struct client_operation *scan);
+void client_scan_free(struct client_operation *scan);
+
+#endif
