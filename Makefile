@@ -14,7 +14,7 @@ all: ## build the programs into build/bin, and the library
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed
 
-everything: deps ## also the tests, simulators and microbenchmarks
+everything: deps ## also build the tests, simulators and microbenchmarks
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS)
 
@@ -45,10 +45,10 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 
 .PHONY: sim-sealed services
-sim-sealed: everything ## 100,000 fresh seeds with liars, for each kind of service
+sim-sealed: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
 	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed $$kind $$(date +%s)000000 100000 || exit 1; done
 
-services: everything ## services whose members may lie, beside one whose members only stop
+services: everything ## benchmark BFT services against a crash-tolerant one
 	@bench/scripts/services.sh $(BUILD)/bin
 
 test-long: everything ## the tests that take too long for make test
@@ -79,10 +79,10 @@ bench: everything ## gets, puts and YCSB-A on 3 nodes, interleaved with version 
 	@bench/scripts/run.sh $(BUILD)/bin
 	@bench/scripts/cross.sh $(BUILD)/bin
 
-calls: everything ## procedures in each mode: batches alone, and on 3 nodes
+calls: everything ## benchmark procedures in each mode, in isolation and on 3 nodes
 	@bench/scripts/calls.sh $(BUILD)/bin
 
-elastic: everything ## throughput while partitions come and go, a node is replaced and the planner works
+elastic: everything ## throughput while partitions are added and retired, a node is replaced and keys are rebalanced
 	@bench/scripts/elastic.sh $(BUILD)/bin
 
 scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
@@ -91,7 +91,7 @@ scaling: everything ## throughput on 1 to 8 partitions, every node under the sam
 redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetches Debian's source of Redis)
 	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 
-compare: everything ## beside etcd, ZooKeeper and Redis of Debian, in interleaved rounds (root)
+compare: everything ## benchmark against Debian's etcd, ZooKeeper and Redis, in interleaved rounds (root)
 	@bench/scripts/compare.sh $(BUILD)/bin
 
 asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanitizer
@@ -112,7 +112,7 @@ coverage: deps-checks ## line coverage of the tests
 	@ctest --test-dir $(BUILD)/coverage -j $(JOBS) -LE long >/dev/null || true
 	@tests/coverage.sh $(BUILD)/coverage
 
-install: ## install into PREFIX=/usr/local
+install: ## install programs, library, manual and units into PREFIX=/usr/local
 	@cmake/install-dependencies.sh --programs
 	@cmake --preset release >/dev/null
 	@cmake --build $(BUILD) -j $(JOBS) --target kv_installed

@@ -105,7 +105,9 @@ static int run(struct bench_settings *settings)
 
     settings->driver = bench_driver_find(settings->driver_name);
     if (settings->driver == NULL) {
-        fprintf(stderr, "kvbench: this build has no driver for %s: its library was not there\n",
+        fprintf(stderr,
+                "kvbench: this build has no driver for %s, because its library was "
+                "missing\n",
                 settings->driver_name);
         return BENCH_END_USAGE;
     }
@@ -133,8 +135,8 @@ static int run(struct bench_settings *settings)
     }
     if (result->run.measures.unsent > 0) {
         fprintf(stderr,
-                "kvbench: %llu operations were due and could not be sent: that --rate is more than "
-                "the cluster serves\n",
+                "kvbench: %llu scheduled operations could not be sent: --rate exceeds what the "
+                "cluster can serve\n",
                 (unsigned long long)result->run.measures.unsent);
     }
     if (faults_failed(settings->faults, settings->fault_count, result->faults) &&
@@ -180,7 +182,7 @@ static int run_bank(int argc, char **argv)
         bank_report(stdout, &settings, &result);
     }
     if (end == BENCH_END_FAILURES) {
-        fprintf(stderr, "kvbench: the answers cannot all be true: %s\n", result.verdict.text);
+        fprintf(stderr, "kvbench: the answers are inconsistent: %s\n", result.verdict.text);
     }
     kv_endpoints_close(&endpoints);
     return fflush(stdout) == 0 ? (int)end : EXIT_FAILURE;
@@ -221,7 +223,7 @@ static int run_service(enum service_kind kind, int argc, char **argv)
         service_report(stdout, &settings, &result);
     }
     if (end == BENCH_END_FAILURES) {
-        fprintf(stderr, "kvbench: the answers cannot all be true: %s\n", result.verdict);
+        fprintf(stderr, "kvbench: the answers are inconsistent: %s\n", result.verdict);
     }
     if (faults_failed(settings.faults, settings.fault_count, result.faults) &&
         end == BENCH_END_OK) {

@@ -359,7 +359,7 @@ enum bench_end bank_run(const struct bank_settings *settings, const char *endpoi
     enum bench_end end = BENCH_END_OK;
     const kv_status status = open_bank(&bank, endpoints, cluster);
     if (status != KV_OK || bench_usage_read(bank.client, STATUS_TIMEOUT_MS, &before) != KV_OK) {
-        snprintf(error, BENCH_RUN_ERROR_BYTES, "the accounts cannot be opened: %s",
+        snprintf(error, BENCH_RUN_ERROR_BYTES, "the accounts cannot be created: %s",
                  kv_client_error(bank.client));
         close_bank(&bank);
         return BENCH_END_UNAVAILABLE;
@@ -368,7 +368,7 @@ enum bench_end bank_run(const struct bank_settings *settings, const char *endpoi
     play(&bank, interrupt);
     take_usage(&bank, &before);
     if (!final_audit(&bank)) {
-        snprintf(error, BENCH_RUN_ERROR_BYTES, "the last audit has no answer: %s",
+        snprintf(error, BENCH_RUN_ERROR_BYTES, "the final audit got no answer: %s",
                  kv_client_error(bank.client));
         end = BENCH_END_UNAVAILABLE;
     }

@@ -21,22 +21,22 @@
 
 /* X(NAME, "name", short or 0, "ARGUMENT" or NULL, "text") */
 #define BANK_OPTION_MAP(X)                                                                         \
-    X(ACCOUNTS, "accounts", 'a', "N", "accounts; default: 64, at most 1000")                       \
-    X(SECONDS, "seconds", 's', "S", "length of the run; default: 10")                              \
+    X(ACCOUNTS, "accounts", 'a', "N", "number of accounts; default: 64, at most 1000")             \
+    X(SECONDS, "seconds", 's', "S", "duration of the run; default: 10")                            \
     X(CLIENTS, "clients", 'c', "N",                                                                \
       "virtual clients, each with one operation in flight; default: 16")                           \
-    X(AUDITS, "audits", 0, "PERCENT", "audits among the operations; default: 5")                   \
-    X(MOVES, "moves", 0, "N", "accounts that are moved each second; default: 10")                  \
-    X(POLICY, "policy", 0, "NAME", "of transfers: exchange (default), move or borrow")             \
-    X(PAIRS, "pairs", 0, NULL, "each client transfers between two accounts of its own only")       \
-    X(PREFIX, "prefix", 0, "TEXT", "of the accounts' keys; default: account:")                     \
-    X(SEED, "seed", 0, "N", "of all random choices; default: 1")                                   \
-    X(TIMEOUT, "timeout", 0, "TIME", "longest wait for one operation; default: 5s")                \
+    X(AUDITS, "audits", 0, "PERCENT", "percentage of operations that are audits; default: 5")      \
+    X(MOVES, "moves", 0, "N", "accounts moved per second; default: 10")                            \
+    X(POLICY, "policy", 0, "NAME", "policy for transfers: exchange (default), move or borrow")     \
+    X(PAIRS, "pairs", 0, NULL, "each client transfers only between its own two accounts")          \
+    X(PREFIX, "prefix", 0, "TEXT", "prefix of the accounts' keys; default: account:")              \
+    X(SEED, "seed", 0, "N", "random seed; default: 1")                                             \
+    X(TIMEOUT, "timeout", 0, "TIME", "timeout of one operation; default: 5s")                      \
     X(HISTORY, "history", 0, "FILE", "write every operation as a line of JSON")                    \
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", "nodes of the cluster; default: $KV_ENDPOINTS")  \
     X(CLUSTER, "cluster", 0, "PATH", "cluster file or its directory; default: $KV_CLUSTER")        \
     X(OUTPUT, "output", 'o', "FORMAT", "plain (default) or json")                                  \
-    X(PROGRESS, "progress", 0, NULL, "a line per second on stderr")                                \
+    X(PROGRESS, "progress", 0, NULL, "print progress on stderr every second")                      \
     X(HELP, "help", 'h', NULL, "print this help")
 
 #define BANK_ACCOUNTS_MAX     1000 /* an audit is one command: KV_COMMAND_KEYS_MAX keys */

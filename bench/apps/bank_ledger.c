@@ -101,8 +101,9 @@ static void check_totals(const struct bank_ledger *ledger, struct bank_verdict *
             sum += bank_balance(ledger->entries[operation->first + e].number);
         }
         if (sum != total || operation->count != ledger->accounts) {
-            fail(verdict, "an audit finds %" PRId64 " in %u accounts, there are %" PRId64 " in %u",
-                 sum, operation->count, total, ledger->accounts);
+            fail(verdict,
+                 "an audit found %" PRId64 " in %u accounts, but expected %" PRId64 " in %u", sum,
+                 operation->count, total, ledger->accounts);
         }
     }
 }
@@ -189,8 +190,8 @@ static void check_accounts(const struct bank_ledger *ledger, struct bank_verdict
     }
     if (!strict_order_agrees(order, cycle, &count)) {
         fail(verdict,
-             "no order of all operations agrees with the versions and with real time: %u of "
-             "them make a cycle, asked at %" PRIu64 " and so on",
+             "no serial order agrees with the versions and with real time: %u operations form "
+             "a cycle, one of them started at %" PRIu64,
              count, ledger->operations[cycle[0]].asked);
     }
     strict_order_close(&order);
@@ -215,16 +216,17 @@ static void check_end(const struct bank_ledger *ledger, struct bank_verdict *ver
         const struct bank_entry *entry = &ledger->entries[final->first + e];
         if (bank_version(entry->number) < last[entry->account]) {
             fail(verdict,
-                 "account %u ends at version %" PRId64 ", but version %" PRId64 " was told",
+                 "account %u ends at version %" PRId64 ", but version %" PRId64 " was reported",
                  entry->account, bank_version(entry->number), last[entry->account]);
         }
     }
     if (final == NULL) {
-        fail(verdict, "there is no audit at the end");
+        fail(verdict, "there is no final audit");
     }
     if (verdict->unknown_versions > 2 * ledger->unknown) {
         fail(verdict,
-             "%" PRIu64 " versions were made by nobody; %" PRIu64 " transfers are not known",
+             "%" PRIu64 " versions have no known writer; %" PRIu64 " transfers have an unknown "
+             "outcome",
              verdict->unknown_versions, ledger->unknown);
     }
     kv_free(last);

@@ -56,13 +56,13 @@ static const char *set(void *context, int option, const char *text)
         return bench_parse_policy(text, &settings->policy) ? NULL : "exchange, move or borrow";
     case BANK_OPTION_PREFIX:
         settings->prefix = text;
-        return strlen(text) <= BANK_PREFIX_BYTES_MAX ? NULL : "of at most 40 bytes";
+        return strlen(text) <= BANK_PREFIX_BYTES_MAX ? NULL : "at most 40 bytes long";
     case BANK_OPTION_SEED:
-        return bench_parse_number(text, 0, UINT64_MAX, &settings->seed) ? NULL
-                                                                        : "a number of 64 bits";
+        return bench_parse_number(text, 0, UINT64_MAX, &settings->seed) ? NULL : "a 64-bit number";
     case BANK_OPTION_TIMEOUT:
-        return bench_parse_time(text, &settings->timeout_ms) ? NULL
-                                                             : "a time with its unit: 500ms or 5s";
+        return bench_parse_time(text, &settings->timeout_ms)
+                   ? NULL
+                   : "a duration with a unit, such as 500ms or 5s";
     case BANK_OPTION_HISTORY:
         settings->history = text;
         return NULL;
@@ -111,10 +111,12 @@ bool bank_options_parse(int argc, char *const *argv, struct bank_settings *ret, 
 
 void bank_options_help(FILE *out)
 {
-    fputs("usage: kvbench bank [options]\n\n"
-          "Transfers money between accounts on all partitions, moves the accounts while it does, "
-          "and checks\n"
-          "every answer. Exit status 1 if they cannot all be true.\n\n",
+    fputs("usage: kvbench bank [options]\n"
+          "\n"
+          "Transfers money between accounts on all partitions while moving the accounts, and "
+          "checks\n"
+          "every answer. Exit status 1 if the answers are not strictly serializable.\n"
+          "\n",
           out);
     bench_option_table_help(&table, out);
 }

@@ -454,8 +454,8 @@ static kv_status finish(struct service *service)
     }
     if (status == KV_OK && !result->wrong) {
         snprintf(service->result->verdict, sizeof result->verdict,
-                 "all of %" PRIu64 " timelines can be true, who follows whom agrees; %" PRIu64
-                 " operations are in doubt",
+                 "all %" PRIu64 " timelines are consistent, and so are the follower lists; "
+                 "%" PRIu64 " operations are in doubt",
                  result->series[TIMELINE].ok.count, result->in_doubt);
     }
     return status;

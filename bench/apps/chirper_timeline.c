@@ -55,13 +55,13 @@ const char *chirper_timeline_check(kv_bytes timeline, struct chirper_post last)
     bool found = last.number == 0;
 
     if (timeline.size % CHIRPER_POST_BYTES != 0) {
-        return "has a piece of a post";
+        return "contains a partial post";
     }
     for (size_t i = 0; i < count; i++) {
         struct chirper_post post = {0}, other = {0};
 
         if (!read_post(text + i * CHIRPER_POST_BYTES, &post)) {
-            return "has something that is no post";
+            return "contains something that is not a post";
         }
         found = found || (post.author == last.author && post.number >= last.number);
         /* The next one of the author before it, if there is one. */
@@ -77,5 +77,5 @@ const char *chirper_timeline_check(kv_bytes timeline, struct chirper_post last)
         }
     }
     /* With fewer posts than a cut leaves, none was cut off. */
-    return found || count >= CHIRPER_POSTS_KEPT ? NULL : "lacks a post that was answered";
+    return found || count >= CHIRPER_POSTS_KEPT ? NULL : "lacks an acknowledged post";
 }

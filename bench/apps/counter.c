@@ -162,9 +162,10 @@ static enum bench_outcome judge(struct service_player *player, kv_status status,
             continue;
         }
         wrong = sum_of(asked, result, i, &sum) ? counter_check_answer(check, asked->floors[i], sum)
-                                               : "is no number";
+                                               : "is not a number";
         if (wrong != NULL) {
-            service_complain(player->service, "counter %u: a count was told %" PRId64 ", which %s",
+            service_complain(player->service,
+                             "counter %u: an increment returned %" PRId64 ", which %s",
                              asked->counters[i], sum, wrong);
             return BENCH_OUTCOME_CORRUPT;
         }
@@ -194,12 +195,12 @@ static kv_status finish(struct service *service)
         int64_t sum = 0;
         const char *wrong = read_number(kv_result_value(result, i % SERVICE_COUNTERS_MAX), &sum)
                                 ? counter_check_end(&data->checks[i], sum)
-                                : "is no number";
+                                : "is not a number";
 
         if (wrong != NULL) {
             service_complain(service,
-                             "counter %u: it ends with %" PRId64 ", which %s: %" PRIu64
-                             " counts were answered, %" PRIu64 " are in doubt",
+                             "counter %u: its final value is %" PRId64 ", which %s: %" PRIu64 " "
+                             "increments were acknowledged, %" PRIu64 " are in doubt",
                              i, sum, wrong, data->checks[i].answered, data->checks[i].in_doubt);
         }
         all += sum;

@@ -34,10 +34,10 @@ const char *counter_check_answer(struct counter_check *check, int64_t floor, int
     uint64_t word, bit;
 
     if (sum < 1 || sum > SUM_MAX) {
-        return "is no count of this run";
+        return "is outside the range of this run";
     }
     if (sum <= floor) {
-        return "is not above one that was answered before it was asked";
+        return "is not above a value returned before it started";
     }
     word = (uint64_t)sum / WORD_BITS;
     bit = UINT64_C(1) << ((uint64_t)sum % WORD_BITS);
@@ -45,7 +45,7 @@ const char *counter_check_answer(struct counter_check *check, int64_t floor, int
         grow(check, 2 * word + 16);
     }
     if ((check->seen[word] & bit) != 0) {
-        return "was told twice";
+        return "was returned twice";
     }
     check->seen[word] |= bit;
     check->answered++;
@@ -56,10 +56,10 @@ const char *counter_check_answer(struct counter_check *check, int64_t floor, int
 const char *counter_check_end(const struct counter_check *check, int64_t sum)
 {
     if (sum < 0 || (uint64_t)sum < check->answered || sum < check->highest) {
-        return "is less than was answered";
+        return "is less than was acknowledged";
     }
     if ((uint64_t)sum > check->answered + check->in_doubt) {
-        return "is more than was asked";
+        return "is more than was requested";
     }
     return NULL;
 }

@@ -15,27 +15,28 @@
 #define SERVICE_OPTION_MAP(X)                                                                      \
     X(COUNTERS, "counters", 0, "N", COUNTER, "counters; default: 64, at most 1000")                \
     X(SHOPS, "shops", 0, "N", SHOPS, "shops of 20 keys; default: 200, at most 5000")               \
-    X(SCATTER, "scatter", 0, NULL, CHIRPER, "names of keys say nothing of their partitions")       \
+    X(SCATTER, "scatter", 0, NULL, CHIRPER, "use key names that are unrelated to partitions")      \
     X(USERS, "users", 'u', "N", CHIRPER, "users; default: 1000, at most 20000")                    \
-    X(FOLLOWS, "follows", 0, "N", CHIRPER, "users that each one follows at first; default: 8")     \
+    X(FOLLOWS, "follows", 0, "N", CHIRPER, "users that each user follows initially; default: 8")   \
     X(LOCALITY, "locality", 'l', "PERCENT", CHIRPER,                                               \
-      "of the users that one follows are in the same partition; default: 90")                      \
+      "percentage of followed users in the same partition; default: 90")                           \
     X(MULTI, "multi", 'm', "PERCENT", COUNTER,                                                     \
-      "of the operations count two counters in one transaction; default: 10")                      \
-    X(SECONDS, "seconds", 's', "S", ALL, "length of the run; default: 10")                         \
+      "percentage of operations that increment two counters atomically; default: 10")              \
+    X(SECONDS, "seconds", 's', "S", ALL, "duration of the run; default: 10")                       \
     X(CLIENTS, "clients", 'c', "N", ALL,                                                           \
       "virtual clients, each with one operation in flight; default: 16")                           \
     X(AT, "at", 0, "TIME WHAT NODE", ALL,                                                          \
-      "a fault at a node of the local cluster, as in --at 10s kill 1; may be repeated")            \
-    X(POLICY, "policy", 0, "NAME", ALL, "of transactions: exchange (default), move or borrow")     \
-    X(PREFIX, "prefix", 0, "TEXT", ALL, "of the keys; default: counter:, chirper: or shops:")      \
-    X(SEED, "seed", 0, "N", ALL, "of all random choices; default: 1")                              \
-    X(TIMEOUT, "timeout", 0, "TIME", ALL, "longest wait for one operation; default: 5s")           \
+      "inject a fault in the local cluster, such as --at 10s kill 1; may be repeated")             \
+    X(POLICY, "policy", 0, "NAME", ALL,                                                            \
+      "policy for transactions: exchange (default), move or borrow")                               \
+    X(PREFIX, "prefix", 0, "TEXT", ALL, "key prefix; default: counter:, chirper: or shops:")       \
+    X(SEED, "seed", 0, "N", ALL, "random seed; default: 1")                                        \
+    X(TIMEOUT, "timeout", 0, "TIME", ALL, "timeout of one operation; default: 5s")                 \
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", ALL,                                             \
       "nodes of the cluster; default: $KV_ENDPOINTS")                                              \
     X(CLUSTER, "cluster", 0, "PATH", ALL, "cluster file or its directory; default: $KV_CLUSTER")   \
     X(OUTPUT, "output", 'o', "FORMAT", ALL, "plain (default) or json")                             \
-    X(PROGRESS, "progress", 0, NULL, ALL, "a line per second on stderr")                           \
+    X(PROGRESS, "progress", 0, NULL, ALL, "print progress on stderr every second")                 \
     X(HELP, "help", 'h', NULL, ALL, "print this help")
 
 enum service_kind {

@@ -80,18 +80,18 @@ static const char *set(void *context, int option, const char *text)
         return settings->fault_count < BENCH_FAULTS_MAX &&
                        bench_fault_parse(text, &settings->faults[settings->fault_count++])
                    ? NULL
-                   : "a time, what to do and a node: 10s kill 1 (or restart, pause, resume)";
+                   : "a time, an action and a node: 10s kill 1 (or restart, pause, resume)";
     case SERVICE_OPTION_POLICY:
         return bench_parse_policy(text, &settings->policy) ? NULL : "exchange, move or borrow";
     case SERVICE_OPTION_PREFIX:
         settings->prefix = text;
-        return strlen(text) <= SERVICE_PREFIX_BYTES_MAX ? NULL : "of at most 40 bytes";
+        return strlen(text) <= SERVICE_PREFIX_BYTES_MAX ? NULL : "at most 40 bytes long";
     case SERVICE_OPTION_SEED:
-        return bench_parse_number(text, 0, UINT64_MAX, &settings->seed) ? NULL
-                                                                        : "a number of 64 bits";
+        return bench_parse_number(text, 0, UINT64_MAX, &settings->seed) ? NULL : "a 64-bit number";
     case SERVICE_OPTION_TIMEOUT:
-        return bench_parse_time(text, &settings->timeout_ms) ? NULL
-                                                             : "a time with its unit: 500ms or 5s";
+        return bench_parse_time(text, &settings->timeout_ms)
+                   ? NULL
+                   : "a duration with a unit, such as 500ms or 5s";
     case SERVICE_OPTION_ENDPOINTS:
         settings->endpoints = text;
         return NULL;
@@ -148,19 +148,29 @@ bool service_options_parse(enum service_kind kind, int argc, char *const *argv,
 void service_options_help(enum service_kind kind, FILE *out)
 {
     fputs(kind == SERVICE_COUNTER
-              ? "usage: kvbench counter [options]\n\n"
-                "Counts, and checks that every count that was answered was done exactly once.\n\n"
+              ? "usage: kvbench counter [options]\n"
+                "\n"
+                "Increments counters, and checks that each acknowledged increment happened "
+                "exactly once.\n"
+                "\n"
           : kind == SERVICE_SHOPS
-              ? "usage: kvbench shops [options]\n\n"
-                "A sale counts three keys of one shop; checks that each was done exactly once.\n\n"
-              : "usage: kvbench chirper [options]\n\n"
-                "A social network: 85 % timelines, 7.5 % posts, 3.75 % follow, 3.75 % unfollow; "
-                "checks every\n"
-                "timeline, and in the end who follows whom.\n\n",
+              ? "usage: kvbench shops [options]\n"
+                "\n"
+                "Each sale increments three keys of one shop. Checks that each sale happened "
+                "exactly once.\n"
+                "\n"
+              : "usage: kvbench chirper [options]\n"
+                "\n"
+                "A social network: 85 % timelines, 7.5 % posts, 3.75 % follow, 3.75 % "
+                "unfollow. Checks every\n"
+                "timeline, and the follower lists at the end.\n"
+                "\n",
           out);
     const struct bench_option_table table = table_of(kind);
     bench_option_table_help(&table, out);
-    fputs("\nExit status: 0 all answers can be true, 1 they cannot, 2 wrong usage, 5 the cluster "
-          "cannot be\nreached, 130 interrupted.\n",
+    fputs("\n"
+          "Exit status: 0 all answers are consistent, 1 they are not, 2 invalid usage, 5 the "
+          "cluster cannot\n"
+          "be reached, 130 interrupted.\n",
           out);
 }

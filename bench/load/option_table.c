@@ -117,7 +117,7 @@ bool bench_option_table_read_all(const struct bench_option_table *table, int arg
     const int rest = bench_option_table_read(table, argc, argv, set, settings, error);
 
     if (rest != 0 && rest != argc) {
-        snprintf(error, BENCH_ERROR_BYTES, "\"%.60s\" is one argument too many", argv[rest]);
+        snprintf(error, BENCH_ERROR_BYTES, "unexpected argument \"%.60s\"", argv[rest]);
     }
     return rest != 0 && rest == argc;
 }

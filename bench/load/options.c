@@ -53,7 +53,7 @@ static const struct number_option {
     {BENCH_OPTION_RECORDS, 2, BENCH_RECORDS_MAX, PLACE(records), "a number from 2 to 1000000000"},
     {BENCH_OPTION_SECONDS, 1, BENCH_SECONDS_MAX, PLACE(seconds),
      "a number of seconds from 1 to 86400"},
-    {BENCH_OPTION_OPERATIONS, 1, INT64_MAX, PLACE(operations), "a number from 1 on"},
+    {BENCH_OPTION_OPERATIONS, 1, INT64_MAX, PLACE(operations), "a number of at least 1"},
     {BENCH_OPTION_WARMUP, 0, BENCH_SECONDS_MAX, PLACE(warmup_seconds),
      "a number of seconds up to 86400"},
     {BENCH_OPTION_CLIENTS, 1, BENCH_THREADS_MAX *BENCH_CLIENTS_PER_THREAD_MAX, PLACE(clients),
@@ -67,7 +67,7 @@ static const struct number_option {
     {BENCH_OPTION_FIELD_BYTES, 0, KV_VALUE_BYTES_MAX, PLACE(field_bytes), "a number up to 1048576"},
     {BENCH_OPTION_VALUE_BYTES, 0, KV_VALUE_BYTES_MAX, PLACE(field_bytes), "a number up to 1048576"},
     {BENCH_OPTION_KEYS, 1, BENCH_KEYS_MAX, PLACE(keys_per_command), "a number from 1 to 64"},
-    {BENCH_OPTION_SEED, 0, UINT64_MAX, PLACE(seed), "a number of 64 bits"},
+    {BENCH_OPTION_SEED, 0, UINT64_MAX, PLACE(seed), "a 64-bit number"},
 #undef PLACE
 };
 
@@ -113,7 +113,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_FIND_MAX:
         return bench_parse_bound(text, &settings->bound_per_myriad, &settings->bound_us)
                    ? NULL
-                   : "a quantile and its time: p99=5ms, p50=800us or p99.9=1s";
+                   : "a percentile and its limit: p99=5ms, p50=800us or p99.9=1s";
     case BENCH_OPTION_ARRIVALS:
         settings->poisson = strcmp(text, "poisson") == 0;
         return settings->poisson || strcmp(text, "constant") == 0 ? NULL : "poisson or constant";
@@ -128,10 +128,11 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
         return settings->fault_count < BENCH_FAULTS_MAX &&
                        bench_fault_parse(text, &settings->faults[settings->fault_count++])
                    ? NULL
-                   : "a time, what to do and a node: 10s kill 1 (or restart, pause, resume)";
+                   : "a time, an action and a node: 10s kill 1 (or restart, pause, resume)";
     case BENCH_OPTION_TIMEOUT:
-        return bench_parse_time(text, &settings->timeout_ms) ? NULL
-                                                             : "a time with its unit: 500ms or 5s";
+        return bench_parse_time(text, &settings->timeout_ms)
+                   ? NULL
+                   : "a duration with a unit, such as 500ms or 5s";
     case BENCH_OPTION_ENDPOINTS:
         settings->endpoints = text;
         return NULL;
@@ -188,17 +189,18 @@ static const char *complete_value(struct parsing *parsing)
 
     if (parsing->given[BENCH_OPTION_VALUE_BYTES] &&
         (parsing->given[BENCH_OPTION_FIELDS] || parsing->given[BENCH_OPTION_FIELD_BYTES])) {
-        return "--value-bytes is one field: it does not go with --fields or --field-bytes";
+        return "--value-bytes means one field, so it cannot be combined with --fields or "
+               "--field-bytes";
     }
     if (!parsing->given[BENCH_OPTION_FIELDS]) {
         settings->fields =
             parsing->given[BENCH_OPTION_VALUE_BYTES] ? 1 : settings->workload->fields;
     }
     if (settings->fields > 1 && settings->field_bytes < BENCH_FIELD_BYTES_MIN) {
-        return "--field-bytes of several fields: at least 14";
+        return "--field-bytes must be at least 14 with several fields";
     }
     if (settings->fields * settings->field_bytes > KV_VALUE_BYTES_MAX) {
-        return "more than 1048576 bytes of --fields";
+        return "--fields and --field-bytes add up to more than 1048576 bytes";
     }
     return NULL;
 }
@@ -214,20 +216,20 @@ static const char *complete_loop(struct parsing *parsing)
         settings->loop = BENCH_LOOP_SEARCH;
     }
     if (parsing->given[BENCH_OPTION_CLOSED] && settings->loop != BENCH_LOOP_AUTO) {
-        return "--closed has no rate: it does not go with --rate and --find-max";
+        return "--closed cannot be combined with --rate or --find-max";
     }
     if (settings->rate > 0 && settings->bound_us > 0) {
-        return "--find-max looks for the rate: it does not go with --rate";
+        return "--find-max chooses the rate, so it cannot be combined with --rate";
     }
     if (parsing->given[BENCH_OPTION_STEP_SECONDS] && settings->loop != BENCH_LOOP_SEARCH) {
-        return "--step-seconds are those of --find-max";
+        return "--step-seconds requires --find-max";
     }
     if (settings->loop == BENCH_LOOP_AUTO &&
         (parsing->given[BENCH_OPTION_CLOSED] || parsing->given[BENCH_OPTION_CLIENTS])) {
         settings->loop = BENCH_LOOP_CLOSED;
     }
     if (settings->loop == BENCH_LOOP_CLOSED && parsing->given[BENCH_OPTION_ARRIVALS]) {
-        return "--arrivals are those of an open loop: give its --rate";
+        return "--arrivals applies to an open loop; give --rate";
     }
     if (!parsing->given[BENCH_OPTION_CLIENTS] && settings->loop != BENCH_LOOP_CLOSED) {
         settings->clients = settings->threads * BENCH_CLIENTS_PER_THREAD_MAX;
@@ -239,7 +241,7 @@ static const char *complete_loop(struct parsing *parsing)
 static const char *complete_clients(const struct bench_settings *settings)
 {
     if (settings->threads > settings->clients) {
-        return "more --threads than --clients: a thread needs a client to run";
+        return "more --threads than --clients; each thread needs a client";
     }
     if ((settings->clients + settings->threads - 1) / settings->threads >
         BENCH_CLIENTS_PER_THREAD_MAX) {
@@ -255,13 +257,13 @@ static const char *complete_foreign(const struct bench_settings *settings)
         return "--driver needs --endpoints";
     }
     if (settings->fault_count > 0) {
-        return "--at is for clusters of kvctl: it does not go with --driver";
+        return "--at works only on local clusters of kvctl, not with --driver";
     }
     if (settings->has_multi || settings->pinned) {
-        return "--multi and --pinned are for partitions: they do not go with --driver";
+        return "--multi and --pinned cannot be combined with --driver";
     }
     return settings->workload->share[BENCH_SCAN] > 0 && strcmp(settings->driver_name, "etcd") != 0
-               ? "--driver has no scans"
+               ? "--driver does not support scans"
                : NULL;
 }
 
@@ -322,19 +324,18 @@ static enum bench_command check_command(int count, char *const *words,
                                         char error[BENCH_ERROR_BYTES])
 {
     if (count == 0) {
-        snprintf(error, BENCH_ERROR_BYTES, "what to do? Try: kvbench run, or kvbench help");
+        snprintf(error, BENCH_ERROR_BYTES, "no command given; try 'kvbench run' or 'kvbench help'");
         return BENCH_COMMAND_INVALID;
     }
     if (count > 1) {
-        snprintf(error, BENCH_ERROR_BYTES, "\"%.60s\" is one argument too many", words[1]);
+        snprintf(error, BENCH_ERROR_BYTES, "unexpected argument \"%.60s\"", words[1]);
         return BENCH_COMMAND_INVALID;
     }
     if (strcmp(words[0], "help") == 0) {
         return BENCH_COMMAND_HELP;
     }
     if (strcmp(words[0], "run") != 0) {
-        snprintf(error, BENCH_ERROR_BYTES, "there is no command \"%.60s\": try run or help",
-                 words[0]);
+        snprintf(error, BENCH_ERROR_BYTES, "unknown command \"%.60s\"; try run or help", words[0]);
         return BENCH_COMMAND_INVALID;
     }
     return BENCH_COMMAND_RUN;
@@ -397,9 +398,10 @@ void bench_options_help(FILE *out)
     }
     fputs("\nOptions:\n", out);
     bench_option_table_help(&table, out);
-    fputs(
-        "\nExit status: 0 all operations succeeded, 1 some failed (the report says how many and\n"
-        "why), 2 wrong usage, 5 the cluster cannot be reached, 130 interrupted (the report covers\n"
-        "what was done).\n",
-        out);
+    fputs("\n"
+          "Exit status: 0 all operations succeeded, 1 some failed (the report says how many and\n"
+          "why), 2 invalid usage, 5 the cluster cannot be reached, 130 interrupted (the report "
+          "covers\n"
+          "what was done).\n",
+          out);
 }

@@ -18,47 +18,46 @@ struct bench_driver;
 #define BENCH_OPTION_MAP(X)                                                                        \
     X(WORKLOAD, "workload", 'w', "NAME", "a b c d e f (YCSB), put or get; default: a")             \
     X(DRIVER, "driver", 'd', "NAME",                                                               \
-      "kv (default), redis, zookeeper, etcd: what is at --endpoints")                              \
-    X(RECORDS, "records", 'n', "N", "keys that are loaded; default: 10000")                        \
-    X(SECONDS, "seconds", 's', "S", "length of the run; default: 10, or until --operations")       \
-    X(OPERATIONS, "operations", 0, "N", "end the run after so many operations")                    \
-    X(WARMUP, "warmup", 0, "S", "seconds before the run that are not measured; default: 0")        \
+      "the system at --endpoints: kv (default), redis, zookeeper or etcd")                         \
+    X(RECORDS, "records", 'n', "N", "number of keys to load; default: 10000")                      \
+    X(SECONDS, "seconds", 's', "S", "duration of the run; default: 10, or until --operations")     \
+    X(OPERATIONS, "operations", 0, "N", "stop after this many operations")                         \
+    X(WARMUP, "warmup", 0, "S", "unmeasured seconds before the run; default: 0")                   \
     X(CLIENTS, "clients", 'c', "N",                                                                \
-      "virtual clients, each with one operation in flight; without --rate: a closed loop of them") \
-    X(THREADS, "threads", 't', "N", "threads that they are spread over; default: 1")               \
+      "virtual clients, each with one operation in flight; without --rate, a closed loop")         \
+    X(THREADS, "threads", 't', "N", "threads that run the clients; default: 1")                    \
     X(RATE, "rate", 'r', "N",                                                                      \
-      "open loop: operations that are due each second; default: 75 % of what 64 clients get")      \
-    X(CLOSED, "closed", 0, NULL, "closed loop: a client asks again when it is answered")           \
+      "open loop: operations started per second; default: 75 % of the throughput of 64 clients")   \
+    X(CLOSED, "closed", 0, NULL,                                                                   \
+      "closed loop: each client sends its next operation after an answer")                         \
     X(FIND_MAX, "find-max", 0, "QUANTILE=TIME",                                                    \
-      "find the highest rate that keeps a bound, as in p99=5ms; then run at 75 % of it")           \
+      "find the highest rate within a latency bound, such as p99=5ms; then run at 75 % of it")     \
     X(STEP_SECONDS, "step-seconds", 0, "S", "length of each trial of --find-max; default: 3")      \
-    X(ARRIVALS, "arrivals", 0, "NAME",                                                             \
-      "of the open loop: poisson (default), or constant: equal gaps")                              \
-    X(FIELDS, "fields", 0, "N", "fields of a value; default: 10, put and get: 1")                  \
-    X(FIELD_BYTES, "field-bytes", 0, "N", "bytes of a field; default: 100")                        \
-    X(VALUE_BYTES, "value-bytes", 0, "N", "one field of so many bytes")                            \
+    X(ARRIVALS, "arrivals", 0, "NAME", "open-loop arrivals: poisson (default) or constant")        \
+    X(FIELDS, "fields", 0, "N", "fields per value; default: 10, or 1 for put and get")             \
+    X(FIELD_BYTES, "field-bytes", 0, "N", "bytes per field; default: 100")                         \
+    X(VALUE_BYTES, "value-bytes", 0, "N", "use one field of this many bytes")                      \
     X(DISTRIBUTION, "distribution", 0, "NAME",                                                     \
-      "of keys: zipfian latest uniform hotspot exponential; default: the workload's")              \
+      "key distribution: zipfian latest uniform hotspot exponential; default: the workload's")     \
     X(KEYS, "keys-per-command", 'k', "N",                                                          \
-      "keys of a read, an update and a read-modify-write, up to 64; default: 1, with --multi: 2")  \
+      "keys per read, update and read-modify-write, up to 64; default: 1, or 2 with --multi")      \
     X(MULTI, "multi", 'm', "PERCENT",                                                              \
-      "of these on several partitions, all others on one; default: as they are drawn")             \
-    X(PINNED, "pinned", 0, NULL,                                                                   \
-      "the (first) key of a client's commands is always in the same partition")                    \
+      "percentage of these that span partitions; default: as the keys fall")                       \
+    X(PINNED, "pinned", 0, NULL, "keep the first key of each client's commands in one partition")  \
     X(AT, "at", 0, "TIME WHAT NODE",                                                               \
-      "kill, restart, pause or resume a node of the local cluster so long after the beginning, "   \
-      "as in --at 10s kill 1; may be repeated")                                                    \
-    X(SEED, "seed", 0, "N", "of all random choices; default: 1")                                   \
-    X(TIMEOUT, "timeout", 0, "TIME",                                                               \
-      "longest wait for one operation, as in 500ms or 5s; default: 5s")                            \
-    X(NO_LOAD, "no-load", 0, NULL, "the records are there already")                                \
-    X(LOAD_ONLY, "load-only", 0, NULL, "load the records, then end")                               \
+      "kill, restart, pause or resume a local node at this time, such as --at 10s kill 1; may "    \
+      "be repeated")                                                                               \
+    X(SEED, "seed", 0, "N", "random seed; default: 1")                                             \
+    X(TIMEOUT, "timeout", 0, "TIME", "timeout of one operation, such as 500ms or 5s; default: 5s") \
+    X(NO_LOAD, "no-load", 0, NULL, "skip loading; the records already exist")                      \
+    X(LOAD_ONLY, "load-only", 0, NULL, "load the records, then exit")                              \
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", "nodes of the cluster; default: $KV_ENDPOINTS")  \
     X(CLUSTER, "cluster", 0, "PATH", "cluster file or its directory; default: $KV_CLUSTER")        \
-    X(OUTPUT, "output", 'o', "FORMAT", "plain (default; the lines of YCSB), json or html")         \
+    X(OUTPUT, "output", 'o', "FORMAT", "plain (default; YCSB format), json or html")               \
     X(TIMELINE, "timeline", 0, NULL,                                                               \
-      "a plain line for each second of the run; JSON has it always")                               \
-    X(PROGRESS, "progress", 0, NULL, "a line per second on stderr, even if it is no terminal")     \
+      "add a line per second to the plain report; JSON always has this")                           \
+    X(PROGRESS, "progress", 0, NULL,                                                               \
+      "print progress on stderr every second, even if it is not a terminal")                       \
     X(HELP, "help", 'h', NULL, "print this help")                                                  \
     X(VERSION, "version", 'V', NULL, "print the version")
 

@@ -339,7 +339,7 @@ static void try_rate(struct benchmark *benchmark, struct stage *stage, double ra
     if (settings->progress) {
         fprintf(stderr, "kvbench: at %.0f/s: p50 %llu us, p99 %llu us: %s\n", rate,
                 (unsigned long long)trial.p50_us, (unsigned long long)trial.p99_us,
-                trial.kept ? "keeps the bound" : "does not keep the bound");
+                trial.kept ? "within the bound" : "exceeds the bound");
     }
     bench_search_note(&benchmark->result->search, &trial);
 }
@@ -359,7 +359,7 @@ static double choose_rate(struct benchmark *benchmark, struct stage *stage)
         return 0;
     }
     if (rate <= 0) {
-        fail(benchmark, "the rate", "nothing was answered while it was looked for");
+        fail(benchmark, "the rate", "no operation was answered during the search");
         return 0;
     }
     if (settings->loop == BENCH_LOOP_AUTO) {
@@ -370,7 +370,7 @@ static double choose_rate(struct benchmark *benchmark, struct stage *stage)
         try_rate(benchmark, stage, rate);
     }
     if (search->low <= 0 && !benchmark->result->interrupted) {
-        fail(benchmark, "--find-max", "no rate keeps that bound");
+        fail(benchmark, "--find-max", "no rate meets that bound");
     }
     return search->low * BENCH_RATE_SHARE;
 }
@@ -425,7 +425,7 @@ static enum bench_end open_control(struct benchmark *benchmark, const char *endp
         return fail(benchmark, endpoints, why[0] != '\0' ? why : "no node answers");
     }
     if (settings->multi_percent > 0 && benchmark->result->before.partitions < 2) {
-        return fail(benchmark, "--multi", "the cluster has one partition only");
+        return fail(benchmark, "--multi", "the cluster has only one partition");
     }
     return BENCH_END_OK;
 }

@@ -210,7 +210,7 @@ static void draw_timeline(FILE *out, const struct group *groups, size_t count, c
 static void draw_search(FILE *out, const struct group *groups, size_t count)
 {
     struct plot plot = {.title = "Trials of --find-max",
-                        .x_label = "operations/s that were due",
+                        .x_label = "offered operations/s",
                         .y_label = "99th percentile, us",
                         .x = PLOT_LINEAR,
                         .y = PLOT_LOG};
@@ -412,7 +412,7 @@ int page_main(int argc, char **argv)
     json_set_alloc_funcs(kv_alloc, kv_free);
     if (argc < 2 || argc - 1 > PAGE_RESULTS_MAX || argv[1][0] == '-') {
         fputs("usage: kvbench report FILE... >PAGE.html\n"
-              "Makes one HTML page with plots out of up to 1000 results of kvbench run -o json.\n",
+              "Writes one HTML page with plots from up to 1000 results of kvbench run -o json.\n",
               stderr);
         return BENCH_END_USAGE;
     }
@@ -421,8 +421,8 @@ int page_main(int argc, char **argv)
 
         results[count] = json_load_file(names[count], 0, &error);
         if (value_at(results[count], "run.throughput") == NULL) {
-            fprintf(stderr, "kvbench: %s is no result of kvbench run -o json: %s\n", names[count],
-                    results[count] == NULL ? error.text : "it has no run");
+            fprintf(stderr, "kvbench: %s is not a result of kvbench run -o json: %s\n",
+                    names[count], results[count] == NULL ? error.text : "it contains no run");
             end = BENCH_END_USAGE;
         }
     }

@@ -265,7 +265,7 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
     const char *reason = "the node could not decode this client's request";
     switch (refusal->reason) {
     case WIRE_REFUSAL_VERSION:
-        reason = "the node supports no protocol version of this client";
+        reason = "the node supports no protocol version of this client; upgrade the older one";
         break;
     case WIRE_REFUSAL_CLUSTER:
         reason = "the node belongs to another cluster";
@@ -349,8 +349,10 @@ void client_on_welcome(struct client *client, const struct client_event *event)
         return;
     }
     if (welcome->version < WIRE_VERSION_MIN || welcome->version > WIRE_VERSION) {
-        client_set_refusal(client, slot, "the node supports no protocol version of this client",
-                           (kv_slice){NULL, 0});
+        client_set_refusal(
+            client, slot,
+            "the node supports no protocol version of this client; upgrade the older one",
+            (kv_slice){NULL, 0});
         return;
     }
     if ((client->homes_move &&

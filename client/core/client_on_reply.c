@@ -283,7 +283,7 @@ static const char *client_why_unsupported(enum wire_op op)
 {
     return wire_op_has(op, WIRE_TRAIT_TARGET)
                ? "a key with a hash tag cannot leave its tag's partition"
-               : "the cluster does not support the operation";
+               : "the cluster does not support the operation; upgrade its nodes";
 }
 
 static void client_on_answered(struct client *client, struct client_operation *operation,

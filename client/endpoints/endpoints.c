@@ -68,11 +68,11 @@ enum status endpoints_add(struct endpoints_builder *builder, const char *text, s
                address.port_text.size > PORT_DIGITS_MAX) {
         *ret_why = "has no port between 1 and 65535";
     } else if (!is_host(address.host)) {
-        *ret_why = "has no valid host (an IPv6 address stands in brackets)";
+        *ret_why = "has no valid host (put an IPv6 address in brackets)";
     } else if (has_endpoint(&builder->text, text, size)) {
-        *ret_why = "is there twice";
+        *ret_why = "is listed twice";
     } else if (builder->count == KV_ENDPOINTS_MAX) {
-        *ret_why = "is one too many: 16 are enough, the others are learnt from them";
+        *ret_why = "exceeds the limit of 16; the client discovers the other nodes itself";
     }
     if (*ret_why != NULL) {
         return STATUS_INVALID;

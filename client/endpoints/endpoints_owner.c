@@ -134,8 +134,8 @@ bool kv_endpoints_are_taken(const char *directory, const struct node_config *con
         shared = shared_endpoint(config, &process);
         if (shared != NULL) {
             snprintf(error->text, sizeof error->text,
-                     "%.60s is in use by a node of another directory (%.140s, pid %ld); stop that "
-                     "cluster, or give all nodes in %.140s/cluster.yaml other ports",
+                     "%.60s is in use by a node of another directory (%.140s, pid %ld); stop "
+                     "that cluster, or change the ports of all nodes in %.140s/cluster.yaml",
                      shared, process.data.text, pid, directory);
         }
     }

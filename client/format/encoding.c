@@ -122,7 +122,7 @@ static bool decode_hex(kv_bytes text, struct kv_buffer *bytes, const char **ret_
             continue;
         }
         if (!isxdigit((uint8_t)c[i])) {
-            *ret_error = "hex has digits 0-9 and a-f only";
+            *ret_error = "hex allows only the digits 0-9 and a-f";
             return false;
         }
         pair[digits++] = c[i];
@@ -165,7 +165,7 @@ static bool decode_base64(kv_bytes text, struct kv_buffer *bytes, const char **r
         }
     }
     if (digits != 0) {
-        *ret_error = "base64 has a multiple of four characters, filled up with =";
+        *ret_error = "base64 needs a multiple of four characters, padded with =";
         return false;
     }
     return true;
@@ -184,7 +184,7 @@ static bool decode_escape(kv_bytes text, struct kv_buffer *bytes, const char **r
                 byte = code == 'n' ? '\n' : code == 'r' ? '\r' : code == 't' ? '\t' : '\\';
                 i += 1;
             } else {
-                *ret_error = "after a backslash: n, r, t, \\ or x and two hex digits";
+                *ret_error = "a backslash must be followed by n, r, t, \\ or x and two hex digits";
                 return false;
             }
         }

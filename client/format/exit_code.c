@@ -94,7 +94,7 @@ const char *kvctl_hint(kv_status status)
 {
     switch (status) {
     case KV_UNAVAILABLE:
-        return "see 'kvctl status', or give it longer with --timeout";
+        return "see 'kvctl status', or raise --timeout";
     case KV_IN_DOUBT:
     case KV_PROTOCOL:
     case KV_UNVERIFIED:
@@ -102,24 +102,23 @@ const char *kvctl_hint(kv_status status)
     case KV_BUSY:
         return "try again in a moment";
     case KV_NO_SPACE:
-        return "'kvctl status' says which; make room there, and it takes writes again";
+        return "find the node with 'kvctl status' and free disk space there; writes then resume";
     case KV_REFUSED:
-        return "check --identity, --cluster or --endpoints, and that kvctl and kvd are of one "
-               "release";
+        return "check the user's role and prefixes, and --identity, --cluster or --endpoints";
     case KV_NOT_A_NUMBER:
         return "incr needs a decimal 64-bit integer";
     case KV_LOCKED:
-        return "'kvctl locks' says who holds it";
+        return "'kvctl locks' shows the holder";
     case KV_LOCK_LOST:
         return "another client may hold the key by now: take the lock again";
     case KV_SESSION_ENDED:
-        return "'kvctl session list' says which there are";
+        return "see 'kvctl session list'";
     case KV_UNSUPPORTED:
-        return "'kvctl procedures list' says which there are";
+        return "see 'kvctl procedures list'";
     case KV_TIMED_OUT:
-        return "--wait says for how long";
+        return "raise --wait to wait longer";
     case KV_FAILED:
-        return "see the logs of the nodes";
+        return "see the nodes' logs";
     case KV_DECLINED:
     case KV_OK:
     case KV_NOT_FOUND:

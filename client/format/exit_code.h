@@ -12,17 +12,17 @@
 /* X(NAME, code, "text") */
 #define KVCTL_EXIT_MAP(X)                                                                          \
     X(OK, 0, "done")                                                                               \
-    X(FAILURE, 1, "failed for a reason that has no code of its own")                               \
-    X(USAGE, 2, "the command line is not valid; nothing was done")                                 \
+    X(FAILURE, 1, "any failure without a more specific code")                                      \
+    X(USAGE, 2, "invalid command line; nothing was done")                                          \
     X(NOT_FOUND, 3, "no such key")                                                                 \
-    X(CONDITION, 4, "the condition does not hold: mismatch, key exists, not a number, guards")     \
+    X(CONDITION, 4, "a condition failed: mismatch, key exists, not a number, guards, lock")        \
     X(UNAVAILABLE, 5, "no answer in time; not executed")                                           \
-    X(IN_DOUBT, 6, "no answer in time; may have been executed, or may yet be")                     \
-    X(AUTH, 7, "the cluster does not accept this client")                                          \
+    X(IN_DOUBT, 6, "no answer in time; may have been executed, or may still be")                   \
+    X(AUTH, 7, "the cluster refused this client or operation")                                     \
     X(LIMIT, 8, "a limit is exceeded, or a disk is full; not executed")                            \
-    X(UNHEALTHY, 9, "the cluster is not healthy: data are out of reach or at risk")                \
-    X(DEGRADED, 10, "the cluster serves, but a group survives no further loss")                    \
-    X(RECOVERING, 11, "a node has not all of its data back: replace no other disk now")            \
+    X(UNHEALTHY, 9, "the cluster is not healthy: data is unavailable or at risk")                  \
+    X(DEGRADED, 10, "the cluster is serving, but a group cannot survive another failure")          \
+    X(RECOVERING, 11, "a node is still recovering its data; do not replace another disk yet")      \
     X(INTERRUPTED, 130, "interrupted")
 
 enum kvctl_exit {

@@ -285,7 +285,7 @@ static bool policy_parse(struct kvctl_operation *operation)
     const bool has_place =
         operation->op.policy == KV_POLICY_MOVE || operation->op.policy == KV_POLICY_BORROW;
     if (json_object_get(operation->request, "on") != NULL && !has_place) {
-        return REFUSE(operation, "\"on\" goes with \"policy\": \"move\" or \"borrow\"");
+        return REFUSE(operation, "\"on\" requires \"policy\": \"move\" or \"borrow\"");
     }
     return partition_parse(operation, "on");
 }
@@ -375,7 +375,8 @@ static bool ttl_parse(struct kvctl_operation *operation, const json_t *ttl, int6
     if (!operation_integer(operation, "ttl", ttl, 0, KVCTL_TTL_MS_MAX / 1000, &seconds)) {
         return REFUSE(
             operation,
-            "\"ttl\" must be whole seconds, or a time as in \"500ms\" or \"5m\"; at most 49 days");
+            "\"ttl\" must be whole seconds, or a duration such as \"500ms\" or \"5m\"; at most "
+            "49 days");
     }
     *ret_ms = seconds * 1000;
     return true;
@@ -396,7 +397,7 @@ static bool life_parse(struct kvctl_operation *operation)
     if (session != NULL &&
         (!json_is_string(session) ||
          !kvctl_token_parse(json_string_value(session), &operation->op.session))) {
-        return REFUSE(operation, "\"session\" must be as in \"1732700000000.0\"");
+        return REFUSE(operation, "\"session\" must be a session id such as \"1732700000000.0\"");
     }
     if (!integer_parse(operation, "ttl_ms", 1, KVCTL_TTL_MS_MAX, &ttl_ms)) {
         return REFUSE(operation, "\"ttl_ms\" must be an integer from 1 to %u (49 days)",
@@ -409,7 +410,7 @@ static bool life_parse(struct kvctl_operation *operation)
     }
     operation->op.ttl_ms = (uint32_t)ttl_ms;
     return (session == NULL && ttl_ms == 0) || sets_keys(operation->op.code) ||
-           REFUSE(operation, "%s sets no keys: it has no \"ttl_ms\" or \"session\"",
+           REFUSE(operation, "%s sets no keys, so it takes no \"ttl_ms\" or \"session\"",
                   kvctl_op_name(operation->op.code));
 }
 
@@ -466,10 +467,10 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
     memset(operation, 0, sizeof(*operation));
     operation->id = json_null();
     if (size > KVCTL_LINE_BYTES_MAX) {
-        return REFUSE(operation, "a line has at most %d bytes", KVCTL_LINE_BYTES_MAX);
+        return REFUSE(operation, "a line can have at most %d bytes", KVCTL_LINE_BYTES_MAX);
     }
     if (!nesting_fits(line, size)) {
-        return REFUSE(operation, "more than %d brackets open at once", KVCTL_NESTING_MAX);
+        return REFUSE(operation, "JSON is nested more than %d levels deep", KVCTL_NESTING_MAX);
     }
     json_error_t json_error;
     operation->request =
@@ -482,7 +483,7 @@ bool kvctl_operation_parse_as(struct kvctl_operation *operation, const char *op,
                           : "");
     }
     if (!json_is_object(operation->request)) {
-        return REFUSE(operation, "a request is a JSON object with \"op\"");
+        return REFUSE(operation, "a request must be a JSON object with \"op\"");
     }
     json_t *id = json_object_get(operation->request, "id");
     operation->id = id == NULL ? json_null() : json_incref(id);

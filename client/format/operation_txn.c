@@ -19,7 +19,7 @@ static bool value_of(struct kvctl_operation *operation, struct step_place place,
                      kv_bytes *ret)
 {
     return operation_bytes(operation, place.field, json, ret) ||
-           REFUSE(operation, "\"%s\"[%zu]: keys and values are strings or {\"hex\":\"...\"}",
+           REFUSE(operation, "\"%s\"[%zu]: keys and values must be strings or {\"hex\":\"...\"}",
                   place.field, place.index);
 }
 
@@ -27,7 +27,7 @@ static bool number_of(struct kvctl_operation *operation, struct step_place place
                       const json_t *json, int64_t *ret)
 {
     return operation_integer(operation, place.field, json, INT64_MIN, INT64_MAX, ret) ||
-           REFUSE(operation, "\"%s\"[%zu]: the last one is a 64-bit integer", place.field,
+           REFUSE(operation, "\"%s\"[%zu]: the last element must be a 64-bit integer", place.field,
                   place.index);
 }
 

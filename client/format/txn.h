@@ -36,23 +36,24 @@ enum kvctl_operands {
 
 /* X(CODE, "word", operands, "operands as in a synopsis", "text") */
 #define KVCTL_GUARD_MAP(X)                                                                         \
-    X(GUARD_EXISTS, "exists", NONE, "", "there is such a key")                                     \
-    X(GUARD_ABSENT, "absent", NONE, "", "there is none")                                           \
+    X(GUARD_EXISTS, "exists", NONE, "", "the key exists")                                          \
+    X(GUARD_ABSENT, "absent", NONE, "", "the key does not exist")                                  \
     X(GUARD_EQ, "eq", VALUE, " VALUE", "its value is VALUE")                                       \
-    X(GUARD_NE, "ne", VALUE, " VALUE", "it is not, or there is no such key")                       \
-    X(GUARD_LT, "lt", VALUE, " VALUE", "it comes before VALUE, as bytes")                          \
-    X(GUARD_GT, "gt", VALUE, " VALUE", "it comes after VALUE, as bytes")                           \
+    X(GUARD_NE, "ne", VALUE, " VALUE", "its value is not VALUE, or the key does not exist")        \
+    X(GUARD_LT, "lt", VALUE, " VALUE", "its value sorts before VALUE, bytewise")                   \
+    X(GUARD_GT, "gt", VALUE, " VALUE", "its value sorts after VALUE, bytewise")                    \
     X(GUARD_AT_LEAST, "at-least", NUMBER, " N", "it is a number >= N; absent counts as 0")         \
     X(GUARD_AT_MOST, "at-most", NUMBER, " N", "it is a number <= N; absent counts as 0")
 
 #define KVCTL_STEP_MAP(X)                                                                          \
-    X(STEP_GET, "get", NONE, "", "tell its value")                                                 \
+    X(STEP_GET, "get", NONE, "", "print its value")                                                \
     X(STEP_PUT, "put", VALUE, " VALUE", "set it")                                                  \
     X(STEP_PUT_IF_ABSENT, "put-if-absent", VALUE, " VALUE",                                        \
-      "set it; if it exists nothing is done")                                                      \
-    X(STEP_DELETE, "delete", NONE, "", "remove it, if it is there")                                \
-    X(STEP_CAS, "cas", TWO_VALUES, " EXPECT VALUE", "set it; if it is not EXPECT nothing is done") \
-    X(STEP_INCR, "incr", NUMBER_OR_ONE, " [BY]", "add BY (1), tell the sum")                       \
+      "set it; the transaction fails if it exists")                                                \
+    X(STEP_DELETE, "delete", NONE, "", "delete it, if it exists")                                  \
+    X(STEP_CAS, "cas", TWO_VALUES, " EXPECT VALUE",                                                \
+      "set it; the transaction fails unless it is EXPECT")                                         \
+    X(STEP_INCR, "incr", NUMBER_OR_ONE, " [BY]", "add BY (default 1), print the sum")              \
     X(STEP_APPEND, "append", VALUE, " VALUE", "append to it")
 
 /* A guard or step by name. */

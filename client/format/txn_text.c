@@ -83,7 +83,8 @@ static bool take_escape(struct reader *reader, const char *end)
             return true;
         }
     }
-    return REFUSE(reader, "%s", "in \"...\" a backslash stands before n, r, t, \\, \" or xNN");
+    return REFUSE(reader, "%s",
+                  "in \"...\" a backslash must be followed by n, r, t, \\, \" or xNN");
 }
 
 /* Up to the closing quote, which must be on the same line. */
@@ -103,7 +104,10 @@ static bool take_quoted(struct reader *reader, const char *end)
         }
     }
     if (reader->at == end) {
-        return REFUSE(reader, "a %c is not closed; a line end is written as \"\\n\"", quote);
+        return REFUSE(reader,
+                      "a %c is not closed; write a newline as \"\\n"
+                      "\"",
+                      quote);
     }
     reader->at++;
     return true;
@@ -120,7 +124,7 @@ static bool take_word(struct reader *reader, const char *end)
             }
         } else if (c == '\\' || c == '\0') {
             return REFUSE(reader, "%s",
-                          c == '\\' ? "a backslash; put the word into quotes"
+                          c == '\\' ? "a backslash outside quotes; quote the word"
                                     : "a NUL byte; write \"\\x00\"");
         } else {
             keep(reader, c);
@@ -226,11 +230,10 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     const kv_bytes *words = reader->words + 2;
     if (reader->word_count != 2 + counts[form->operands] && !optional) {
         return REFUSE(reader, "usage: %s KEY%s%s", form->word, form->synopsis,
-                      reader->commented ? "; # begins a comment, so put such a word into quotes"
-                                        : "");
+                      reader->commented ? "; # starts a comment, so quote such a word" : "");
     }
     if (reader->words[1].size == 0) {
-        return REFUSE(reader, "%s: a key is not empty", form->word);
+        return REFUSE(reader, "%s: a key cannot be empty", form->word);
     }
     if (!decode(reader, reader->words[1], &step->key)) {
         return false;
@@ -257,8 +260,8 @@ static bool take_step(struct reader *reader)
     const bool whole = strlen(word) == reader->words[0].size;
     const struct kvctl_step_form *form = whole ? kvctl_step_find(guard, word) : NULL;
     if (form == NULL && whole && kvctl_step_find(!guard, word) != NULL) {
-        return guard ? REFUSE(reader, "'%s' is a step; steps stand behind 'then'", word)
-                     : REFUSE(reader, "'%s' is a guard; guards stand behind 'if'", word);
+        return guard ? REFUSE(reader, "'%s' is a step; steps go after 'then'", word)
+                     : REFUSE(reader, "'%s' is a guard; guards go after 'if'", word);
     }
     if (form == NULL) {
         return REFUSE(reader, "there is no %s '%s'; see 'kvctl help txn'", guard ? "guard" : "step",
@@ -285,7 +288,7 @@ static bool take_section(struct reader *reader, enum section section)
     static const char *const names[] = {"", "if", "then", "else"};
     const bool guarded = reader->txn->counts[KVCTL_TXN_GUARDS] > 0;
     if (reader->word_count > 1) {
-        return REFUSE(reader, "nothing stands behind '%s' on its line", names[section]);
+        return REFUSE(reader, "'%s' must be alone on its line", names[section]);
     }
     if (section == SECTION_THEN && reader->section == SECTION_IF && !guarded) {
         return REFUSE(reader, "%s", "there is no guard between 'if' and 'then'");
@@ -326,7 +329,7 @@ bool kvctl_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const 
     memset(txn, 0, sizeof(*txn));
     struct reader reader = {.txn = txn, .encoding = encoding, .at = text, .end = text + size};
     if (size > KVCTL_TXN_BYTES_MAX) {
-        snprintf(txn->error, sizeof(txn->error), "a transaction has at most %d bytes of text",
+        snprintf(txn->error, sizeof(txn->error), "a transaction can have at most %d bytes of text",
                  KVCTL_TXN_BYTES_MAX);
         return false;
     }
@@ -340,10 +343,10 @@ bool kvctl_txn_parse(struct kvctl_txn *txn, enum kvctl_encoding encoding, const 
     }
     KV_ASSERT(txn->bytes.data == place);
     if (reader.section == SECTION_IF) {
-        return REFUSE(&reader, "%s", "there is no 'then' behind 'if'");
+        return REFUSE(&reader, "%s", "there is no 'then' after 'if'");
     }
     if (txn->counts[KVCTL_TXN_GUARDS] + txn->counts[KVCTL_TXN_THEN] == 0) {
-        snprintf(txn->error, sizeof(txn->error), "there is no step in it");
+        snprintf(txn->error, sizeof(txn->error), "the transaction has no steps");
         return false;
     }
     return true;

@@ -37,19 +37,21 @@
 
 /* X(NAME, "name", "ARGUMENT", "help"); the doors come first. */
 #define OPTION_MAP(X)                                                                              \
-    X(REDIS, "redis", "HOST:PORT", "serve the Redis protocol; port 0: any")                        \
+    X(REDIS, "redis", "HOST:PORT", "serve the Redis protocol; port 0 picks a free port")           \
     X(HTTP, "http", "HOST:PORT", "serve HTTP")                                                     \
     X(ZEROMQ, "zeromq", "ADDRESS", "serve ZeroMQ programs at tcp://HOST:PORT")                     \
     X(CLUSTER, "cluster", "PATH", "cluster file or directory; $KV_CLUSTER, ./kv-cluster")          \
     X(ENDPOINTS, "endpoints", "LIST", "nodes, as host:port,host:port; $KV_ENDPOINTS")              \
-    X(TIMEOUT, "timeout", "TIME", "of an operation; default: 5s")                                  \
-    X(IDENTITY, "identity", "FILE", "an admin's key to a closed cluster; found as by kvctl")       \
-    X(ANONYMOUS, "anonymous", "USER", "serve those who give no name as this user; loopback only")  \
-    X(CERTIFICATE, "tls-cert", "FILE", "PEM; the Redis and HTTP doors speak TLS with it")          \
+    X(TIMEOUT, "timeout", "TIME", "timeout of one operation; default: 5s")                         \
+    X(IDENTITY, "identity", "FILE",                                                                \
+      "an admin's identity file, for mutual TLS; default as in kvctl")                             \
+    X(ANONYMOUS, "anonymous", "USER",                                                              \
+      "serve clients that do not log in as this user; loopback only")                              \
+    X(CERTIFICATE, "tls-cert", "FILE", "PEM certificate for TLS on the Redis and HTTP listeners")  \
     X(KEY, "tls-key", "FILE", "its private key")                                                   \
-    X(ORIGIN, "allow-origin", "ORIGIN", "whose pages may use HTTP, as https://example.org")        \
-    X(HOST, "allow-host", "NAME,...", "accept this HTTP Host too, as behind a proxy")              \
-    X(ADDRESSES, "addresses", "FILE", "write the addresses there; end when it is removed")
+    X(ORIGIN, "allow-origin", "ORIGIN", "origin allowed by CORS, such as https://example.org")     \
+    X(HOST, "allow-host", "NAME,...", "also accept this HTTP Host, for use behind a proxy")        \
+    X(ADDRESSES, "addresses", "FILE", "write the addresses to this file; exit when it is removed")
 
 enum option_name {
 #define X(NAME, name, argument, help) OPTION_##NAME,
@@ -96,13 +98,15 @@ static _Noreturn void fail(int code, const char *what, const char *why)
 
 static void print_help(void)
 {
-    puts("usage: kvgate [OPTION]...\n\n"
-         "Serves a cluster to Redis clients, over HTTP, and to ZeroMQ programs. It keeps no data.\n"
-         "Without a door: --redis 127.0.0.1:6379 --http 127.0.0.1:7380.\n");
+    puts("usage: kvgate [OPTION]...\n"
+         "\n"
+         "Serves a cluster to Redis, HTTP and ZeroMQ clients. It stores no data.\n"
+         "Default listeners: --redis 127.0.0.1:6379 --http 127.0.0.1:7380.\n");
 #define X(NAME, name, argument, help) printf("  --%-22s %s\n", name " " argument, help);
     OPTION_MAP(X)
 #undef X
-    puts("\nExit codes: 0 ended by a signal, 1 a door could not be opened, 2 wrong usage.");
+    puts("\n"
+         "Exit codes: 0 stopped by a signal, 1 a listener could not be opened, 2 invalid usage.");
 }
 
 static void add_hosts(struct program *program, const char *given)
@@ -110,7 +114,7 @@ static void add_hosts(struct program *program, const char *given)
     struct kv_buffer *hosts = &program->hosts;
     if (given[0] == '\0' || strpbrk(given, "/* \t") != NULL) {
         fail(EXIT_USAGE, "--allow-host",
-             "must be names without scheme, wildcard or blank, as in kv.example.org,kv:8080");
+             "must be names without scheme, wildcard or space, such as kv.example.org,kv:8080");
     }
     if (hosts->size > 0) {
         hosts->data[hosts->size - 1] = ',';
@@ -138,7 +142,7 @@ static void read_options(struct program *program, int argc, char **argv)
         exit(EXIT_SUCCESS);
     }
     if (option >= 0 || optind < argc) {
-        fail(EXIT_USAGE, "wrong usage", "see kvgate --help");
+        fail(EXIT_USAGE, "invalid usage", "see kvgate --help");
     }
     if (options[OPTION_REDIS] == NULL && options[OPTION_HTTP] == NULL &&
         options[OPTION_ZEROMQ] == NULL) {
@@ -156,13 +160,13 @@ static void make_gate(struct program *program)
     struct kv_endpoints_error error;
     if (!kvctl_time_parse(options[OPTION_TIMEOUT] == NULL ? "5s" : options[OPTION_TIMEOUT],
                           &gate->timeout_ms)) {
-        fail(EXIT_USAGE, "--timeout", "must be a time with its unit, as in 500ms or 5s");
+        fail(EXIT_USAGE, "--timeout", "must be a duration with a unit, such as 500ms or 5s");
     }
     gate->origin = options[OPTION_ORIGIN];
     const char *host = gate->origin == NULL ? NULL : strstr(gate->origin, "://");
     if (gate->origin != NULL && (host == NULL || strpbrk(host + strlen("://"), "/* ") != NULL)) {
         fail(EXIT_USAGE, "--allow-origin",
-             "must be one origin without a path, as in http://localhost:3000");
+             "must be one origin without a path, such as http://localhost:3000");
     }
     if (kv_endpoints_find(&where, &program->endpoints, &error) != STATUS_OK) {
         fail(EXIT_USAGE, "no cluster", error.text);
@@ -202,7 +206,7 @@ static void open_accounts(struct program *program)
     }
     if (program->options[OPTION_ZEROMQ] != NULL && gate->anonymous == NULL) {
         fail(EXIT_FAILURE, "--zeromq",
-             "its programs cannot log in; a gate on loopback serves them with --anonymous USER");
+             "ZeroMQ clients cannot log in; serve them on loopback with --anonymous USER");
     }
 }
 
@@ -246,11 +250,11 @@ static void open_doors(struct program *program, struct ev_loop *loop)
     }
     if (options[OPTION_HTTP] != NULL &&
         (program->http = http_new(gate, program->listeners[OPTION_HTTP])) == NULL) {
-        fail(EXIT_FAILURE, "--http", "libmicrohttpd does not start");
+        fail(EXIT_FAILURE, "--http", "libmicrohttpd failed to start");
     }
     if (options[OPTION_ZEROMQ] != NULL &&
         (program->zeromq = zeromq_door_new(gate, program->listeners[OPTION_ZEROMQ])) == NULL) {
-        fail(EXIT_FAILURE, "--zeromq", "libzmq does not start");
+        fail(EXIT_FAILURE, "--zeromq", "libzmq failed to start");
     }
     pthread_sigmask(SIG_UNBLOCK, &ending, NULL);
 }
@@ -341,7 +345,7 @@ int main(int argc, char **argv)
     json_object_seed(0); /* before there are threads */
     struct ev_loop *loop = ev_default_loop(EVFLAG_AUTO);
     if (loop == NULL) {
-        fail(EXIT_FAILURE, "libev", "does not start");
+        fail(EXIT_FAILURE, "libev", "failed to start");
     }
     load_tls(&program);
     listen_at_doors(&program);

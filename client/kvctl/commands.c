@@ -18,13 +18,16 @@
 static const struct kvctl_command commands[] = {
     {"trace", "KEY | COMMAND...", 1, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_WRITE, KVCTL_WITH(STALE), KVCTL_WITH(POLICY), KVCTL_WITH(ON)), 0,
-     kvctl_run_trace, "show the way of one command through all nodes",
-     "One word is a key: it waits for anybody's command on it. More are a command that reads or "
-     "writes keys, which is executed. Times are by the nodes' own clocks.\n\n"
-     "  kvctl trace user:1\n  kvctl trace mput a 1 b 2\n  kvctl trace txn - <transfer\n"},
+     kvctl_run_trace, "trace one command through all nodes",
+     "Given a key, waits for any client's command on that key. Given a command that reads or "
+     "writes keys, executes and traces it. Times come from each node's own clock.\n"
+     "\n"
+     "  kvctl trace user:1\n"
+     "  kvctl trace mput a 1 b 2\n"
+     "  kvctl trace txn - <transfer\n"},
     {"version", "", 0, 0, KVCTL_SET(0), 0, kvctl_run_version, "print the version", ""},
     {"help", "[COMMAND]", 0, 2, KVCTL_SET(0), 0, kvctl_run_help,
-     "print the commands, or all about one", ""},
+     "list the commands, or describe one", ""},
     {"completion", "bash|zsh|fish", 1, 1, KVCTL_SET(0), 0, kvctl_run_completion,
      "print a completion script",
      "\n"

@@ -87,15 +87,19 @@ static void print_commands(FILE *file)
 
 void kvctl_help_all(FILE *file)
 {
-    fprintf(file, "kvctl - the command line of the key-value store\n\n"
+    fprintf(file, "kvctl - command-line client for the key-value store\n"
+                  "\n"
                   "usage: kvctl COMMAND [ARGUMENT...] [OPTION...]\n");
     print_commands(file);
-    fprintf(file, "\nOptions (each command knows some of them, see 'kvctl help COMMAND'):\n");
+    fprintf(file, "\n"
+                  "Options ('kvctl help COMMAND' lists those that a command accepts):\n");
     print_options(NULL, file);
-    fprintf(file,
-            "\nResults go to stdout, everything else to stderr. With -o json both are JSON.\n"
-            "The cluster is the first given of --endpoints, --cluster, $KV_ENDPOINTS, $KV_CLUSTER\n"
-            "and ./kv-cluster.\n\n");
+    fprintf(file, "\n"
+                  "Results go to stdout, everything else to stderr. With -o json both are JSON.\n"
+                  "The cluster is taken from the first of --endpoints, --cluster, $KV_ENDPOINTS, "
+                  "$KV_CLUSTER\n"
+                  "and ./kv-cluster that is set.\n"
+                  "\n");
     print_exit_codes(file);
 }
 
@@ -256,7 +260,7 @@ enum kvctl_exit kvctl_help_unknown(const struct kvctl_options *options,
         return kvctl_flush(options, KVCTL_EXIT_OK);
     }
     if (family && typed.count == 1) {
-        kvctl_fail(options, KVCTL_EXIT_USAGE, "%s needs a second word; see 'kvctl help %s'", first,
+        kvctl_fail(options, KVCTL_EXIT_USAGE, "%s needs a subcommand; see 'kvctl help %s'", first,
                    first);
         if (options->output != KVCTL_OUTPUT_JSON && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
             kvctl_table_print(&table, stderr);
@@ -286,7 +290,7 @@ enum kvctl_exit kvctl_run_completion(const struct kvctl_command *command,
         kvctl_completion_fish(stdout);
     } else {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "completion: bash, zsh and fish are known, not '%s'", shell);
+                          "completion: the shell must be bash, zsh or fish, not '%s'", shell);
     }
     return kvctl_flush(options, KVCTL_EXIT_OK);
 }

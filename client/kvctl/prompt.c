@@ -251,8 +251,8 @@ static bool read_as_shell(char *line)
         for (size_t i = 0; i < sizeof operators / sizeof operators[0]; i++) {
             if (size == strlen(operators[i]) && strncmp(word, operators[i], size) == 0) {
                 fprintf(stderr,
-                        "kvctl: this prompt is no shell, so nothing was run; use %s in a shell, or "
-                        "write '%s' in quotes to pass it as text\n",
+                        "kvctl: this prompt is not a shell, so nothing was run; use %s in a "
+                        "shell, or write '%s' in quotes to pass it as text\n",
                         operators[i], operators[i]);
                 return false;
             }
@@ -340,7 +340,7 @@ enum kvctl_exit kvctl_prompt(const struct kvctl_options *options)
     History *lines = history_init();
     EditLine *editor = el_init("kvctl", stdin, stdout, stderr);
     if (prompt.tokenizer == NULL || lines == NULL || editor == NULL) {
-        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "there is no memory for a prompt");
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "out of memory for the prompt");
     }
     el_set(editor, EL_CLIENTDATA, &prompt);
     el_set(editor, EL_EDITOR, "emacs");
@@ -353,7 +353,7 @@ enum kvctl_exit kvctl_prompt(const struct kvctl_options *options)
     el_set(editor, EL_BIND, "^I", "kv-complete", NULL);
     el_set(editor, EL_BIND, " ", "kv-space", NULL);
     el_set(editor, EL_BIND, "^R", "em-inc-search-prev", NULL);
-    puts("Tab completes commands, options and keys; 'help' lists the commands, 'exit' ends.");
+    puts("Tab completes commands, options and keys; 'help' lists the commands, 'exit' quits.");
     prompt.scout = follow_endpoints(options);
     converse(editor, &prompt, lines);
     kvctl_follow_end();

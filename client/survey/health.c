@@ -128,15 +128,15 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
         find(health, PROBLEM_NO_LEADER, "%s has no leader", name.text);
     }
     if (judged->reachable * 2 <= judged->members) {
-        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u members are reachable",
+        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas are reachable",
              name.text, judged->reachable, judged->members);
     } else if (!health_has_quorum(judged, 0)) {
-        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u members have their data",
+        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas have their data",
              name.text, judged->reachable - judged->learners, judged->members);
     } else if (judged->reachable < judged->members && !health_has_quorum(judged, 1)) {
         find(health, PROBLEM_NO_SPARE,
-             "%s is degraded: survives no further loss; %u of %u members are reachable", name.text,
-             judged->reachable, judged->members);
+             "%s is degraded and cannot survive another failure: %u of %u replicas are reachable",
+             name.text, judged->reachable, judged->members);
     }
 }
 
@@ -152,8 +152,7 @@ static void judge_digests(const kv_cluster_status *status, struct health *health
             if (a.group == b.group && a.delivered == b.delivered && a.applied == b.applied &&
                 a.waiting == 0 && b.waiting == 0 && a.digest != b.digest) {
                 find(health, PROBLEM_REPLICAS_DIFFER,
-                     "%s: nodes %u and %u have delivered the same commands and have different "
-                     "states",
+                     "%s: nodes %u and %u executed the same commands but have different states",
                      name_of(a.group).text, a.node, b.node);
             }
         }
@@ -180,15 +179,14 @@ static void judge_expiry(struct health *health, const char *whose, int64_t ends_
     if (ends_s > 0 && left_s < 0) {
         find(health, PROBLEM_CERTIFICATE, "the certificate of %s has expired%s", whose, advice);
     } else if (ends_s > 0 && left_s < WARN_DAYS * DAY_S) {
-        find(health, PROBLEM_CERTIFICATE, "the certificate of %s ends within %lld days%s", whose,
+        find(health, PROBLEM_CERTIFICATE, "the certificate of %s expires within %lld days%s", whose,
              (long long)((left_s + DAY_S - 1) / DAY_S), advice);
     }
 }
 
 void health_judge_certificate(struct health *health, const char *whose, int64_t ends_s)
 {
-    judge_expiry(health, whose, ends_s,
-                 ", or an authority in its chain does; see 'kvctl help keygen'");
+    judge_expiry(health, whose, ends_s, ", or a CA in its chain does; see 'kvctl help keygen'");
 }
 
 /* Three problems have had a place in the status since before the table. */
@@ -205,7 +203,7 @@ static void judge_reported(const kv_cluster_status *status, uint32_t place, stru
     }
     if (node.no_space) {
         find(health, PROBLEM_DISK_FULL,
-             "node %u: its disk is almost full (%llu MiB free); groups that it leads take no "
+             "node %u: its disk is almost full (%llu MiB free); groups that it leads reject "
              "writes",
              node.node, (unsigned long long)(node.disk_free >> 20));
     }
@@ -231,21 +229,21 @@ static void judge_node(const kv_cluster_status *status, uint32_t place, struct h
     }
     if (learns) {
         find(health, PROBLEM_CATCHING_UP,
-             "node %u has not all of its data back: replace no other disk now", node);
+             "node %u is still recovering its data; do not replace another disk yet", node);
     }
     judge_reported(status, place, health);
     (void)snprintf(whose, sizeof whose, "node %u", node);
     judge_expiry(health, whose, number_noted(status, place, "key_ends"),
                  kv_cluster_status_node_note(status, place, "key_ends_with")[0] != '\0'
-                     ? ", together with an authority in its chain; renew that authority first"
+                     ? ", together with a CA in its chain; renew that CA first"
                      : "; see 'kvctl help keygen'");
     if (trouble[0] != '\0') {
         find(health, PROBLEM_CERTIFICATE, "%s: %s", whose, trouble);
     }
     if (outvoted > 0) {
         find(health, PROBLEM_OUTVOTED,
-             "node %u was outvoted on %lld batches of calls; where calls name all their rows, that "
-             "is a fault",
+             "node %u was outvoted on %lld batches of calls; if the calls declare all their "
+             "rows, this indicates a fault",
              node, outvoted);
     }
 }
@@ -265,7 +263,7 @@ static void judge_links_to(const kv_cluster_status *status, uint32_t place, stru
         const kv_node_status from = kv_cluster_status_node(status, k);
         why = kv_cluster_status_node_note(status, k, name);
         if (why[0] != '\0' && from.uptime_ms >= FOUND_MS) {
-            find(health, PROBLEM_LINK_DOWN, "node %u does not reach node %u at %s; trying again",
+            find(health, PROBLEM_LINK_DOWN, "node %u cannot reach node %u at %s; retrying",
                  from.node, to.node, why);
         } else if (kv_cluster_status_node_note(status, k, unheard)[0] != '\0') {
             find(health, PROBLEM_LINK_DOWN,

@@ -173,7 +173,7 @@ static json_t *lock_rows(struct view *view, kv_client *client)
     json_t *rows = json_array();
     kv_result *result = NULL;
     if (!view->oracle_serves || kv_execute(client, &op, &result) != KV_OK) {
-        json_array_append_new(view->problems, json_string("the oracle does not tell the locks"));
+        json_array_append_new(view->problems, json_string("the oracle did not report the locks"));
     }
     for (uint32_t i = 0; i < kv_result_count(result); i++) {
         json_array_append_new(rows, lock_row(kv_result_key(result, i), kv_result_value(result, i)));

@@ -18,7 +18,7 @@ cp -r "$here/debian" .
 cat >debian/changelog <<END
 kv ($version) unstable; urgency=medium
 
-  * See CHANGELOG.md in the source.
+  * See /usr/share/doc/kv-client/CHANGELOG.md.
 
  -- $(sed -n 's/^Maintainer: //p' debian/control)  $(date -Rud "$time")
 END

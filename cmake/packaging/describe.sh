@@ -34,7 +34,7 @@ done <<END
 kvd node of the kv key-value store
 kvctl use and operate the kv key-value store
 kvgate serve a kv cluster to Redis clients and over HTTP
-kvcounter sign for one member of a kv service whose members may lie
+kvcounter trusted counter for one replica of a Byzantine fault tolerant kv service
 kvbench measure and check a kv cluster
 END
 bin/kvctl completion bash | keep bash-completion/completions/kvctl

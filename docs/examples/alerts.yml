@@ -9,42 +9,42 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "Start its kvd; if the machine is lost: kvctl node replace."
+          description: "Start its kvd. If the machine is lost, run kvctl node replace."
       - alert: KvNoLeader
         expr: max by (job, group) (kv_group_has_leader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Group {{ $labels.group }} has no leader, and serves nothing"
-          description: "Bring a majority of its nodes back; kvctl status names them."
+          summary: "Group {{ $labels.group }} has no leader and is unavailable"
+          description: "Restart or reconnect a majority of its nodes. kvctl status lists them."
       - alert: KvPeerUnreachable
         expr: kv_peers_unreachable > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not reach all nodes"
-          description: "kvctl doctor says which, and why."
+          summary: "{{ $labels.instance }} cannot reach all other nodes"
+          description: "Run kvctl doctor to see which nodes, and why."
       - alert: KvReplicaLagging
         expr: kv_group_applied_index < on (job, group) group_left max by (job, group) (kv_group_applied_index offset 1m)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is more than a minute behind in group {{ $labels.group }}"
-          description: "Look at its disk and network. Take no other node down."
+          description: "Check its disk and network. Do not stop another node until it has caught up."
       - alert: KvFrequentElections
         expr: min by (job, group) (max_over_time(kv_group_term[15m]) - min_over_time(kv_group_term[15m])) > 5
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} keeps changing its leader"
-          description: "Look for slow syncs and lost packets: kvctl doctor."
+          description: "Run kvctl doctor, and check for slow syncs and packet loss."
       - alert: KvSlowSync
         expr: histogram_quantile(0.99, rate(kv_log_sync_seconds_bucket[5m])) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Syncs of {{ $labels.instance }} take more than 250 ms"
-          description: "Give it an SSD of its own."
+          description: "Put its data directory on a dedicated SSD."
       - alert: KvSlowCommands
         expr: histogram_quantile(0.99, sum by (job, command, le) (rate(kv_command_duration_seconds_bucket{command!="lock"}[5m]))) > 0.25
         for: 10m
@@ -57,15 +57,15 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} will soon refuse writes"
-          description: "Enlarge the disk; or delete keys, then kvctl checkpoint."
+          summary: "{{ $labels.instance }} is low on disk space and will soon reject writes"
+          description: "Enlarge the disk, or delete keys and run kvctl checkpoint."
       - alert: KvRequestsRejected
         expr: rate(kv_requests_rejected_total{reason=~"busy|no_space"}[1m]) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} rejects requests: {{ $labels.reason }}"
-          description: "Make room on its disk, or lower the load."
+          description: "Free space on its disk, or reduce the load."
       - alert: KvDataDamaged
         expr: kv_alarm == 1 or kv_errors_total > (kv_errors_total offset 1h or 0 * kv_errors_total)
         for: 0s
@@ -85,12 +85,12 @@ groups:
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.instance }} keeps refusing somebody"
-          description: "Its log has address, user and reason."
+          summary: "{{ $labels.instance }} keeps denying access to a client"
+          description: "Its log shows the address, the user and the reason."
       - alert: KvCertificateExpires
         expr: (kv_certificate_expiry_timestamp_seconds > 0) - time() < 30 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends within 30 days"
-          description: "kvctl keygen node ID, and replace its file."
+          summary: "The certificate of {{ $labels.instance }} expires within 30 days"
+          description: "Run kvctl keygen node ID, and replace the node's identity file."

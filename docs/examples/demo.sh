@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The demo: three real processes on loopback, real commands over partitions, a killed leader, a YCSB load. Cleans up behind itself.
+# The demo: three real processes on loopback, real commands over partitions, a killed leader, a YCSB load. Cleans up after itself.
 set -euo pipefail
 bin="$(realpath "${1:-build/bin}")"
 export PATH="$bin:$PATH"
@@ -18,7 +18,7 @@ run() { printf '$ %s\n' "$(printf '%q ' "$@")"; "$@"; }
 step "A cluster of three nodes: an oracle and four partitions, three replicas each"
 run kvctl cluster start --dir "$KV_CLUSTER" --nodes 3 --partitions 4
 
-step "Commands: every answer is durable on a majority"
+step "Commands: every acknowledged write is on a majority's disks"
 run kvctl put greeting "hello, world"
 run kvctl get greeting
 run kvctl incr visits 41
@@ -26,7 +26,7 @@ run kvctl incr visits 1
 run kvctl cas visits 42 43
 run kvctl put-if-absent greeting "never stored" || echo "   exit status $?: it exists"
 
-step "Where keys live: by their hash, or where you say; and they can move"
+step "Placement: a key's hash selects its partition, unless you place or move it"
 run kvctl create account:1 100 --on 1
 run kvctl create account:2 0 --on 2
 run kvctl where account:1 account:2 greeting
@@ -35,7 +35,7 @@ run kvctl where account:1
 run kvctl partition list
 run kvctl partition history
 
-step "One transaction over keys of several partitions: all of it at one moment, or nothing"
+step "An atomic transaction across partitions"
 cat >"$work/transfer" <<'TRANSFER'
 if
   at-least account:1 60

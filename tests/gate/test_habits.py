@@ -29,7 +29,7 @@ class Habits(Case):
         type_until("mput tmp 1 config #ff0000 '#' \\|\n", "OK", "kv> ")
         type_until("delete tmp   # keep config, it's needed\n", "kv> ")
         for operator in (">", ">>", "|", ";"):
-            type_until(f"delete user:bob {operator} config\n", "no shell", "kv> ")
+            type_until(f"delete user:bob {operator} config\n", "not a shell", "kv> ")
         self.assertEqual(kvctl("mget", "config", "#", "user:bob").split(), "config #ff0000 # | user:bob second".split())
         type_until("watch\n", "--from")
         type_until("\x03", "kv> ")

@@ -38,7 +38,7 @@ class Backups(Case):
 
         files[3].write_bytes(files[3].read_bytes()[:-1])
         kvctl("backup", "check", *files, code=1)
-        self.assertIn("a full backup follows", kvctl("backup", "--keep", 9, self.series).stderr)
+        self.assertIn("taking a full backup instead", kvctl("backup", "--keep", 9, self.series).stderr)
         piped = self.work / "piped"
         piped.write_bytes(kvctl("backup", "--since", files[2], "-", text=False).stdout)
         self.assertIn(files[2].name, kvctl("backup", "check", piped, code=1).stderr)

@@ -64,7 +64,7 @@ expect 5 service deploy --anyway
 has "the reason" "with a different signing key" "$err"
 cp -a kept/. vault.service
 expect 5 service deploy --anyway
-has "the reason" "founded already" "$err"
+has "the reason" "already bootstrapped" "$err"
 rm vault.service/founding
 
 say "only named clients are served"
@@ -91,7 +91,7 @@ expect 65 kvcounter run "$state" socket
 has "damaged" "is damaged" "$err"
 rm "$state"
 expect 5 service deploy
-has "missing" "c: kvcounter has ended: kvcounter: the counter's file counter/state is missing" "$err"
+has "missing" "c: kvcounter exited: kvcounter: the counter file counter/state is missing" "$err"
 await 120 service renew c
 await 120 serves_at "a b c"
 

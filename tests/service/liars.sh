@@ -36,7 +36,7 @@ tend
 await 120 serves_at "$rest $spare"
 await 120 test ! -d "$liar"
 end_tend
-has "what tend says" "a has signed what is not true: replacing it" "$(cat tend.log)"
+has "what tend says" "a has signed a false statement: replacing it" "$(cat tend.log)"
 await 120 refuses "a has lied" replace b
 check_history
 done_

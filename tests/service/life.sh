@@ -62,7 +62,7 @@ expect 1 grep -r --include='*.log' ALARM at
 say "another promise is refused; destroy leaves nothing"
 describe "$kind" $((count + 1)) "security: none"
 expect 4 service deploy
-has "the reason" "another promise is another service" "$err"
+has "the reason" "which cannot be changed" "$err"
 expect 2 service destroy
 expect 0 service destroy --yes
 same "what is left" "vault.yaml" "$(ls at; ls -d vault.*)"

@@ -38,7 +38,7 @@ expect 0 kvctl put money 12
 back_up 1
 restores 12 "$series"
 has "which one" "$(file 12)" "$err"
-for last in 3 7; do has "another candidate" "$(file $last) is of another cluster id" "$err"; done
+for last in 3 7; do has "another candidate" "$(file $last) belongs to another cluster id" "$err"; done
 
 say "a damaged last chain does not stand in for a sound one"
 truncate -s -1 "$(file 12)"

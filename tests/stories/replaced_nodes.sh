@@ -14,7 +14,7 @@ one="$(address_of 1)" three="$(address_of 3)"
 
 say "another name of a member is recognised"
 expect 4 kvctl node add "localhost:${one#*:}"
-has "who it is" "is node 1 already" "$err"
+has "who it is" "is already node 1" "$err"
 
 say "removing the new node cancels a replacement with a wrong address"
 expect 6 kvctl node replace 3 127.0.0.1:1 --timeout 300ms

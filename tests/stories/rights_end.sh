@@ -56,14 +56,14 @@ await 20 queued both/2 0
 
 say "rights do not grow in silence"
 expect 0 kvctl user add ann --role writer --password -q <<<sesame
-has "warning" "prefixes were dropped: it now reaches all keys" "$err"
+has "warning" "prefixes were dropped: it can now access all keys" "$err"
 expect 0 kvctl user add bob --role writer --prefix b
-has "warning" "reaches keys that it did not" "$err"
+has "warning" "can now access additional keys" "$err"
 expect 0 kvctl user add bob --role admin -o json
 has "warning" "existed as writer, and is now admin" "$err"
 expect 0 kvctl backup "$work/saved.kvb"
 expect 0 kvctl restore "$work/saved.kvb" --dir "$work/restored" --nodes 1 -q
-has "warning" "the restored cluster is open to all" "$err"
+has "warning" "the restored cluster does not require TLS" "$err"
 cp "$work/restored/cluster.yaml" "$work/open.yaml"
 expect 0 kvctl cluster destroy --dir "$work/restored"
 expect 0 kvd restore --config "$work/open.yaml" --node 1 --dir "$work/node" "$work/saved.kvb"

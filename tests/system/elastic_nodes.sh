@@ -23,13 +23,13 @@ expect 4 kvctl node remove 3
 has "below a group's size" "add a node first" "$err"
 expect 4 kvctl node remove 9
 expect 4 kvctl node add "$one"
-has "twice" "is node 1 already" "$err"
+has "twice" "is already node 1" "$err"
 for address in nowhere 0.0.0.0:7400 'a;b:7400' 127.0.0.1:0; do expect 2 kvctl node add "$address"; done
 kvd --dev --dir "$work/other" --listen "$four" 2>/dev/null &
 joined[0]=$!
 await 20 kvctl --endpoints "$four" status
 expect 4 kvctl node add "$four"
-has "another cluster" "no node of this cluster" "$err"
+has "another cluster" "not part of this cluster" "$err"
 end 0
 expect 78 kvd --node 4 --join "$one" --dir "$work/joined-4"
 expect 69 kvd --node 4 --join "$four" --dir "$work/joined-4"

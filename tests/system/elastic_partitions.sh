@@ -27,7 +27,7 @@ kvctl partition add --yes --timeout 300s >"$work/said" 2>&1 &
 expect 0 kvctl partition add --yes --timeout 300s
 wait $!
 same "the other operator" 0 $?
-has "old programs are told of" "libkv of version 0.1" "$err$(cat "$work/said")"
+has "old programs are told of" "libkv 0.1" "$err$(cat "$work/said")"
 await 10 column_is buckets "[1366,1365,1365]"
 same "what was placed stays" $((3 - home)) "$(kvctl where -q k1)"
 for i in $(seq 12); do expect 0 cmp "$work/large" <(kvctl get --raw "large$i"); done

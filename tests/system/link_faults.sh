@@ -7,7 +7,7 @@ expect 0 kvctl leader transfer 1 --to 3
 
 say "nobody hears or reaches the leader"
 echo "3 cut_in cut_out" >"$KV_LINK_FAULTS"
-is_told() { [[ "$(kvctl status)" == *"degraded"*"node 1 does not reach node 3"*"disconnected by an injected fault"* ]]; }
+is_told() { [[ "$(kvctl status)" == *"degraded"*"node 1 cannot reach node 3"*"disconnected by an injected fault"* ]]; }
 await 30 is_told
 expect 0 kvctl put a 1 --timeout 20s
 

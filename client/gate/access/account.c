@@ -329,7 +329,8 @@ static kv_status check_password(const struct gate *gate, const char *name, const
     kv_status status = gate_account_take(gate->own, &ret->model);
     status = status != KV_OK ? status : kv_users_fetch(ret->model, &users);
     if (status == KV_REFUSED) { /* not the user's fault */
-        fprintf(stderr, "kvgate: logins need an admin's key: %s\n", kv_client_error(ret->model));
+        fprintf(stderr, "kvgate: logins require an admin's identity file: %s\n",
+                kv_client_error(ret->model));
         status = KV_UNAVAILABLE;
     }
     status = status != KV_OK ? status : kv_client_login(ret->model, name, password);

@@ -51,12 +51,12 @@ int gate_listen(const char *address, bool anywhere, const char **ret_error)
     struct addrinfo *found;
     const char *port = split(address, host);
     if (port == NULL || *port == '\0') {
-        *ret_error = "an address is HOST:PORT, as in 127.0.0.1:6379";
+        *ret_error = "an address must be HOST:PORT, such as 127.0.0.1:6379";
         return -1;
     }
     if (!anywhere && !gate_is_loopback(address)) {
-        *ret_error = "beyond loopback a door needs --tls-cert and --tls-key, and is neither "
-                     "--zeromq nor with --anonymous";
+        *ret_error = "a non-loopback address requires --tls-cert and --tls-key; --zeromq and "
+                     "--anonymous work only on loopback";
         return -1;
     }
     const int failure = getaddrinfo(strcasecmp(host, "localhost") == 0 ? "127.0.0.1" : host, port,

@@ -174,7 +174,7 @@ enum gate_line gate_line_parse(struct gate_share *share, kv_slice line,
     const size_t values = count_values(line);
     const size_t size = least(line.size, (size_t)KVCTL_LINE_BYTES_MAX); /* more is not parsed */
     if (values > VALUES_MAX) {
-        (void)snprintf(ret->error, sizeof ret->error, "a request has at most %d JSON values",
+        (void)snprintf(ret->error, sizeof ret->error, "a request can have at most %d JSON values",
                        VALUES_MAX);
         return GATE_LINE_TOO_LARGE;
     }

@@ -16,7 +16,7 @@
 
 #define GATE_BUDGET_BYTES (320 * GATE_MIB)
 
-#define GATE_NO_ROOM      "the gateway's memory for requests is in use; not executed, try again"
+#define GATE_NO_ROOM      "the gateway's request memory is exhausted; not executed, try again"
 
 /* What one request has reserved. Set it to 0 at the end. */
 struct gate_share {

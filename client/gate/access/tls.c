@@ -20,7 +20,8 @@ bool gate_tls_load(struct gate_tls *tls, const char *certificate, const char *ke
 {
     struct stat about;
     if (stat(key, &about) == 0 && (about.st_mode & S_IROTH) != 0) {
-        (void)file_fail(error, STATUS_INVALID, "others may read the key: chmod 600 %s", key);
+        (void)file_fail(error, STATUS_INVALID,
+                        "other users can read the private key; run chmod 600 %s", key);
         return false;
     }
     if (file_load(NULL, certificate, FILE_BYTES_MAX, &tls->certificate, error) != STATUS_OK ||

@@ -123,7 +123,10 @@ static bool find_route(struct http_request *request, const char *method, const c
         if (strcmp(request->head ? "GET" : method, route->method) == 0) {
             request->route = route;
             return http_decode(path + fixed, &request->key) ||
-                   http_send_bad(request, "a % in a key needs two hex digits; itself it is %25");
+                   http_send_bad(
+                       request,
+                       "a % in a key must be followed by two hex digits; write a literal one "
+                       "as %25");
         }
         size += (size_t)snprintf(methods + size, sizeof methods - size, "%s, %s", route->method,
                                  strcmp(route->method, "GET") == 0 ? "HEAD, " : "");
@@ -139,7 +142,8 @@ static bool find_route(struct http_request *request, const char *method, const c
     if (strcmp(method, "OPTIONS") != 0) {
         return http_send(
             request, MHD_HTTP_METHOD_NOT_ALLOWED,
-            http_with(http_error("NO_ROUTE", "this path has other methods"), "Allow", methods));
+            http_with(http_error("NO_ROUTE", "this method is not allowed for this path"), "Allow",
+                      methods));
     }
     struct MHD_Response *response =
         http_with(http_response("text/plain", (kv_slice){0}), "Allow", methods);
@@ -168,7 +172,7 @@ static enum MHD_Result check_parameter_cb(void *context, enum MHD_ValueKind kind
         name[0] == '\0' || (*known != NULL && first && value != NULL && http_decode(value, &bytes));
     kv_buffer_close(&bytes);
     snprintf(text, sizeof text, "the parameter \"%.60s\" %s", name,
-             *known == NULL ? "is not known here"
+             *known == NULL ? "is unknown"
              : !first       ? "is given twice"
                             : "needs a percent-encoded value");
     return good || http_send_bad(request, text) ? MHD_YES : MHD_NO;
@@ -183,7 +187,7 @@ static bool has_type(const struct http_request *request, const char *wanted)
 
 static const char *too_large_text(const struct http_request *request, char text[TEXT_BYTES_MAX])
 {
-    snprintf(text, TEXT_BYTES_MAX, "the body has at most %zu bytes",
+    snprintf(text, TEXT_BYTES_MAX, "the body can have at most %zu bytes",
              request->route->body_bytes_max);
     return text;
 }
@@ -199,7 +203,8 @@ static bool meets_preconditions(struct http_request *request)
     return http_send(
         request, MHD_HTTP_PRECONDITION_FAILED,
         http_error("MISMATCH",
-                   "If-Match is for /v1/keys/KEY, and a transaction has guards; not executed"));
+                   "If-Match works only for /v1/keys/KEY; use guards in a transaction; not "
+                   "executed"));
 }
 
 static bool is_well_formed(struct http_request *request)

@@ -118,7 +118,7 @@ bool http_send_unmet(struct http_request *request)
 {
     return http_send(
         request, MHD_HTTP_PRECONDITION_FAILED,
-        http_error("MISMATCH", "the key is not as If-Match or If-None-Match says; not executed"));
+        http_error("MISMATCH", "the If-Match or If-None-Match condition failed; not executed"));
 }
 
 static void linger(int socket)

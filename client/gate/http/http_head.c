@@ -55,7 +55,7 @@ static enum MHD_Result check_name_cb(void *request, enum MHD_ValueKind kind, con
 {
     (void)kind, (void)value;
     return strpbrk(name, BLANKS) == NULL ||
-                   http_send_bad(request, "the name of a header has no blanks")
+                   http_send_bad(request, "a header name cannot contain spaces")
                ? MHD_YES
                : MHD_NO;
 }
@@ -66,12 +66,12 @@ static bool is_framed(struct http_request *request, struct kv_buffer *text)
     const char *length = http_field(request, "Content-Length", text);
     const bool has_length = length != NULL;
     if (has_length && strchr(length, ',') != NULL) {
-        return http_send_bad(request, "a request has one Content-Length");
+        return http_send_bad(request, "a request can have only one Content-Length");
     }
     const char *coding = http_field(request, "Transfer-Encoding", text);
     if (coding != NULL && has_length) {
         return http_send_bad(request,
-                             "a request has Content-Length or Transfer-Encoding, not both");
+                             "a request cannot have both Content-Length and Transfer-Encoding");
     }
     /* libmicrohttpd compares the untrimmed value. */
     if (coding != NULL && (strcasecmp(coding, "chunked") != 0 ||
@@ -79,8 +79,9 @@ static bool is_framed(struct http_request *request, struct kv_buffer *text)
         const char *last = strrchr(coding, ',');
         const bool ends_chunked =
             last != NULL && strcasecmp(last + 1 + strspn(last + 1, BLANKS), "chunked") == 0;
-        return http_send(request, ends_chunked ? MHD_HTTP_NOT_IMPLEMENTED : MHD_HTTP_BAD_REQUEST,
-                         http_error("BAD_REQUEST", "the only Transfer-Encoding is chunked"));
+        return http_send(
+            request, ends_chunked ? MHD_HTTP_NOT_IMPLEMENTED : MHD_HTTP_BAD_REQUEST,
+            http_error("BAD_REQUEST", "the only supported Transfer-Encoding is chunked"));
     }
     return true;
 }
@@ -90,7 +91,7 @@ bool http_head_is_sound(struct http_request *request, const char *version)
     struct kv_buffer text = {0};
     const char *host = http_field(request, "Host", &text);
     if (host == NULL ? strcmp(version, MHD_HTTP_VERSION_1_0) != 0 : strchr(host, ',') != NULL) {
-        http_send_bad(request, "a request has one Host");
+        http_send_bad(request, "a request must have exactly one Host");
     } else if (is_framed(request, &text)) {
         MHD_get_connection_values(request->connection, MHD_HEADER_KIND, check_name_cb, request);
     }
@@ -103,9 +104,11 @@ bool http_body_is_plain(struct http_request *request)
     struct kv_buffer text = {0};
     const char *value = http_field(request, "Content-Encoding", &text);
     if (value != NULL && value[0] != '\0' && strcasecmp(value, "identity") != 0) {
-        http_send(request, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
-                  http_with(http_error("BAD_REQUEST", "a body has no Content-Encoding"),
-                            "Accept-Encoding", "identity"));
+        http_send(
+            request, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
+            http_with(http_error("BAD_REQUEST",
+                                 "Content-Encoding is not supported; send the body uncompressed"),
+                      "Accept-Encoding", "identity"));
     } else if (http_header(request, "Content-Range") != NULL) {
         http_send_bad(request, "a value is written whole, so an upload cannot be resumed; send all "
                                "of it without Content-Range");
@@ -113,7 +116,7 @@ bool http_body_is_plain(struct http_request *request)
         value = http_field(request, "Expect", &text);
         if (value != NULL && value[0] != '\0' && strcasecmp(value, "100-continue") != 0) {
             http_send(request, MHD_HTTP_EXPECTATION_FAILED,
-                      http_error("BAD_REQUEST", "the only Expect is 100-continue"));
+                      http_error("BAD_REQUEST", "the only supported Expect is 100-continue"));
         }
     }
     kv_buffer_close(&text);
@@ -164,7 +167,7 @@ bool http_is_from_here(struct http_request *request, kv_slice authority)
         return http_send(
             request, MHD_HTTP_FORBIDDEN,
             http_error("FORBIDDEN",
-                       "pages of other origins are refused; see kvgate --allow-origin"));
+                       "cross-origin requests are refused; see kvgate --allow-origin"));
     }
     return true;
 }

@@ -86,26 +86,26 @@ void http_on_metrics(struct http_request *request)
         {"kvgate_redis_commands_total", "counter", "Redis commands received.",
          counters->redis_commands},
         {"kvgate_http_requests_in_flight", "gauge",
-         "HTTP requests and watches that use the cluster now.", request->http->working},
-        {"kvgate_http_body_bytes", "gauge", "Request bodies in memory.",
+         "HTTP requests and watches currently using the cluster.", request->http->working},
+        {"kvgate_http_body_bytes", "gauge", "Bytes of request bodies in memory.",
          request->http->bodies_bytes},
         {"kvgate_reserved_bytes", "gauge", "Memory reserved by HTTP and ZeroMQ requests.",
          gate->reserved_bytes},
-        {"kvgate_budget_bytes", "gauge", "The most that they may reserve.", GATE_BUDGET_BYTES},
+        {"kvgate_budget_bytes", "gauge", "Limit on the memory that requests may reserve.",
+         GATE_BUDGET_BYTES},
     };
     struct kv_buffer text = {0};
     for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++) {
         add_head(&text, plain[i].name, plain[i].type, plain[i].help);
         add_sample(&text, plain[i].name, "", plain[i].value);
     }
-    add_head(&text, responses, "counter", "HTTP responses by class of status.");
+    add_head(&text, responses, "counter", "HTTP responses by status class.");
     for (int digit = 2; digit <= 5; digit++) {
         char labels[LINE_BYTES_MAX / 8];
         (void)snprintf(labels, sizeof labels, "{class=\"%dxx\"}", digit);
         add_sample(&text, responses, labels, counters->http_responses[digit]);
     }
-    add_head(&text, expiry, "gauge",
-             "The earliest expiry in the certificate chain; 0: there is none.");
+    add_head(&text, expiry, "gauge", "Earliest expiry in the certificate chain; 0 without TLS.");
     add_sample(&text, expiry, "{certificate=\"identity\"}", (uint64_t)counters->identity_ends_s);
     add_sample(&text, expiry, "{certificate=\"tls\"}",
                gate->tls == NULL ? 0 : (uint64_t)gate->tls->ends_s);

@@ -234,8 +234,9 @@ static bool read_ttl(struct http_request *request, uint64_t *ret_ms)
     const bool good = (plain || kvctl_ttl_parse((const char *)text.data, ret_ms)) && *ret_ms > 0;
     kv_buffer_close(&text);
     return good ||
-           http_send_bad(
-               request, "ttl is a number of seconds, or a time of up to 49 days as in 500ms or 5m");
+           http_send_bad(request,
+                         "ttl must be a number of seconds, or a duration of up to 49 days such "
+                         "as 500ms or 5m");
 }
 
 static struct MHD_Response *done(void)

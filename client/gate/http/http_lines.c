@@ -68,7 +68,7 @@ void http_on_list(struct http_request *request)
     const kv_slice end = kv_buffer_slice(&texts[PREFIX_END]), to = kv_buffer_slice(&texts[TO]);
     if (http_parameter(request, "limit", &texts[LIMIT]) &&
         (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
-        http_send_bad(request, "limit is a number of rows, from 1 on");
+        http_send_bad(request, "limit must be a number of rows, at least 1");
     } else {
         kv_op op = {.code = KV_OP_SCAN,
                     .from = gate_bytes(kv_slice_compare(from, prefix) > 0 ? from : prefix),
@@ -95,7 +95,8 @@ static bool decode_body(struct http_request *request)
     const bool decoded = kvctl_input_whole(&request->body) == NULL;
     http_count_body(request, request->body.size);
     gate_share_set(&request->share, 0);
-    return decoded || http_send_bad(request, "the body is not in the encoding in which it begins");
+    return decoded ||
+           http_send_bad(request, "the body is not valid in the text encoding that it starts with");
 }
 
 /* `fields`: what to say of one that has others. */
@@ -271,8 +272,7 @@ void http_on_watch(struct http_request *request)
     last = last == NULL && http_parameter(request, "from", &from) ? (const char *)from.data : last;
     (void)http_parameter(request, "prefix", &prefix);
     if (last != NULL && !kvctl_positions_parse(last, positions, &count)) {
-        http_send_bad(request,
-                      "Last-Event-ID and from are the id of an event, as in 1:2048,2:4096");
+        http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096");
     } else {
         const kv_status status =
             kv_watch_open(request->client, kv_bytes_of(prefix.data, prefix.size), positions, count,

@@ -106,9 +106,9 @@ static int send_json(const struct envelope *to, const json_t *json)
 static void answer(const struct envelope *to, json_t *json)
 {
     if (send_json(to, json) == ENOBUFS) {
-        json_t *instead =
-            json_pack("{sO ss ss ss}", "id", json_object_get(json, "id"), "status", "in_doubt",
-                      "error", "BUSY", "text", "the answer was dropped: too many are unread");
+        json_t *instead = json_pack("{sO ss ss ss}", "id", json_object_get(json, "id"), "status",
+                                    "in_doubt", "error", "BUSY", "text",
+                                    "the answer was dropped: too many answers are unread");
         (void)send_json(to, instead);
         json_decref(instead);
     }

@@ -81,7 +81,8 @@ enum kvctl_exit kvctl_elastic_wait(struct kvctl_elastic *elastic, const char *fo
                                 kv_now_us() - elastic->began_us >= options->timeout_ms * 1000)) {
         return kvctl_fail(
             options, kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_IN_DOUBT,
-            "%s: %s; the cluster goes on by itself, and the same command goes on watching",
+            "%s: %s; the cluster continues the change in the background; run the same command "
+            "to keep waiting",
             elastic->command->name, line);
     }
     return KVCTL_EXIT_OK;

@@ -93,7 +93,8 @@ static enum kvctl_exit resize(const struct kvctl_elastic *elastic, struct wire_w
         const uint32_t size = options->replicas != 0 ? options->replicas : voters->count;
         if (size > VOTERS_MAX) {
             return kvctl_fail(options, KVCTL_EXIT_LIMIT,
-                              "%s: a group that changes has %d members at most; give --replicas",
+                              "%s: a group can have at most %d replicas while it changes; set "
+                              "--replicas",
                               elastic->command->name, VOTERS_MAX);
         }
         wire_config_remove(voters, without);
@@ -102,8 +103,8 @@ static enum kvctl_exit resize(const struct kvctl_elastic *elastic, struct wire_w
         }
         if (!kvctl_fill_group(elastic, wanted, g, size)) {
             return kvctl_fail(options, KVCTL_EXIT_CONDITION,
-                              "%s: group %u needs %u nodes, and there would be %u; add a node "
-                              "first, or give fewer --replicas",
+                              "%s: group %u needs %u nodes, but only %u would remain; add a node "
+                              "first, or lower --replicas",
                               elastic->command->name, g, size, voters->count);
         }
     }
@@ -139,11 +140,11 @@ static enum kvctl_exit watch_members(struct kvctl_elastic *elastic, kv_node_id l
             break;
         }
         if (awaited.value != 0) {
-            (void)snprintf(why, sizeof why, "; node %u learns, or is not started%s",
+            (void)snprintf(why, sizeof why, "; node %u is catching up or not started%s",
                            (unsigned)awaited.value,
-                           wanted->procedures.module_count > 0 ? ", or lacks procedures" : "");
+                           wanted->procedures.module_count > 0 ? ", or lacks procedure files" : "");
         }
-        code = kvctl_elastic_wait(elastic, "%u of %u groups have their members%s", done,
+        code = kvctl_elastic_wait(elastic, "%u of %u groups have their replicas%s", done,
                                   wanted->group_count, why);
     }
     return code;
@@ -207,10 +208,9 @@ static enum kvctl_exit read_endpoint(struct kvctl_elastic *elastic, const char *
     if (size >= (int)sizeof elastic->endpoint || word[strspn(word, letters)] != '\0' ||
         !names_parse(elastic->endpoint, &parsed) || names_is_wildcard(&parsed) ||
         parsed.port == 0) {
-        return kvctl_fail(
-            elastic->options, KVCTL_EXIT_USAGE,
-            "%s: '%s' is not an address at which others can reach a node; give HOST:PORT",
-            elastic->command->name, word);
+        return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
+                          "%s: '%s' is not an address that other nodes can reach; give HOST:PORT",
+                          elastic->command->name, word);
     }
     kv_node_id member = KV_NODE_NONE;
     if (node_at(&elastic->directory.wanted, elastic->endpoint).value != 0 ||
@@ -219,14 +219,14 @@ static enum kvctl_exit read_endpoint(struct kvctl_elastic *elastic, const char *
     }
     if (member.value != 0) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "%s: %s is node %u already, which the cluster knows as %s; give the "
-                          "address of the new node",
+                          "%s: %s is already node %u, registered as %s; give the address of the "
+                          "new node",
                           elastic->command->name, elastic->endpoint, (unsigned)member.value,
                           elastic->directory.wanted.nodes[member.value].endpoint);
     }
     return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                      "%s: a kvd that is no node of this cluster answers at %s; stop it, or take "
-                      "another port",
+                      "%s: a kvd that is not part of this cluster is running at %s; stop it, "
+                      "or use another port",
                       elastic->command->name, elastic->endpoint);
 }
 
@@ -240,14 +240,14 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
     }
     if (there.value != 0) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "%s: %s is node %u already; with a new disk a node keeps its id, and is "
-                          "only started again",
+                          "%s: %s is already node %u; after a disk replacement a node keeps its "
+                          "id, so just restart it",
                           elastic->command->name, elastic->endpoint, (unsigned)there.value);
     }
     if (last == KV_NODES_MAX) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_LIMIT,
-                          "%s: the ids up to %d have been given; start a new machine under the id "
-                          "of one that is gone for good",
+                          "%s: all node ids up to %d are used; start the new machine with the id "
+                          "of a node that is permanently lost",
                           elastic->command->name, KV_NODES_MAX);
     }
     elastic->added.value = last + 1;
@@ -280,11 +280,12 @@ static void tell_added(const struct kvctl_elastic *elastic)
     }
     kvctl_elastic_result(elastic, json_pack("{si ss ss}", "node", id, "state", "in", "join", join),
                          "node %u added. Start it:  kvd --node %u --join %s --dir DIR%s", id, id,
-                         join, security_of(elastic) > NODE_SECURITY_NONE ? " --identity KEY" : "");
+                         join, security_of(elastic) > NODE_SECURITY_NONE ? " --identity FILE" : "");
     if (wanted->founders[0].count == 1) {
         kvctl_note(elastic->options,
-                   "note: from now on start node %u with --join, too: with an empty disk and its "
-                   "old file it would begin a second cluster whenever the others are down",
+                   "note: from now on, start node %u with --join too; with an empty disk and "
+                   "its old cluster file it could bootstrap a second cluster while the others "
+                   "are down",
                    (unsigned)wanted->founders[0].members[0].node.value);
     }
 }
@@ -352,8 +353,8 @@ static enum kvctl_exit cancel_replacement(struct kvctl_elastic *elastic, struct 
         (elastic->status == NULL || kv_cluster_status_level(elastic->status) < WIRE_LEVEL_TRUST)) {
         return kvctl_fail(
             elastic->options, KVCTL_EXIT_CONDITION,
-            "%s: node %u is to replace node %u, and cancelling that needs feature "
-            "level %d; give the right address instead: kvctl node replace %u HOST:PORT",
+            "%s: node %u is replacing node %u, and cancelling that requires feature level %d; "
+            "correct the address instead: kvctl node replace %u HOST:PORT",
             elastic->command->name, (unsigned)heir.value, (unsigned)elastic->stays.value,
             WIRE_LEVEL_TRUST, (unsigned)heir.value);
     }
@@ -367,17 +368,16 @@ static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wa
     enum kvctl_exit code = KVCTL_EXIT_OK;
     if (node->state == WIRE_NODE_NONE) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "%s: there is no node %u; 'kvctl node list' shows them",
-                          elastic->command->name, elastic->subject);
+                          "%s: there is no node %u; see 'kvctl node list'", elastic->command->name,
+                          elastic->subject);
     }
     if (elastic->endpoint[0] != '\0') {
         elastic->added = node_at(wanted, elastic->endpoint);
         if (elastic->added.value == 0 && node->state != WIRE_NODE_IN) {
             return kvctl_fail(
                 elastic->options, KVCTL_EXIT_CONDITION,
-                "%s: other nodes have got the members of node %u already; if its "
-                "replacement has a wrong address, remove or replace that node ('kvctl "
-                "node list')",
+                "%s: the replicas of node %u have already been reassigned; if its replacement "
+                "has a wrong address, remove or replace that node (see 'kvctl node list')",
                 elastic->command->name, elastic->subject);
         }
         code = elastic->added.value == 0 || kv_node_equal(elastic->added, leaving)
@@ -400,8 +400,8 @@ static void warn_of_the_dead(const struct kvctl_elastic *elastic)
         if (members_on(&elastic->directory.wanted, node) > 0 &&
             !kvctl_elastic_is_up(elastic, node)) {
             kvctl_note(elastic->options,
-                       "warning: node %u does not answer: its groups may survive no further loss "
-                       "until this is done",
+                       "warning: node %u does not answer; its groups may not survive another "
+                       "failure until this is done",
                        (unsigned)node.value);
         }
     }
@@ -417,7 +417,9 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
     warn_of_the_dead(elastic);
     code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_remove) : code;
     if (code == KVCTL_EXIT_OK && elastic->stays.value != 0) {
-        kvctl_note(elastic->options, "note: this cancels the replacement of node %u, which stays",
+        kvctl_note(elastic->options,
+                   "note: this cancels the replacement of node %u, which stays in the "
+                   "cluster",
                    (unsigned)elastic->stays.value);
     }
     if (code == KVCTL_EXIT_OK && elastic->added.value != 0 &&
@@ -429,7 +431,7 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
     if (code == KVCTL_EXIT_OK) {
         kvctl_elastic_result(
             elastic, json_pack("{si ss}", "node", elastic->subject, "state", "out"),
-            "node %u holds nothing any more: stop its kvd, keep or delete its directory",
+            "node %u has no replicas left; stop its kvd, then keep or delete its data directory",
             elastic->subject);
     }
     return code;
@@ -542,8 +544,7 @@ static enum kvctl_exit add_locally(struct kvctl_elastic *elastic, struct kvctl_c
                    (unsigned)kvctl_free_port(NULL, 0));
     if (!kvctl_cluster_file_is_made(path) || file->node_count == KV_NODES_MAX) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
-                          "cluster add-node: %s is not kvctl's to write; take 'kvctl node add'",
-                          path);
+                          "cluster add-node: kvctl does not manage %s; use 'kvctl node add'", path);
     }
     const enum kvctl_exit code = kvctl_elastic_change(elastic, edit_add);
     if (code != KVCTL_EXIT_OK) {
@@ -577,14 +578,15 @@ enum kvctl_exit kvctl_cluster_add_node(struct kvctl_elastic *elastic)
                    ? kvctl_cluster_fail_wait(cluster, KVCTL_WAIT_ENDED, place)
                : kv_now_us() - elastic->began_us > UINT64_C(1000) * START_MS
                    ? kvctl_cluster_fail_wait(cluster, KVCTL_WAIT_TIMEOUT, place)
-                   : kvctl_elastic_wait(elastic, "node %u starts", id);
+                   : kvctl_elastic_wait(elastic, "starting node %u", id);
         kvctl_elastic_ask(elastic);
     }
     if (code == KVCTL_EXIT_OK) {
         kvctl_elastic_result(
             elastic, json_pack("{si ss}", "node", id, "endpoint", elastic->endpoint),
-            "node %u runs at %s; 'kvctl node even' or 'node remove' gives it members", id,
-            elastic->endpoint);
+            "node %u is running at %s; move replicas to it with 'kvctl node even' or 'kvctl "
+            "node remove'",
+            id, elastic->endpoint);
     }
     kvctl_cluster_close(cluster);
     return code;

@@ -100,7 +100,7 @@ static void tell_pauses(struct kvctl_elastic *elastic)
             }
         }
     }
-    kvctl_note(elastic->options, "pause of a bucket: median %.1f ms, longest %.1f ms",
+    kvctl_note(elastic->options, "pause per bucket: median %.1f ms, longest %.1f ms",
                (double)worst[0] / 1000, (double)worst[1] / 1000);
 }
 
@@ -150,7 +150,7 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
     while (code == KVCTL_EXIT_OK && directory->partitions + 1 < directory->wanted.group_count) {
         tell_obstacles(elastic, &told, moved_us);
         code = kvctl_elastic_wait(elastic,
-                                  "partition %u is being founded; all of its nodes have to be up",
+                                  "partition %u is bootstrapping; all of its nodes must be up",
                                   directory->partitions + 1);
     }
     while (code == KVCTL_EXIT_OK) {
@@ -165,13 +165,13 @@ static enum kvctl_exit watch_buckets(struct kvctl_elastic *elastic)
             told.asked_us = 0;
             tell_obstacles(elastic, &told, moved_us);
             kvctl_note(elastic->options,
-                       "note: %u buckets and %llu placed keys stay while keys are locked ('kvctl "
-                       "locks'); they go by themselves",
+                       "note: %u buckets and %llu placed keys are waiting for locks (see "
+                       "'kvctl locks'); they will move automatically",
                        buckets, (unsigned long long)keys);
             break;
         }
         tell_obstacles(elastic, &told, moved_us);
-        code = kvctl_elastic_wait(elastic, "%u buckets and %llu placed keys to go", buckets,
+        code = kvctl_elastic_wait(elastic, "%u buckets and %llu placed keys left to move", buckets,
                                   (unsigned long long)keys);
     }
     json_decref(told.texts);
@@ -208,7 +208,7 @@ static enum kvctl_exit confirm(const struct kvctl_options *options)
     if (isatty(STDIN_FILENO) != 1 || kvctl_given(options, KVCTL_OPTION_YES)) {
         return KVCTL_EXIT_OK;
     }
-    (void)fputs("Go on? [y/N] ", stderr);
+    (void)fputs("Continue? [y/N] ", stderr);
     return fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y')
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "partition add: nothing was changed");
@@ -220,7 +220,8 @@ static enum kvctl_exit found_group(const struct kvctl_elastic *elastic, struct w
     const uint32_t size = wanted->voters[group - 1].count;
     if (group == KV_GROUPS_MAX) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_LIMIT,
-                          "partition add: a cluster has %d partitions at most", KV_GROUPS_MAX - 1);
+                          "partition add: a cluster can have at most %d partitions",
+                          KV_GROUPS_MAX - 1);
     }
     wanted->group_count++;
     bool up = kvctl_fill_group(elastic, wanted, group, size);
@@ -230,8 +231,8 @@ static enum kvctl_exit found_group(const struct kvctl_elastic *elastic, struct w
     wanted->founders[group] = wanted->voters[group];
     return up ? KVCTL_EXIT_OK
               : kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                           "partition add: a new partition needs %u nodes that are up; 'kvctl node "
-                           "list' shows which are not",
+                           "partition add: a new partition needs %u running nodes; 'kvctl node "
+                           "list' shows which are down",
                            size);
 }
 
@@ -256,7 +257,7 @@ static bool is_growing(struct kvctl_elastic *elastic)
             break;
         }
         if (left > LAST_BUCKETS_MAX || kv_now_us() >= end_us ||
-            kvctl_elastic_wait(elastic, "%u buckets to go", left) != KVCTL_EXIT_OK) {
+            kvctl_elastic_wait(elastic, "%u buckets left to move", left) != KVCTL_EXIT_OK) {
             return true;
         }
     }
@@ -269,7 +270,8 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
     enum kvctl_exit code = KVCTL_EXIT_OK;
     if (elastic->resumes || directory->partitions + 1 < wanted->group_count) {
         kvctl_note(elastic->options,
-                   "note: the cluster is growing already; this adds nothing, and watches");
+                   "note: partitions are already being added; waiting for those instead of "
+                   "adding more");
         return code;
     }
     for (uint32_t i = 0; i < elastic->subject && code == KVCTL_EXIT_OK; i++) {
@@ -277,8 +279,9 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
     }
     if (code == KVCTL_EXIT_OK && directory->partitions == directory->founded &&
         wanted->group_count > directory->wanted.group_count) {
-        kvctl_note(elastic->options, "note: programs with the libkv of version 0.1 cannot follow, "
-                                     "and are refused from the first new partition on");
+        kvctl_note(elastic->options,
+                   "note: programs that use libkv 0.1 will be refused once the first new "
+                   "partition exists");
         code = confirm(elastic->options);
     }
     wire_wanted_even(wanted);
@@ -308,7 +311,7 @@ static enum kvctl_exit edit_retire(struct kvctl_elastic *elastic, struct wire_wa
     }
     if ((uint32_t)kv_group_set_count(wanted->retired) + 1 >= wanted->group_count) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "partition retire: one partition has to stay");
+                          "partition retire: at least one partition must remain");
     }
     wire_wanted_even(wanted);
     return KVCTL_EXIT_OK;
@@ -358,7 +361,7 @@ static enum kvctl_exit resize(struct kvctl_elastic *elastic)
     }
     if (status != KV_OK) {
         return kvctl_fail_status(elastic->options, elastic->client, status,
-                                 "restore: the cluster runs, but --partitions");
+                                 "restore: the cluster is running, but --partitions");
     }
     const enum kvctl_exit code = kvctl_elastic_change(elastic, edit_resize);
     return code == KVCTL_EXIT_OK ? watch_buckets(elastic) : code;

@@ -27,23 +27,24 @@ static void tell(const struct kvctl_elastic *elastic)
 {
     const char *setting = settings[elastic->directory.wanted.rebalance];
     uint64_t n[NUMBERS];
-    char trial[160] = "no commands on several keys seen";
+    char trial[160] = "no multi-key commands were observed";
     read_numbers(elastic, n);
     const double now = n[COMMANDS] == 0 ? 0 : 100.0 * (double)n[CROSSING] / (double)n[COMMANDS];
     const double after =
         n[COMMANDS] == 0 ? 0 : 100.0 * (double)n[CROSSING_AFTER] / (double)n[COMMANDS];
     if (n[COMMANDS] > 0) {
         (void)snprintf(trial, sizeof trial,
-                       "of %llu commands on several keys %.0f %% cross partitions, %.0f %% after "
-                       "moving %llu keys",
+                       "of %llu multi-key commands, %.0f %% span partitions; %.0f %% would "
+                       "after moving %llu keys",
                        (unsigned long long)n[COMMANDS], now, after, (unsigned long long)n[PLANNED]);
     }
     json_t *json = json_pack("{ss sI sI sI sf sf sI}", "rebalance", setting, "moved",
                              (json_int_t)n[MOVED], "moved_again", (json_int_t)n[MOVED_AGAIN],
                              "commands", (json_int_t)n[COMMANDS], "crossing_percent", now,
                              "crossing_percent_after", after, "planned", (json_int_t)n[PLANNED]);
-    kvctl_elastic_result(elastic, json, "%s: %s; moved %llu keys, %llu of them again", setting,
-                         trial, (unsigned long long)n[MOVED], (unsigned long long)n[MOVED_AGAIN]);
+    kvctl_elastic_result(elastic, json, "%s: %s; moved %llu keys, %llu of them more than once",
+                         setting, trial, (unsigned long long)n[MOVED],
+                         (unsigned long long)n[MOVED_AGAIN]);
 }
 
 static enum kvctl_exit edit_setting(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
@@ -67,7 +68,7 @@ static enum kvctl_exit plan(struct kvctl_elastic *elastic)
     }
     while (code == KVCTL_EXIT_OK && n[TRIALS] < TRIALS_OF_A_PLAN &&
            elastic->directory.wanted.rebalance != WIRE_REBALANCE_OFF) {
-        code = kvctl_elastic_wait(elastic, "looking at commands");
+        code = kvctl_elastic_wait(elastic, "sampling commands");
         kvctl_elastic_ask(elastic);
         read_numbers(elastic, n);
     }

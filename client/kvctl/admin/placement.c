@@ -361,7 +361,7 @@ static enum kvctl_exit print_history(const struct kvctl_request *request, kv_sta
     }
     if (kv_result_more(result)) {
         kvctl_note(options,
-                   "partition history: there are older changes; --limit is the number of them");
+                   "partition history: there are older changes; raise --limit to see them");
     }
     return KVCTL_EXIT_OK;
 }

@@ -36,7 +36,7 @@ static struct file file_at(const struct kvctl_elastic *elastic, uint32_t place, 
     return (struct file){hash, text[0] != '\0'    ? text + 1
                                : limit[0] != '\0' ? limit
                                : kv_cluster_status_node(elastic->status, place).reachable
-                                   ? "it is not in the directory of its --procedures"
+                                   ? "the file is not in its --procedures directory"
                                    : "the node does not answer"};
 }
 
@@ -131,13 +131,13 @@ static enum kvctl_exit find_file(const struct kvctl_elastic *elastic, struct fil
                               "procedures use: every node needs the same %s.so; at node %u: %s",
                               name, kv_cluster_status_node(elastic->status, i).node,
                               file.hash == 0 ? file.text
-                                             : "it differs from that of the nodes before");
+                                             : "the file differs from the other nodes' copy");
         }
         *ret = file;
     }
     return ret->hash != 0 ? KVCTL_EXIT_OK
                           : kvctl_fail(elastic->options, KVCTL_EXIT_UNAVAILABLE,
-                                       "procedures use: no node tells what it has");
+                                       "procedures use: no node reported its procedure files");
 }
 
 static enum kvctl_exit edit_use(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
@@ -152,13 +152,14 @@ static enum kvctl_exit edit_use(struct kvctl_elastic *elastic, struct wire_wante
         if (twice.size > 0) {
             return kvctl_fail(
                 elastic->options, KVCTL_EXIT_CONDITION,
-                "procedures use: %s.so has a procedure '%.*s', too; rename one, or drop that file",
+                "procedures use: %s.so also defines a procedure '%.*s'; rename one, or drop "
+                "that file",
                 procedures->modules[m].name, (int)twice.size, (const char *)twice.data);
         }
     }
     if (at == WIRE_MODULES_MAX) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_LIMIT,
-                          "procedures use: at most %d files are in use; drop one",
+                          "procedures use: at most %d files can be in use; drop one",
                           WIRE_MODULES_MAX);
     }
     procedures->module_count += at == procedures->module_count;
@@ -175,14 +176,14 @@ enum kvctl_exit kvctl_procedures_use(struct kvctl_elastic *elastic)
     if (strlen(elastic->arguments.words[0]) > WIRE_NAME_BYTES_MAX ||
         strchr(elastic->arguments.words[0], '=') != NULL) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "procedures use: the name of a file has at most %d bytes before .so, and "
+                          "procedures use: a file name can have at most %d bytes before .so, and "
                           "no '='; rename it",
                           WIRE_NAME_BYTES_MAX);
     }
     if (strpbrk(elastic->arguments.words[0], "./") != NULL) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
-                          "procedures use: give the name alone: 'bank' for bank.so, which each "
-                          "node has in its --procedures");
+                          "procedures use: give only the name, such as 'bank' for bank.so in "
+                          "each node's --procedures directory");
     }
     for (uint32_t i = 0; i < node_count(elastic); i++) {
         (void)kvctl_elastic_note(elastic, i, "module_looks", &looks[i], 1);
@@ -249,7 +250,7 @@ enum kvctl_exit kvctl_procedures_list(struct kvctl_elastic *elastic)
     }
     if (procedures->module_count == 0) {
         kvctl_note(elastic->options,
-                   "no procedures are in use; 'kvctl procedures new NAME' writes a first one");
+                   "no procedures are in use; create one with 'kvctl procedures new NAME'");
     }
     kvctl_table_print(&table, stdout);
     json_decref(json);
@@ -262,13 +263,14 @@ static enum kvctl_exit check_tag(const struct kvctl_elastic *elastic)
 {
     if (!wire_is_tag(kv_slice_of_text(elastic->arguments.words[0]))) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
-                          "%s: a tag is a word in braces, as in '{bank}', of at most %d bytes",
+                          "%s: a hash tag must be a word in braces, such as '{bank}', of at most "
+                          "%d bytes",
                           elastic->command->name, WIRE_TAG_BYTES_MAX);
     }
     return elastic->directory.homes.tags
                ? KVCTL_EXIT_OK
                : kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                            "%s: 'kvctl procedures use' comes first", elastic->command->name);
+                            "%s: run 'kvctl procedures use' first", elastic->command->name);
 }
 
 static enum kvctl_exit edit_mode(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
@@ -293,11 +295,11 @@ static enum kvctl_exit edit_mode(struct kvctl_elastic *elastic, struct wire_want
         strcmp(set.tag, elastic->arguments.words[0]) != 0) {
         return kvctl_fail(
             elastic->options, KVCTL_EXIT_USAGE,
-            "procedures mode: takes a printable tag, and auto, order, declared, turns or verify");
+            "procedures mode: give a printable tag, then auto, order, declared, turns or verify");
     }
     if (procedures->mode_count == WIRE_MODES_MAX) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_LIMIT,
-                          "procedures mode: at most %d tags have another mode than auto",
+                          "procedures mode: at most %d tags can have a mode other than auto",
                           WIRE_MODES_MAX);
     }
     procedures->modes[procedures->mode_count++] = set;
@@ -335,8 +337,8 @@ enum kvctl_exit kvctl_procedures_skip(struct kvctl_elastic *elastic)
     for (uint32_t i = 0; (i == 0 || i < members->count) && code == KVCTL_EXIT_OK; i++) {
         if (clock == 0 || aside_at(elastic, members->members[i].node, tag) != clock) {
             code = kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                              "procedures skip: all members of partition %u must run, and have set "
-                              "the same batch of this tag aside; node %u has not",
+                              "procedures skip: all replicas of partition %u must be running and "
+                              "have quarantined the same batch of this tag; node %u has not",
                               (unsigned)home.value, (unsigned)members->members[i].node.value);
         }
     }

@@ -51,7 +51,7 @@ enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
     char text[sizeof EXAMPLE + WIRE_NAME_BYTES_MAX];
     if (size == 0 || size > WIRE_NAME_BYTES_MAX || name[size] != '\0' || name[0] == '-') {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "procedures new: a name has 1 to %d letters, digits, '_' and '-'",
+                          "procedures new: a name must have 1 to %d letters, digits, '_' or '-'",
                           WIRE_NAME_BYTES_MAX);
     }
     snprintf(source, sizeof source, "%s.c", name);
@@ -69,7 +69,7 @@ enum kvctl_exit kvctl_run_procedures_new(const struct kvctl_command *command,
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss}", "file", source));
     } else {
-        kvctl_note(options, "%s is written; these commands try it on the local cluster:", source);
+        kvctl_note(options, "wrote %s; to try it on the local cluster, run:", source);
         printf("cc -O2 -shared -fPIC -o %s.so %s\n"
                "install -D -t \"${KV_CLUSTER:-kv-cluster}/procedures\" %s.so\n"
                "kvctl procedures use %s\n"

@@ -95,17 +95,19 @@ static enum kvctl_exit offer(const struct kvctl_elastic *elastic, struct strays 
     kv_buffer_append(&strays->named, "", 1);
     if (isatty(STDIN_FILENO) == 1) {
         fprintf(stderr,
-                "%llu keys are not at the home of their tag, such as%s\nMove them there? [y/N] ",
+                "%llu keys are not in their tag's partition, such as%s\n"
+                "Move them there? [y/N] ",
                 (unsigned long long)strays->count, (const char *)strays->named.data);
         strays->moves =
             fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y');
     }
-    return strays->moves ? KVCTL_EXIT_OK
-                         : kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                                      "%s: nothing was changed; --yes first moves the %llu keys "
-                                      "that are not at the home of their tag, such as%s",
-                                      elastic->command->name, (unsigned long long)strays->count,
-                                      (const char *)strays->named.data);
+    return strays->moves
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                            "%s: nothing was changed; use --yes to move the %llu keys that are not "
+                            "in their tag's partition, such as%s",
+                            elastic->command->name, (unsigned long long)strays->count,
+                            (const char *)strays->named.data);
 }
 
 static enum kvctl_exit leave_as_it_is(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
@@ -114,7 +116,7 @@ static enum kvctl_exit leave_as_it_is(struct kvctl_elastic *elastic, struct wire
     return elastic->status != NULL && kv_cluster_status_level(elastic->status) >= WIRE_LEVEL_CALLS
                ? KVCTL_EXIT_OK
                : kvctl_fail(elastic->options, KVCTL_EXIT_AUTH,
-                            "%s: this needs feature level %d; upgrade all nodes",
+                            "%s: this requires feature level %d; upgrade all nodes",
                             elastic->command->name, WIRE_LEVEL_CALLS);
 }
 
@@ -136,10 +138,10 @@ static enum kvctl_exit switch_on(struct kvctl_elastic *elastic, struct strays *s
         code = kvctl_elastic_wait(elastic, "keys with a tag are in use");
     }
     if (code == KVCTL_EXIT_OK && (status == KV_EXISTS || status == KV_LOCKED)) {
-        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "%s: keys with a tag are %s; try again when they rest for a moment",
-                          elastic->command->name,
-                          status == KV_LOCKED ? "locked ('kvctl locks')" : "made all the time");
+        return kvctl_fail(
+            elastic->options, KVCTL_EXIT_CONDITION,
+            "%s: keys with a tag are %s; try again when they are idle", elastic->command->name,
+            status == KV_LOCKED ? "locked ('kvctl locks')" : "being created continuously");
     }
     return code != KVCTL_EXIT_OK || status == KV_OK
                ? code
@@ -153,7 +155,7 @@ enum kvctl_exit kvctl_tags_ensure(struct kvctl_elastic *elastic)
     enum kvctl_exit code =
         elastic->directory.homes.tags ? KVCTL_EXIT_OK : switch_on(elastic, &strays);
     while (code == KVCTL_EXIT_OK && !elastic->directory.homes.tags) {
-        code = kvctl_elastic_wait(elastic, "the nodes learn that tags count");
+        code = kvctl_elastic_wait(elastic, "waiting for the nodes to enable hash tags");
     }
     kv_buffer_close(&strays.named);
     return code;
@@ -163,8 +165,9 @@ enum kvctl_exit kvctl_procedures_tags(struct kvctl_elastic *elastic)
 {
     const enum kvctl_exit code = kvctl_tags_ensure(elastic);
     if (code == KVCTL_EXIT_OK) {
-        kvctl_elastic_result(elastic, json_pack("{sb}", "tags", true),
-                             "tags count: keys that begin with the same {tag} stay together");
+        kvctl_elastic_result(
+            elastic, json_pack("{sb}", "tags", true),
+            "hash tags are enabled: keys that start with the same {tag} stay together");
     }
     return code;
 }

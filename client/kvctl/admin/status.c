@@ -128,14 +128,14 @@ static enum kvctl_exit transfer(const struct kvctl_options *options, kv_client *
     }
     if (kvctl_interrupted()) {
         return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED,
-                          "leader transfer: interrupted; the hand-over may still happen");
+                          "leader transfer: interrupted; the transfer may still happen");
     }
     if (leader == 0 || (options->to == 0 && leader == before) ||
         (options->to != 0 && leader != options->to)) {
         return kvctl_fail(
             options, KVCTL_EXIT_UNAVAILABLE,
-            "leader transfer: group %u is not led by another node yet (leader now: node %u); "
-            "is the other node up? see 'kvctl status'",
+            "leader transfer: group %u has no new leader yet (current leader: node %u); check "
+            "with 'kvctl status' that the other node is up",
             group, leader);
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
@@ -163,7 +163,7 @@ enum kvctl_exit kvctl_run_checkpoint(const struct kvctl_command *command,
     if (arguments.count > 0 &&
         (!kvctl_number_parse(arguments.words[0], KV_NODES_MAX, &node) || node == 0)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "checkpoint: '%s' is not a node; give its number, or nothing for all",
+                          "checkpoint: '%s' is not a node id; give one, or omit it for all nodes",
                           arguments.words[0]);
     }
     kv_client *client = NULL;
@@ -197,8 +197,7 @@ enum kvctl_exit kvctl_run_leader_transfer(const struct kvctl_command *command,
     if (strcmp(word, "oracle") != 0 && !kvctl_number_parse(word, KV_GROUPS_MAX - 1, &group)) {
         return kvctl_fail(
             options, KVCTL_EXIT_USAGE,
-            "leader transfer: '%s' is not a group; give 0 or oracle, or the number of a partition",
-            word);
+            "leader transfer: '%s' is not a group; give a partition number, 0 or 'oracle'", word);
     }
     kv_client *client = NULL;
     enum kvctl_exit code = kvctl_connect_any(options, &client);

@@ -36,7 +36,7 @@ static enum kvctl_exit read_password(const struct kvctl_options *options, struct
     *ret = line;
     return sound ? KVCTL_EXIT_OK
                  : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                              "--password reads one line of text from stdin, of %d bytes at most",
+                              "--password expects one line of at most %d bytes on stdin",
                               PASSWORD_BYTES_MAX);
 }
 
@@ -96,8 +96,8 @@ static kv_status add(kv_client *client, const struct kvctl_options *options, con
                    "user '%s' existed, and its prefixes were %s; to limit it, run 'user add' again "
                    "with --prefix",
                    name,
-                   user.prefix_count == 0 ? "dropped: it now reaches all keys"
-                                          : "replaced: it now reaches keys that it did not");
+                   user.prefix_count == 0 ? "dropped: it can now access all keys"
+                                          : "replaced: it can now access additional keys");
     }
     return status;
 }
@@ -126,11 +126,11 @@ enum kvctl_exit kvctl_run_user(const struct kvctl_command *command,
     } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
         puts("OK");
         if (command->detail != KVCTL_USER_REMOVE) {
-            kvctl_note(options, "note: 'kvctl keygen user %s' makes its key", name);
+            kvctl_note(options, "note: create its certificate with 'kvctl keygen user %s'", name);
         }
         if (kv_client_key_ends(client) == 0) {
-            kvctl_note(options,
-                       "note: the cluster is open to all; 'kvctl cluster secure' closes it");
+            kvctl_note(options, "note: the cluster does not require TLS, so permissions are not "
+                                "enforced; run 'kvctl cluster secure'");
         }
     }
     kv_client_close(&client);
@@ -238,7 +238,7 @@ enum kvctl_exit kvctl_run_audit(const struct kvctl_command *command,
                               &(struct audit){.rows = rows, .node = node.node});
         } else {
             code = kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
-                              "audit: node %u does not answer; its part is missing", node.node);
+                              "audit: node %u does not answer; its records are missing", node.node);
         }
     }
     if (status == KV_OK) {

@@ -54,7 +54,8 @@ static enum kvctl_exit fail_file(struct backup *backup, enum status status)
     backup_writer_destroy(&backup->writer, &backup->error); /* says why */
     return status == STATUS_CORRUPT
                ? kvctl_fail(backup->options, KVCTL_EXIT_FAILURE,
-                            "backup: %s: an image was damaged on its way; try again", backup->path)
+                            "backup: %s: a snapshot was damaged in transit; try again",
+                            backup->path)
                : kvctl_fail(backup->options, KVCTL_EXIT_FAILURE, "backup: %s", backup->error.text);
 }
 
@@ -83,7 +84,8 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
     return earlier[0] == '\0' || strcmp(earlier, backup->head.cluster) == 0
                ? KVCTL_EXIT_OK
                : kvctl_fail(backup->options, KVCTL_EXIT_CONDITION,
-                            "backup: the one before is of cluster %s, not of %s; keep them apart",
+                            "backup: the previous backup is of cluster %s, not of %s; keep each "
+                            "cluster's backups separate",
                             earlier, backup->head.cluster);
 }
 
@@ -126,11 +128,12 @@ static enum kvctl_exit make_mark(struct backup *backup)
         return kvctl_fail_status(backup->options, backup->client, prepared, "backup");
     }
     if (prepared != KV_OK) {
-        return fail_status(backup, prepared, "the leaders are busy with checkpoints, or not there");
+        return fail_status(backup, prepared,
+                           "the leaders are writing checkpoints, or are unavailable");
     }
     const kv_status status = kvctl_execute(&backup->client, &op, &result);
     if (status != KV_OK) {
-        return fail_status(backup, status, "the mark could not be ordered");
+        return fail_status(backup, status, "the backup marker could not be committed");
     }
     backup->head.created_us = kv_unix_us();
     backup->head.cut.clock.value = kv_result_timestamp(result);

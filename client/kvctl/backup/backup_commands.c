@@ -22,7 +22,8 @@ static enum kvctl_exit run_backup(const struct kvctl_command *command,
         return parent.path == NULL && !to_stdout
                    ? kvctl_backup_series(options, path)
                    : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                                "backup: --every and --keep take a directory, and no --since");
+                                "backup: --every and --keep require a directory, and cannot be "
+                                "combined with --since");
     }
     if (to_stdout && isatty(STDOUT_FILENO) == 1) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "backup: stdout is a terminal; redirect it");
@@ -39,7 +40,8 @@ static enum kvctl_exit run_backup_check(const struct kvctl_command *command,
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     if (arguments.count == 0) { /* scripts may have a backup of that name */
-        kvctl_note(options, "note: without a FILE to check, this writes a backup named 'check'");
+        kvctl_note(options,
+                   "note: no FILE to check was given, so this writes a backup named 'check'");
         return kvctl_backup_once(options, "check", &(struct kvctl_parent){0});
     }
     enum kvctl_exit code = KVCTL_EXIT_OK;
@@ -67,36 +69,41 @@ static enum kvctl_exit run_backup_check(const struct kvctl_command *command,
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
     {"backup check", "FILE...", 0, KVCTL_ARGUMENTS_MAX, KVCTL_SET(KVCTL_WITH_CLIENT), 0,
-     run_backup_check, "read backups through, and verify their checksums",
-     "Needs no cluster. Exit code 1 if one is damaged, or lacks a file that it needs.\n\n"
+     run_backup_check, "verify the checksums of backup files",
+     "Needs no cluster. Exit code 1 if a backup is damaged, or a file that it depends on is "
+     "missing.\n"
+     "\n"
      "  kvctl backup check backups/*.kvb\n"},
     {"backup", "FILE|DIR|-", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(EVERY), KVCTL_WITH(KEEP), KVCTL_WITH(SINCE)), 0,
-     run_backup, "write the state of all groups at one moment into a file, while commands go on",
-     "The moment is a point in the order of all commands: what stands before it is in the file, of "
-     "all groups, and nothing that stands behind it. FILE is written as FILE.partial and gets its "
-     "name when it is whole; progress is told on stderr. Commands may wait for a moment, two "
-     "seconds at most. Exit code 5 if a group could not be cut in time or its image could not be "
-     "read (--timeout is for the answer of one node, default 30s); try again then.\n\n"
+     run_backup, "write a consistent backup of a running cluster",
+     "The backup holds all groups at one point in the order of commands. It is written as "
+     "FILE.partial and renamed when complete. Progress goes to stderr. Commands may pause for "
+     "up to two seconds. Exit code 5 if a group's snapshot could not be taken or read in time; "
+     "try again. --timeout (30s) applies to each answer from a node.\n"
+     "\n"
      "  kvctl backup monday.kvb\n"
      "  kvctl backup - | gzip >monday.kvb.gz\n"
-     "  kvctl backup --since monday.kvb tuesday.kvb    incremental: keep them side by side\n"
-     "  kvctl backup --every 1h --keep 24 backups      full and incremental ones\n"
-     "  kvctl backup --keep 24 backups                 one more of those, for a timer\n"
+     "  kvctl backup --since monday.kvb tuesday.kvb    incremental; keep both in one directory\n"
+     "  kvctl backup --every 1h --keep 24 backups      a series of full and incremental backups\n"
+     "  kvctl backup --keep 24 backups                 the next of that series, for a timer\n"
      "  kvctl backup -o json monday.kvb\n"},
     {"salvage", "FILE DIR...", 2, KVCTL_ARGUMENTS_MAX, KVCTL_SET(KVCTL_WITH(KVD)), 0,
-     kvctl_run_salvage, "make a backup of a cluster that has lost a quorum for good",
-     "Stop all nodes, and give it copies of all data directories that are left. It says what is "
-     "lost, has that confirmed on standard input (else exit code 4), and writes a file for 'kvctl "
-     "restore'.\n\n  kvctl salvage saved.backup n1 n3\n"},
+     kvctl_run_salvage, "build a backup from surviving disks after a majority is lost",
+     "Stop all nodes, then pass copies of all remaining data directories. It reports what is "
+     "lost, asks for confirmation on stdin (exit code 4 without it), and writes a file for "
+     "'kvctl restore'. See docs/operations/recovery.md.\n"
+     "\n"
+     "  kvctl salvage saved.backup n1 n3\n"},
     {"restore", "FILE|DIR|-", 1, 1, KVCTL_SET(KVCTL_WITH_NEW_CLUSTER), 0, kvctl_run_restore,
      "start a new local cluster from a backup",
-     "As 'kvctl cluster start', in a directory that is missing or empty (else exit code 2). Name "
-     "and partitions are by default those of the file; with --partitions some are added or retired "
-     "afterwards. The file is checked before anything is made: exit code 1 if it is damaged. The "
-     "cluster has a new id, so running clients of the old one are refused. It is open to all "
-     "unless --secure is given. Of a DIR it takes the "
-     "newest backup. A pipe is first copied into $TMPDIR, or /var/tmp.\n\n"
+     "Works like 'kvctl cluster start', in a directory that is missing or empty (otherwise "
+     "exit code 2). The name and partitions default to those of the backup; with --partitions, "
+     "partitions are added or retired afterwards. The file is verified first: exit code 1 if "
+     "it is damaged. The cluster gets a new id, so it refuses running clients of the old one. "
+     "It runs without TLS unless --secure is given. Given a DIR, it restores the newest backup "
+     "there. A pipe is first copied to $TMPDIR or /var/tmp.\n"
+     "\n"
      "  kvctl restore monday.kvb --dir /tmp/kv-monday\n"
      "  kvctl restore backups --dir /tmp/kv-latest\n"
      "  zcat monday.kvb.gz | kvctl restore - --dir /tmp/kv-monday\n"

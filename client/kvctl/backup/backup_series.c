@@ -65,9 +65,9 @@ static int older_cb(const struct dirent **a, const struct dirent **b)
 
 static enum kvctl_exit fail_call(const struct series *series, const char *name)
 {
-    return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "backup: %s/%s: %s", series->directory,
-                      name,
-                      errno == EWOULDBLOCK ? "another kvctl makes backups there" : strerror(errno));
+    return kvctl_fail(
+        series->options, KVCTL_EXIT_FAILURE, "backup: %s/%s: %s", series->directory, name,
+        errno == EWOULDBLOCK ? "another kvctl is writing backups there" : strerror(errno));
 }
 
 static enum kvctl_exit list(const struct series *series, int (*filter)(const struct dirent *),
@@ -158,9 +158,9 @@ static bool is_irreplaceable(const struct series *series, const struct listing *
     if (tell) {
         kvctl_note(
             series->options,
-            "note: keeping %s to %s: the last chain of another cluster id (%016" PRIx64
-            "). The store has been lost, restored or upgraded from version 0.1 since; remove "
-            "these files when their data is no longer needed",
+            "note: keeping %s to %s: the last chain of another cluster id (%016" PRIx64 "). The "
+            "cluster has since been lost, restored or upgraded from version 0.1; remove these "
+            "files when their data is no longer needed",
             path_of(series, listing, chain.begin).text, listing->files[chain.last]->d_name,
             id.value);
     }
@@ -236,7 +236,7 @@ static void find_parent(const struct series *series, const struct listing *listi
     }
     if (backup_file_check(path->text, NULL, &ret->head, parts, &error) != STATUS_OK ||
         backup_file_peek(path->text, &ret->head, &ret->id, &error) != STATUS_OK) {
-        kvctl_note(series->options, "note: %s -> a full backup follows", error.text);
+        kvctl_note(series->options, "note: %s; taking a full backup instead", error.text);
         *ret = (struct kvctl_parent){0};
     } else if (listing->count - chain_begin(listing, listing->count - 1) < files_max) {
         ret->path = path->text;
@@ -270,7 +270,8 @@ static enum kvctl_exit add_behind(const struct series *series, const struct list
     if (code == KVCTL_EXIT_OK &&
         backup_file_check(written, NULL, &parent.head, parts, &error) != STATUS_OK) {
         (void)unlink(written); /* it must not count as one that is kept */
-        return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "backup: read back: %s", error.text);
+        return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "backup: verification failed: %s",
+                          error.text);
     }
     return code;
 }
@@ -384,8 +385,8 @@ static void tell_other_ids(const struct series *series, const struct listing *li
         }
         kv_buffer_append(&told, &id, sizeof id);
         kvctl_note(series->options,
-                   "note: %s is of another cluster id (%016" PRIx64
-                   "); if the store was lost since, restore that file instead",
+                   "note: %s belongs to another cluster id (%016" PRIx64 "); if the cluster was "
+                   "lost since then, restore that file instead",
                    path_of(series, listing, last).text, id.value);
     }
     kv_buffer_close(&told);
@@ -410,8 +411,8 @@ static enum kvctl_exit choose_last(const struct series *series, const struct lis
         place--;
     }
     return kvctl_fail(series->options, KVCTL_EXIT_FAILURE, "restore: %s; %s%s", error.text,
-                      place == 0 ? "no older backup is sound either"
-                                 : "to restore the newest sound backup instead, name it: ",
+                      place == 0 ? "no older backup is intact either"
+                                 : "to restore the newest intact backup instead, name it: ",
                       place == 0 ? "" : path_of(series, listing, place - 1).text);
 }
 

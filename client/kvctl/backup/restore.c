@@ -76,15 +76,16 @@ static enum kvctl_exit spool(const struct kvctl_options *options, int from, cons
         return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "restore: interrupted");
     }
     if (!copied) {
-        return kvctl_fail(options, KVCTL_EXIT_FAILURE,
-                          "restore: cannot copy %s into %s: %s; TMPDIR chooses that directory",
-                          name, directory, strerror(failure));
+        return kvctl_fail(
+            options, KVCTL_EXIT_FAILURE,
+            "restore: cannot copy %s into %s: %s; set TMPDIR to use another directory", name,
+            directory, strerror(failure));
     }
     return !backup_is_increment(ret->path.text)
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_FAILURE,
-                            "restore: %s is an incremental backup; save it beside the files it was "
-                            "made since, and name it",
+                            "restore: %s is an incremental backup; save it beside the backups that "
+                            "it depends on, and give its path",
                             name);
 }
 
@@ -150,8 +151,8 @@ static void tell_access(const struct kvctl_cluster *cluster)
     kv_client *client = NULL;
     uint32_t users = 0;
     if (kvctl_given(options, KVCTL_OPTION_SECURE)) {
-        kvctl_note(options, "note: the users are those of the backup, and need new certificates; "
-                            "check 'kvctl user list'");
+        kvctl_note(options, "note: the users come from the backup and need new certificates; check "
+                            "'kvctl user list'");
         return;
     }
     if (kvctl_target_of_path(options, cluster->local.directory, &target) == KVCTL_EXIT_OK &&
@@ -162,12 +163,13 @@ static void tell_access(const struct kvctl_cluster *cluster)
     kvctl_target_close(&target);
     if (users > 1) {
         kvctl_warn(options,
-                   "the backup has %u users, but the restored cluster is open to all who reach it; "
-                   "'kvctl cluster secure' closes it, as 'restore --secure' does from the start",
+                   "the backup has %u users, but the restored cluster does not require TLS, so "
+                   "anyone who can connect has full access; run 'kvctl cluster secure', or use "
+                   "'restore --secure'",
                    users);
     } else {
-        kvctl_note(options, "note: the restored cluster is open to all who reach it, even if the "
-                            "original was secured; 'kvctl cluster secure' closes it");
+        kvctl_note(options, "note: the restored cluster does not require TLS, even if the original "
+                            "did; enable it with 'kvctl cluster secure'");
     }
 }
 

@@ -146,10 +146,11 @@ bool kvctl_find_holder(const kv_result *locks, const kv_op *op, bool queued, kv_
             struct kv_buffer escaped = {0};
             kvctl_encode(KVCTL_ENCODING_ESCAPE, key, &escaped);
             snprintf(locked_text, sizeof(locked_text),
-                     "'%.*s' is locked since %.1f s (by %.40s); %s",
+                     "'%.*s' has been locked for %.1f s (by %.40s); %s",
                      (int)(escaped.size < 100 ? escaped.size : 100), (const char *)escaped.data,
                      strtod(fields[4], NULL) / 1000.0, fields[2],
-                     queued ? "the command waits for it, and may yet be executed" : "not executed");
+                     queued ? "the command is waiting for it, and may still be executed"
+                            : "not executed");
             kv_buffer_close(&escaped);
         }
     }

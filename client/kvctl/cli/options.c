@@ -27,7 +27,7 @@ const struct kvctl_option_text *kvctl_option_text(enum kvctl_option option)
 }
 
 #define FORM_BYTES_MAX 80
-#define TIME_FORM      "a time with its unit, as in 500ms, 5s or 2m, of at most "
+#define TIME_FORM      "a duration with a unit, such as 500ms, 5s or 2m, of at most "
 
 /* The argument of one option. The functions that store it return false if it does not have the
  * form; `form` then says which it must have. */
@@ -45,7 +45,7 @@ static bool expect(struct value *value, bool valid, const char *form)
 static bool set_text(struct value *value, const char **ret)
 {
     *ret = value->text;
-    return expect(value, value->text[0] != '\0', "a text that is not empty");
+    return expect(value, value->text[0] != '\0', "a non-empty text");
 }
 
 static bool set_number(struct value *value, uint32_t max, uint32_t *ret)

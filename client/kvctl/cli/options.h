@@ -25,82 +25,88 @@
 #define KVCTL_OPTION_MAP(X)                                                                        \
     KVCTL_TEST_OPTIONS(X)                                                                          \
     X(OUTPUT, "output", 'o', "FORMAT", OWN(output), "plain (default), json or table")              \
-    X(QUIET, "quiet", 'q', NULL, SWITCH, "print results only: no OK, no notes, no text of errors") \
+    X(QUIET, "quiet", 'q', NULL, SWITCH, "print results only: no OK, notes or error text")         \
     X(VERBOSE, "verbose", 'v', NULL, SWITCH,                                                       \
-      "tell on stderr where and when a command was executed")                                      \
-    X(HELP, "help", 'h', NULL, SWITCH, "print the help of the command")                            \
+      "report on stderr where and when a command was executed")                                    \
+    X(HELP, "help", 'h', NULL, SWITCH, "print the command's help")                                 \
     X(VERSION, "version", 'V', NULL, SWITCH, "print the version")                                  \
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", TEXT(endpoints),                                 \
-      "nodes to ask; default: $KV_ENDPOINTS")                                                      \
+      "nodes to connect to; default: $KV_ENDPOINTS")                                               \
     X(CLUSTER, "cluster", 0, "FILE|DIR", TEXT(cluster),                                            \
       "cluster file, or the directory of cluster.yaml; default: $KV_CLUSTER")                      \
     X(IDENTITY, "identity", 0, "FILE", TEXT(identity),                                             \
-      "key to a closed cluster; default: $KV_IDENTITY, else it is looked for")                     \
+      "identity file for mutual TLS; default: $KV_IDENTITY, or found automatically")               \
     X(TIMEOUT, "timeout", 0, "TIME", TIME(timeout_ms),                                             \
-      "longest wait, as in 500ms, 5s or 2m; default: 5s")                                          \
+      "maximum wait, such as 500ms, 5s or 2m; default: 5s")                                        \
     X(ENCODING, "encoding", 0, "NAME",                                                             \
       PARSED(kvctl_encoding_parse, encoding, "utf8, hex, base64 or escape"),                       \
-      "utf8 (default), hex, base64 or escape: of keys and values, read and written")               \
-    X(LITERAL, "literal", 0, NULL, SWITCH, "take values as they are: '-' and '@' mean nothing")    \
-    X(STALE, "stale", 0, NULL, SWITCH, "read any member's state: fast, may be old")                \
-    X(RAW, "raw", 0, NULL, SWITCH, "print the value's bytes only, without a line end")             \
-    X(LIMIT, "limit", 0, "ROWS", NUMBER(limit, UINT32_MAX), "most rows to read; default: 1000")    \
+      "encoding of keys and values: utf8 (default), hex, base64 or escape")                        \
+    X(LITERAL, "literal", 0, NULL, SWITCH, "take values literally: '-' and '@' are not special")   \
+    X(STALE, "stale", 0, NULL, SWITCH, "read from any replica: faster, but may be out of date")    \
+    X(RAW, "raw", 0, NULL, SWITCH, "print only the value's bytes, without a newline")              \
+    X(LIMIT, "limit", 0, "ROWS", NUMBER(limit, UINT32_MAX),                                        \
+      "maximum number of rows; default: 1000")                                                     \
     X(PREFIX, "prefix", 0, "TEXT", OWN(prefix), "only keys that begin with TEXT")                  \
-    X(AFTER, "after", 0, "KEY", TEXT(after), "only keys behind KEY: go on where a scan has ended") \
-    X(STRICT, "strict", 0, NULL, SWITCH, "refuse unknown fields, and exit with 1 if a line fails") \
-    X(YES, "yes", 'y', NULL, SWITCH, "do not ask")                                                 \
+    X(AFTER, "after", 0, "KEY", TEXT(after), "only keys after KEY, to continue a scan")            \
+    X(STRICT, "strict", 0, NULL, SWITCH, "reject unknown fields, and exit with 1 if a line fails") \
+    X(YES, "yes", 'y', NULL, SWITCH, "do not ask for confirmation")                                \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
     X(INTERVAL, "interval", 0, "TIME", TIME(interval_ms), "time between repetitions; default: 1s") \
-    X(SLOW, "slow", 0, "TIME", TIME(slow_ms), "commands that take so long go into the slow log")   \
-    X(EVERY, "every", 0, "TIME", TIME(every_ms), "go on making backups, so far apart")             \
+    X(SLOW, "slow", 0, "TIME", TIME(slow_ms), "record commands slower than this in the slow log")  \
+    X(EVERY, "every", 0, "TIME", TIME(every_ms),                                                   \
+      "keep running, and take a backup at this interval")                                          \
     X(KEEP, "keep", 0, "N", NUMBER(keep, UINT32_MAX),                                              \
-      "remove all but the last N backups and those that they need")                                \
-    X(SINCE, "since", 0, "FILE", TEXT(since), "write only what this backup has not")               \
+      "keep only the last N backups and those that they depend on")                                \
+    X(SINCE, "since", 0, "FILE", TEXT(since), "write only what changed since this backup")         \
     X(FROM, "from", 0, "GROUP:INDEX,...", TEXT(from),                                              \
-      "go on where a watch has ended; default: from now on")                                       \
+      "resume a watch from these positions; default: now")                                         \
     X(COUNT, "count", 0, "N", NUMBER(count, UINT32_MAX),                                           \
-      "end behind so many changes, or screens of top")                                             \
+      "exit after N events (watch) or refreshes (top)")                                            \
     X(POLICY, "policy", 0, "NAME", PARSED(kvctl_policy_parse, policy, "exchange, move or borrow"), \
-      "exchange (default), move or borrow: how a command over several partitions is executed")     \
+      "how to run a multi-partition command: exchange (default), move or borrow")                  \
     X(ON, "on", 0, "PARTITION", NUMBER(on, KV_GROUPS_MAX - 1),                                     \
-      "the partition to create on, or where move and borrow execute")                              \
-    X(LEAST_LOADED, "least-loaded", 0, NULL, SWITCH, "create where the fewest placed keys live")   \
+      "the partition to create the key in, or the target of move and borrow")                      \
+    X(LEAST_LOADED, "least-loaded", 0, NULL, SWITCH,                                               \
+      "create in the partition with the fewest placed keys")                                       \
     X(TO, "to", 0, "PARTITION|NODE", NUMBER(to, KV_NODES_MAX),                                     \
-      "the partition to move to; the node that shall lead")                                        \
+      "the partition to move to, or the node to make leader")                                      \
     X(TTL, "ttl", 0, "TIME", PARSED(kvctl_ttl_parse, ttl_ms, TIME_FORM "49 days"),                 \
-      "how long it lasts: a key (default: for ever), or a lock or lease whose holder has died "    \
-      "(default: 10s); as in 500ms, 10s, 5m, 12h or 7d")                                           \
+      "time to live of a key (default: unlimited), or of a lock or lease that is not renewed "     \
+      "(default: 10s); such as 500ms, 10s, 5m, 12h or 7d")                                         \
     X(SESSION, "session", 0, "TOKEN",                                                              \
-      PARSED(kvctl_token_parse, session, "a session, as in 1732700000000.1"),                      \
-      "the key lasts as long as this lease, not longer")                                           \
-    X(SHARED, "shared", 0, NULL, SWITCH, "for reading: others may share the keys")                 \
-    X(NO_WAIT, "no-wait", 0, NULL, SWITCH, "end with exit code 4 instead of waiting for a lock")   \
+      PARSED(kvctl_token_parse, session, "a session id, such as 1732700000000.1"),                 \
+      "the key expires with this lease session")                                                   \
+    X(SHARED, "shared", 0, NULL, SWITCH, "take a shared (read) lock")                              \
+    X(NO_WAIT, "no-wait", 0, NULL, SWITCH, "exit with code 4 instead of waiting for a lock")       \
     X(TOKEN, "token", 0, "TOKEN",                                                                  \
-      PARSED(kvctl_token_parse, token, "the token of a lock, as in 1732700000000.1"),              \
-      "run under this lock; default: $KV_LOCK_TOKEN, as 'kvctl lock' sets it")                     \
+      PARSED(kvctl_token_parse, token, "a lock token, such as 1732700000000.1"),                   \
+      "run under this lock; default: $KV_LOCK_TOKEN, set by 'kvctl lock'")                         \
     X(KEYS, "keys", 0, "NAME,...", TEXT(keys), "the rows that a call may change")                  \
-    X(LOOKS, "looks", 0, "NAME,...", TEXT(looks), "the rows that it only looks at")                \
+    X(LOOKS, "looks", 0, "NAME,...", TEXT(looks), "the rows that a call only reads")               \
     X(WAIT, "wait", 0, "TIME", TIME(wait_ms),                                                      \
-      "how long a call may wait for a signal; default: not at all")                                \
+      "how long a call may wait for a signal; default: no wait")                                   \
     X(ROLE, "role", 0, "ROLE", TEXT(role), "reader, writer or admin")                              \
     X(PASSWORD, "password", 0, NULL, SWITCH,                                                       \
-      "give the user a password; it is read from the terminal or stdin")                           \
+      "set the user's password, read from the terminal or stdin")                                  \
     X(DAYS, "days", 0, "N", NUMBER(days, KVCTL_DAYS_MAX),                                          \
-      "how long a certificate lasts; default: 730")                                                \
-    X(SECURE, "secure", 0, NULL, SWITCH, "make keys, and close the cluster to those without one")  \
-    X(DRY_RUN, "dry-run", 0, NULL, SWITCH, "tell what would be done, and change nothing")          \
+      "days that a certificate is valid; default: 730")                                            \
+    X(SECURE, "secure", 0, NULL, SWITCH, "create certificates and require mutual TLS")             \
+    X(DRY_RUN, "dry-run", 0, NULL, SWITCH, "show what would be done, and change nothing")          \
     X(DIR, "dir", 0, "DIR", TEXT(directory),                                                       \
       "directory of the local cluster; default: $KV_CLUSTER, else ./kv-cluster")                   \
-    X(NODES, "nodes", 0, "N", NUMBER(nodes, KV_NODES_MAX), "nodes of a new cluster; default: 3")   \
+    X(NODES, "nodes", 0, "N", NUMBER(nodes, KV_NODES_MAX),                                         \
+      "number of nodes in a new cluster; default: 3")                                              \
     X(PARTITIONS, "partitions", 0, "N", NUMBER(partitions, KV_GROUPS_MAX - 1),                     \
-      "partitions of a new cluster; default: 2")                                                   \
+      "number of partitions in a new cluster; default: 2")                                         \
     X(REPLICAS, "replicas", 0, "N", NUMBER(replicas, KV_MEMBERS_MAX),                              \
-      "members of each group; default of a new cluster: 3, or as many as there are nodes")         \
+      "replicas per group; default for a new cluster: 3, or the number of nodes if lower")         \
     X(NAME, "name", 0, "NAME", TEXT(name), "name of a new cluster; default: demo")                 \
     X(RECEIPT, "receipt", 0, NULL, SWITCH,                                                         \
       "print the signed answer of a service, for 'service verify'")                                \
-    X(ANYWAY, "anyway", 0, NULL, SWITCH, "even if the loss of one zone would stop the service")    \
-    X(UNIT, "unit", 0, NULL, SWITCH, "only print a systemd unit that does this")                   \
+    X(ANYWAY, "anyway", 0, NULL, SWITCH,                                                           \
+      "proceed even if the loss of one zone would stop the service")                               \
+    X(UNIT, "unit", 0, NULL, SWITCH,                                                               \
+      "print a systemd unit for this command instead of running it")                               \
     X(KVD, "kvd", 0, "FILE", TEXT(kvd), "the kvd program; default: next to kvctl, else from $PATH")
 
 enum kvctl_option {

@@ -140,7 +140,7 @@ enum kvctl_exit kvctl_flush(const struct kvctl_options *options, enum kvctl_exit
         return code;
     }
     return kvctl_fail(options, KVCTL_EXIT_FAILURE,
-                      "cannot write to stdout: %s; the command itself ended with exit code %d",
+                      "cannot write to stdout: %s; the command itself finished with exit code %d",
                       strerror(errno), (int)code);
 }
 

@@ -45,7 +45,7 @@ enum kvctl_exit kvctl_target_find(const struct kvctl_options *options, struct kv
     memset(target, 0, sizeof(*target));
     if (given.list != NULL && given.path != NULL) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "--endpoints and --cluster exclude each other; give one of them");
+                          "--endpoints and --cluster cannot be combined; give one of them");
     }
     return complete(options, kv_endpoints_find(&given, &target->endpoints, &error), &error, target);
 }
@@ -103,7 +103,7 @@ enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
     *ret = NULL;
     const kv_status status = kv_client_open(target->endpoints.list, &client_options, ret);
     if (status == KV_INVALID && !net_transport_named(NULL, &(enum net_transport){0})) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "KV_TRANSPORT takes direct or zeromq");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "KV_TRANSPORT must be direct or zeromq");
     }
     if (status == KV_INVALID) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,

@@ -112,8 +112,8 @@ static void end_child(const struct kvctl_options *options, pid_t child, const ch
     if (*told_us == 0) {
         *told_us = now_us;
         (void)kvctl_fail(options, KVCTL_EXIT_CONDITION,
-                         "%s: lost; what is done with its token has no effect any more, and the "
-                         "command is told to end",
+                         "%s: lost; its token is no longer valid, so the command is being "
+                         "terminated",
                          name);
         (void)kill(child, SIGTERM);
         (void)kill(child, SIGCONT);
@@ -139,14 +139,14 @@ int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struc
         } else if (!unsure && kv_lock_is_lost(client, token)) {
             unsure = true;
             kvctl_note(options,
-                       "%s: the cluster has not answered for its ttl; it may be lost, and the "
-                       "command goes on until that is known",
+                       "%s: the cluster has not answered for a whole ttl, so it may be lost; "
+                       "the command keeps running until that is known",
                        kind.name);
         }
     }
     *ret_lost = told_us != 0;
     if (child < 0) {
-        kvctl_note(options, "%s: no process could be made: %s", kind.name, strerror(errno));
+        kvctl_note(options, "%s: cannot create a process: %s", kind.name, strerror(errno));
         return EXIT_NOT_RUN;
     }
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL + WTERMSIG(status);
@@ -192,9 +192,7 @@ enum kvctl_exit kvctl_ask(const struct kvctl_options *options, const kv_op *op, 
         if (status == KV_OK) {
             print(options, result);
             if (kv_result_more(result)) {
-                kvctl_note(options,
-                           "%s: there are more than these %u; the oracle tells up to --limit, and "
-                           "%d at most",
+                kvctl_note(options, "%s: showing only the first %u; raise --limit (at most %d)",
                            name, kv_result_count(result), KV_SCAN_ROWS_MAX);
             }
             code = kvctl_flush(options, KVCTL_EXIT_OK);

@@ -76,7 +76,7 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client **cli
     const int code = kvctl_run_held(options, *client, kind, token, words, &lost);
     if (kv_unlock(*client, token) == KV_LOCK_LOST && !lost) {
         return kvctl_fail(options, KVCTL_EXIT_CONDITION,
-                          "lock: it had ended before the command did");
+                          "lock: the lock ended before the command finished");
     }
     return lost ? KVCTL_EXIT_CONDITION : (enum kvctl_exit)code;
 }
@@ -89,7 +89,7 @@ enum kvctl_exit kvctl_run_lock(const struct kvctl_command *command,
     const bool runs = options->behind < options->argument_count;
     const uint32_t count = options->behind < names ? 0 : options->behind - names;
     if (count == 0 || count > KV_COMMAND_KEYS_MAX) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "lock takes 1 to %d keys in front of --",
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "lock takes 1 to %d keys before --",
                           KV_COMMAND_KEYS_MAX);
     }
     struct kv_buffer *buffers = kv_alloc_zero(count, sizeof(*buffers));
@@ -140,7 +140,7 @@ enum kvctl_exit kvctl_run_unlock(const struct kvctl_command *command,
     kv_op op = {.code = KV_OP_UNLOCK};
     kv_client *client = NULL;
     if (!kvctl_token_parse(kvctl_arguments_of(command, options).words[0], &op.token)) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "a token is as in 1732700000000.1");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "expected a token such as 1732700000000.1");
     }
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {

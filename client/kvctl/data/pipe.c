@@ -83,7 +83,7 @@ static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *opera
             json_object_size(pipeline->told) < TOLD_FIELDS_MAX) {
             json_object_set_new(pipeline->told, field, json_true());
             kvctl_note(pipeline->options,
-                       "pipe: %s ignores the field \"%.60s\"; --strict refuses such lines", name,
+                       "pipe: %s ignores the field \"%.60s\"; --strict rejects such lines", name,
                        field);
         }
     }
@@ -116,12 +116,12 @@ static void hint_at_form(kv_slice text, struct kvctl_operation *operation)
     const bool array = text.data[0] == '[' && text.size > 2 && text.data[1] != '[';
     if (array && memchr(text.data, '\r', text.size) == NULL) {
         snprintf(operation->error, sizeof(operation->error),
-                 "a request is a JSON object on a line of its own, not in an array; jq -c '.[]' "
-                 "converts one");
+                 "each request must be a JSON object on its own line, not in an array; convert "
+                 "with jq -c '.[]'");
     } else if (text.size == 1 && text.data[0] == '{') {
         snprintf(operation->error, sizeof(operation->error),
-                 "not JSON: a request is on one line; jq -c . or, for an array, jq -c '.[]' "
-                 "converts it");
+                 "not JSON: each request must be on one line; convert with jq -c . or, for an "
+                 "array, jq -c '.[]'");
     }
 }
 
@@ -177,7 +177,7 @@ static void drop_long_line(struct pipeline *pipeline)
     }
     if (!pipeline->skipping) {
         struct kvctl_operation line = {0};
-        snprintf(line.error, sizeof(line.error), "a line has at most %d bytes",
+        snprintf(line.error, sizeof(line.error), "a line can have at most %d bytes",
                  KVCTL_LINE_BYTES_MAX);
         pipe_requests_refuse(&pipeline->requests, &line, pipeline->line + 1);
         pipeline->skipping = true;
@@ -324,7 +324,7 @@ static enum kvctl_exit run_pipeline(struct pipeline *pipeline, const struct kvct
     const bool any_failed = pipe_requests_close(&pipeline->requests);
     if (pipeline->output_lost) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,
-                          "pipe: stdout was closed; the answers of what was in flight are lost");
+                          "pipe: stdout was closed; the answers to operations in flight are lost");
     }
     if (kvctl_interrupted()) {
         return KVCTL_EXIT_INTERRUPTED;

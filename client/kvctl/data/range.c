@@ -130,7 +130,7 @@ static void advise(const struct range *range)
         options->encoding != KVCTL_ENCODING_UTF8 || (can_be_typed(last) && can_be_typed(bound));
     const enum kvctl_encoding encoding = keeps ? options->encoding : KVCTL_ENCODING_ESCAPE;
     fflush(stdout);
-    fprintf(stderr, "kvctl: scan: there are more rows; go on with: kvctl scan%s%s",
+    fprintf(stderr, "kvctl: scan: there are more rows; continue with: kvctl scan%s%s",
             options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
             range->request->op.stale_ok ? " --stale" : "");
     advise_text("--cluster", options->cluster);
@@ -206,18 +206,18 @@ static enum kvctl_exit delete_all(struct range *range)
     const struct kvctl_options *options = range->request->options;
     const bool dry = kvctl_given(options, KVCTL_OPTION_DRY_RUN);
     if (range->request->prefix.size == 0) { /* as a variable that is not set makes it */
-        return kvctl_fail(
-            options, KVCTL_EXIT_USAGE,
-            "delete: --prefix is empty, which would be all keys; nothing was deleted");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "delete: an empty --prefix would match all keys; nothing was deleted");
     }
     const enum kvctl_exit code = walk(range, UINT64_MAX, delete_page);
     const json_int_t count = (json_int_t)range->deleted;
     if (code != KVCTL_EXIT_OK) {
-        return dry || count == 0 ? code
-                                 : kvctl_fail(options, code,
-                                              "delete: %lld keys were deleted before that; the "
-                                              "same command deletes the rest",
-                                              count);
+        return dry || count == 0
+                   ? code
+                   : kvctl_fail(options, code,
+                                "delete: %lld keys were already deleted; run the same command to "
+                                "delete the rest",
+                                count);
     }
     if (options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss ss sI sb}", "op", "delete", "status", "ok",

@@ -66,7 +66,8 @@ static enum kvctl_exit read_all(const struct kvctl_request *request, int descrip
         if (content->size > max) {
             return kvctl_fail(
                 request->options, KVCTL_EXIT_LIMIT,
-                "%s: %s is too large; a value has at most %d bytes, and at most %zu bytes are read",
+                "%s: %s is too large; a value can have at most %d bytes, and at most %zu bytes "
+                "are read",
                 request->command->name, name, KV_VALUE_BYTES_MAX, max);
         }
     }
@@ -150,7 +151,7 @@ static enum kvctl_exit build_scan(struct kvctl_request *request, struct kvctl_ar
     enum kvctl_exit code = KVCTL_EXIT_OK;
     if (prefix != NULL && arguments.count > 0) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
-                          "scan: --prefix and FROM exclude each other; give one of them");
+                          "scan: --prefix and FROM cannot be combined; give one of them");
     }
     if (prefix != NULL) {
         code = key_of(request, prefix, &request->prefix);
@@ -262,17 +263,16 @@ static enum kvctl_exit build_place(struct kvctl_request *request)
     op->partition = op->code == KV_OP_MOVE ? options->to : options->on;
     if (op->code == KV_OP_MOVE && (op->partition == 0 || op->partition >= KV_GROUPS_MAX)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "move: --to must give the number of a partition, from 1 to %d",
-                          KV_GROUPS_MAX - 1);
+                          "move: --to must be a partition number from 1 to %d", KV_GROUPS_MAX - 1);
     }
     if (op->least_loaded && op->partition != 0) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "create: --on and --least-loaded exclude each other; give one of them");
+                          "create: --on and --least-loaded cannot be combined; give one of them");
     }
     if (op->code != KV_OP_MOVE && op->code != KV_OP_CREATE && op->partition != 0 &&
         op->policy != KV_POLICY_MOVE && op->policy != KV_POLICY_BORROW) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "%s: --on goes with --policy move or --policy borrow",
+                          "%s: --on requires --policy move or --policy borrow",
                           request->command->name);
     }
     return KVCTL_EXIT_OK;
@@ -293,7 +293,7 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
         kvctl_command_knows(request->command, KVCTL_OPTION_TOKEN) &&
         !kvctl_token_parse(inherited, &op->token)) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
-                          "$KV_LOCK_TOKEN is no token of a lock: '%s'", inherited);
+                          "$KV_LOCK_TOKEN is not a lock token: '%s'", inherited);
     }
     const enum kvctl_exit code = build_place(request);
     if (code != KVCTL_EXIT_OK) {

@@ -77,7 +77,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
     struct kv_buffer present = {0};
     if (definitive && result != NULL && kv_result_count(result) > 0 &&
         kv_result_present(result, 0)) {
-        kv_buffer_append(&present, "; present value: ", 17);
+        kv_buffer_append(&present, "; current value: ", 17);
         kvctl_show_encoded(request->options->encoding, kv_result_value(result, 0), &present);
     }
     char text[768];
@@ -92,7 +92,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
         code = KVCTL_EXIT_INTERRUPTED;
         snprintf(text, sizeof(text), "interrupted; %s",
                  write && kv_status_in_doubt(status)
-                     ? "the write may have been executed, or may yet be"
+                     ? "the write may have been executed, or may still be"
                      : "not executed");
     }
     if (request->options->output == KVCTL_OUTPUT_JSON) {
@@ -124,7 +124,7 @@ void kvctl_request_tell(const struct kvctl_request *request, const kv_result *re
     }
     kvctl_note(
         request->options,
-        "%s: answered by %s%s, index %llu, timestamp %llu, %u partition(s)%s, %u sending(s), "
+        "%s: answered by %s%s, index %llu, timestamp %llu, %u partition(s)%s, %u request(s), "
         "%.1f ms",
         request->command->name, kv_result_group(result) == 0 ? "the " : "partition ",
         kvctl_group_text(kv_result_group(result)), (unsigned long long)kv_result_index(result),

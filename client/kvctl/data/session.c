@@ -27,7 +27,7 @@ static enum kvctl_exit hold(const struct kvctl_options *options, kv_client *clie
     const int code = kvctl_run_held(options, client, kind, session, words, &lost);
     if (kv_session_close(client, session) == KV_SESSION_ENDED && !lost) {
         return kvctl_fail(options, KVCTL_EXIT_CONDITION,
-                          "session: it had ended before the command did");
+                          "session: the lease ended before the command finished");
     }
     return lost ? KVCTL_EXIT_CONDITION : (enum kvctl_exit)code;
 }
@@ -37,7 +37,7 @@ enum kvctl_exit kvctl_run_session_open(const struct kvctl_command *command,
 {
     const struct kvctl_arguments arguments = kvctl_arguments_of(command, options);
     if (arguments.count > 0 && options->behind > options->argument_count - arguments.count) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "session open: the command stands behind --");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "session open: put the command after --");
     }
     const char **words = kv_alloc_zero(arguments.count + 1, sizeof(*words));
     memcpy(words, arguments.words, arguments.count * sizeof(*words));
@@ -73,7 +73,8 @@ enum kvctl_exit kvctl_run_session_end(const struct kvctl_command *command,
     kv_client *client = NULL;
     kv_token token;
     if (!kvctl_token_parse(kvctl_arguments_of(command, options).words[0], &token)) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "a session is as in 1732700000000.1");
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "expected a session id such as 1732700000000.1");
     }
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {

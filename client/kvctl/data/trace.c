@@ -35,17 +35,18 @@ static enum kvctl_exit judge(struct tracing *trace, kv_client *client, kv_status
     if (status != KV_OK) {
         return kvctl_fail_status(trace->options, client, status, "trace");
     }
-    return take_events(trace) > 0 ? KVCTL_EXIT_OK
-                                  : kvctl_fail(trace->options, KVCTL_EXIT_UNAVAILABLE,
-                                               "trace: no node takes part: they are down, too old, "
-                                               "or busy with other traces");
+    return take_events(trace) > 0
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(trace->options, KVCTL_EXIT_UNAVAILABLE,
+                            "trace: no node can trace: they are down, too old, or busy with other "
+                            "traces");
 }
 
 static enum kvctl_exit begin(struct tracing *trace, kv_client *client, kv_bytes key)
 {
     if (key.size == 0 || key.size > KV_KEY_BYTES_MAX) {
         return kvctl_fail(trace->options, KVCTL_EXIT_USAGE,
-                          "trace: it takes a key of 1 to %d bytes", KV_KEY_BYTES_MAX);
+                          "trace: the key must have 1 to %d bytes", KV_KEY_BYTES_MAX);
     }
     struct kv_buffer hex = {0};
     kvctl_encode(KVCTL_ENCODING_HEX, key, &hex);
@@ -61,7 +62,7 @@ static enum kvctl_exit begin(struct tracing *trace, kv_client *client, kv_bytes 
          i++) {
         const uint32_t node = kv_cluster_status_node(trace->survey.status, i).node;
         if (json_object_get(trace->survey.answers[node], "events") == NULL) {
-            kvctl_note(trace->options, "note: node %u takes no part in the trace", node);
+            kvctl_note(trace->options, "note: node %u is not included in the trace", node);
         }
     }
     return judge(trace, client, status);
@@ -199,7 +200,7 @@ enum kvctl_exit kvctl_request_trace(const struct kvctl_request *request, kv_clie
         if (own_command(&trace) == NULL) {
             kvctl_note(
                 trace.options,
-                "note: no node has noted the command; on a very busy key try 'kvctl trace KEY'");
+                "note: no node recorded the command; for a very busy key, try 'kvctl trace KEY'");
         }
     }
     end(&trace, *client);

@@ -55,7 +55,7 @@ static enum kvctl_exit print_result(const struct kvctl_request *request, kv_stat
         return KVCTL_EXIT_OK;
     }
     kvctl_note(request->options,
-               "txn: the guards do not hold, and there is no else: nothing was done");
+               "txn: the guards do not hold, and there is no else; nothing was changed");
     return KVCTL_EXIT_CONDITION;
 }
 

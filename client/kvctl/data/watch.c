@@ -41,8 +41,8 @@ static void print_change(const struct kvctl_options *options, const kv_change *c
     }
     if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
         fprintf(stderr,
-                "kvctl: watch: gap: group %u: changes from %llu to before %llu are not known any "
-                "more\n",
+                "kvctl: watch: gap: group %u: changes from %llu to before %llu are no longer "
+                "retained\n",
                 change->group, (unsigned long long)change->index,
                 (unsigned long long)change->first);
         return;
@@ -74,7 +74,7 @@ static void tell_silence(const struct kvctl_options *options, const kv_watch *wa
             kvctl_print_json(stderr, json);
         }
         kvctl_note(options, "watch: partition %u %s", group,
-                   silent ? "does not answer; still asking; see 'kvctl status'" : "answers again");
+                   silent ? "does not answer; retrying; see 'kvctl status'" : "answers again");
     }
 }
 
@@ -111,7 +111,7 @@ static enum kvctl_exit follow(const struct kvctl_options *options, kv_client *cl
                     kv_now_us() - idle_since_us >= options->timeout_ms * 1000) {
                     return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
                                       "watch: nothing has %s for %llu ms",
-                                      silent == 0 ? "changed" : "been heard",
+                                      silent == 0 ? "changed" : "been received",
                                       (unsigned long long)options->timeout_ms);
                 }
                 continue;
@@ -138,7 +138,7 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     kv_watch *watch = NULL;
     if (options->from != NULL && !kvctl_positions_parse(options->from, positions, &count)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "watch: --from takes GROUP:INDEX,..., as in 1:2048,2:4096, not '%s'",
+                          "watch: --from takes GROUP:INDEX,..., such as 1:2048,2:4096, not '%s'",
                           options->from);
     }
     const char *why = "";

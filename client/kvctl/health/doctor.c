@@ -62,14 +62,13 @@ static void check_sync(struct doctor *doctor, const struct patient *patient)
     const double median_ms = latency_quantile_ms(&sync, 0.5);
     const double p99_ms = latency_quantile_ms(&sync, 0.99);
     if (median_ms > SYNC_MEDIAN_MS_MAX || p99_ms > SYNC_P99_MS_MAX) {
-        find(doctor, PROBLEM_SLOW_SYNC,
-             "give its data directory an SSD that nothing else writes to",
+        find(doctor, PROBLEM_SLOW_SYNC, "put its data directory on a dedicated SSD",
              "node %u: syncs since its start took %.1f ms (median), %.1f ms (p99)",
              patient->node.node, median_ms, p99_ms);
     }
     if (json_is_true(machine_field(patient, "no_sync"))) {
         find(doctor, PROBLEM_NO_SYNC, "restart it without --unsafe-no-sync",
-             "node %u does not sync: a power cut loses answered writes", patient->node.node);
+             "node %u does not sync: a power cut loses acknowledged writes", patient->node.node);
     }
     if (json_is_true(machine_field(patient, "in_memory"))) {
         find(doctor, PROBLEM_IN_MEMORY, "move its --dir to a disk",
@@ -86,7 +85,8 @@ static void check_clock(struct doctor *doctor, const struct patient *patient)
         (double)doctor->survey->asked_us - survey_number(patient->report, "clock_us");
     if (ahead_us > CLOCK_APART_US_MAX || behind_us > CLOCK_APART_US_MAX) {
         find(doctor, PROBLEM_CLOCK,
-             "run NTP on both: data are safe, but certificates, expiry dates and traces go by it",
+             "run NTP on both; data is safe, but certificates, expiry times and traces depend "
+             "on the clock",
              "node %u: its clock is %.1f s %s this machine's", patient->node.node,
              (ahead_us > 0 ? ahead_us : behind_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind");
     }
@@ -97,7 +97,8 @@ static void check_limits(struct doctor *doctor, const struct patient *patient)
     const double files = json_number_value(machine_field(patient, "files_max"));
     if (files < FILES_LEAST) {
         find(doctor, PROBLEM_FILE_LIMIT, "start it with 'ulimit -n 65536' or LimitNOFILE=65536",
-             "node %u may open %.0f files, and each client takes one", patient->node.node, files);
+             "node %u can open only %.0f files, and each client needs one", patient->node.node,
+             files);
     }
 }
 
@@ -106,8 +107,8 @@ static void check_space(struct doctor *doctor, const struct patient *patient)
     const double reserve = json_number_value(machine_field(patient, "reserve_bytes"));
     if ((double)patient->node.disk_free < RESERVES_LEAST * reserve) {
         find(doctor, patient->node.no_space ? PROBLEM_DISK_FULL : PROBLEM_DISK_LOW,
-             "enlarge its disk; or delete keys, then 'kvctl checkpoint'",
-             "node %u has %.0f MiB free, and refuses writes below %.0f", patient->node.node,
+             "enlarge its disk, or delete keys and run 'kvctl checkpoint'",
+             "node %u has %.0f MiB free, and rejects writes below %.0f MiB", patient->node.node,
              (double)patient->node.disk_free / MIB, reserve / MIB);
     }
 }
@@ -139,9 +140,9 @@ static void check_version(struct doctor *doctor, const struct patient *patient)
         find(doctor, PROBLEM_VERSIONS, "finish the upgrade", "node %u runs %s, node %u %s",
              patient->node.node, patient->version, first.node.node, first.version);
     } else if (known > level) {
-        find(doctor, PROBLEM_VERSIONS, "when all nodes run the new kvd: 'kvctl upgrade'",
-             "node %u knows feature level %.0f, the cluster has %u", patient->node.node, known,
-             level);
+        find(doctor, PROBLEM_VERSIONS, "once all nodes run the new kvd, run 'kvctl upgrade'",
+             "node %u supports feature level %.0f, but the cluster is at %u", patient->node.node,
+             known, level);
     }
 }
 
@@ -153,14 +154,15 @@ static void check_settings(struct doctor *doctor, const struct patient *patient)
         const char *name = json_object_iter_key(at);
         const char *other = survey_word(json_object_get(first.report, "settings"), name);
         if (other[0] != '\0' && strcmp(other, survey_word(own, name)) != 0) {
-            find(doctor, PROBLEM_SETTINGS, "give all nodes the same, unless this is meant",
+            find(doctor, PROBLEM_SETTINGS,
+                 "use the same value on all nodes, unless the difference is intended",
                  "%s is %s at node %u, %s at node %u", name, survey_word(own, name),
                  patient->node.node, other, first.node.node);
         }
     }
     if (strcmp(survey_word(patient->report, "log_level"), "debug") == 0) {
-        find(doctor, PROBLEM_SETTINGS, "'kvctl log info'",
-             "node %u logs each decision, which slows it", patient->node.node);
+        find(doctor, PROBLEM_SETTINGS, "run 'kvctl log info'",
+             "node %u has debug logging on, which slows it down", patient->node.node);
     }
 }
 
@@ -173,8 +175,8 @@ static void check_ports(struct doctor *doctor, const struct patient *patient)
         const char *why = kv_cluster_status_node_note(status, i, note);
         if (why[0] != '\0') {
             find(doctor, PROBLEM_LINK_DOWN,
-                 "look at the firewall between them, and at the endpoint in the cluster file",
-                 "node %u does not reach node %u at %s", kv_cluster_status_node(status, i).node,
+                 "check the firewall between them, and the endpoint in the cluster file",
+                 "node %u cannot reach node %u at %s", kv_cluster_status_node(status, i).node,
                  patient->node.node, why);
         }
     }
@@ -191,8 +193,9 @@ static void check_answers(struct doctor *doctor)
         } else if (patient.report == NULL) {
             doctor->check = "ports";
             find(doctor, PROBLEM_NODE_DOWN,
-                 "start its kvd, or open the port; if it is gone for good: 'kvctl node replace'",
-                 "node %u does not answer at %s, and is not examined", patient.node.node,
+                 "start its kvd, or open the port; if it is permanently lost, run 'kvctl node "
+                 "replace'",
+                 "node %u does not answer at %s, so it was not examined", patient.node.node,
                  patient.node.endpoint);
         }
     }

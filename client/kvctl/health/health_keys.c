@@ -35,8 +35,8 @@ void kvctl_health_print_keys(const kv_cluster_status *status, FILE *file)
     }
     if (told) {
         fprintf(file, "%s; %llu refusals\n",
-                closed ? "closed to those without a key"
-                       : "open to all who reach it ('kvctl cluster secure' closes it)",
+                closed ? "mutual TLS is required"
+                       : "TLS is not required (enable it with 'kvctl cluster secure')",
                 refused);
     }
 }

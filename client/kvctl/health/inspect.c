@@ -41,8 +41,8 @@ static enum kvctl_exit check_answered(const struct kvctl_inspect *inspect, uint3
             node.reachable && kv_cluster_status_node_note(status, i, "version")[0] == '\0';
         exists = exists || node.node == only;
         if ((only == 0 || node.node == only) && inspect->survey.answers[node.node] == NULL) {
-            return kvctl_fail(inspect->options, KVCTL_EXIT_UNAVAILABLE,
-                              "%s: node %u is left out: %s", inspect->command->name, node.node,
+            return kvctl_fail(inspect->options, KVCTL_EXIT_UNAVAILABLE, "%s: skipping node %u: %s",
+                              inspect->command->name, node.node,
                               is_old ? "its kvd is too old" : "it does not answer");
         }
     }
@@ -113,7 +113,8 @@ static enum kvctl_exit slow(struct kvctl_inspect *inspect)
     }
     json_t *rows = survey_slow(&inspect->survey, most);
     if (json_array_size(rows) == 0) {
-        kvctl_note(inspect->options, "no command was slow; 'kvctl log --slow TIME' says what is");
+        kvctl_note(inspect->options,
+                   "no slow commands; set the threshold with 'kvctl log --slow TIME'");
     }
     kvctl_print_records_result(inspect->options, rows);
     return check_answered(inspect, 0);
@@ -136,9 +137,11 @@ static enum kvctl_exit change_log(struct kvctl_inspect *inspect)
             level = arguments.words[i];
         } else if (only != 0 || !kvctl_number_parse(arguments.words[i], KV_NODES_MAX, &only) ||
                    only == 0) {
-            return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                              "log: give error, warn, info or debug, then perhaps a node; not '%s'",
-                              arguments.words[i]);
+            return kvctl_fail(
+                options, KVCTL_EXIT_USAGE,
+                "log: expected error, warn, info or debug, then optionally a node id, "
+                "not '%s'",
+                arguments.words[i]);
         }
     }
     const enum kvctl_exit code =

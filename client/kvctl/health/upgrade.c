@@ -17,8 +17,8 @@ static enum kvctl_exit find_common(const struct kvctl_inspect *inspect, uint32_t
         if (known == 0 || (i > 0 && known != *ret)) {
             return kvctl_fail(
                 inspect->options, KVCTL_EXIT_CONDITION,
-                "upgrade: node %u %s; all nodes have to run the new kvd. Nothing was changed",
-                node.node, node.reachable ? "has another version" : "does not answer");
+                "upgrade: node %u %s; all nodes must run the new kvd. Nothing was changed",
+                node.node, node.reachable ? "runs a different version" : "does not answer");
         }
         *ret = known;
     }
@@ -31,9 +31,10 @@ static enum kvctl_exit raise_to(struct kvctl_inspect *inspect, uint32_t level)
     enum kvctl_exit code = KVCTL_EXIT_OK;
     while (code == KVCTL_EXIT_OK && kv_cluster_status_level(inspect->survey.status) < level) {
         if (kv_now_us() >= until_us || kvctl_interrupted()) {
-            return kvctl_fail(inspect->options, KVCTL_EXIT_IN_DOUBT,
-                              "upgrade: the level has not risen yet; it will when all nodes are up "
-                              "('kvctl status')");
+            return kvctl_fail(
+                inspect->options, KVCTL_EXIT_IN_DOUBT,
+                "upgrade: the feature level has not risen yet; it will once all nodes "
+                "are up (see 'kvctl status')");
         }
         code = kvctl_inspect_ask(inspect, 0, json_pack("{ss}", "ask", "upgrade"));
         kvctl_pause(LOOK_MS);
@@ -55,7 +56,7 @@ enum kvctl_exit kvctl_upgrade(struct kvctl_inspect *inspect)
     if (code == KVCTL_EXIT_OK && inspect->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{si si sb}", "from", from, "to", to, "dry_run", dry));
     } else if (code == KVCTL_EXIT_OK && from == to) {
-        printf("the feature level is %u already\n", to);
+        printf("the feature level is already %u\n", to);
     } else if (code == KVCTL_EXIT_OK) {
         printf("the feature level %s from %u to %u\n", dry ? "would rise" : "has risen", from, to);
     }

@@ -156,7 +156,8 @@ static enum kvctl_exit choose_ports(struct kvctl_cluster *cluster)
         if (ports[i] == 0) {
             return kvctl_fail(
                 cluster->options, KVCTL_EXIT_FAILURE,
-                "cluster start: there is no free port on 127.0.0.1; stop what uses them");
+                "cluster start: there is no free port on 127.0.0.1; stop some programs that "
+                "use ports");
         }
         snprintf(node->endpoint, sizeof(node->endpoint), "tcp://127.0.0.1:%u", ports[i]);
     }
@@ -185,7 +186,7 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
     }
     if (options->replicas > file->node_count) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "--replicas %u needs as many nodes; there are %u (--nodes)",
+                          "--replicas %u needs that many nodes, but there are %u (--nodes)",
                           options->replicas, file->node_count);
     }
     cluster->write_groups = options->replicas != 0;
@@ -193,7 +194,8 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
                                                           : options->replicas);
     if (file->groups[0].count % 2 == 0) {
         kvctl_note(options,
-                   "note: %u members per group survive no more crashes than %u; take an odd number",
+                   "note: %u replicas per group survive no more crashes than %u; use an odd "
+                   "number",
                    file->groups[0].count, file->groups[0].count - 1);
     }
     file->security =
@@ -211,13 +213,14 @@ static enum kvctl_exit compare(const struct kvctl_cluster *cluster)
                       (options->partitions == 0 || options->partitions == file->partitions) &&
                       (options->replicas == 0 || options->replicas == file->groups[0].count) &&
                       (options->name == NULL || strcmp(options->name, file->name) == 0);
-    return same ? KVCTL_EXIT_OK
-                : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                             "cluster start: %s holds cluster '%s' with %u nodes, %u partitions "
-                             "and %u replicas; leave the "
-                             "options out to start it, or 'kvctl cluster destroy' it first",
-                             cluster->local.directory, file->name, file->node_count,
-                             file->partitions, file->groups[0].count);
+    return same
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_USAGE,
+                            "cluster start: %s holds cluster '%s' with %u nodes, %u partitions and "
+                            "%u replicas; omit the options to start it, or run 'kvctl cluster "
+                            "destroy' first",
+                            cluster->local.directory, file->name, file->node_count,
+                            file->partitions, file->groups[0].count);
 }
 
 /* End and remove what a failed attempt to make a cluster has left. */
@@ -371,11 +374,11 @@ static enum kvctl_exit stop_all(struct kvctl_cluster *cluster, uint64_t grace_ms
         if (!kvctl_process_stop(local, node, 0, &killed)) {
             return kvctl_fail(
                 cluster->options, KVCTL_EXIT_FAILURE,
-                "%s: node %u (pid %d) does not end even after SIGKILL; look at it with ps",
+                "%s: node %u (pid %d) did not exit even after SIGKILL; inspect it with ps",
                 cluster->command->name, node, (int)kvctl_process_of(local, node));
         }
         if (killed && grace_ms > 0) {
-            kvctl_note(cluster->options, "note: node %u did not end within %llu s and was killed",
+            kvctl_note(cluster->options, "note: node %u did not exit within %llu s and was killed",
                        node, (unsigned long long)(grace_ms / 1000));
         }
     }
@@ -408,8 +411,8 @@ enum kvctl_exit kvctl_run_cluster_destroy(const struct kvctl_command *command,
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_remove(cluster) : code;
     if (code == KVCTL_EXIT_OK) {
         if (rmdir(cluster->local.directory) != 0) {
-            kvctl_note(options, "note: %s has other files and stays: %s", cluster->local.directory,
-                       strerror(errno));
+            kvctl_note(options, "note: %s contains other files and was kept: %s",
+                       cluster->local.directory, strerror(errno));
         }
         if (options->output == KVCTL_OUTPUT_JSON) {
             json_t *json = json_object();
@@ -574,11 +577,11 @@ static enum kvctl_exit restart_node(struct kvctl_cluster *cluster, uint32_t plac
     bool killed = false;
     if (!kvctl_process_stop(&cluster->local, node, STOP_GRACE_MS, &killed)) {
         return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
-                          "%s: node %u does not end even after SIGKILL; look at it with ps",
+                          "%s: node %u did not exit even after SIGKILL; inspect it with ps",
                           cluster->command->name, node);
     }
     if (killed) {
-        kvctl_note(cluster->options, "note: node %u did not end within %d s and was killed", node,
+        kvctl_note(cluster->options, "note: node %u did not exit within %d s and was killed", node,
                    STOP_GRACE_MS / 1000);
     }
     return kvctl_cluster_start_node(cluster, place);

@@ -98,7 +98,7 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
     if (find_program(&program) &&
         (cluster->local.lock >= 0 || kvctl_cluster_lock(cluster) == KVCTL_EXIT_OK) &&
         kvctl_process_of(&cluster->local, KVCTL_GATE) == 0 && !start(cluster, &program, error)) {
-        kvctl_note(cluster->options, "note: the gate has not started: %s", error);
+        kvctl_note(cluster->options, "note: the gateway did not start: %s", error);
     }
 }
 
@@ -131,10 +131,11 @@ static enum kvctl_exit add_user(const struct kvctl_cluster *cluster, kv_client *
     const bool added = written && kv_user_set(client, &(kv_user){.name = USER, .role = "writer"},
                                               (const char *)password.data) == KV_OK;
     kv_buffer_close(&password);
-    return added ? KVCTL_EXIT_OK
-                 : kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
-                              "%s: closed, but the gate has no user: %s", cluster->command->name,
-                              written ? kv_client_error(client) : error.text);
+    return added
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
+                            "%s: TLS is enabled, but the gateway's user could not be added: %s",
+                            cluster->command->name, written ? kv_client_error(client) : error.text);
 }
 
 enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster)
@@ -173,7 +174,8 @@ enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster)
     }
     if (signal != 0 && (pid == 0 || kill(pid, signal) != 0)) {
         return kvctl_fail(options, KVCTL_EXIT_FAILURE,
-                          "%s: the gate is not running; 'kvctl cluster restart gate' starts it",
+                          "%s: the gateway is not running; start it with 'kvctl cluster restart "
+                          "gate'",
                           cluster->command->name);
     }
     if (signal == SIGKILL) {

@@ -59,7 +59,7 @@ static void remove_node(const struct kvctl_cluster *cluster, uint32_t node,
         if (!is_ours(entry->fts_path + size) || entry->fts_info == FTS_SL) {
             fts_set(walk, entry, FTS_SKIP);
             if (entry->fts_info != FTS_DP) {
-                kvctl_note(cluster->options, "note: %s is not the cluster's, and stays",
+                kvctl_note(cluster->options, "note: %s does not belong to the cluster and was kept",
                            entry->fts_path);
             }
         } else if (entry->fts_info == FTS_F) {

@@ -54,7 +54,7 @@ static enum kvctl_exit say(struct kvctl_cluster *cluster, enum node_security sec
     struct kv_buffer before = {0};
     struct kv_buffer after = {0};
     struct file_error error = {
-        "a line 'security:' cannot be added to it; see docs/security.md for the steps"};
+        "cannot add a 'security:' line to it; see docs/security.md for the manual steps"};
     struct node_config_error unread;
     bool done = file_load(NULL, path.text, FILE_BYTES_MAX, &before, &error) == STATUS_OK &&
                 kvctl_input_whole(&before) == NULL;
@@ -99,13 +99,15 @@ static bool have_all(const kv_cluster_status *status, enum node_security securit
         const char *trouble = kv_cluster_status_node_note(status, i, "trouble");
         const bool knows_users = kv_cluster_status_node_note(status, i, "users")[0] != '\0';
         if (has < security || (security > NODE_SECURITY_NONE && !knows_users)) {
-            (void)file_fail(why, STATUS_INVALID, "node %u: %s", node.node,
-                            !node.reachable               ? "no answer; start it"
-                            : has == NODE_SECURITY_UNSAID ? "its kvd knows no keys; upgrade it"
-                            : trouble[0] != '\0'          ? trouble
-                            : has < security ? "it does not follow this cluster file; see "
-                                               "docs/security.md for nodes elsewhere"
-                                             : "it does not hear the oracle");
+            (void)file_fail(
+                why, STATUS_INVALID, "node %u: %s", node.node,
+                !node.reachable               ? "no answer; start it"
+                : has == NODE_SECURITY_UNSAID ? "its kvd does not support TLS; upgrade it"
+                : trouble[0] != '\0'          ? trouble
+                : has < security
+                    ? "it does not read this cluster file; see docs/security.md for nodes on "
+                      "other machines"
+                    : "it cannot reach the oracle");
             return false;
         }
     }
@@ -133,7 +135,7 @@ static enum kvctl_exit await_all(const struct kvctl_cluster *cluster, enum node_
         if (!done && (kv_now_us() >= end_us || kvctl_interrupted())) {
             code = kvctl_fail(options,
                               kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_UNAVAILABLE,
-                              "%s: not closed: %s", cluster->command->name, why.text);
+                              "%s: TLS is not yet required: %s", cluster->command->name, why.text);
         }
     }
     kv_client_close(&client);
@@ -189,7 +191,7 @@ enum kvctl_exit kvctl_run_cluster_secure(const struct kvctl_command *command,
                                    kvctl_bytes_json(KVCTL_ENCODING_UTF8,
                                                     kv_bytes_of(key.text, strlen(key.text)))));
     } else if (code == KVCTL_EXIT_OK && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
-        printf("closed; the admin's key is %s\n", key.text);
+        printf("mutual TLS is required; the admin's identity file is %s\n", key.text);
         kvctl_gate_print(&cluster->local);
     }
     kvctl_cluster_close(cluster);

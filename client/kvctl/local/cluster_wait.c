@@ -69,7 +69,7 @@ enum kvctl_exit kvctl_cluster_open(struct kvctl_cluster *cluster, bool required)
     struct node_config_error error;
     directory_of(options, directory, sizeof(directory));
     if (!required && mkdir(directory, 0755) != 0 && errno != EEXIST) {
-        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: cannot make the directory %s: %s",
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "%s: cannot create the directory %s: %s",
                           cluster->command->name, directory, strerror(errno));
     }
     char *absolute = realpath(directory, NULL);
@@ -85,7 +85,7 @@ enum kvctl_exit kvctl_cluster_open(struct kvctl_cluster *cluster, bool required)
     }
     if (required || !fits) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "%s: there is no cluster in %s; give --dir DIR, or make one with "
+                          "%s: there is no cluster in %s; give --dir DIR, or create one with "
                           "'kvctl cluster start --dir DIR'",
                           cluster->command->name, directory);
     }
@@ -276,20 +276,19 @@ enum kvctl_exit kvctl_cluster_fail_wait(const struct kvctl_cluster *cluster, enu
     switch (wait) {
     case KVCTL_WAIT_ENDED:
         kvctl_log_last_line(&cluster->local, node, cluster->logs[place], line, sizeof(line));
-        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE,
-                          "%s: node %u has ended: %s (see %s)", name, node,
-                          line[0] == '\0' ? "it left no message" : line,
+        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "%s: node %u exited: %s (see %s)",
+                          name, node, line[0] == '\0' ? "it left no message" : line,
                           kvctl_node_path(&cluster->local, node, "log"));
     case KVCTL_WAIT_TIMEOUT:
         return kvctl_fail(cluster->options, KVCTL_EXIT_UNHEALTHY,
-                          "%s: the nodes run, but the cluster does not serve yet; see 'kvctl "
-                          "cluster status --dir %s' and the "
-                          "logs there, or wait longer with --timeout",
+                          "%s: the nodes are running, but the cluster is not ready; see 'kvctl "
+                          "cluster status --dir %s' and the logs there, or raise --timeout",
                           name, cluster->local.directory);
     case KVCTL_WAIT_INTERRUPTED:
         return kvctl_fail(
             cluster->options, KVCTL_EXIT_INTERRUPTED,
-            "%s: interrupted; the nodes go on running; 'kvctl cluster stop --dir %s' ends them",
+            "%s: interrupted; the nodes keep running; stop them with 'kvctl cluster stop --dir "
+            "%s'",
             name, cluster->local.directory);
     case KVCTL_WAIT_READY:
         return KVCTL_EXIT_OK;

@@ -12,18 +12,19 @@ static const struct stop {
     const char *story; /* NULL: that of the one before goes on */
     const char *words[WORDS_MAX];
 } tour[] = {
-    {"Three nodes hold two partitions; each partition is on all three.", {"cluster", "start"}},
-    {"A write is answered when a majority has it on disk.", {"put", "greeting", "hello"}},
+    {"Three nodes hold two partitions; each partition is replicated on all three.",
+     {"cluster", "start"}},
+    {"A write is acknowledged once a majority has it on disk.", {"put", "greeting", "hello"}},
     {NULL, {"get", "greeting"}},
-    {"Keys of different partitions change at one moment.", {"create", "ann", "100", "--on", "1"}},
+    {"Keys in different partitions change atomically.", {"create", "ann", "100", "--on", "1"}},
     {NULL, {"create", "bob", "0", "--on", "2"}},
     {NULL, {"mput", "ann", "70", "bob", "30"}},
     {NULL, {"mget", "ann", "bob"}},
     {"Keys move while they are in use.", {"move", "bob", "--to", "1"}},
     {NULL, {"where", "ann", "bob"}},
-    {"A node dies, and the others go on.", {"cluster", "kill", "1"}},
+    {"One node crashes, and the others keep serving.", {"cluster", "kill", "1"}},
     {NULL, {"incr", "bob", "5", "--timeout", "30s"}},
-    {"It comes back and catches up.", {"cluster", "restart", "1"}},
+    {"The node restarts and catches up.", {"cluster", "restart", "1"}},
     {NULL, {"scan", "--timeout", "30s"}},
 };
 
@@ -73,21 +74,21 @@ enum kvctl_exit kvctl_run_demo(const struct kvctl_command *command,
     snprintf(local.directory, sizeof local.directory, "%s/kv-demo-XXXXXX",
              temporary == NULL || temporary[0] == '\0' ? "/tmp" : temporary);
     if (mkdtemp(local.directory) == NULL) {
-        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "demo: cannot make %s", local.directory);
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE, "demo: cannot create %s", local.directory);
     }
     unsetenv("KV_ENDPOINTS"); /* nothing of the tour may reach a cluster of the user's */
     unsetenv("KV_LOCK_TOKEN");
     unsetenv("KV_IDENTITY");
     setenv("KV_CLUSTER", local.directory, 1);
     for (size_t i = 0; i < sizeof tour / sizeof tour[0] && code == KVCTL_EXIT_OK; i++) {
-        maybe_wait(waits && i > 0 && tour[i].story != NULL, "go on");
+        maybe_wait(waits && i > 0 && tour[i].story != NULL, "continue");
         code = kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : visit(&tour[i]);
     }
     if (code == KVCTL_EXIT_OK && waits) {
         invite(&local);
         maybe_wait(waits, "remove the cluster");
     }
-    (void)visit(&(struct stop){"'kvctl cluster start' makes a cluster that stays.",
+    (void)visit(&(struct stop){"'kvctl cluster start' creates a cluster that keeps its data.",
                                {"cluster", "destroy", "--yes", "--dir", local.directory}});
     (void)rmdir(local.directory); /* if no cluster was made */
     return kvctl_flush(options, (enum kvctl_exit)code);

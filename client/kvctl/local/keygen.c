@@ -36,11 +36,12 @@ static enum kvctl_exit tell(const struct maker *maker, enum status status, const
                             const struct keys_error *error)
 {
     if (status != STATUS_OK) {
-        return kvctl_fail(maker->options, KVCTL_EXIT_FAILURE, "keygen: %s%s", error->text,
-                          status == STATUS_NOT_FOUND
-                              ? "; keys are made where the authority's lies, and the first 'kvctl "
-                                "keygen' makes that"
-                              : "");
+        return kvctl_fail(
+            maker->options, KVCTL_EXIT_FAILURE, "keygen: %s%s", error->text,
+            status == STATUS_NOT_FOUND
+                ? "; run this where keys/authority.pem (the CA key) is stored; the first "
+                  "'kvctl keygen' creates it"
+                : "");
     }
     if (maker->made != NULL) {
         json_array_append_new(maker->made, json_string_nocheck(path));
@@ -103,7 +104,8 @@ static enum kvctl_exit make_named(const struct maker *maker, struct kvctl_argume
     }
     return kvctl_fail(
         maker->options, KVCTL_EXIT_USAGE,
-        "keygen takes nothing, 'node ID', or 'user NAME' with up to 64 letters, digits and ._@-");
+        "keygen takes no arguments, 'node ID', or 'user NAME' with up to 64 letters, digits "
+        "and ._@-");
 }
 
 enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
@@ -118,7 +120,7 @@ enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
         (target.config == NULL ||
          file_path_parent(&directory, target.endpoints.file, NULL) != STATUS_OK)) {
         code = kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "keygen: keys lie beside a cluster file; give --cluster");
+                          "keygen: certificates are stored beside a cluster file; give --cluster");
     } else if (code == KVCTL_EXIT_OK) {
         code = arguments.count > 0
                    ? make_named(&maker, arguments)
@@ -131,8 +133,8 @@ enum kvctl_exit kvctl_run_keygen(const struct kvctl_command *command,
     if (code == KVCTL_EXIT_OK && options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{sO}", "files", maker.made));
     } else if (code == KVCTL_EXIT_OK && json_array_size(maker.made) == 0) {
-        kvctl_note(options, "note: all keys are there; 'kvctl keygen node ID' and 'kvctl keygen "
-                            "user NAME' renew one");
+        kvctl_note(options, "note: all certificates exist; renew one with 'kvctl keygen node ID' "
+                            "or 'kvctl keygen user NAME'");
     }
     json_decref(maker.made);
     kvctl_target_close(&target);

@@ -169,7 +169,7 @@ bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, s
         snprintf(local->kvd, sizeof(local->kvd), "%s", found ? absolute : "");
         free(absolute);
         if (!found) {
-            snprintf(error, error_size, "--kvd %s is not a program that can be run", given);
+            snprintf(error, error_size, "--kvd %s is not an executable program", given);
         }
         return found;
     }
@@ -187,8 +187,7 @@ bool kvctl_find_kvd(struct kvctl_local *local, const char *given, char *error, s
         return true;
     }
     local->kvd[0] = '\0';
-    snprintf(error, error_size,
-             "kvd was not found in %s nor in PATH; say where it is with --kvd FILE",
+    snprintf(error, error_size, "kvd was not found in %s or in PATH; give its path with --kvd FILE",
              size > 0 ? self : "the directory of kvctl");
     return false;
 }
@@ -286,7 +285,7 @@ pid_t kvctl_process_start_with(const struct kvctl_local *local, uint32_t node, c
     snprintf(log, sizeof(log), "%s", kvctl_node_path(local, node, "log"));
     const char *home = kvctl_node_path(local, node, "");
     if (mkdir(home, 0755) != 0 && errno != EEXIST) {
-        snprintf(error, error_size, "cannot make %s: %s", home, strerror(errno));
+        snprintf(error, error_size, "cannot create %s: %s", home, strerror(errno));
         return 0;
     }
     *ret_log = stat(log, &status) == 0 ? status.st_size : 0;
@@ -339,12 +338,12 @@ bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node, const
     pid_t pid;
     int ended = -1, told[2];
     if (mkdir(home, 0755) != 0 && errno != EEXIST) {
-        snprintf(error, error_size, "cannot make %s: %s", home, strerror(errno));
+        snprintf(error, error_size, "cannot create %s: %s", home, strerror(errno));
         return false;
     }
     /* Its last words go through a pipe: the log may be on the disk that is full. */
     if (pipe2(told, O_CLOEXEC) != 0) {
-        snprintf(error, error_size, "no pipe: %s", strerror(errno));
+        snprintf(error, error_size, "cannot create a pipe: %s", strerror(errno));
         return false;
     }
     snprintf(log, sizeof(log), "/proc/self/fd/%d", told[1]);
@@ -361,7 +360,7 @@ bool kvctl_process_restore(const struct kvctl_local *local, uint32_t node, const
     }
     if (!WIFEXITED(ended) || WEXITSTATUS(ended) != 0) {
         snprintf(error, error_size, "node %u: %s", node,
-                 line[0] == '\0' ? "kvd has ended without a word" : line);
+                 line[0] == '\0' ? "kvd exited without a message" : line);
         return false;
     }
     return true;

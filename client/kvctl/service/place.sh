@@ -22,13 +22,13 @@ else
 fi
 root="$base/$service/$place"
 [ ! -f "$root/key" ] || [ "$(cat "$root/key")" = "$key" ] ||
-    fail "$root belongs to a service of this name with another key; bring its $service.service back, or take another name"
+    fail "$root belongs to a service of this name with a different signing key; restore its $service.service, or use another name"
 
 reach() {
     for tool in base64 flock setsid sha256sum; do command -v $tool >/dev/null || fail "$tool is missing; install coreutils and util-linux"; done
     # shellcheck disable=SC2010,SC2143 # only whether there is any other name counts
-    [ -f "$root/key" ] || [ -z "$(ls -A "$root" 2>/dev/null | grep -v '^key.new$')" ] || fail "$root has other files; give another 'dir'"
-    [ -z "$units" ] || case "$root" in *[!A-Za-z0-9/._-]*) fail "a unit cannot name $root; give a plainer 'dir', or 'units: none'" ;; esac
+    [ -f "$root/key" ] || [ -z "$(ls -A "$root" 2>/dev/null | grep -v '^key.new$')" ] || fail "$root contains other files; set another 'dir'"
+    [ -z "$units" ] || case "$root" in *[!A-Za-z0-9/._-]*) fail "$root cannot be used in a systemd unit; set a 'dir' without special characters, or 'units: none'" ;; esac
 }
 
 # Ends the script where nothing was ever installed. Scripts take turns: one may outlive its kvctl.
@@ -36,7 +36,7 @@ enter() {
     [ -f "$root/key" ] || exit 0
     cd "$root"
     exec 9<.
-    flock -w 60 9 || fail "another command is still at work in $root"
+    flock -w 60 9 || fail "another command is still running in $root"
 }
 
 open_directory() { (umask 022 && mkdir -p "$@"); }
@@ -47,7 +47,7 @@ put() { rm -f "$1.new"; base64 -d >"$1.new"; sync "$1.new"; mv -T "$1.new" "$1";
 # Founding retires whatever is here, so it must never meet a service that has had clients, whatever the operator's directory says.
 may_found() {
     reach
-    [ ! -f "$root/founded" ] || fail "$service is founded already, so $service.service/founding must be removed"
+    [ ! -f "$root/founded" ] || fail "$service is already bootstrapped; remove $service.service/founding"
 }
 
 # programs DIGEST: goes to their directory.
@@ -62,11 +62,11 @@ programs() {
 }
 
 # has FILE SHA256
-has() { [ "$(sha256sum <"$1")" = "$2  -" ] || fail "$1 was damaged on its way"; }
+has() { [ "$(sha256sum <"$1")" = "$2  -" ] || fail "$1 was damaged in transit"; }
 
 try_programs() {
     chmod -R a+rx .
-    said=$(./kvd --version 2>&1) || fail "kvd does not run there: $said; it needs the system and the libraries that it has here"
+    said=$(./kvd --version 2>&1) || fail "kvd does not run there: $said; that host needs the same system and libraries as this one"
 }
 
 # The following work in the directory of a member; PROGRAM is kvd or kvcounter.
@@ -152,7 +152,7 @@ stop() {
         elif runs $program; then
             pid=$(cat $program.pid)
             if kill "$pid"; then kill -CONT "$pid" || true; fi
-            flock -w 10 $program.lock true || { kill -KILL "$pid"; flock -w 30 $program.lock true; } || fail "$program in $PWD does not end"
+            flock -w 10 $program.lock true || { kill -KILL "$pid"; flock -w 30 $program.lock true; } || fail "$program in $PWD does not exit"
         fi
     done
 }
@@ -172,10 +172,10 @@ each() { enter; for directory in member-*; do [ ! -d "$directory" ] || { cd "$di
 
 # check ID: fails with the last words of a program that has ended.
 check() {
-    [ -f "$root/member-$1/kvd.sh" ] || fail "$root/member-$1 is gone; renew this member: kvctl service renew"
+    [ -f "$root/member-$1/kvd.sh" ] || fail "$root/member-$1 is missing; replace this replica with 'kvctl service renew'"
     member "$1"
     for program in kvcounter kvd; do
-        [ ! -f $program.sh ] || runs $program || fail "$program has ended: $(tail -n 1 $program.log)"
+        [ ! -f $program.sh ] || runs $program || fail "$program exited: $(tail -n 1 $program.log)"
     done
 }
 

@@ -55,7 +55,7 @@ bool service_lock(struct service *service)
     service->lock = open(service->home.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (service->lock < 0) {
         return service_fail(service, KVCTL_EXIT_CONDITION,
-                            "%s: %m; 'kvctl service deploy' makes it", service->home.text);
+                            "%s: %m; 'kvctl service deploy' creates it", service->home.text);
     }
     for (const uint64_t until_us = service_deadline(service, KVCTL_TIME_MS_MAX);
          flock(service->lock, LOCK_EX | LOCK_NB) != 0;) {
@@ -91,16 +91,16 @@ bool service_open(struct service *service)
     if (service_written_s(service, "founding") != 0 ||
         file_load(NULL, service_path(service, "promise").text, sizeof wanted, &kept, NULL) !=
             STATUS_OK) {
-        return service_fail(
-            service, KVCTL_EXIT_CONDITION,
-            "%s is not deployed, as far as %s knows; 'kvctl service deploy' does that",
-            service->name, service->home.text);
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "%s is not deployed, according to %s; run 'kvctl service deploy'",
+                            service->name, service->home.text);
     }
-    const bool same = kv_slice_equal(kv_buffer_slice(&kept), service_promise(service, wanted)) ||
-                      service_fail(service, KVCTL_EXIT_CONDITION,
-                                   "%s was deployed with '%.*s', and another promise is another "
-                                   "service; write that again, or take another name",
-                                   service->name, (int)kept.size, kept.data);
+    const bool same =
+        kv_slice_equal(kv_buffer_slice(&kept), service_promise(service, wanted)) ||
+        service_fail(service, KVCTL_EXIT_CONDITION,
+                     "%s was deployed with '%.*s', which cannot be changed; restore those "
+                     "settings, or use another service name",
+                     service->name, (int)kept.size, kept.data);
     kv_buffer_close(&kept);
     return same &&
            (why == NULL || service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", path.text, why));
@@ -125,8 +125,8 @@ bool service_wait(struct service *service, uint64_t until_us, const char *name, 
 {
     kvctl_pause(PAUSE_MS);
     return (!kvctl_interrupted() && kv_now_us() < until_us) ||
-           service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                        "%s %s; the same command goes on from here", name, what);
+           service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s %s; run the same command to continue",
+                        name, what);
 }
 
 struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id)

@@ -22,7 +22,8 @@
 /* How long a new member has to learn, unless --timeout says otherwise; and what is said then. */
 #define SERVICE_LEARN_MS 3600000
 #define SERVICE_NOT_LEARNT                                                                         \
-    "has not caught up; are both of its ports reached from here and from the other places?"
+    "has not caught up; check that both of its ports are reachable from here and from the "        \
+    "other hosts"
 
 /* [D6] Node ids are given once; a third of them is not spent on age. */
 #define SERVICE_RENEWED_ID_MAX (KV_NODES_MAX * 2 / 3)

@@ -37,8 +37,9 @@ static bool service_await(struct service *service, uint32_t id, uint64_t until_u
         if (!service_wait(
                 service, until_us, late != NULL ? late->name : service->name,
                 late != NULL && !late->answers
-                    ? "runs, but is not reached at its address; look at 'address' and at firewalls"
-                    : "does not serve yet; do the places reach each other?")) {
+                    ? "is running, but is not reachable at its address; check 'address' and "
+                      "the firewalls"
+                    : "is not serving yet; check that the hosts can reach each other")) {
             return false;
         }
     }
@@ -73,8 +74,8 @@ void service_tidy(struct service *service)
     for (uint32_t i = 0; i < service->place_count && !kvctl_interrupted(); i++) {
         if (!tidy_place(service, &service->places[i])) {
             kvctl_note(service->options,
-                       "warning: %s; keys of former members there are erased when 'deploy' or "
-                       "'tend' reaches it",
+                       "warning: %s; the keys of former replicas there are erased once "
+                       "'deploy' or 'tend' reaches it",
                        service->error);
         }
     }
@@ -99,7 +100,7 @@ static bool write_card(struct service *service, const char *path)
 static bool write_cluster(struct service *service)
 {
     struct node_config *config = kv_alloc_zero(1, sizeof *config);
-    char error[SERVICE_TEXT_BYTES] = "its keys could not be made";
+    char error[SERVICE_TEXT_BYTES] = "its keys could not be created";
     memcpy(config->name, service->name, sizeof service->name);
     config->security = service->secure ? NODE_SECURITY_KEYS : NODE_SECURITY_NONE;
     config->partitions = service->partitions;
@@ -137,7 +138,7 @@ static bool try_it(struct service *service)
         const kv_status status = kvctl_execute(&client, &op, &result);
         kv_result_free(result);
         good = status == KV_OK ||
-               service_fail(service, KVCTL_EXIT_UNAVAILABLE, "a first command fails: %s",
+               service_fail(service, KVCTL_EXIT_UNAVAILABLE, "the test command failed: %s",
                             client != NULL ? kv_client_error(client) : kv_status_text(status));
     }
     kv_client_close(&client);
@@ -166,7 +167,7 @@ static bool found(struct service *service)
     for (uint32_t i = 0; i < service->count; i++) {
         if (!service_do(service, &service->places[i], "may_found")) {
             return service_fail(service, service->code,
-                                "%s; nothing was changed there; mend that, and deploy again",
+                                "%s; nothing was changed there; fix that, and deploy again",
                                 service->error);
         }
     }
@@ -183,7 +184,7 @@ static bool found(struct service *service)
     }
     if (!good || !service->way->found(service) ||
         !service_await(service, 0, service_deadline(service, START_MS)) || !try_it(service)) {
-        return service_fail(service, service->code, "%s; mend that, and deploy again",
+        return service_fail(service, service->code, "%s; fix that, and deploy again",
                             service->error);
     }
     const struct file_path mark = service_path(service, "founding");
@@ -216,10 +217,11 @@ static bool resume(struct service *service)
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_seat *seat = &service->view.seats[i];
         if (seat->place == NULL) {
-            return service_fail(service, KVCTL_EXIT_CONDITION,
-                                "%s has a member, and is not in the file; put it back until 'kvctl "
-                                "service replace' has moved that",
-                                seat->name);
+            return service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "%s hosts a replica but is not in the file; put it back until 'kvctl "
+                "service replace' has moved the replica",
+                seat->name);
         }
     }
     service_tidy(service);
@@ -240,7 +242,7 @@ bool service_deploy(struct service *service)
         !kvctl_given(service->options, KVCTL_OPTION_ANYWAY)) {
         return service_fail(
             service, KVCTL_EXIT_CONDITION,
-            "the loss of one zone (%s) would stop %s; give places in other zones, or --anyway",
+            "the loss of one zone (%s) would stop %s; add places in other zones, or use --anyway",
             zone, service->name);
     }
     if (mkdir(service->home.text, S_IRWXU) != 0 && errno != EEXIST) {
@@ -282,14 +284,17 @@ const struct service_place *service_find_spare(struct service *service,
             continue;
         }
         if (access(mark.text, F_OK) == 0) {
-            (void)service_fail(service, KVCTL_EXIT_CONDITION,
-                               "the spare %s has lied; clean that machine, then remove %s",
-                               place->name, mark.text);
+            (void)service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "the spare %s has shown Byzantine behaviour; reinstall that machine, "
+                "then remove %s",
+                place->name, mark.text);
         } else if (!fits_zone(service, seat, place)) {
-            (void)service_fail(service, KVCTL_EXIT_CONDITION,
-                               "with the spare %s the loss of one zone (%s) would stop the "
-                               "service; add another place, or give --anyway",
-                               place->name, place->zone);
+            (void)service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "with the spare %s, the loss of one zone (%s) would stop the service; "
+                "add another place, or use --anyway",
+                place->name, place->zone);
         } else if (service_do(service, place, "reach")) {
             return place;
         }
@@ -307,8 +312,8 @@ static bool may_change(struct service *service, const struct service_seat *seat)
             !(failed && service_serving(service) >= service->count - service->faults)) {
             return service_fail(
                 service, KVCTL_EXIT_CONDITION,
-                "%s does not serve: %s is not changed before it does, or is replaced", other->name,
-                seat->name);
+                "%s is not serving; %s will not be changed until it is, or has been replaced",
+                other->name, seat->name);
         }
     }
     return true;
@@ -332,7 +337,7 @@ bool service_change(struct service *service, uint32_t seat, const struct service
         !service_await(service, next.id, service_deadline(service, START_MS))) {
         return false;
     }
-    kvctl_note(service->options, "%s: a new member serves at %s", next.name, next.address);
+    kvctl_note(service->options, "%s: a new replica is serving at %s", next.name, next.address);
     if (service_serving(service) >= service->count - service->faults) {
         service_tidy(service);
     }

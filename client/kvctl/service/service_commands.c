@@ -47,7 +47,8 @@ static bool change(struct service *service, const char *name, bool moves)
     if (i == service->view.count || (!moves && service->view.seats[i].place == NULL)) {
         return service_fail(
             service, KVCTL_EXIT_CONDITION,
-            "'%s' is no place of the file with a member; see 'kvctl service status'", name);
+            "'%s' is not a place in the file that hosts a replica; see 'kvctl service status'",
+            name);
     }
     const struct service_place *place =
         moves ? service_find_spare(service, &service->view.seats[i]) : service->view.seats[i].place;
@@ -82,18 +83,17 @@ static bool everywhere(struct service *service, const char *what)
     for (uint32_t i = 0; i < service->place_count; i++) {
         good = service_do(service, &service->places[i], "%s", what) && good;
     }
-    return good ||
-           service_fail(
-               service, service->code,
-               "%s; give the command again when it can be reached, or take it out of the file",
-               service->error);
+    return good || service_fail(
+                       service, service->code,
+                       "%s; run the command again when it is reachable, or remove it from the file",
+                       service->error);
 }
 
 static bool destroy(struct service *service)
 {
     if (!kvctl_given(service->options, KVCTL_OPTION_YES)) {
         return service_fail(service, KVCTL_EXIT_USAGE,
-                            "this removes all data and keys of %s at all places; give --yes",
+                            "this removes all data and keys of %s on all hosts; confirm with --yes",
                             service->name);
     }
     if (!everywhere(service, "destroy")) {
@@ -112,8 +112,7 @@ static bool keygen(struct service *service, const char *path)
     }
     const char *why = service_secret_read(path, &secret);
     if (why != NULL) {
-        return service_fail(service, KVCTL_EXIT_CONDITION, "%s is there already, and %s", path,
-                            why);
+        return service_fail(service, KVCTL_EXIT_CONDITION, "%s already exists, and %s", path, why);
     }
     printf(service->options->output == KVCTL_OUTPUT_JSON ? "{\"public\":\"%s\"}\n" : "%s\n",
            seal_text_of(secret.key.bytes).text);
@@ -131,7 +130,7 @@ static bool act(struct service *service, enum kvctl_service_act what,
         if (!service_read(service, path) || !service_deploy(service)) {
             return false;
         }
-        kvctl_note(service->options, "clients take --cluster %s", service->card.text);
+        kvctl_note(service->options, "clients connect with --cluster %s", service->card.text);
         return done(service, "serving");
     case KVCTL_SERVICE_STATUS:
         return service_read(service, path) && service_status(service);
@@ -164,7 +163,7 @@ enum kvctl_exit kvctl_run_service(const struct kvctl_command *command,
     if (kvctl_given(options, KVCTL_OPTION_RAW) || kvctl_given(options, KVCTL_OPTION_STALE) ||
         kvctl_given(options, KVCTL_OPTION_TOKEN)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "--receipt does not go with --raw, --stale or --token");
+                          "--receipt cannot be combined with --raw, --stale or --token");
     }
     struct service *service = kv_alloc_zero(1, sizeof *service);
     service->options = options;
@@ -186,50 +185,67 @@ enum kvctl_exit kvctl_run_service(const struct kvctl_command *command,
 /* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
     {"service plan", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_PLAN, kvctl_run_service,
-     "say who would run where, and what the service survives",
-     "Changes nothing. Further keys of the file: renew, away, security, units, clients, "
-     "partitions, procedures; of a place: zone, dir (docs/services.md).\n\n"
+     "show where replicas would run, and which faults the service tolerates",
+     "Changes nothing. Other settings: renew, away, security, units, clients, partitions, "
+     "procedures; per place (host): zone, dir. See docs/services.md.\n"
+     "\n"
      "  service: vault\n"
-     "  kind: process      # crash, process or machine: what may go wrong\n"
+     "  kind: process      # the fault model: crash, process or machine\n"
      "  faults: 1\n"
      "  places:\n"
      "    - {name: berlin, address: 10.0.0.1, run: ssh root@10.0.0.1}\n"
      "    - {name: paris, address: 10.0.0.2, run: ssh root@10.0.0.2}\n"
-     "    - {name: rome, address: 10.0.0.3, run: ssh root@10.0.0.3}\n\n"
+     "    - {name: rome, address: 10.0.0.3, run: ssh root@10.0.0.3}\n"
+     "\n"
      "  kvctl service plan vault.yaml\n"},
     {"service deploy", "FILE", 1, 1, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_DEPLOY,
-     kvctl_run_service, "make a service, or start what is missing of it",
-     "May be repeated from any point. Writes NAME.kvs for clients, and keys into NAME.service, "
-     "beside FILE. Members have --timeout (60s) to come up.\n\n"
-     "  kvctl service deploy vault.yaml\n  kvctl --cluster vault.kvs put a 1\n"},
+     kvctl_run_service, "create a service, or start its missing parts",
+     "Safe to repeat after any failure. Beside FILE, it writes NAME.kvs for clients and the "
+     "service's keys in NAME.service. Replicas have --timeout (60s) to start.\n"
+     "\n"
+     "  kvctl service deploy vault.yaml\n"
+     "  kvctl --cluster vault.kvs put a 1\n"},
     {"service status", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STATUS, kvctl_run_service,
-     "print how the members of a service are",
-     "Exit code 9 if the promise does not hold now.\n\n  kvctl service status vault.yaml\n"},
+     "show the state of a service's replicas",
+     "Exit code 9 if the service currently tolerates fewer faults than configured.\n"
+     "\n"
+     "  kvctl service status vault.yaml\n"},
     {"service replace", "FILE PLACE", 2, 2, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_REPLACE,
-     kvctl_run_service, "move the member of a place to a spare",
-     "The new member has --timeout (1h) to learn.\n\n  kvctl service replace vault.yaml rome\n"},
+     kvctl_run_service, "move a replica from its host to a spare",
+     "The new replica has --timeout (1h) to catch up.\n"
+     "\n"
+     "  kvctl service replace vault.yaml rome\n"},
     {"service renew", "FILE [PLACE]", 1, 2, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_RENEW,
-     kvctl_run_service, "give a member fresh programs, data and keys",
-     "Without PLACE all, one after the other: that is an upgrade, too.\n\n"
+     kvctl_run_service, "rebuild a replica with fresh programs, data and keys",
+     "Without PLACE, renews all replicas one by one, which also upgrades them.\n"
+     "\n"
      "  kvctl service renew vault.yaml\n"},
     {"service tend", "FILE", 1, 1, KVCTL_SET(WITH_CHANGE, KVCTL_WITH(INTERVAL), KVCTL_WITH(UNIT)),
-     KVCTL_SERVICE_TEND, kvctl_run_service, "stay, and start, replace and renew members",
-     "Looks every 5s, and may be ended at any time. Run it where no member is.\n\n"
+     KVCTL_SERVICE_TEND, kvctl_run_service,
+     "supervise a service: restart, replace and renew its replicas",
+     "Checks every 5s, and is safe to stop at any time. Run it on a machine that hosts no "
+     "replica.\n"
+     "\n"
      "  kvctl service tend vault.yaml --unit >/etc/systemd/system/tend-vault.service\n"},
     {"service stop", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STOP, kvctl_run_service,
-     "stop all members of a service",
-     "The data stay; 'deploy' starts them again.\n\n  kvctl service stop vault.yaml\n"},
+     "stop all replicas of a service",
+     "The data is kept; 'deploy' starts them again.\n"
+     "\n"
+     "  kvctl service stop vault.yaml\n"},
     {"service destroy", "FILE", 1, 1, KVCTL_SET(KVCTL_WITH(YES)), KVCTL_SERVICE_DESTROY,
      kvctl_run_service, "remove a service with its data and keys",
      "Does nothing without --yes.\n\n  kvctl service destroy vault.yaml --yes\n"},
     {"service keygen", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_KEYGEN, kvctl_run_service,
-     "make a key for a client of a service",
-     "Prints what to write under 'clients:'. The client names FILE in $KV_CLIENT_KEY. A FILE that "
-     "exists is kept.\n\n  kvctl service keygen shop.key\n"},
+     "create a signing key for a client of a service",
+     "Prints the public key to list under 'clients:'. The client sets $KV_CLIENT_KEY to FILE. "
+     "An existing FILE is kept.\n"
+     "\n"
+     "  kvctl service keygen shop.key\n"},
     {"service verify", "RECEIPT", 1, 1,
      KVCTL_SET(KVCTL_WITH(ENDPOINTS), KVCTL_WITH(CLUSTER), KVCTL_WITH(ENCODING)),
-     KVCTL_SERVICE_VERIFY, kvctl_run_service, "check what 'get --receipt' has printed",
-     "Asks nobody. Exit code 4 if the service's key does not confirm it.\n\n"
+     KVCTL_SERVICE_VERIFY, kvctl_run_service, "verify a receipt from 'get --receipt'",
+     "Works offline. Exit code 4 if the receipt cannot be verified with the service's key.\n"
+     "\n"
      "  kvctl --cluster vault.kvs service verify a.receipt\n"},
 };
 

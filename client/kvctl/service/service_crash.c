@@ -25,7 +25,7 @@ static bool read_directory(struct service *service, struct cluster *cluster)
     for (uint32_t i = 0; i <= service->count; i++) {
         if (kv_directory_get(cluster->client, &cluster->copy) != KV_OK) {
             return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                                "%s; 'kvctl service deploy' starts members that have stopped",
+                                "%s; 'kvctl service deploy' starts stopped replicas",
                                 kv_client_error(cluster->client));
         }
         if (cluster->directory.founded == 0) {
@@ -59,7 +59,7 @@ static bool want(struct service *service, struct cluster *cluster)
     return status == KV_OK ||
            service_fail(service,
                         status == KV_MISMATCH ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_UNAVAILABLE,
-                        "%s; give the command again",
+                        "%s; run the command again",
                         status == KV_MISMATCH ? "another change came first"
                                               : kv_client_error(cluster->client));
 }
@@ -141,11 +141,12 @@ static bool look(struct service *service)
         fill_view(service, cluster, status);
     }
     kv_cluster_status_free(status);
-    return close_cluster(cluster, service->view.confirmed ||
-                                      service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                                                   "most members of %s do not serve; 'kvctl "
-                                                   "service deploy' starts those that have stopped",
-                                                   service->name));
+    return close_cluster(
+        cluster, service->view.confirmed ||
+                     service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                                  "a majority of the replicas of %s is not serving; 'kvctl service "
+                                  "deploy' starts stopped replicas",
+                                  service->name));
 }
 
 /* Without `joins` it is a founder. */
@@ -207,15 +208,14 @@ static bool add_node(struct service *service, struct cluster *cluster, struct se
         }
     }
     if (next->id > KV_NODES_MAX) {
-        return service_fail(
-            service, KVCTL_EXIT_LIMIT,
-            "all %d node ids have been given; move to a new cluster by 'kvctl backup'",
-            KV_NODES_MAX);
+        return service_fail(service, KVCTL_EXIT_LIMIT,
+                            "all %d node ids are used; move to a new cluster with 'kvctl backup'",
+                            KV_NODES_MAX);
     }
     struct wire_directory_node *node = &cluster->directory.wanted.nodes[next->id];
     if (node->state != WIRE_NODE_NONE) {
         return service_fail(service, KVCTL_EXIT_CONDITION,
-                            "another change came first; give the command again");
+                            "another change came first; run the command again");
     }
     node->state = WIRE_NODE_IN;
     snprintf(node->endpoint, sizeof node->endpoint, "tcp://%s", next->address);

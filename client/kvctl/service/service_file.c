@@ -35,8 +35,8 @@ static bool read_map(struct reader *reader, const yaml_node_t *map, const char *
     if (key != NULL) {
         return WRONG(reader, key, "'%s' %s", config_yaml_text(key),
                      keys[config_yaml_word(key, keys)] == NULL
-                         ? "is not known here; see 'kvctl help service plan'"
-                         : "is there twice");
+                         ? "is not a known setting; see 'kvctl help service plan'"
+                         : "is given twice");
     }
     for (uint32_t i = 0; i < needed; i++) {
         if (ret[i] == NULL) {
@@ -65,7 +65,8 @@ static bool read_name(struct reader *reader, const yaml_node_t *node, char ret[S
            (read_text(reader, node, ret, SEALED_NAME_BYTES) &&
             ((isalnum((unsigned char)ret[0]) && ret[strspn(ret, LETTERS)] == '\0') ||
              WRONG(reader, node,
-                   "'%s' is no name; take letters and digits, with - and _ between them", ret)));
+                   "'%s' is not a valid name; use letters and digits, with - and _ between them",
+                   ret)));
 }
 
 static bool read_word(struct reader *reader, const yaml_node_t *node, const char *const *words,
@@ -122,15 +123,16 @@ static bool read_address(struct reader *reader, const yaml_node_t *node,
         (parsed.host[strspn(parsed.host, "0123456789.")] == '\0' &&
          !names_numeric(&parsed, &numeric))) {
         return WRONG(reader, node,
-                     "%s: '%s' is no address at which others reach it; write HOST or HOST:PORT",
+                     "%s: '%s' is not an address that other hosts can reach; write HOST or "
+                     "HOST:PORT",
                      place->name, text);
     }
     const bool local = names_numeric(&parsed, &numeric) ? names_is_loopback(&numeric.at[0])
                                                         : strcmp(parsed.host, "localhost") == 0;
     if (place > reader->service->places && local == reader->afar) {
         return WRONG(reader, node,
-                     "%s: a loopback address is not reached from other machines; give one to all "
-                     "places or to none",
+                     "%s: other machines cannot reach a loopback address; use loopback for all "
+                     "places or for none",
                      place->name);
     }
     reader->afar = !local;
@@ -143,7 +145,7 @@ static bool read_address(struct reader *reader, const yaml_node_t *node,
             if (strcmp(other->addresses[0], place->addresses[i]) == 0 ||
                 strcmp(other->addresses[1], place->addresses[i]) == 0) {
                 return WRONG(reader, node,
-                             "%s and %s both need %s: a place takes its port and the next one",
+                             "%s and %s both need %s: each place uses its port and the next one",
                              other->name, place->name, place->addresses[i]);
             }
         }
@@ -180,7 +182,7 @@ static bool read_place(struct reader *reader, const yaml_node_t *node)
     }
     reader->service->place_count++;
     return values[DIRECTORY] == NULL || place->directory[0] == '/' ||
-           WRONG(reader, node, "%s: 'dir' has to begin with /", place->name);
+           WRONG(reader, node, "%s: 'dir' must be an absolute path", place->name);
 }
 
 static bool read_client(struct reader *reader, const yaml_node_t *node)
@@ -209,13 +211,14 @@ static bool read_list(struct reader *reader, const yaml_node_t *node, int max,
 
 static bool check_promise(struct reader *reader, const yaml_node_t *faults)
 {
-    static const char *const what[] = {"stopped machine", "lying program", "lying machine"};
+    static const char *const what[] = {"stopped machine", "Byzantine process", "Byzantine machine"};
     struct service *service = reader->service;
     service->count = 2 * service->faults + 1 + (service->kind == SERVICE_MACHINE);
     if (service->kind == SERVICE_MACHINE && service->faults > 1) {
         return WRONG(
             reader, faults,
-            "kind machine survives 1 lying machine, not %u; write 'faults: 1', or 'kind: process'",
+            "kind machine tolerates 1 Byzantine machine, not %u; write 'faults: 1', or 'kind: "
+            "process'",
             service->faults);
     }
     return service->place_count >= service->count ||

@@ -160,10 +160,11 @@ bool service_run(struct service *service, const struct service_place *place,
     for (int i = 0; i <= STDERR_FILENO; i++) {
         close(fds[i]);
     }
-    return status == 0 || service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s: %s", place->name,
-                                       status == -1      ? "its 'run' has not come to an end"
-                                       : said[0] != '\0' ? said
-                                                         : "its 'run' has failed without a word");
+    return status == 0 ||
+           service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s: %s", place->name,
+                        status == -1      ? "its 'run' command timed out"
+                        : said[0] != '\0' ? said
+                                          : "its 'run' command failed without a message");
 }
 
 bool service_do(struct service *service, const struct service_place *place, const char *format, ...)

@@ -15,7 +15,7 @@ bool service_probe_open(struct service *service, struct service_probe *probe, se
     struct keys_error error;
     *probe = (struct service_probe){.belief.trust = {seal_sodium(), key}};
     if (net_client_open(NET_TRANSPORT_DIRECT, &probe->net) != STATUS_OK) {
-        return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "no socket can be made: %m");
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "cannot create a socket: %m");
     }
     if (identity == NULL) {
         return true;
@@ -101,8 +101,8 @@ static bool is_answer(struct service_probe *probe, seal_digest self)
     const struct sealed_reply *reply = &probe->heard.reply;
     struct sealed_answer answer;
     if (probe->heard.kind == SEALED_REPORT) {
-        probe->doubt = "a member does not take the request; is the service's key the right one, "
-                       "and this client's?";
+        probe->doubt = "a replica rejected the request; check the service's key and this "
+                       "client's key";
     }
     if (probe->heard.kind != SEALED_REPLY || !SEAL_SAME(self, reply->client)) {
         return false;

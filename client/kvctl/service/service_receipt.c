@@ -54,8 +54,8 @@ bool service_get_receipt(struct service *service, const char *word)
     bool good =
         (kvctl_decode(service->options->encoding, kv_bytes_of(word, strlen(word)), &key, &why) &&
          key.size >= 1 && key.size <= KV_KEY_BYTES_MAX) ||
-        service_fail(service, KVCTL_EXIT_USAGE, "a key has 1 to %d bytes, written in the encoding",
-                     KV_KEY_BYTES_MAX);
+        service_fail(service, KVCTL_EXIT_USAGE,
+                     "a key must have 1 to %d bytes, in the selected encoding", KV_KEY_BYTES_MAX);
     good = good && read_card(service, &card) &&
            service_probe_open(service, &probe, card.key, service_card_identity(&card, NULL));
     if (good) {
@@ -63,7 +63,8 @@ bool service_get_receipt(struct service *service, const char *word)
         service_probe_add(&probe, card.endpoints);
         good = service_probe_get(&probe, &service->secret, kv_buffer_slice(&key),
                                  service_deadline(service, KVCTL_TIMEOUT_MS_DEFAULT)) ||
-               service_fail(service, KVCTL_EXIT_UNAVAILABLE, "no confirmed answer in time: %s",
+               service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                            "no verified answer before the timeout: %s",
                             probe.doubt != NULL ? probe.doubt : "see 'kvctl service status'");
     }
     if (good) {
@@ -111,7 +112,7 @@ static const char *check(const struct kvctl_options *options, seal_key service, 
     kv_slice key;
     coder_slice(&coder, &key, KV_KEY_BYTES_MAX);
     if (key.size == 0 || !sealed_decode(coder.rest, &message) || message.kind != SEALED_REPLY) {
-        return "it is no whole receipt";
+        return "the receipt is incomplete";
     }
     const char *doubt = sealed_doubt(&belief, &message.reply, /* now_s */ 0);
     if (doubt != NULL) {
@@ -134,7 +135,7 @@ static const char *check(const struct kvctl_options *options, seal_key service, 
     }
     kv_free(answer);
     kv_buffer_close(&body);
-    return holds ? NULL : "it is the answer to another question";
+    return holds ? NULL : "it answers a different request";
 }
 
 bool service_verify(struct service *service, const char *path)
@@ -154,8 +155,9 @@ bool service_verify(struct service *service, const char *path)
                          &why)) {
             why = check(service->options, card.key, kv_buffer_slice(&bytes));
         }
-        good = why == NULL || service_fail(service, KVCTL_EXIT_CONDITION,
-                                           "%s proves nothing of %s: %s", path, card.name, why);
+        good = why == NULL ||
+               service_fail(service, KVCTL_EXIT_CONDITION, "%s is not a valid receipt of %s: %s",
+                            path, card.name, why);
     }
     kv_buffer_close(&text);
     kv_buffer_close(&bytes);

@@ -157,10 +157,11 @@ static bool look(struct service *service)
     meet_members(&probe);
     ask_members(service, &probe, view->confirmed ? probe.heard.reply.seals.seals[0].mark.index : 0);
     service_probe_close(&probe);
-    return (view->confirmed || service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                                            "%s gives no confirmed answer; 'kvctl service deploy' "
-                                            "starts members that have stopped",
-                                            service->name)) &&
+    return (view->confirmed ||
+            service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                         "%s gives no verified answer; 'kvctl service deploy' starts stopped "
+                         "replicas",
+                         service->name)) &&
            (view->era == known || service->lock < 0 || save_list(service));
 }
 
@@ -176,8 +177,8 @@ static bool make_counter(struct service *service, const struct service_seat *sea
     return service_run(service, seat->place, &script, key) &&
            (seal_key_parse(kv_slice_of_text(key), &ret->key) ||
             service_fail(service, KVCTL_EXIT_FAILURE,
-                         "%s: its 'run' has to hand stdin to 'sh -s' and bring its output back, "
-                         "but says '%s'",
+                         "%s: its 'run' command must pass stdin to 'sh -s' and return the "
+                         "output, but it printed '%s'",
                          seat->name, key));
 }
 
@@ -253,12 +254,13 @@ static bool order(struct service *service, struct service_probe *probe, struct s
     do {
         service_probe_send(probe, &(struct sealed_message){.kind = SEALED_LIST, .list = *list});
     } while ((!read_key(service, probe) || now->era < list->era) &&
-             service_wait(service, until_us, service->name, "has not come to its next era"));
+             service_wait(service, until_us, service->name,
+                          "has not reached its next configuration epoch"));
     bool same = now->era >= list->era;
     for (uint32_t i = 0; same && i < list->count; i++) {
         same = SEAL_SAME(now->members[i].key, list->members[i].key) ||
                service_fail(service, KVCTL_EXIT_CONDITION,
-                            "another change came first (era %u); see 'kvctl service status'",
+                            "another change came first (epoch %u); see 'kvctl service status'",
                             now->era);
     }
     return same;

@@ -39,37 +39,43 @@ static void tell_promise(const struct service *service, struct kv_buffer *text)
     case SERVICE_CRASH:
         service_say(text,
                     service->faults == 0
-                        ? "It survives nothing: the data of its one member are the only copy."
-                        : "It survives %u of them stopping. It does not survive one that lies.",
+                        ? "It tolerates no faults: its single replica holds the only copy of the "
+                          "data."
+                        : "It tolerates the crash of %u of them. It does not tolerate Byzantine "
+                          "faults.",
                     service->faults);
         return;
     case SERVICE_PROCESS:
         service_say(text,
-                    "It survives %u of their kvd programs stopping or lying.\nIt does not survive "
-                    "a counter that lies: root on one of the machines, or an old copy of one.\n"
-                    "Where 'run' does not lead to root and systemd, a kvd that is taken over "
-                    "reaches the key of its counter.",
+                    "It tolerates %u crashed or Byzantine kvd processes.\n"
+                    "It does not tolerate a compromised trusted counter: root access to a "
+                    "machine, or an old copy of one.\n"
+                    "Unless 'run' provides root and systemd, a compromised kvd can read its "
+                    "counter's key.",
                     service->faults);
         break;
     case SERVICE_MACHINE:
         service_say(text,
-                    "It survives 1 of the machines stopping or lying, with all that is on "
-                    "it.\nClients believe it for 30 days after 'deploy' or 'tend' has last run.");
+                    "It tolerates 1 crashed or Byzantine machine, including everything on it.\n"
+                    "Clients trust its membership list for 30 days after 'deploy' or 'tend' "
+                    "last ran.");
         break;
     }
     service_say(
         text,
-        "Every member can read all data. It has no locks, ttl, watches, backups or procedures.");
-    service_say(text, service->client_count == 0 ? "Whoever can connect may write, also a member "
-                                                   "that lies; 'clients:' names those who may."
-                                                 : "Only the keys under 'clients:' are served.");
+        "Every replica can read all data. Locks, ttl, watches, backups and procedures are not "
+        "available.");
+    service_say(text, service->client_count == 0
+                          ? "Anyone who can connect may write, including a Byzantine replica; "
+                            "restrict that with 'clients:'."
+                          : "Only the clients listed under 'clients:' are served.");
 }
 
 bool service_plan(struct service *service)
 {
     const char *zone = service_crowded_zone(service);
     struct kv_buffer text = {0};
-    service_say(&text, "%s begins with %u member%s:", service->name, service->count,
+    service_say(&text, "%s starts with %u replica%s:", service->name, service->count,
                 service->count == 1 ? "" : "s");
     for (uint32_t i = 0; i < service->place_count; i++) {
         const struct service_place *place = &service->places[i];
@@ -79,23 +85,25 @@ bool service_plan(struct service *service)
     }
     tell_promise(service, &text);
     if (zone != NULL) {
-        service_say(&text, "The loss of one zone (%s) would stop it, so 'deploy' wants --anyway.",
-                    zone);
+        service_say(
+            &text, "The loss of one zone (%s) would stop it, so 'deploy' requires --anyway.", zone);
     }
-    service_say(&text, service->secure ? "Links speak TLS, and a client needs a certificate."
-                                       : "Links are plain, and open to all who reach them.");
+    service_say(&text, service->secure
+                           ? "Connections use mutual TLS, so clients need a certificate."
+                           : "Connections are neither encrypted nor authenticated.");
     service_say(&text,
                 service->place_count > service->count && service->away_ms > 0
-                    ? "'tend' moves a member that is away for %s to a spare."
-                    : "A member whose machine is lost is not replaced by itself.",
+                    ? "'tend' moves a replica that is down for %s to a spare."
+                    : "A replica whose machine is lost is not replaced automatically.",
                 span_of(service->away_ms / 1000).text);
     service_say(&text,
-                service->renew_ms > 0 ? "'tend' renews each member after %s."
-                                      : "Members are not renewed for their age.",
+                service->renew_ms > 0 ? "'tend' renews each replica after %s."
+                                      : "Replicas are not renewed on a schedule.",
                 span_of(service->renew_ms / 1000).text);
     if (service->renew_ms > 0 && service->kind == SERVICE_CRASH) {
         service_say(&text,
-                    "Each renewal takes a node id; behind %d it keeps the rest for lost machines.",
+                    "Each renewal uses a node id; scheduled renewals stop at id %d, keeping "
+                    "the rest for failures.",
                     SERVICE_RENEWED_ID_MAX);
     }
     if (service->options->output == KVCTL_OUTPUT_JSON) {
@@ -204,17 +212,19 @@ bool service_status(struct service *service)
     for (uint32_t i = 0; confirmed && i < service->view.count; i++) {
         const struct service_seat *seat = &service->view.seats[i];
         if (seat->lies || !seat->serves) {
-            return service_fail(service, KVCTL_EXIT_UNHEALTHY,
-                                "%s answers, but survives less than it promises: %s %s",
-                                service->name, seat->name,
-                                seat->lies ? "lies; replace or renew it"
-                                           : "does not serve; 'kvctl service deploy' starts it or "
-                                             "says why not, 'replace' moves it");
+            return service_fail(
+                service, KVCTL_EXIT_UNHEALTHY,
+                "%s answers, but tolerates fewer faults than configured: %s %s", service->name,
+                seat->name,
+                seat->lies ? "is Byzantine; replace or renew it"
+                           : "is not serving; 'kvctl service deploy' starts it or reports why it "
+                             "cannot, and 'replace' moves it");
         }
     }
     if (confirmed && service->list.ends_s != 0 && since(service->list.ends_s) > 0) {
         return service_fail(service, KVCTL_EXIT_UNHEALTHY,
-                            "its list has ended; 'kvctl service deploy' signs it again");
+                            "its membership list has expired; sign it again with 'kvctl service "
+                            "deploy'");
     }
     return confirmed || service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s", service->error);
 }

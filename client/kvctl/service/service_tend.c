@@ -58,14 +58,14 @@ static bool mend(struct service *service, const struct memory *memory)
     uint32_t oldest = 0;
     for (uint32_t i = 0; i < view->count; i++) {
         if (view->seats[i].lies) {
-            return replace(service, i, "has signed what is not true");
+            return replace(service, i, "has signed a false statement");
         }
         oldest = view->seats[i].id < view->seats[oldest].id ? i : oldest;
     }
     for (uint32_t i = 0; i < view->count && service->away_ms > 0; i++) {
         if (!view->seats[i].serves &&
             kv_now_us() - memory->seats[i].served_us >= service->away_ms * 1000) {
-            return replace(service, i, "has not served for too long");
+            return replace(service, i, "has been down for too long");
         }
     }
     const struct service_seat *seat = &view->seats[oldest];
@@ -74,9 +74,10 @@ static bool mend(struct service *service, const struct memory *memory)
         return true;
     }
     return service->kind == SERVICE_CRASH && view->era >= SERVICE_RENEWED_ID_MAX
-               ? service_fail(service, KVCTL_EXIT_LIMIT,
-                              "the node ids that are left are kept for lost machines: nothing is "
-                              "renewed for its age")
+               ? service_fail(
+                     service, KVCTL_EXIT_LIMIT,
+                     "scheduled renewals have stopped: the remaining node ids are kept for "
+                     "failures")
                : service_change(service, oldest, seat->place);
 }
 
@@ -134,15 +135,26 @@ static bool print_unit(struct service *service)
     if (realpath("/proc/self/exe", self) == NULL) {
         return service_fail(service, KVCTL_EXIT_FAILURE, "/proc/self/exe: %m");
     }
-    printf("[Unit]\nDescription=tends the service "
-           "%s\nWants=network-online.target\nAfter=network-online.target\n\n[Service]\nUser=%"
-           "u\nExecStart=",
+    printf("[Unit]\n"
+           "Description=Supervisor of the service %s\n"
+           "Wants=network-online.target\n"
+           "After=network-online.target\n"
+           "\n"
+           "[Service]\n"
+           "User=%u\n"
+           "ExecStart=",
            service->name, getuid());
     print_word(self);
     fputs(" service tend ", stdout);
     print_word(service->file.text);
-    puts("\nRestart=always\nRestartSec=5\n# Members that it starts on this machine outlive "
-         "it.\nKillMode=process\n\n[Install]\nWantedBy=multi-user.target");
+    puts("\n"
+         "Restart=always\n"
+         "RestartSec=5\n"
+         "# Replicas that it starts on this machine outlive it.\n"
+         "KillMode=process\n"
+         "\n"
+         "[Install]\n"
+         "WantedBy=multi-user.target");
     return true;
 }
 

@@ -20,8 +20,8 @@
     X("kv_log_held_max_bytes", facts->log_held_bytes_max,                                          \
       "Log size above which writes are rejected.")                                                 \
     X("kv_network_received_bytes_total", facts->received_bytes,                                    \
-      "Frames received from clients and nodes.")                                                   \
-    X("kv_network_sent_bytes_total", facts->sent_bytes, "Frames sent to clients and nodes.")       \
+      "Bytes received from clients and nodes.")                                                    \
+    X("kv_network_sent_bytes_total", facts->sent_bytes, "Bytes sent to clients and nodes.")        \
     X("kv_frames_dropped_total", facts->frames_dropped,                                            \
       "Frames dropped as malformed or from another cluster.")                                      \
     X("kv_access_refused_total", facts->refusals,                                                  \
@@ -148,7 +148,7 @@ static void write_process(const struct monitor *monitor, FILE *out)
                      (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6,
                  "User and system CPU time.");
     write_number(out, "kv_resident_memory_peak_bytes", (double)usage.ru_maxrss * 1024,
-                 "Resident memory, including mapped checkpoint pages.");
+                 "Peak resident memory, including mapped checkpoint pages.");
 }
 
 static bool is_alarmed(const struct node_facts *facts)

@@ -222,9 +222,9 @@ static void what_is_wrong_is_named(void **state)
     static const struct {
         const char *line, *error;
     } wrong[] = {
-        {"", "what to do? Try: kvbench run, or kvbench help"},
-        {"load", "there is no command \"load\": try run or help"},
-        {"run now", "\"now\" is one argument too many"},
+        {"", "no command given; try 'kvbench run' or 'kvbench help'"},
+        {"load", "unknown command \"load\"; try run or help"},
+        {"run now", "unexpected argument \"now\""},
         {"run --speed 3", "no such option: --speed"},
         {"run --records", "argument missing: --records"},
         {"run -w g", "--workload \"g\": must be one of a b c d e f put get"},
@@ -233,66 +233,77 @@ static void what_is_wrong_is_named(void **state)
         {"run --seconds 0", "--seconds \"0\": must be a number of seconds from 1 to 86400"},
         {"run --seconds -1", "--seconds \"-1\": must be a number of seconds from 1 to 86400"},
         {"run --value-bytes 1048577", "--value-bytes \"1048577\": must be a number up to 1048576"},
-        {"run --timeout 5", "--timeout \"5\": must be a time with its unit: 500ms or 5s"},
+        {"run --timeout 5", "--timeout \"5\": must be a duration with a unit, such as 500ms or 5s"},
         {"run -o xml", "--output \"xml\": must be plain, json or html"},
         {"run --distribution flat",
          "--distribution \"flat\": must be one of zipfian latest uniform hotspot exponential"},
         {"run --no-load --load-only", "--no-load and --load-only leave nothing to do"},
         {"run --clients 2 --threads 3",
-         "more --threads than --clients: a thread needs a client to run"},
+         "more --threads than --clients; each thread needs a client"},
         {"run --multi 101", "--multi \"101\": must be a percentage: 0 to 100"},
         {"run --multi x", "--multi \"x\": must be a percentage: 0 to 100"},
         {"run --multi 1 --keys-per-command 1", "--multi needs --keys-per-command of two or more"},
         {"run --keys-per-command 65", "--keys-per-command \"65\": must be a number from 1 to 64"},
         {"run --find-max 99=5ms",
-         "--find-max \"99=5ms\": must be a quantile and its time: p99=5ms, p50=800us or p99.9=1s"},
-        {"run --find-max p99",
-         "--find-max \"p99\": must be a quantile and its time: p99=5ms, p50=800us or p99.9=1s"},
+         "--find-max \"99=5ms\": must be a percentile and its limit: p99=5ms, "
+         "p50=800us or p99.9=1s"},
+        {"run --find-max p99", "--find-max \"p99\": must be a percentile and its limit: p99=5ms, "
+                               "p50=800us or p99.9=1s"},
         {"run --find-max p0=5ms",
-         "--find-max \"p0=5ms\": must be a quantile and its time: p99=5ms, p50=800us or p99.9=1s"},
-        {"run --find-max p101=5ms", "--find-max \"p101=5ms\": must be a quantile and its time: "
-                                    "p99=5ms, p50=800us or p99.9=1s"},
+         "--find-max \"p0=5ms\": must be a percentile and its limit: p99=5ms, "
+         "p50=800us or p99.9=1s"},
+        {"run --find-max p101=5ms",
+         "--find-max \"p101=5ms\": must be a percentile and its limit: p99=5ms, "
+         "p50=800us or p99.9=1s"},
         {"run --find-max p99=5",
-         "--find-max \"p99=5\": must be a quantile and its time: p99=5ms, p50=800us or p99.9=1s"},
+         "--find-max \"p99=5\": must be a percentile and its limit: p99=5ms, "
+         "p50=800us or p99.9=1s"},
         {"run --find-max p99=0ms",
-         "--find-max \"p99=0ms\": must be a quantile and its time: p99=5ms, p50=800us or p99.9=1s"},
-        {"run --find-max p99.12345=5ms", "--find-max \"p99.12345=5ms\": must be a quantile and its "
-                                         "time: p99=5ms, p50=800us or p99.9=1s"},
+         "--find-max \"p99=0ms\": must be a percentile and its limit: p99=5ms, "
+         "p50=800us or p99.9=1s"},
+        {"run --find-max p99.12345=5ms",
+         "--find-max \"p99.12345=5ms\": must be a percentile and its limit: "
+         "p99=5ms, p50=800us or p99.9=1s"},
         {"run --find-max p99=5ms --rate 5",
-         "--find-max looks for the rate: it does not go with --rate"},
+         "--find-max chooses the rate, so it cannot be combined with --rate"},
         {"run --rate 5 --find-max p99=5ms",
-         "--find-max looks for the rate: it does not go with --rate"},
-        {"run --closed --rate 5",
-         "--closed has no rate: it does not go with --rate and --find-max"},
-        {"run --step-seconds 5", "--step-seconds are those of --find-max"},
-        {"run --at 10s", "--at \"10s\": must be a time, what to do and a node: 10s kill 1 (or "
+         "--find-max chooses the rate, so it cannot be combined with --rate"},
+        {"run --closed --rate 5", "--closed cannot be combined with --rate or --find-max"},
+        {"run --step-seconds 5", "--step-seconds requires --find-max"},
+        {"run --at 10s", "--at \"10s\": must be a time, an action and a node: 10s kill 1 (or "
                          "restart, pause, resume)"},
-        {"run --at 10s kill", "--at \"10s\": must be a time, what to do and a node: 10s kill "
-                              "1 (or restart, pause, resume)"},
-        {"run --at 10 kill 1", "--at \"10 kill 1\": must be a time, what to do and a node: 10s "
-                               "kill 1 (or restart, pause, resume)"},
-        {"run --at 10s burn 1", "--at \"10s burn 1\": must be a time, what to do and a node: 10s "
-                                "kill 1 (or restart, pause, resume)"},
-        {"run --at 10s kill 0", "--at \"10s kill 0\": must be a time, what to do and a node: 10s "
-                                "kill 1 (or restart, pause, resume)"},
-        {"run --at 10s kill x", "--at \"10s kill x\": must be a time, what to do and a node: 10s "
-                                "kill 1 (or restart, pause, resume)"},
+        {"run --at 10s kill", "--at \"10s\": must be a time, an action and a node: 10s kill 1 (or "
+                              "restart, pause, resume)"},
+        {"run --at 10 kill 1",
+         "--at \"10 kill 1\": must be a time, an action and a node: 10s kill 1 "
+         "(or restart, pause, resume)"},
+        {"run --at 10s burn 1",
+         "--at \"10s burn 1\": must be a time, an action and a node: 10s kill 1 "
+         "(or restart, pause, resume)"},
+        {"run --at 10s kill 0",
+         "--at \"10s kill 0\": must be a time, an action and a node: 10s kill 1 "
+         "(or restart, pause, resume)"},
+        {"run --at 10s kill x",
+         "--at \"10s kill x\": must be a time, an action and a node: 10s kill 1 "
+         "(or restart, pause, resume)"},
         {"run --driver other", "--driver \"other\": must be one of kv redis zookeeper etcd"},
         {"run --driver redis", "--driver needs --endpoints"},
-        {"run --driver redis --endpoints a:1 -w e", "--driver has no scans"},
+        {"run --driver redis --endpoints a:1 -w e", "--driver does not support scans"},
         {"run --driver redis --endpoints a:1 --multi 1",
-         "--multi and --pinned are for partitions: they do not go with --driver"},
+         "--multi and --pinned cannot be combined with --driver"},
         {"run --driver redis --endpoints a:1 --at 1s kill 1",
-         "--at is for clusters of kvctl: it does not go with --driver"},
+         "--at works only on local clusters of kvctl, not with --driver"},
         {"run --rate 0",
          "--rate \"0\": must be a number of operations per second from 1 to 100000000"},
         {"run --rate 9 --arrivals now", "--arrivals \"now\": must be poisson or constant"},
-        {"run --closed --arrivals poisson",
-         "--arrivals are those of an open loop: give its --rate"},
+        {"run --closed --arrivals poisson", "--arrivals applies to an open loop; give --rate"},
         {"run --fields 2 --value-bytes 9",
-         "--value-bytes is one field: it does not go with --fields or --field-bytes"},
-        {"run --fields 2 --field-bytes 13", "--field-bytes of several fields: at least 14"},
-        {"run --fields 1000 --field-bytes 1100", "more than 1048576 bytes of --fields"},
+         "--value-bytes means one field, so it cannot be combined with --fields "
+         "or --field-bytes"},
+        {"run --fields 2 --field-bytes 13",
+         "--field-bytes must be at least 14 with several fields"},
+        {"run --fields 1000 --field-bytes 1100",
+         "--fields and --field-bytes add up to more than 1048576 bytes"},
         {"run --clients 1025", "more than 1024 --clients per thread: give more --threads"},
     };
 

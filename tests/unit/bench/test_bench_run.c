@@ -122,7 +122,7 @@ static void a_bound_that_no_rate_keeps_ends_the_benchmark_with_that(void **state
     fixture->settings.bound_per_myriad = 9900;
     fixture->settings.bound_us = 10000;
     assert_int_equal(run_scripted(fixture, &result, error), BENCH_END_UNAVAILABLE);
-    assert_string_equal(error, "--find-max: no rate keeps that bound");
+    assert_string_equal(error, "--find-max: no rate meets that bound");
     assert_true(result->search.count > 0);
     assert_false(result->run.done);
     bench_result_free(result);

@@ -35,7 +35,7 @@ static void a_sum_that_was_told_twice_is_found(void **state)
     (void)state;
     assert_null(counter_check_answer(&check, 0, 1));
     assert_null(counter_check_answer(&check, 0, 2));
-    assert_string_equal(counter_check_answer(&check, 0, 1), "was told twice");
+    assert_string_equal(counter_check_answer(&check, 0, 1), "was returned twice");
     assert_non_null(counter_check_answer(&check, 0, 0));
     assert_non_null(counter_check_answer(&check, 0, -5));
     assert_non_null(counter_check_answer(&check, 0, INT64_MAX));
@@ -49,7 +49,7 @@ static void a_count_that_goes_back_in_time_is_found(void **state)
     (void)state;
     assert_null(counter_check_answer(&check, 0, 7));
     assert_string_equal(counter_check_answer(&check, 7, 3),
-                        "is not above one that was answered before it was asked");
+                        "is not above a value returned before it started");
     counter_check_close(&check);
 }
 
@@ -60,13 +60,13 @@ static void lost_and_repeated_counts_are_found_in_the_end(void **state)
     (void)state;
     assert_null(counter_check_answer(&check, 0, 1));
     assert_null(counter_check_answer(&check, 0, 3));
-    assert_string_equal(counter_check_end(&check, 2), "is less than was answered");
-    assert_string_equal(counter_check_end(&check, 3), "is more than was asked");
+    assert_string_equal(counter_check_end(&check, 2), "is less than was acknowledged");
+    assert_string_equal(counter_check_end(&check, 3), "is more than was requested");
     check.in_doubt = 2;
     assert_null(counter_check_end(&check, 3));
     assert_null(counter_check_end(&check, 4));
-    assert_string_equal(counter_check_end(&check, 5), "is more than was asked");
-    assert_string_equal(counter_check_end(&check, -1), "is less than was answered");
+    assert_string_equal(counter_check_end(&check, 5), "is more than was requested");
+    assert_string_equal(counter_check_end(&check, -1), "is less than was acknowledged");
     counter_check_close(&check);
 }
 
@@ -182,10 +182,8 @@ static void an_answered_post_has_to_be_there_unless_it_may_have_been_cut(void **
 
     (void)state;
     assert_null(check(posts, 2, (struct chirper_post){7, 1}));
-    assert_string_equal(check(posts, 2, (struct chirper_post){7, 2}),
-                        "lacks a post that was answered");
-    assert_string_equal(check(NULL, 0, (struct chirper_post){7, 1}),
-                        "lacks a post that was answered");
+    assert_string_equal(check(posts, 2, (struct chirper_post){7, 2}), "lacks an acknowledged post");
+    assert_string_equal(check(NULL, 0, (struct chirper_post){7, 1}), "lacks an acknowledged post");
     for (uint32_t i = 0; i < CHIRPER_POSTS_KEPT; i++) {
         many[2 * i] = 9;
         many[2 * i + 1] = i + 1;
@@ -202,7 +200,7 @@ static void what_is_no_post_is_found(void **state)
     assert_memory_equal(text, "@00000012 #00000034 ", 20);
     assert_string_equal(
         chirper_timeline_check(kv_bytes_of(text, sizeof text - 1), (struct chirper_post){0}),
-        "has a piece of a post");
+        "contains a partial post");
     for (size_t i = 0; i < sizeof text; i++) {
         text[i] ^= 1;
         assert_non_null(
@@ -252,7 +250,7 @@ static void each_application_has_its_options(void **state)
     assert_false(parse(SERVICE_CHIRPER, "--users 1", &help));
     assert_string_equal(error, "--users \"1\": must be a number from 2 to 20000");
     assert_false(parse(SERVICE_CHIRPER, "now", &help));
-    assert_string_equal(error, "\"now\" is one argument too many");
+    assert_string_equal(error, "unexpected argument \"now\"");
 }
 
 static void the_help_of_an_application_has_its_options_only(void **state)

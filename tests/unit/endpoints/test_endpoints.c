@@ -102,11 +102,11 @@ static void a_wrong_endpoint_of_a_list_is_named_with_its_place(void **state)
         {"a:65536", "x: endpoint 1 \"a:65536\" has no port between 1 and 65535"},
         {"a:1 ", "x: endpoint 1 \"a:1 \" has no port between 1 and 65535"},
         {"a:*", "x: endpoint 1 \"a:*\" has no port between 1 and 65535"},
-        {":1", "x: endpoint 1 \":1\" has no valid host (an IPv6 address stands in brackets)"},
-        {"::1:7", "x: endpoint 1 \"::1:7\" has no valid host (an IPv6 address stands in brackets)"},
-        {"udp://a:1", "x: endpoint 1 \"udp://a:1\" has no valid host (an IPv6 address stands in "
-                      "brackets)"},
-        {"a:1,b:2,tcp://a:1", "x: endpoint 3 \"tcp://a:1\" is there twice"},
+        {":1", "x: endpoint 1 \":1\" has no valid host (put an IPv6 address in brackets)"},
+        {"::1:7", "x: endpoint 1 \"::1:7\" has no valid host (put an IPv6 address in brackets)"},
+        {"udp://a:1",
+         "x: endpoint 1 \"udp://a:1\" has no valid host (put an IPv6 address in brackets)"},
+        {"a:1,b:2,tcp://a:1", "x: endpoint 3 \"tcp://a:1\" is listed twice"},
     };
     struct fixture *fixture = *state;
 
@@ -137,8 +137,8 @@ static void a_list_holds_as_many_nodes_as_the_library_takes_and_no_more(void **s
     snprintf(list + size, sizeof list - size, ",h:999");
     status = kv_endpoints_from_list(list, "x", &fixture->endpoints, &fixture->error);
     expect_error(fixture, status, STATUS_INVALID,
-                 "x: endpoint 17 \"h:999\" is one too many: 16 are enough, the others are learnt "
-                 "from them");
+                 "x: endpoint 17 \"h:999\" exceeds the limit of 16; the client "
+                 "discovers the other nodes itself");
 }
 
 /* A cluster file of nodes on consecutive ports of a host. */

@@ -38,10 +38,10 @@ static void a_locked_key_is_called_that_and_nothing_was_executed(void **state)
 {
     (void)state;
     fake.locked = "k";
-    assert_run(run("put", "k", "1", "--timeout", "100ms"), 4, "", "'k' is locked since 12.3 s");
-    assert_run(run("get", "k"), 4, "", "LOCKED: 'k' is locked since 12.3 s (by 1000.2)");
+    assert_run(run("put", "k", "1", "--timeout", "100ms"), 4, "", "'k' has been locked for 12.3 s");
+    assert_run(run("get", "k"), 4, "", "LOCKED: 'k' has been locked for 12.3 s (by 1000.2)");
     assert_run(run("create", "k", "--timeout", "100ms"), 4, "", "not executed; 'kvctl locks'");
-    assert_run(run("put", "k", "1", "--no-wait"), 4, "", "'k' is locked since 12.3 s");
+    assert_run(run("put", "k", "1", "--no-wait"), 4, "", "'k' has been locked for 12.3 s");
     assert_int_equal(fake.stood_in_line, 0); /* where it could not be called back */
     assert_run(run("put", "other", "1"), 0, "OK\n", "");
     fake.locked_shared = true;

@@ -121,7 +121,7 @@ static void placement_is_read_with_its_fields(void **state)
     assert_refused("{\"op\":\"history\",\"limit\":-1}", "limit");
     assert_refused("{\"op\":\"mget\",\"keys\":[\"a\"],\"policy\":\"lend\"}", "policy");
     assert_refused("{\"op\":\"mget\",\"keys\":[\"a\"],\"policy\":1}", "policy");
-    assert_refused("{\"op\":\"mget\",\"keys\":[\"a\"],\"on\":1}", "\"on\" goes with");
+    assert_refused("{\"op\":\"mget\",\"keys\":[\"a\"],\"on\":1}", "\"on\" requires");
 }
 
 static void a_transaction_is_read_with_its_guards_and_branches(void **state)

@@ -57,7 +57,7 @@ static void wrong_options_of_placement_do_nothing_and_end_with_2(void **state)
     assert_run(run("create", "a", "--on", "64"), 2, "", "from 1 to 63");
     assert_run(run("create", "a", "--on", "x"), 2, "", "'x'");
     assert_run(run("create", "a", "--to", "2"), 2, "", "create has no option --to");
-    assert_run(run("move", "a"), 2, "", "--to must give");
+    assert_run(run("move", "a"), 2, "", "--to must be");
     assert_run(run("move", "a", "--to", "64"), 2, "", "from 1 to 63");
     assert_run(run("move", "--to", "2"), 2, "", "usage: kvctl move KEY...");
     assert_run(run("put", "a", "1", "--on", "2"), 2, "", "put has no option --on");

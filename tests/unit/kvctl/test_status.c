@@ -126,7 +126,7 @@ static void a_leader_that_is_alone_has_no_quorum(void **state)
     silence(3);
     const struct captured got = run("status");
     assert_int_equal(got.code, 9);
-    assert_non_null(strstr(got.out, "! the oracle has no quorum: 1 of 3 members are reachable"));
+    assert_non_null(strstr(got.out, "! the oracle has no quorum: 1 of 3 replicas are reachable"));
 }
 
 static void members_that_differ_at_the_same_position_are_told(void **state)
@@ -264,7 +264,7 @@ static void a_learner_is_told_and_makes_no_quorum(void **state)
     const struct captured got = run("status");
     assert_int_equal(got.code, 11);
     assert_non_null(
-        strstr(got.out, "node 1 has not all of its data back: replace no other disk now"));
+        strstr(got.out, "node 1 is still recovering its data; do not replace another disk"));
     member(3, 0)->group = 9; /* the oracle is degraded, too */
     assert_int_equal(run("status").code, 11);
     member(3, 1)->role = "learner";

@@ -175,7 +175,7 @@ static void what_is_wrong_is_refused_with_its_line(void **state)
     assert_refused("get a b\n", "line 1: usage: get KEY");
     assert_refused("cas a b c d e f g\n", "usage: cas KEY EXPECT VALUE");
     assert_refused("put a\n", "usage: put KEY VALUE");
-    assert_refused("get \"\"\n", "a key is not empty");
+    assert_refused("get \"\"\n", "a key cannot be empty");
     assert_refused("incr a x\n", "'x' is not a decimal");
     assert_refused("incr a 1\"\\x00\"\n", "'1\\x00' is not a decimal");
     assert_refused("incr a 9223372036854775808\n", "not a decimal");

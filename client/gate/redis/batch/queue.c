@@ -240,7 +240,7 @@ void gate_queue_dispatch(struct gate_queue *queue)
             continue;
         }
         TAILQ_REMOVE(&queue->waiting, task, in_queue);
-        redis_error(&task->instead, "TRYAGAIN not executed: its turn did not come in time");
+        redis_error(&task->instead, "TRYAGAIN not executed: timed out behind other commands");
         end_task(queue, task);
     }
     while (pass.first != NULL) {

@@ -121,7 +121,7 @@ bool redis_call_is_valid(struct redis_call *call)
          i++) {
         const kv_slice key = redis_key(call, i);
         if (key.size == 0 || key.size > KV_KEY_BYTES_MAX) {
-            return redis_error(&call->reply, "ERR a key has 1 to %d bytes", KV_KEY_BYTES_MAX);
+            return redis_error(&call->reply, "ERR a key must have 1 to %d bytes", KV_KEY_BYTES_MAX);
         }
         if (redis_is_own_key(key)) {
             return redis_error(&call->reply,
@@ -147,7 +147,8 @@ struct redis_entry *redis_typed(struct redis_call *call, uint32_t i, enum redis_
         return NULL;
     }
     if (redis_entry_exists(entry) && kind != REDIS_STRING && !redis_value_open(&entry->value)) {
-        redis_error(&call->reply, "ERR this %s is broken: its bytes were changed by another way",
+        redis_error(&call->reply,
+                    "ERR this %s is corrupt: its bytes were changed outside the gateway",
                     redis_kind_name(kind));
         return NULL;
     }

@@ -68,7 +68,7 @@ bool redis_scan_at(struct redis_call *call, uint32_t i, struct redis_scan *ret)
         }
     }
     if (ret->pattern.size > REDIS_PATTERN_BYTES_MAX) {
-        return redis_error(&call->reply, "ERR a pattern has at most %d bytes",
+        return redis_error(&call->reply, "ERR a pattern can have at most %d bytes",
                            REDIS_PATTERN_BYTES_MAX);
     }
     return (i == call->count && ret->count >= 1) || redis_error(&call->reply, REDIS_SYNTAX);

@@ -40,7 +40,7 @@ static bool set_name(struct redis_call *call, kv_slice name)
         }
     }
     if (name.size > NAME_BYTES_MAX) {
-        return redis_error(&call->reply, "ERR a client's name has at most %d bytes",
+        return redis_error(&call->reply, "ERR a client name can have at most %d bytes",
                            NAME_BYTES_MAX);
     }
     kv_buffer_close(&connection->name);

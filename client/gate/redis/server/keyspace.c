@@ -153,7 +153,7 @@ static void load_cursor(struct walk *walk, uint64_t cursor)
                           &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &walk->page);
     const kv_bytes from = kv_result_value(walk->page, 0);
     if (status == KV_NOT_FOUND) {
-        redis_error(&walk->call->reply, "ERR invalid cursor: one lasts for an hour");
+        redis_error(&walk->call->reply, "ERR invalid cursor: cursors expire after an hour");
         walk->failed = true;
     } else if (succeeds(walk, status)) {
         kv_buffer_clear(&walk->from);
@@ -286,7 +286,7 @@ static void run_flush(struct redis_call *call)
         redis_status(&call->reply, "OK");
     } else if (begun) {
         kv_buffer_clear(&call->reply.bytes);
-        redis_error(&call->reply, "INDOUBT some keys may be gone and others not: %s",
+        redis_error(&call->reply, "INDOUBT only some of the keys may have been deleted: %s",
                     kv_client_error(walk.errand->client));
     }
     walk_close(&walk);

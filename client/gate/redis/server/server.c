@@ -24,7 +24,7 @@ static void run_time(struct redis_call *call)
 static void run_flush_code(struct redis_call *call)
 {
     if (!redis_word_is(call, 1, "flush")) {
-        redis_error(&call->reply, "ERR kvgate has no scripts and functions");
+        redis_error(&call->reply, "ERR kvgate does not support scripts or functions");
     } else if (call->count > 3 || (call->count == 3 && !redis_word_is(call, 2, "sync") &&
                                    !redis_word_is(call, 2, "async"))) {
         redis_error(&call->reply, REDIS_SYNTAX);
@@ -171,14 +171,15 @@ static void run_config(struct redis_call *call)
     } else if (!redis_word_is(call, 1, "set") || call->count != 4) {
         redis_unknown_subcommand(call);
     } else if (!gate_account_is_admin(connection->tenant->account)) {
-        redis_error(&call->reply, "NOPERM CONFIG SET is for admins");
+        redis_error(&call->reply, "NOPERM CONFIG SET requires the admin role");
     } else if (!gate_account_is_fresh(connection->tenant->account)) {
         redis_error(&call->reply, "TRYAGAIN not executed: the cluster has not confirmed that this "
                                   "user is still an admin");
     } else if (set_parameter(door, call)) {
         redis_status(&call->reply, "OK");
     } else {
-        redis_error(&call->reply, "ERR CONFIG SET failed: kvgate cannot set '%.128s' to that",
+        redis_error(&call->reply,
+                    "ERR CONFIG SET failed: kvgate does not support that value for '%.128s'",
                     redis_word(call, 2));
     }
 }

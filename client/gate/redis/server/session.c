@@ -323,7 +323,8 @@ void door_session_on_request(struct door_connection *connection, enum redis_read
         take_call(connection, task, redis_call_new(&connection->reader));
     } else if (read == REDIS_READ_TOO_LARGE) {
         redis_error(&task->instead,
-                    "ERR an argument has at most 1 MiB, and a command 4 MiB in %d arguments",
+                    "ERR the limits are 1 MiB per argument, and 4 MiB and %d arguments per "
+                    "command",
                     REDIS_REQUEST_WORDS_MAX);
         connection->multi_failed = connection->in_multi;
         connection->watch_failed = connection->watch_failed || was_watch(&connection->reader);
