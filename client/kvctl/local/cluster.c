@@ -20,6 +20,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
+#include "multicast/file/file.h"
 
 /* How often a new cluster is made on other ports before we give up: two collisions in a row mean
  * something else. */
@@ -164,6 +165,25 @@ static enum kvctl_exit choose_ports(struct kvctl_cluster *cluster)
     return KVCTL_EXIT_OK;
 }
 
+/* A new cluster has a new CA or none, so an identity file from elsewhere would make this process
+ * and its gateway distrust the nodes. */
+static void ignore_identity(struct kvctl_cluster *cluster)
+{
+    const char *identity = getenv("KV_IDENTITY");
+    struct file_path keys;
+    if (identity == NULL || identity[0] == '\0' ||
+        file_path_join(&keys, cluster->local.directory, "keys", NULL) != STATUS_OK ||
+        access(keys.text, F_OK) == 0) {
+        return;
+    }
+    kvctl_note(cluster->options,
+               "note: the identity file %s predates this cluster and is ignored; unset KV_IDENTITY "
+               "before you connect",
+               identity);
+    cluster->hidden_identity = strdup(identity);
+    (void)unsetenv("KV_IDENTITY");
+}
+
 /* The file of a new cluster, in memory. */
 static enum kvctl_exit describe(struct kvctl_cluster *cluster)
 {
@@ -201,6 +221,7 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
     file->security =
         kvctl_given(options, KVCTL_OPTION_SECURE) ? NODE_SECURITY_KEYS : NODE_SECURITY_UNSAID;
     cluster->created = true;
+    ignore_identity(cluster);
     return KVCTL_EXIT_OK;
 }
 

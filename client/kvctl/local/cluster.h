@@ -25,6 +25,7 @@ struct kvctl_cluster {
     uint64_t backup_bytes;    /* of it, the whole */
     bool write_groups;        /* with its groups */
     pid_t pids[KV_NODES_MAX]; /* started by this command, by place in file.nodes; 0: not */
+    char *hidden_identity;    /* $KV_IDENTITY, unset for this command; owned, may be NULL */
     uint64_t began_us;        /* this command */
     off_t logs[KV_NODES_MAX]; /* size of the node's log before */
 };

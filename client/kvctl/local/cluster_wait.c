@@ -37,6 +37,10 @@ struct kvctl_cluster *kvctl_cluster_new(const struct kvctl_command *command,
 void kvctl_cluster_close(struct kvctl_cluster *cluster)
 {
     kvctl_cluster_unlock(cluster);
+    if (cluster->hidden_identity != NULL) { /* the prompt runs further commands in this process */
+        (void)setenv("KV_IDENTITY", cluster->hidden_identity, 1);
+        free(cluster->hidden_identity);
+    }
     kv_free(cluster);
 }
 

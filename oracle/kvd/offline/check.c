@@ -13,6 +13,8 @@
 #include <unistd.h>
 
 #include "multicast/log/log.h"
+#include "multicast/node/membership/node_directory.h"
+#include "multicast/node/membership/node_identity.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/engine/machine.h"
 #include "partition/kv/kv_machine.h"
@@ -167,12 +169,52 @@ enum status check_states(const char *directory, kv_cluster_id cluster, kv_node_i
     return first;
 }
 
+/* Without the file, the next start makes it from the log and the checkpoints. */
+static enum status check_identity(const char *directory, const struct log_verify_result *log,
+                                  FILE *output)
+{
+    struct node_identity identity;
+    struct node_error error;
+    const enum status status = node_identity_read(directory, &identity, &error);
+    if (status == STATUS_NOT_FOUND) {
+        return STATUS_OK;
+    }
+    if (status != STATUS_OK) {
+        fprintf(output, "%s\n", error.text);
+        return status;
+    }
+    const bool foreign = log->node.value != 0 && (identity.cluster.value != log->cluster.value ||
+                                                  !kv_node_equal(identity.node, log->node));
+    fprintf(output, "%s/IDENTITY: cluster name %s, ", directory, identity.name);
+    if (identity.level.epoch.value != 0) {
+        fprintf(output, "cluster id %016llx, ", (unsigned long long)identity.level.epoch.value);
+    }
+    fprintf(output, "node %u: %s\n", (unsigned)identity.node.value,
+            foreign ? "does not match the log; restore this node's own file" : "good");
+    return foreign ? STATUS_FOREIGN : STATUS_OK;
+}
+
+/* Only a cluster whose nodes or partitions have changed has the file. */
+static enum status check_cluster_map(const char *directory, FILE *output)
+{
+    struct node_error error;
+    struct wire_directory *map = kv_alloc(sizeof *map);
+    const enum status status = node_directory_read(directory, map, &(kv_group_set){0}, &error);
+    kv_free(map);
+    if (status == STATUS_OK) {
+        fprintf(output, "%s/DIRECTORY: good\n", directory);
+    } else if (status != STATUS_NOT_FOUND) {
+        fprintf(output, "%s\n", error.text);
+    }
+    return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
 enum status check_directory(const char *directory, FILE *output)
 {
     struct log_verify_result found;
     enum status status = log_verify(directory, NULL /* io */, &found);
-    fprintf(output, "%s: cluster %016llx, node %u, opened %llu times, %s\n", directory,
-            (unsigned long long)found.cluster.value, (unsigned)found.node.value,
+    fprintf(output, "%s: cluster %016llx (hash of its name), node %u, opened %llu times, %s\n",
+            directory, (unsigned long long)found.cluster.value, (unsigned)found.node.value,
             (unsigned long long)found.incarnation,
             found.closed ? "closed cleanly" : "not closed cleanly");
     fprintf(output,
@@ -189,8 +231,15 @@ enum status check_directory(const char *directory, FILE *output)
                 (unsigned long long)found.torn_bytes);
     }
     fprintf(output, "%s\n", status == STATUS_OK ? "good" : found.error.text);
-    if (status == STATUS_LOCKED || found.node.value == 0) {
-        return status; /* in use, or nobody knows whose the checkpoints are */
+    if (status == STATUS_LOCKED) {
+        return status;
+    }
+    const enum status identity = check_identity(directory, &found, output);
+    const enum status map = check_cluster_map(directory, output);
+    status = status != STATUS_OK ? status : identity;
+    status = status != STATUS_OK ? status : map;
+    if (found.node.value == 0) {
+        return status; /* nobody knows whose the checkpoints are */
     }
     const enum status states = check_states(directory, found.cluster, found.node, output);
     return status != STATUS_OK ? status : states;

@@ -11,8 +11,8 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/status.h"
 
-/* Print what is in the log and below state/, a line or two for each, and what was found first. The worst status: of the log as
- * log_verify, of checkpoints as check_states. */
+/* Print what is in the log, in IDENTITY and DIRECTORY, and below state/: a line or two for each. The status is that of the first
+ * that is not good: of the log as log_verify, of checkpoints as check_states. */
 enum status check_directory(const char *directory, FILE *output);
 
 /* The checkpoints in state/GROUP below a directory of this node: OK, also if there are none; CORRUPT, FOREIGN, VERSION, IO: of
