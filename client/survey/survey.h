@@ -37,6 +37,7 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *
  *   cluster, level, time_ms, rate, p50_ms, p99_ms, lag
  *   open       whether no node has keys
+ *   verdict    a few words; they begin with "serving", "not healthy" or "unavailable"
  *   problems   sentences: what makes `kvctl status` fail, and nodes that do not answer
  *   advice     sentences that leave its exit code at 0
  *   tables     nodes, groups, commands, locks, slow: arrays of objects whose fields are the columns; _ms and _bytes name units */

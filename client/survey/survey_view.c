@@ -21,7 +21,8 @@ struct view {
     struct latency all; /* commands in between */
     double rate;        /* of them, per second */
     uint64_t lag;
-    bool open, oracle_serves;
+    uint32_t nodes_down;
+    bool open, oracle_serves, lacks_majority;
 };
 
 /* Seconds between two reports of a node; 0 if there are not two of one process. */
@@ -62,6 +63,7 @@ static json_t *node_row(struct view *view, uint32_t place)
     }
     view->open = view->open && (security[0] == '\0' || strcmp(security, "none") == 0);
     if (!node.reachable) {
+        view->nodes_down++;
         json_array_append_new(view->problems, json_sprintf("node %u does not answer", node.node));
     }
     return json_pack(
@@ -97,6 +99,7 @@ static json_t *group_row(struct view *view, uint32_t group)
     const bool heard = best.node != 0;
     const uint64_t lag = heard ? best.applied - applied_least : 0;
     view->lag = lag > view->lag ? lag : view->lag;
+    view->lacks_majority = view->lacks_majority || (voters > 0 && 2 * voting <= voters);
     view->oracle_serves = view->oracle_serves || (group == 0 && leader.node != 0);
     return json_pack(
         "{si so so so so so sO? so so}", "group", group, "leader",
@@ -182,6 +185,35 @@ static json_t *lock_rows(struct view *view, kv_client *client)
     return rows;
 }
 
+static bool has_finding(const struct health *health, enum problem kind)
+{
+    bool found = false;
+    for (size_t i = 0; i < json_array_size(health->findings); i++) {
+        found = found || health_kind(json_array_get(health->findings, i)) == kind;
+    }
+    return found;
+}
+
+/* The worst thing that is true, so that an outage never looks like the loss of one node. */
+static json_t *verdict_of(const struct view *view, const struct health *health)
+{
+    if (view->lacks_majority || has_finding(health, PROBLEM_NO_QUORUM)) {
+        return json_string("unavailable: a group has no majority");
+    }
+    if (has_finding(health, PROBLEM_NO_LEADER)) {
+        return json_string("unavailable: a group has no leader");
+    }
+    if (!health->healthy) {
+        return json_string("not healthy");
+    }
+    if (view->nodes_down > 0) {
+        return json_sprintf("serving, %u node%s down", view->nodes_down,
+                            view->nodes_down == 1 ? "" : "s");
+    }
+    return json_string(json_array_size(view->problems) > 0 ? "serving, needs attention"
+                                                           : "serving");
+}
+
 static json_t *view_of(const struct survey *now, const struct survey *before, kv_client *client)
 {
     struct health health;
@@ -192,7 +224,6 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
                             health_texts(&health, PROBLEM_UNHEALTHY, PROBLEM_DEGRADED, true),
                         .open = true};
     json_t *advice = health_texts(&health, PROBLEM_ADVICE, PROBLEM_ADVICE, true);
-    health_close(&health);
     json_t *nodes = json_array();
     json_t *groups = json_array();
     for (uint32_t i = 0; i < kv_cluster_status_nodes(now->status); i++) {
@@ -204,13 +235,16 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
     json_t *tables = json_pack("{so so so so so}", "nodes", nodes, "groups", groups, "commands",
                                command_rows(&view), "locks", lock_rows(&view, client), "slow",
                                survey_slow(now, SLOW_ROWS_MAX));
-    return json_pack(
-        "{so si sI so so so sI sb so so so}", "cluster",
-        text_of(kv_cluster_status_name(now->status)), "level", kv_cluster_status_level(now->status),
-        "time_ms", (json_int_t)(now->asked_us / 1000), "rate",
-        before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
-        quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag", (json_int_t)view.lag,
-        "open", view.open, "problems", view.problems, "advice", advice, "tables", tables);
+    json_t *verdict = verdict_of(&view, &health);
+    health_close(&health);
+    return json_pack("{so si sI so so so sI sb so so so so}", "cluster",
+                     text_of(kv_cluster_status_name(now->status)), "level",
+                     kv_cluster_status_level(now->status), "time_ms",
+                     (json_int_t)(now->asked_us / 1000), "rate",
+                     before->status == NULL ? json_null() : json_real(view.rate), "p50_ms",
+                     quantile(&view.all, 0.5), "p99_ms", quantile(&view.all, 0.99), "lag",
+                     (json_int_t)view.lag, "open", view.open, "verdict", verdict, "problems",
+                     view.problems, "advice", advice, "tables", tables);
 }
 
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret)

@@ -65,5 +65,8 @@ class Page(Case):
         self.look(375, "light")
         kill(3)
         self.shows("#problems", "node 3 does not answer")
+        self.shows("#verdict", "serving, 1 node down")
+        kill(1)
+        self.shows("#verdict", "unavailable: a group has no majority")
         kill(2)
         self.shows("#verdict", "no answer")

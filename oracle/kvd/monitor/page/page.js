@@ -58,6 +58,7 @@ function judge(verdict, problems) {
   if (byId("verdict").textContent !== verdict) byId("verdict").textContent = verdict; // else it is read aloud again
   byId("problems").replaceChildren(...problems.map((problem) => element("li", problem)));
   document.body.classList.toggle("troubled", problems.length > 0);
+  document.body.classList.toggle("outage", verdict.startsWith("unavailable"));
 }
 
 function draw(view) {
@@ -66,7 +67,7 @@ function draw(view) {
   document.title = `kv ${view.cluster}`;
   byId("cluster").textContent = view.cluster;
   byId("level").textContent = `feature level ${view.level}`;
-  judge(view.problems.length > 0 ? "needs attention" : "serving", view.problems);
+  judge(view.verdict, view.problems);
   byId("advice").replaceChildren(...view.advice.map((advice) => element("li", advice)));
   document.querySelectorAll("figure").forEach(plot);
   for (const [name, rows] of Object.entries(view.tables)) {
@@ -83,7 +84,7 @@ async function refresh() {
     draw(await response.json());
     document.body.classList.remove("stale");
   } catch (error) {
-    judge("no answer", [`The node that serves this page does not answer (${error.message}). Trying again.`]);
+    judge("no answer", [`The node that serves this page does not answer (${error.message}). Retrying.`]);
     document.body.classList.add("stale");
   }
   setTimeout(refresh, PAUSE_MS);
