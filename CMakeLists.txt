@@ -45,3 +45,8 @@ add_subdirectory(tests)
 
 # What `make install` builds: all that has an install rule.
 add_custom_target(kv_installed DEPENDS kvd kvcounter kvctl kvgate kvbench kv_shared kv_static)
+
+if(NOT CMAKE_CROSSCOMPILING) # the man pages are made by running the programs
+  install(CODE "set(KV_BIN \"${PROJECT_BINARY_DIR}/bin\")
+    include(\"${PROJECT_SOURCE_DIR}/cmake/packaging/manual.cmake\")" COMPONENT manual)
+endif()

@@ -7,7 +7,7 @@ mkdir -p "$2"
 out="$(realpath "$2")" work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 KV_BUILD="$(realpath "$1")"
-export KV_BUILD KV_SOURCE="$here/../.." DEB_BUILD_OPTIONS=noautodbgsym DEB_RULES_REQUIRES_ROOT=no
+export KV_BUILD DEB_BUILD_OPTIONS=noautodbgsym DEB_RULES_REQUIRES_ROOT=no
 time="@${SOURCE_DATE_EPOCH:-$(git -C "$here" log -1 --format=%ct 2>/dev/null || date +%s)}"
 version="${KV_DEB_VERSION:-$("$KV_BUILD/bin/kvd" --version | cut -d ' ' -f 2)+$(date -ud "$time" +%Y%m%d.%H%M%S)}"
 

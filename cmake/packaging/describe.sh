@@ -1,7 +1,11 @@
 #!/usr/bin/env bash
-# describe.sh PREFIX: man pages and shell completions of the programs in PREFIX/bin, made of their own help, so that the two cannot differ.
+# describe.sh BIN STAGE PREFIX: fills the directory STAGE with the man pages, completions, manual and
+# systemd units of an installation under PREFIX. Man pages and completions come from the programs in
+# BIN, so they cannot differ from the help.
 set -euo pipefail
-cd "$1"
+here="$(dirname "$(realpath "$0")")" bin="$(realpath "$1")" prefix="${3%/}"
+manual=share/doc/kv-client
+cd "$2"
 
 verbatim() {
     echo .nf
@@ -12,15 +16,16 @@ verbatim() {
 # page PROGRAM SUMMARY
 page() {
     printf '.TH %s 1 "" "kv" "kv manual"\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n' "${1^^}" "$1" "$2"
-    { "bin/$1" --help || true; } 2>&1 | verbatim
+    { "$bin/$1" --help || true; } 2>&1 | verbatim
     if [ "$1" = kvctl ]; then
         echo .SH COMMANDS
-        bin/kvctl help | sed -nE '/^usage:/,/^Options/s/^  ([a-z-]+( [a-z][a-z-]*)?) .*/\1/p' | while read -ra words; do
+        "$bin/kvctl" help | sed -nE '/^usage:/,/^Options/s/^  ([a-z-]+( [a-z][a-z-]*)?) .*/\1/p' | while read -ra words; do
             echo ".SS ${words[*]}"
-            bin/kvctl help "${words[@]}" | sed '1,2d; /^Options:/,$d' | verbatim
+            "$bin/kvctl" help "${words[@]}" | sed '1,2d; /^Options:/,$d' | verbatim
         done
     fi
-    printf '.SH SEE ALSO\nThe manual in /usr/share/doc/kv\\-client.\n'
+    echo .SH SEE ALSO
+    printf 'The manual, which messages call docs/, starts at\n%s\n' "$prefix/$manual/README.md" | verbatim
 }
 
 keep() {
@@ -37,6 +42,27 @@ kvgate serve a kv cluster to Redis clients and over HTTP
 kvcounter trusted counter for one replica of a Byzantine fault tolerant kv service
 kvbench measure and check a kv cluster
 END
-bin/kvctl completion bash | keep bash-completion/completions/kvctl
-bin/kvctl completion zsh | keep zsh/vendor-completions/_kvctl
-bin/kvctl completion fish | keep fish/vendor_completions.d/kvctl.fish
+"$bin/kvctl" completion bash | keep bash-completion/completions/kvctl
+[ "$prefix" = /usr ] && functions=vendor-completions || functions=site-functions
+"$bin/kvctl" completion zsh | keep "zsh/$functions/_kvctl"
+"$bin/kvctl" completion fish | keep fish/vendor_completions.d/kvctl.fish
+
+# A link into the source tree, which is not installed, becomes its text.
+mkdir -p "$manual"
+cp -r "$here/../../docs/." "$manual"
+sed 's|](docs/|](|g' "$here/../../CHANGELOG.md" >"$manual/CHANGELOG.md"
+# shellcheck disable=SC2016 # Perl expands these
+find "$manual" -name '*.md' -exec perl -0777 -pi -e '($directory = $ARGV) =~ s,[^/]*$,,;
+    s{\[([^][]*)\]\((?!https?:)([^)#\s]+)[^)\s]*\)}{-e "$directory$2" ? $& : $1}ge' {} +
+
+for unit in kvd.service kvgate.service kv-backup.service kv-backup.timer; do
+    text="$(<"$here/debian/$unit")"
+    if [[ "$text" =~ ExecStart=/usr/bin/([a-z]+) ]]; then
+        program="$prefix/bin/${BASH_REMATCH[1]}" line="${BASH_REMATCH[0]}"
+        [[ "$program" != *" "* ]] || program="\"$program\""
+        text="${text/"$line"/"ExecStart=$program"}"
+        install -Dm644 "$here/debian/hardening.conf" "lib/systemd/system/$unit.d/hardening.conf"
+    fi
+    echo "${text/file:\/usr/"file:${prefix// /%%20}"}" >"lib/systemd/system/$unit"
+done
+chmod -R u+w,go=rX .

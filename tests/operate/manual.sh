@@ -6,7 +6,7 @@ docs="$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../docs")"
 
 # manual_block KIND NAME
 manual_block() {
-    sed -n "/^<!-- $1: $2 -->\$/,/^\`\`\`\$/p" "$docs/quickstart.md" "$docs"/operations/*.md |
+    sed -n "/^<!-- $1: $2 -->\$/,/^\`\`\`\$/p" "$docs"/{quickstart,security}.md "$docs"/operations/*.md |
         sed '1,2d; $d'
 }
 
@@ -20,4 +20,11 @@ manual() {
     same "exit code of '$1', which said: $out" 0 "$code"
     [ "$code" = 0 ] || done_
     [ -z "$shown" ] || same "output of '$1'" "$shown" "$out"
+}
+
+# broken_links DIR: prints each relative link in the pages below DIR that leads to no file.
+broken_links() {
+    grep -roE --include='*.md' '\]\([^)#: ]+[)#]' "$1" | while IFS=: read -r page link; do
+        [ -e "${page%/*}/${link:2:-1}" ] || echo "$page: ${link:2:-1}"
+    done
 }

@@ -2,11 +2,13 @@
 # shellcheck disable=SC2016 # other shells expand
 # The packages have no error by lintian; their completions complete, and their cluster files are valid.
 . "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/manual.sh"
 expect 0 "$(dirname "$0")/../../cmake/packaging/build.sh" "$KV_BIN/.." "$work"
 expect 0 lintian --fail-on error "$work"/*.deb
 echo "$out"
 dpkg-deb -x "$work"/kv-client_*.deb "$work/root"
 cd "$work/root/usr/share" || exit 1
+same "links to files that the package lacks" "" "$(broken_links doc/kv-client)"
 
 in_bash() { bash -c '. bash-completion/completions/kvctl; COMP_WORDS=($0) COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _kvctl; echo "${COMPREPLY[@]}"' "$1"; }
 in_fish() { fish -c 'source fish/vendor_completions.d/kvctl.fish; complete -C $argv' "$1"; }

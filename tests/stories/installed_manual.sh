@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# An installation under any prefix has the manual, examples, man pages and units. No link in it
+# leads to a missing file, and the units run the installed programs.
+. "$(dirname "$0")/../system/lib.sh"
+. "$(dirname "$0")/../operate/manual.sh"
+
+prefix="/opt/here and there"
+root="$work/root$prefix"
+expect 0 env DESTDIR="$work/root" cmake --install "$KV_BIN/.." --prefix "$prefix" --component manual
+for file in share/doc/kv-client/{README.md,CHANGELOG.md,status-page.png,examples/cluster-3.yaml} \
+    share/man/man1/kv{d,ctl,gate,bench,counter}.1 share/bash-completion/completions/kvctl \
+    lib/systemd/system/{kvd.service.d/hardening.conf,kvgate.service,kv-backup.timer}; do
+    expect 0 test -s "$root/$file"
+done
+same "links to missing files" "" "$(broken_links "$root")"
+has "a link within the manual" "[Quickstart](quickstart.md)" "$(cat "$root/share/doc/kv-client/README.md")"
+has "a link into the source" " kv.h is the reference" "$(cat "$root/share/doc/kv-client/client.md")"
+has "the unit" "ExecStart=\"$prefix/bin/kvd\" " "$(cat "$root/lib/systemd/system/kvd.service")"
+has "the man page" ".SS node replace" "$(cat "$root/share/man/man1/kvctl.1")"
+done_
