@@ -66,6 +66,10 @@ lint: deps-checks ## formatting, tidy rules, a build with clang, and clang-tidy
 	@cmake --build $(BUILD)/clang -j $(JOBS)
 	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang
 
+.PHONY: reference
+reference: all ## regenerate the tables in docs/reference from the code
+	@KV_BIN=$(abspath $(BUILD))/bin bash tests/stories/reference_pages.sh --write
+
 format: ## format all code in place
 	@git ls-files '*.c' '*.h' | xargs clang-format -i
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The commands of docs/quickstart.md and of the drill in docs/operations/recovery.md work as
-# written, and print what those pages show.
+# The commands of docs/quickstart.md, docs/security.md and the drill in docs/operations/recovery.md
+# work as written, and print what those pages show.
 . "$(dirname "$0")/../system/lib.sh"
 . "$(dirname "$0")/../operate/manual.sh"
 
@@ -21,6 +21,13 @@ manual local-restart
 manual local-destroy
 
 for step in start disk lose salvage; do manual "drill-$step"; done
-same "groups that lost their majority" 3 "$(grep -c '1 of 3 members left' <<<"$out")"
+same "groups that lost their majority" 3 "$(grep -c '1 of 3 replicas left' <<<"$out")"
 for step in restore compare end; do manual "drill-$step"; done
+
+if [ "${KV_TRANSPORT:-}" != zeromq ]; then
+    for step in start user; do manual "secure-$step"; done
+    expect 7 kvctl --identity kv-cluster/keys/user-ann.pem put other 1
+    has "the refusal" "$(sed -n 's/^    \(kvctl: put other: .*\); \.\.\.$/\1/p' "$docs/security.md")" "$err"
+    same "advice about versions" "" "$(grep -E 'release|version' <<<"$err")"
+fi
 done_

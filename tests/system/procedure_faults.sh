@@ -26,7 +26,7 @@ all_aside() { # as a service manager would
     for node in 1 2 3; do
         grep -qs kvd "/proc/$(pid_of "$node")/cmdline" || kvctl cluster restart "$node" --timeout 200ms
     done
-    status_is '[.problems[] | select(contains("set aside"))] | length == 3'
+    status_is '[.problems[] | select(contains("quarantined"))] | length == 3'
 }
 await 240 all_aside
 for node in 1 2 3; do same "starts of node $node" 3 "$(grep -c 'serves at' "$KV_CLUSTER/node-$node/log")"; done
@@ -49,12 +49,12 @@ removal=$!
 is_listed() { kvctl node list -o json | jq -e ".nodes | $1"; }
 await 60 is_listed '.[0].state == "leaving" and .[3].lacks_procedures == "unruly"'
 expect 0 kvctl procedures mode '{good}' order # by now it has heard that it is wanted
-same "members made" 0 "$(grep -c 'wants a member here' "$KV_CLUSTER/node-4/log")"
+same "members made" 0 "$(grep -c 'adding a replica on this node' "$KV_CLUSTER/node-4/log")"
 cp -r "$KV_CLUSTER/procedures" "$work/late"
 expect 0 wait $removal
 await 60 kvctl leader transfer 1 --to 4
 expect 0 call '{good}' count; same "at the new node" 2 "$out"
-same "no states differ" "" "$(grep -h ALARM "$KV_CLUSTER"/node-*/log | grep -v 'set aside')"
+same "no states differ" "" "$(grep -h ALARM "$KV_CLUSTER"/node-*/log | grep -v 'quarantined')"
 
 say "--procedures-check finds state; time finds a loop"
 listen="$(kvctl node list -o json | jq -r '.nodes[1].endpoint | ltrimstr("tcp://")')"
@@ -64,8 +64,8 @@ dev=$!
 export KV_ENDPOINTS="$listen"
 await 60 kvctl procedures use unruly
 expect 0 call '{a}' count; same "it runs twice, and counts once" 1 "$out"
-expect 1 call '{a}' remember; has "the log" "'remember' first, has another result" "$(cat "$work/dev.log")"
+expect 1 call '{a}' remember; has "the log" "'remember' first, gave a different result" "$(cat "$work/dev.log")"
 kvctl call '{a}' endless --timeout 60s 2>/dev/null &
-expect 70 wait $dev; has "the log" "'endless' first, does not end" "$(cat "$work/dev.log")"
+expect 70 wait $dev; has "the log" "'endless' first, exceeded its time limit" "$(cat "$work/dev.log")"
 unset KV_ENDPOINTS
 done_

@@ -1,0 +1,62 @@
+#!/usr/bin/env bash
+# shellcheck disable=SC2016 # backquotes are Markdown
+# The generated parts of docs/reference match the code. With --write (make reference), updates them.
+# A part lies between the lines "<!-- generated: NAME -->" and "<!-- end -->", and is the output of
+# the function NAME below. unit.rights checks the table of permissions.
+. "$(dirname "$0")/../system/lib.sh"
+root="$(realpath "$(dirname "$0")/../..")"
+
+heading() { printf '| %s ' "$@" && echo '|' && printf '|---%.0s' "$@" && echo '|'; }
+
+kvd_usage() { kvd --help | sed '/^$/,$d; s/^usage:/      /; s/^   //'; }
+
+kvd_options() {
+    heading option meaning
+    kvd --help | sed -nE 's/\|/\\|/g; s,docs/([a-z/]+\.md),[\1](../\1),; s/\$[A-Z_]+/`&`/g
+        s/^  (--[a-z-]+( [A-Z][^ ]*)?) +(.*)/| `\1` | \3 |/p'
+}
+
+# rows HEADER MAP: the rows of a table X(NAME, number, "text").
+rows() {
+    printf '#include "%s"\n#define X(name, number, text) @| `name` | number | text |\n%s(X)\n' "$1" "$2" |
+        cc -E -P -I"$root" -x c - | tr '@' '\n' | sed -n 's/" "//g; s/"//g; s/ *$//; /^|/p'
+}
+statuses() { heading status number meaning && rows client/lib/kv.h KV_STATUS_MAP | sed 's/`/`KV_/'; }
+exit_codes() { heading name code meaning && rows client/format/exit_code.h KVCTL_EXIT_MAP; }
+
+# metrics URL: what a running program exports.
+metrics() {
+    heading metric type labels meaning
+    curl -fsS "$1/metrics" | awk '
+        function flush() { if (name) print "| `" name "` | " type " | " labels " | " help " |" }
+        $2 == "HELP" { flush(); name = $3; labels = ""; help = $0; sub(/^# HELP [^ ]+ /, "", help) }
+        $2 == "TYPE" { type = $4 }
+        !/^#/ && labels == "" {
+            for (rest = $0; match(rest, /[a-z_]+="/); rest = substr(rest, RSTART + RLENGTH)) {
+                label = substr(rest, RSTART, RLENGTH - 2)
+                if (label != "le") labels = labels (labels == "" ? "" : ", ") label } }
+        END { flush() }' | LC_ALL=C sort
+}
+node_metrics() { metrics "$node"; }
+gateway_metrics() { metrics "$gateway"; }
+has_all_metrics() { [[ "$(node_metrics)" == *'seconds` | histogram | command, phase'*kv_group_keys* ]]; }
+
+start --nodes 1 --partitions 1
+node="$(sed -n 's,/$,,; s/^status page: //p' "$work/out")" gateway="$(sed -n 's/^http //p' "$work/out")"
+expect 0 kvctl put a 1
+await 60 has_all_metrics || done_
+
+for page in "$root"/docs/reference/{kvd,errors,metrics}.md; do
+    part=""
+    while IFS= read -r line; do
+        [ "$line" != '<!-- end -->' ] || part=""
+        [ -n "$part" ] || echo "$line"
+        if [[ "$line" =~ ^'<!-- generated: '([a-z_]+) ]]; then
+            part="${BASH_REMATCH[1]}"
+            echo && "$part" && echo
+        fi
+    done <"$page" >"$work/page"
+    [ "${1:-}" != --write ] || cp "$work/page" "$page"
+    same "what 'make reference' would change in $page" "" "$(diff "$page" "$work/page")"
+done
+done_
