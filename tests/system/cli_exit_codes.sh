@@ -49,7 +49,7 @@ expect 3 kvctl delete nokey
 expect 3 kvctl cas nokey 1 2
 
 say "a condition that does not hold is 4"
-expect 4 kvctl cas a 1 3; has "cas" "present value: 2x" "$err"
+expect 4 kvctl cas a 1 3; has "cas" "current value: 2x" "$err"
 expect 4 kvctl put-if-absent a 1
 expect 4 kvctl incr a
 

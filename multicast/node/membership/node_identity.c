@@ -240,7 +240,7 @@ static enum status check_versions(const char *path, uint64_t version,
     } forms[] = {{"this file", version, IDENTITY_VERSION},
                  {"the feature level", identity->level.number, WIRE_VERSION},
                  {"the log", identity->log_version, LOG_FORMAT_VERSION},
-                 {"the checkpoints", identity->state_version, IDENTITY_STATE_VERSION}};
+                 {"the checkpoint format", identity->state_version, IDENTITY_STATE_VERSION}};
     for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
         if (forms[i].has > forms[i].knows) {
             snprintf(error->text, sizeof error->text,

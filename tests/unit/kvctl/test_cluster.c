@@ -222,7 +222,7 @@ static void a_node_that_ends_at_once_is_told_with_its_last_line(void **state)
     fake.member_count = 0;
     const struct captured got = run("cluster", "start", "--dir", directory, "--kvd", kvd);
     assert_int_equal(got.code, 1);
-    assert_non_null(strstr(got.err, "has ended: the disk is gone"));
+    assert_non_null(strstr(got.err, "exited: the disk is gone"));
     assert_non_null(strstr(got.err, "/log"));
 }
 

@@ -56,7 +56,7 @@ static void every_kind_of_end_has_its_exit_code(void **state)
     assert_run(run("delete", "a"), 3, "", "NOT_FOUND");
     assert_run(run("cas", "a", "1", "2"), 3, "", "NOT_FOUND");
     run("put", "a", "x y");
-    assert_run(run("cas", "a", "1", "2"), 4, "", "present value: x y");
+    assert_run(run("cas", "a", "1", "2"), 4, "", "current value: x y");
     assert_run(run("put-if-absent", "a", "2"), 4, "", "EXISTS");
     assert_run(run("incr", "a"), 4, "", "NOT_A_NUMBER");
     run("put", "n", "9223372036854775807");
@@ -92,7 +92,8 @@ static void a_wrong_command_line_does_nothing_and_ends_with_2(void **state)
     assert_run(run("put", "a", "1", "--encoding", "hex"), 2, "", "key is not valid hex");
     assert_run(run("put", "a", "@/nonexistent"), 2, "", "--literal");
     assert_run(run("cas", "a", "-", "-"), 2, "", "only one value");
-    assert_run(run("get", "a", "--endpoints", "x:1", "--cluster", "y"), 2, "", "exclude");
+    assert_run(run("get", "a", "--endpoints", "x:1", "--cluster", "y"), 2, "",
+               "cannot be combined");
     assert_run(run("scan"), 0, "", "");
 }
 

@@ -271,7 +271,7 @@ static void deep_nesting_and_too_many_keys_are_refused_before_they_cost(void **s
     char *line = kv_alloc(BRACKETS + 1);
     memset(line, '[', BRACKETS);
     line[BRACKETS] = '\0';
-    assert_refused(line, "brackets");
+    assert_refused(line, "nested");
     kv_free(line);
     assert_true(parse("{\"op\":\"get\",\"key\":\"[[[[[[[[[[[[[[[[[[[[[[[\\\"[[[[[[[[[[[\"}"));
     struct kv_buffer many = {0};

@@ -52,7 +52,7 @@ static void a_key_is_created_where_it_was_asked_for(void **state)
 static void wrong_options_of_placement_do_nothing_and_end_with_2(void **state)
 {
     (void)state;
-    assert_run(run("create", "a", "--on", "2", "--least-loaded"), 2, "", "exclude");
+    assert_run(run("create", "a", "--on", "2", "--least-loaded"), 2, "", "cannot be combined");
     assert_run(run("create", "a", "--on", "0"), 2, "", "from 1 to 63");
     assert_run(run("create", "a", "--on", "64"), 2, "", "from 1 to 63");
     assert_run(run("create", "a", "--on", "x"), 2, "", "'x'");

@@ -165,7 +165,7 @@ static void the_size_of_a_group_comes_from_the_cluster_file(void **state)
     assert_int_equal(got.code, 9);
     assert_non_null(strstr(got.out, "the oracle has no quorum: 1 of 3"));
     assert_null(strstr(got.out, "partition 1"));
-    assert_non_null(strstr(got.out, "partition 2 has no quorum: 1 of 2 members"));
+    assert_non_null(strstr(got.out, "partition 2 has no quorum: 1 of 2 replicas"));
 }
 
 static void silence_of_all_nodes_is_a_cluster_that_is_not_healthy(void **state)

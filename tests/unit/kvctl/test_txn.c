@@ -170,7 +170,7 @@ static void what_is_wrong_is_refused_with_its_line(void **state)
     assert_refused("if\nexists a\nthen\nelse\nelse\n", "line 5: 'else' does not belong");
     assert_refused("if\nexists a\nif\n", "line 3: 'if' does not belong");
     assert_refused("get a\nthen\n", "line 2: 'then' does not belong");
-    assert_refused("if exists a\n", "line 1: nothing stands behind 'if'");
+    assert_refused("if exists a\n", "line 1: 'if' must be alone");
     assert_refused("get\n", "line 1: usage: get KEY");
     assert_refused("get a b\n", "line 1: usage: get KEY");
     assert_refused("cas a b c d e f g\n", "usage: cas KEY EXPECT VALUE");

@@ -616,7 +616,7 @@ static void test_another_format_version_is_refused_with_both_numbers(void **stat
     set_version(&fixture, segment_path(2), LOG_SEGMENT_HEADER_BYTES);
     check_refused(&fixture, STATUS_VERSION, "version 7, but this program reads version 1");
     set_version(&fixture, META_PATH, LOG_META_BYTES);
-    check_refused(&fixture, STATUS_VERSION, "/data/META: written by format version 7");
+    check_refused(&fixture, STATUS_VERSION, "/data/META: has format version 7");
     fixture_close(&fixture);
 }
 

@@ -209,7 +209,7 @@ static void a_certificate_counts_only_in_its_time(void **state)
     clock_ahead_s = -DAY_S;
     assert_distrusts("set the clock");
     clock_ahead_s = 2 * DAY_S;
-    assert_turned_away("user 'ann' that ended");
+    assert_turned_away("user 'ann' that expired");
 }
 
 static void a_client_with_a_key_talks_only_to_nodes(void **state)
@@ -319,7 +319,7 @@ static void a_key_file_is_whole_private_and_in_its_time(void **state)
     (void)state;
     struct kv_buffer whole = bytes_of("key");
     clock_ahead_s = 2 * DAY_S;
-    assert_no_key("ended");
+    assert_no_key("expired");
     clock_ahead_s = 0;
     assert_int_equal(chmod("key", 0644), 0);
     assert_no_key("chmod 600 'key'");

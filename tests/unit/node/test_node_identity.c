@@ -149,9 +149,9 @@ static void the_directory_of_another_node_or_cluster_is_refused(void **state)
     make(&made);
     assert_int_equal(settle(config, 2), STATUS_FOREIGN);
     assert_memory_equal(config, same, sizeof *config);
-    assert_non_null(strstr(error.text, "of node 1 of cluster demo, and not of node 2 of"));
+    assert_non_null(strstr(error.text, "of node 1 of cluster demo, not of node 2 of"));
     assert_int_equal(settle(other, 1), STATUS_FOREIGN);
-    assert_non_null(strstr(error.text, "of cluster demo, and not of node 1 of cluster test"));
+    assert_non_null(strstr(error.text, "of cluster demo, not of node 1 of cluster test"));
     assert_int_equal(told.size, 0);
     kv_free(config);
     kv_free(same);
@@ -186,7 +186,7 @@ static void later_forms_of_log_and_checkpoints_are_refused(void **state)
     made.state_version = 7;
     assert_int_equal(node_identity_write(directory, &made, &error), STATUS_OK);
     assert_int_equal(node_identity_read(directory, &found, &error), STATUS_VERSION);
-    assert_non_null(strstr(error.text, "the checkpoints of this directory has form 7"));
+    assert_non_null(strstr(error.text, "the checkpoint format of this directory has version 7"));
 }
 
 static void any_changed_byte_is_noticed(void **state)
