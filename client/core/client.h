@@ -17,8 +17,8 @@
  *             with the keys that have no final verdict yet. Answers to older attempts are not answers.
  * Policies.   A command on keys of several partitions is executed by all of them (EXCHANGE), or by a target that the keys
  *             move to (MOVE) or are lent to (BORROW). Of one partition it is always sent as EXCHANGE.
- * Sessions.   A session is registered with the oracle before the first message that is to be ordered: writes, and reads of
- *             several partitions. Each operation gets the next sequence and keeps it for all attempts and sendings. The
+ * Sessions.   A session is registered with the oracle before the first message that is to be ordered: writes, and most reads
+ *             of several partitions. Each operation gets the next sequence and keeps it for all attempts and sendings. The
  *             floor is the largest f such that all sequences <= f have a definitive answer [X5]; it goes along with every
  *             message. A sequence with a further attempt to come has none yet. An operation that waits for long behind the locks
  *             of others holds the floor: when the window is full behind it, it keeps its session, and others get a new one.
@@ -175,7 +175,8 @@ struct client_completion {
     void *context;
     enum client_result result;
     /* ANSWERED, else NULL. Rows of GET, MGET and TXN carry their keys. CREATE, DELETE and MOVE have a place with a verdict for
-     * each key, in the order of the command; the verdict of the whole is that of a single key, else OK. */
+     * each key, in the order of the command; the verdict of the whole is that of a single key, else OK. An MGET of several
+     * partitions that was not ordered has a place for each key, whose version is the timestamp of its partition's last answer. */
     const struct wire_answer *answer;
     kv_message_id id;  /* of the last attempt; without sequence if there was none */
     bool read;         /* that attempt was not ordered */

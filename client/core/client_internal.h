@@ -4,7 +4,7 @@
 #define KV_CLIENT_CLIENT_INTERNAL_H
 
 #include "client/core/client.h"
-#include "client/core/client_operation.h"
+#include "client/core/client_gather.h"
 #include "client/core/client_places.h"
 #include "client/core/client_scan.h"
 #include "multicast/base/round_trip.h"
@@ -106,6 +106,7 @@ struct client {
     uint32_t founded; /* partitions that the store began with */
     kv_group_set retired;
     struct wire_homes homes;
+    bool rebalances; /* the oracle watches which keys are used together */
     bool homes_move; /* some are known to have */
     struct kv_buffer directory;
     uint64_t welcomes;
@@ -231,6 +232,7 @@ bool client_verdict_is_final(enum wire_verdict verdict);
 
 /* client_learn.c: what answers, in client->answer, teach about places */
 void client_learn_no(struct client *client, const struct client_operation *operation);
+void client_learn_no_about(struct client *client, kv_slice body, kv_group_set groups, bool exec);
 void client_learn_yes(struct client *client, const struct client_operation *operation);
 /* The places are those of all keys of the attempt, each with its verdict. */
 void client_learn_verdicts(struct client *client, const struct client_operation *operation);

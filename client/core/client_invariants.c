@@ -49,7 +49,7 @@ static void client_check_attempt(const struct client *client,
     const enum status status = wire_command_decode(client_body_of(operation), scratch);
     KV_ASSERT(status == STATUS_OK && scratch->op == operation->op);
     KV_ASSERT(
-        wire_op_reads_everything(scratch->op) ||
+        wire_op_reads_everything(scratch->op) || operation->gather != NULL ||
         wire_command_fits(scratch, operation->destinations, /*execution*/ false, client->founded));
 }
 

@@ -58,11 +58,11 @@ static bool client_learn_hint(struct client *client, kv_slice key, const struct 
 }
 
 /* The owner that the attempt named is not the one, and came from the places: forget it. */
-static bool client_unlearn(struct client *client, const struct client_operation *operation,
+static bool client_unlearn(struct client *client, kv_group_set destinations,
                            const struct wire_command *command, uint32_t i)
 {
     struct client_place known;
-    const kv_group_id named = wire_command_owner(command, i, operation->destinations);
+    const kv_group_id named = wire_command_owner(command, i, destinations);
     if (!client_places_look(&client->places, command->keys[i], &known) ||
         !kv_group_equal(known.group, named)) {
         return false; /* home was named; or something better has been heard since */
@@ -73,8 +73,14 @@ static bool client_unlearn(struct client *client, const struct client_operation 
 
 void client_learn_no(struct client *client, const struct client_operation *operation)
 {
+    client_learn_no_about(client, client_body_of(operation), operation->destinations,
+                          operation->exec);
+}
+
+void client_learn_no_about(struct client *client, kv_slice body, kv_group_set groups, bool exec)
+{
     const struct wire_answer *answer = &client->answer;
-    const struct wire_command *command = client_decode(client, client_body_of(operation));
+    const struct wire_command *command = client_decode(client, body);
     bool told[KV_COMMAND_KEYS_MAX] = {false};
     bool taught = false;
     for (uint32_t i = 0; i < answer->place_count; i++) {
@@ -85,11 +91,11 @@ void client_learn_no(struct client *client, const struct client_operation *opera
             taught = taught || told[place->key];
         }
     }
-    if (answer->verdict != WIRE_VERDICT_STALE || operation->exec) {
+    if (answer->verdict != WIRE_VERDICT_STALE || exec) {
         return; /* nothing was said about those that it does not name, or no owners were named */
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
-        taught = (!told[i] && client_unlearn(client, operation, command, i)) || taught;
+        taught = (!told[i] && client_unlearn(client, groups, command, i)) || taught;
     }
     if (!taught) {
         client_refresh(client); /* then it may be the map that is out of date */
@@ -112,7 +118,7 @@ void client_learn_verdicts(struct client *client, const struct client_operation 
             client_learn_sure(client, key, place);
         } else if (!client_learn_hint(client, key, place) && place->verdict == WIRE_VERDICT_STALE &&
                    !operation->exec) {
-            (void)client_unlearn(client, operation, command, place->key);
+            (void)client_unlearn(client, operation->destinations, command, place->key);
         }
     }
 }

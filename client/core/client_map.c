@@ -330,6 +330,7 @@ static void client_learn_homes(struct client *client, const struct wire_welcome 
         client_outgrow_sessions(client);
     }
     client->founded = directory.founded;
+    client->rebalances = directory.wanted.rebalance != WIRE_REBALANCE_OFF;
     client->retired = directory.wanted.retired;
     client->homes = directory.homes;
     client->homes_move = client->homes_move || directory.moves > 0;

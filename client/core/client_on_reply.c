@@ -299,6 +299,10 @@ static void client_on_answered(struct client *client, struct client_operation *o
         client_on_unsound(client, operation);
         return;
     }
+    if (operation->gather != NULL) {
+        client_gather_on_answer(client, operation, leg, response);
+        return;
+    }
     operation->answered_by = response->group;
     if (client_is_ordered(operation)) {
         client_note_response(client, operation);

@@ -90,6 +90,7 @@ void client_recycle(struct client *client)
     while ((operation = TAILQ_FIRST(&client->released)) != NULL) {
         TAILQ_REMOVE(&client->released, operation, link);
         client_scan_free(operation);
+        client_gather_free(operation);
         client_shrink(&operation->command);
         client_shrink(&operation->body);
         if (operation->verdicts != NULL) {
@@ -108,6 +109,7 @@ void client_recycle(struct client *client)
 void client_free_operation(struct client_operation *operation)
 {
     client_scan_free(operation);
+    client_gather_free(operation);
     kv_buffer_close(&operation->command);
     kv_buffer_close(&operation->body);
     kv_free(operation->verdicts);

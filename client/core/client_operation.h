@@ -137,6 +137,8 @@ struct client_operation {
     bool changed; /* some of its keys are done: it can no longer not have been executed */
     struct client_verdicts *verdicts; /* or NULL */
     kv_group_id answered_by;
+    bool gathered;                /* it has been tried without the log (client_gather.h) */
+    struct client_gather *gather; /* while that is under way; else NULL */
 
     struct client_scan *scan;        /* SCAN */
     struct client_operation *parent; /* PART */
@@ -160,6 +162,13 @@ static inline const struct client_leg *client_leg_see(const struct client_operat
                                                       uint32_t i)
 {
     return i == 0 ? &operation->leg : &operation->more[i - 1];
+}
+
+/* The id of a read that is not ordered; `count` is new for each. */
+static inline kv_message_id client_read_id(const struct client_operation *operation, uint64_t count)
+{
+    return (kv_message_id){.sequence =
+                               (count << CLIENT_POOL_BITS | operation->place) & ~CLIENT_NONCE_BIT};
 }
 
 /* The body of the attempt. */

@@ -3,7 +3,7 @@
  *
  * 1. Nearly every command concerns one partition and goes there as it was submitted: nothing is encoded again.
  * 2. Otherwise the command names an owner for each key, and footprint.h says whom it concerns. Then it is ordered, also if it
- *    only reads.
+ *    only reads; but an MGET is first tried without the log (client_gather.h).
  * 3. The last resort names no owners: the oracle finds them (EXEC). */
 #include "client/core/client_internal.h"
 
@@ -214,6 +214,8 @@ void client_route(struct client *client, struct client_operation *operation,
         client_find_owners(client, command);
         if (client_is_one_owner(client, command->key_count)) {
             client_route_alone(operation, (kv_group_id){client->owners[0]});
+        } else if (client_gather_start(client, operation, command)) {
+            return;
         } else {
             (void)client_decode(client, kv_buffer_slice(&operation->command));
             if (!client_route_over(client, operation)) {
@@ -257,8 +259,6 @@ void client_start(struct client *client, struct client_operation *operation)
     if (operation->session != NULL) {
         client_settle(client, operation); /* it had a NO, and goes on as a read without a session */
     }
-    operation->id =
-        (kv_message_id){.sequence = (client->read_count++ << CLIENT_POOL_BITS | operation->place) &
-                                    ~CLIENT_NONCE_BIT};
+    operation->id = client_read_id(operation, client->read_count++);
     client_launch(client, operation);
 }

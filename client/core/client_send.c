@@ -245,6 +245,10 @@ void client_send(struct client *client, struct client_operation *operation, stru
         .budget_ms = client_budget_ms(client, operation),
         .body = client_body_of(operation),
     };
+    if (operation->gather != NULL) {
+        effect->as.send.as.request.destinations = kv_group_set_of(leg->group);
+        effect->as.send.as.request.body = client_gather_body(operation, leg->group);
+    }
 }
 
 /* ---- Again ---- */
@@ -293,7 +297,7 @@ static void client_on_timeout(struct client *client, struct client_operation *op
 {
     struct client_group *group = &client->groups[leg->group.value];
     struct client_node *node = &client->nodes[leg->target.value];
-    const bool alone = client_is_alone(operation);
+    const bool alone = client_is_alone(operation) || operation->gather != NULL;
     client->counters.timeouts++;
     if (node->heard.us <= leg->sent_at.us) {
         if (alone) {

@@ -97,6 +97,8 @@ static bool numbers_fit(const struct wire_command *command)
             (wire_op_has(command->op, WIRE_TRAIT_COUNTS) && command->number > 0) ||
             (command->op == WIRE_OP_SCAN && command->number == WIRE_SCAN_KEYS) ||
             (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN) ||
+            (command->op == WIRE_OP_MGET &&
+             (command->number == WIRE_MGET_STAMPED || command->number == WIRE_MGET_STAMP_ONLY)) ||
             (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }

@@ -276,7 +276,7 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
     const bool on_keys = wire_op_is_on_keys(command->op);
     const bool expires = command->op == WIRE_OP_EXPIRE;
     if ((command->target.value != 0 && !is_partition(command, command->target, partitions)) ||
-        (command->op == WIRE_OP_GET && command->number != 0)) {
+        (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET))) {
         return false;
     }
     if (wire_command_goes_to_all(command)) {

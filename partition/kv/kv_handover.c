@@ -232,6 +232,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
             kv_drop_stub(machine, item.key);
         }
     }
+    kv_note_removal(machine);
     kv_left_note(&machine->left, (kv_slice){0}, passage.to, machine->context.timestamp);
     calls_table_drop_bucket(&machine->calls.table, passage.bucket);
     kv_moved_clear(&machine->moved); /* it would hide the new home */

@@ -73,7 +73,11 @@ struct kv_machine {
     struct kv_drive drive;
     struct kv_calls calls;
     uint32_t copy_rows; /* that make a COPY full */
-    bool always_wide;   /* kv_machine_set_wide */
+    /* [R6] No row, stub or bucket has been removed by a command with a later timestamp. Not part of
+     * the state, so after loading it is unknown until the next stamp. */
+    kv_timestamp removed_at;
+    bool removed_unknown;
+    bool always_wide; /* kv_machine_set_wide */
     uint8_t bucket_variable[MACHINE_ELASTIC_VARIABLE_BYTES];
     struct kv_buffer report; /* of the HANDOVER that is open, for the oracle */
 
@@ -175,6 +179,8 @@ void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_tim
                 const struct kv_bond *bond);
 bool kv_remove_row(struct kv_machine *machine, kv_slice key);
 
+/* [R6] The command that is open has removed a row, a stub or a bucket. */
+void kv_note_removal(struct kv_machine *machine);
 /* Whether the key is here and has passed its end, for the command that is open. */
 bool kv_is_hidden(const struct kv_machine *machine, kv_slice key);
 

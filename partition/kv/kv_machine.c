@@ -202,6 +202,7 @@ static void kv_machine_clear(struct kv_machine *machine)
     kv_drive_clear(&machine->drive);
     wire_homes_found(&machine->homes, machine->partitions);
     machine->homes_digest = 0;
+    machine->removed_unknown = true;
     kv_changes_clear(&machine->changes);
 }
 

@@ -114,12 +114,20 @@ void kv_note_removed(struct kv_machine *machine, kv_slice key)
                    /* value */ NULL);
 }
 
+void kv_note_removal(struct kv_machine *machine)
+{
+    if (kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0) {
+        machine->removed_at = machine->context.timestamp;
+    }
+}
+
 bool kv_remove_row(struct kv_machine *machine, kv_slice key)
 {
     if (!store_remove(machine->rows, key)) {
         return false;
     }
     kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
+    kv_note_removal(machine);
     kv_note_removed(machine, key);
     return true;
 }
@@ -142,5 +150,7 @@ void kv_put_stub(struct kv_machine *machine, kv_slice key, kv_group_id group)
 
 void kv_drop_stub(struct kv_machine *machine, kv_slice key)
 {
-    (void)store_remove(machine->stubs, key);
+    if (store_remove(machine->stubs, key)) {
+        kv_note_removal(machine);
+    }
 }

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_read: reads that do not go through the log: GET, MGET, a TXN that only reads, and SCAN. Rows borrow from the map. */
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #include "partition/kv/kv_internal.h"
 #include "partition/command/rights.h"
 
@@ -38,6 +41,33 @@ static void tell_passages(const struct kv_machine *machine, struct wire_answer *
     }
 }
 
+/* [R6] Replace the answer's number by a hash that differs from that of any later state in which one
+ * of the keys has changed. DEFERRED: there is no such hash. */
+static void stamp(struct kv_machine *machine, struct wire_answer *ret)
+{
+    if (machine->removed_unknown) {
+        machine->removed_unknown = false;
+        machine->removed_at = machine->context.arrived;
+    }
+    /* Every later removal of these keys is ordered after the read, and so raises removed_at. */
+    const bool vouches = kv_timestamp_compare(machine->removed_at, machine->context.timestamp) <= 0;
+    bool possible = kv_is_wide(machine);
+    uint64_t hash = 0;
+    for (uint32_t i = 0; i < machine->command.key_count; i++) {
+        const struct kv_state *state = &machine->pending[i].state;
+        const kv_timestamp since = state->present ? state->version : machine->removed_at;
+        const uint64_t facts[] = {hash, since.clock.value, since.group.value, state->present};
+        hash = XXH3_64bits(facts, sizeof facts);
+        possible = possible && (state->present ? state->bond.end_ms == 0 : vouches);
+    }
+    if (!possible) {
+        wire_answer_begin(ret, WIRE_VERDICT_DEFERRED);
+        return;
+    }
+    ret->number = (int64_t)hash;
+    ret->row_count = machine->command.number == WIRE_MGET_STAMPED ? ret->row_count : 0;
+}
+
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
 {
     if (machine->command.op == WIRE_OP_SCAN) {
@@ -52,7 +82,11 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
         ret->number = kv_lives_left_ms(machine, machine->command.keys[0]);
     }
     if (machine->command.op == WIRE_OP_MGET && ret->verdict == WIRE_VERDICT_OK) {
-        ret->number = first_end_ms(machine, ret);
+        if (machine->command.number != 0) {
+            stamp(machine, ret);
+        } else {
+            ret->number = first_end_ms(machine, ret);
+        }
     }
     return true;
 }

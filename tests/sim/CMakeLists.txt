@@ -48,6 +48,7 @@ if(KV_TESTS)
   add_test(NAME sim.membership COMMAND kvsim --seeds 150 --profile membership --jobs 2)
   add_test(NAME sim.locks COMMAND kvsim --seeds 150 --profile locks --jobs 2)
   add_test(NAME sim.cross COMMAND kvsim --seeds 150 --profile cross --jobs 2)
+  add_test(NAME sim.gather COMMAND kvsim --seeds 100 --profile gather --jobs 2)
   add_test(NAME sim.elastic COMMAND kvsim --seeds 150 --profile elastic --jobs 2)
   add_test(NAME sim.calls COMMAND kvsim --seeds 150 --profile calls --jobs 2)
   add_test(NAME sim.lives COMMAND kvsim --seeds 150 --profile lives --jobs 2)
@@ -56,9 +57,9 @@ if(KV_TESTS)
   add_test(NAME sim.same_seed_same_trace COMMAND ${CMAKE_COMMAND} -DKVSIM=$<TARGET_FILE:kvsim>
     -P ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.cmake)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.
-  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.calls sim.elastic sim.driver_mutants_are_found
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.gather sim.lives sim.calls sim.elastic sim.driver_mutants_are_found
     sim.parked_read_across_image sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
-  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.lives sim.calls sim.elastic
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.gather sim.lives sim.calls sim.elastic
     sim.driver_mutants_are_found sim.core_mutants_are_found PROPERTIES PROCESSORS 2)
   kv_label(check sim.same_seeds)
 endif()

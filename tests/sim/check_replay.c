@@ -14,6 +14,11 @@
 
 #define KEYS_MAX  256 /* of a run */
 
+#define WHOLE     UINT32_MAX
+
+/* Variables of `time`, from here on by key: written only by what really changes the key. */
+#define VERSIONS (2 * KEYS_MAX)
+
 /* A message in the order of timestamps, and what the reference says of it. */
 struct message {
     const struct wire_entry *entry;
@@ -27,8 +32,13 @@ struct replay {
     struct sim_report *report;
     struct message *messages;
     uint32_t count, capacity;
-    struct message **by_id;                 /* by session, sequence, then timestamp */
-    const struct history_operation **reads; /* by timestamp */
+    struct message **by_id; /* by session, sequence, then timestamp */
+    struct reading {
+        const struct history_operation *operation;
+        kv_timestamp timestamp;
+        uint32_t key;   /* of an MGET that was gathered; else WHOLE */
+    } * reads;          /* by timestamp */
+    uint32_t *gathered; /* by operation: its command of `time` + 1; 0: none yet */
     uint32_t read_count;
     struct strict_order *time;
     struct accessor {
@@ -39,7 +49,7 @@ struct replay {
     uint32_t accessor_count, accessor_capacity;
     kv_slice keys[KEYS_MAX];
     uint32_t key_count;
-    bool present[KV_COMMAND_KEYS_MAX]; /* keys of a command, before it ran */
+    struct reference_key before[KV_COMMAND_KEYS_MAX]; /* keys of a command, before it ran */
     struct wire_command command;
     struct wire_answer expected, given;
 };
@@ -208,8 +218,13 @@ static void note_key(struct replay *replay, uint32_t command, uint32_t i)
 {
     const kv_slice key = replay->command.keys[i];
     const uint32_t number = key_number(replay, key);
-    const bool appears_or_ends =
-        replay->present[i] != reference_find(replay->check->reference, key).present;
+    const struct reference_key *before = &replay->before[i];
+    const struct reference_key after = reference_find(replay->check->reference, key);
+    const bool appears_or_ends = before->present != after.present;
+    if (appears_or_ends ||
+        (after.present && kv_timestamp_compare(before->version, after.version) != 0)) {
+        strict_order_access(replay->time, command, VERSIONS + number, true);
+    }
     strict_order_access(replay->time, command, 2 * number, appears_or_ends);
     if (replay->command.op != WIRE_OP_CREATE || appears_or_ends) {
         strict_order_access(replay->time, command, 2 * number + 1,
@@ -233,37 +248,41 @@ static void note_presence(struct replay *replay, kv_slice body)
     if (wire_command_decode(body, &replay->command) == STATUS_OK &&
         replay->command.op != WIRE_OP_SCAN) {
         for (uint32_t i = 0; i < replay->command.key_count; i++) {
-            replay->present[i] =
-                reference_find(replay->check->reference, replay->command.keys[i]).present;
+            replay->before[i] = reference_find(replay->check->reference, replay->command.keys[i]);
         }
     }
+}
+
+/* Returns its number in `time`. */
+static uint32_t add_accessor(struct replay *replay, struct accessor accessor)
+{
+    if (replay->accessor_count == replay->accessor_capacity) {
+        replay->accessor_capacity = 2 * replay->accessor_capacity + 64;
+        replay->accessors =
+            kv_realloc(replay->accessors, replay->accessor_capacity * sizeof(*replay->accessors));
+    }
+    replay->accessors[replay->accessor_count++] = accessor;
+    if (accessor.operation == UINT32_MAX) {
+        return strict_order_add(replay->time, 0, HISTORY_NEVER);
+    }
+    const struct history_operation *operation =
+        &replay->check->history->operations[accessor.operation];
+    return strict_order_add(replay->time, operation->asked, operation->answered);
 }
 
 /* A command stands in the conflicts of all keys that replay->expected tells something of. `body` must live as long as the replay. */
 static void note_access(struct replay *replay, uint32_t operation, kv_timestamp timestamp,
                         kv_slice body)
 {
-    const struct history *history = replay->check->history;
-    uint64_t asked = 0, answered = HISTORY_NEVER;
     if (wire_command_decode(body, &replay->command) != STATUS_OK ||
         replay->command.op == WIRE_OP_WHERE) {
         return; /* where a key is, the oracle knows; it has no part in what is done to the value */
     }
-    if (operation != UINT32_MAX) {
-        asked = history->operations[operation].asked;
-        answered = history->operations[operation].answered;
-    }
-    const uint32_t number = strict_order_add(replay->time, asked, answered);
+    const uint32_t number = add_accessor(replay, (struct accessor){operation, timestamp, body});
     if (replay->command.op == WIRE_OP_SCAN) {
         note_rows(replay, number);
         return;
     }
-    if (replay->accessor_count == replay->accessor_capacity) {
-        replay->accessor_capacity = 2 * replay->accessor_capacity + 64;
-        replay->accessors =
-            kv_realloc(replay->accessors, replay->accessor_capacity * sizeof(*replay->accessors));
-    }
-    replay->accessors[replay->accessor_count++] = (struct accessor){operation, timestamp, body};
     for (uint32_t i = 0; i < replay->command.key_count; i++) {
         if (observes_key(&replay->expected, i)) {
             note_key(replay, number, i);
@@ -361,23 +380,37 @@ static void replay_message(struct replay *replay, struct message *message)
 
 static int by_timestamp(const void *left, const void *right)
 {
-    const struct history_operation *a = *(const struct history_operation *const *)left;
-    const struct history_operation *b = *(const struct history_operation *const *)right;
+    const struct reading *a = left, *b = right;
     return kv_timestamp_compare(a->timestamp, b->timestamp);
 }
 
 static void gather_reads(struct replay *replay)
 {
     const struct history *history = replay->check->history;
-    replay->reads = kv_alloc_zero(history->count + 1, sizeof(struct history_operation *));
+    struct kv_buffer reads = {0};
+    kv_buffer_reserve(&reads, sizeof(struct reading));
+    replay->gathered = kv_alloc_zero(history->count + 1, sizeof *replay->gathered);
     for (uint32_t o = 0; o < history->count; o++) {
         const struct history_operation *operation = &history->operations[o];
         /* A stale read may have seen any part of what was delivered. */
-        if (operation->state == HISTORY_ANSWERED && operation->read && !operation->stale) {
-            replay->reads[replay->read_count++] = operation;
+        if (operation->state != HISTORY_ANSWERED || !operation->read || operation->stale) {
+            continue;
+        }
+        const bool gathered =
+            wire_command_decode(kv_buffer_slice(&operation->body), &replay->command) == STATUS_OK &&
+            replay->command.op == WIRE_OP_MGET &&
+            wire_answer_decode(kv_buffer_slice(&operation->answer), &replay->given) == STATUS_OK &&
+            replay->given.place_count > 0;
+        for (uint32_t i = 0; i < (gathered ? replay->given.place_count : 1); i++) {
+            const struct reading reading = {
+                operation, gathered ? replay->given.places[i].version : operation->timestamp,
+                gathered ? i : WHOLE};
+            kv_buffer_append(&reads, &reading, sizeof reading);
         }
     }
-    qsort(replay->reads, replay->read_count, sizeof(struct history_operation *), by_timestamp);
+    replay->reads = (void *)reads.data;
+    replay->read_count = (uint32_t)(reads.size / sizeof *replay->reads);
+    qsort(replay->reads, replay->read_count, sizeof *replay->reads, by_timestamp);
 }
 
 static bool is_same_result(struct wire_answer *expected, struct wire_answer *given)
@@ -405,14 +438,48 @@ static void replay_read(struct replay *replay, const struct history_operation *r
     }
 }
 
+/* An MGET without the log sees each key at its partition's timestamp. Those versions must have been
+ * there at one moment, which `time` finds out. */
+static void replay_gathered(struct replay *replay, const struct reading *reading)
+{
+    struct sim_report *report = replay->report;
+    const struct history_operation *read = reading->operation;
+    const uint32_t operation = (uint32_t)(read - replay->check->history->operations);
+    const kv_slice body = kv_buffer_slice(&read->body);
+    const bool decoded =
+        wire_command_decode(body, &replay->command) == STATUS_OK &&
+        wire_answer_decode(kv_buffer_slice(&read->answer), &replay->given) == STATUS_OK;
+    KV_ASSERT(decoded); /* they were when the reads were gathered */
+    const kv_slice key = replay->command.keys[reading->key];
+    const struct wire_row *row = &replay->given.rows[reading->key];
+    const struct reference_key expected = reference_find(replay->check->reference, key);
+    if (row->present != expected.present ||
+        (row->present && !kv_slice_equal(row->value, expected.value))) {
+        FAIL("operation %u reads another value of key %u than the reference has at timestamp "
+             "%" PRIu64,
+             operation, reading->key, reading->timestamp.clock.value);
+    }
+    if (replay->gathered[operation] == 0) {
+        replay->gathered[operation] =
+            1 + add_accessor(replay, (struct accessor){operation, read->timestamp, body});
+    }
+    strict_order_access(replay->time, replay->gathered[operation] - 1,
+                        VERSIONS + key_number(replay, key), false);
+}
+
 static void replay_all(struct replay *replay)
 {
     uint32_t next = 0;
     for (uint32_t i = 0; i <= replay->count && !replay->report->failed; i++) {
         while (next < replay->read_count &&
-               (i == replay->count || kv_timestamp_compare(replay->reads[next]->timestamp,
+               (i == replay->count || kv_timestamp_compare(replay->reads[next].timestamp,
                                                            replay->messages[i].timestamp) < 0)) {
-            replay_read(replay, replay->reads[next++]);
+            const struct reading *reading = &replay->reads[next++];
+            if (reading->key == WHOLE) {
+                replay_read(replay, reading->operation);
+            } else {
+                replay_gathered(replay, reading);
+            }
         }
         if (i < replay->count) {
             replay_message(replay, &replay->messages[i]);
@@ -625,6 +692,7 @@ void check_replay_run(struct check_replay *check, struct sim_report *report)
     kv_free(replay->by_id);
     kv_free(replay->accessors);
     kv_free(replay->reads);
+    kv_free(replay->gathered);
     kv_free(replay);
 }
 

@@ -377,6 +377,7 @@ static int run_mutants(struct command_line *line)
         line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0      ? SIM_PROFILE_LOCKS
                                 : strncmp(mutants[i].name, "life_", 5) == 0    ? SIM_PROFILE_LIVES
                                 : strncmp(mutants[i].name, "cross_", 6) == 0   ? SIM_PROFILE_CROSS
+                                : strncmp(mutants[i].name, "gather_", 7) == 0  ? SIM_PROFILE_GATHER
                                 : strncmp(mutants[i].name, "calls_", 6) == 0   ? SIM_PROFILE_CALLS
                                 : strncmp(mutants[i].name, "elastic_", 8) == 0 ? SIM_PROFILE_ELASTIC
                                                                                : profile;

@@ -135,7 +135,8 @@ void sim_elastic_welcome(struct sim *sim, const struct sim_node *node, struct wi
         return;
     }
     told = node->directory;
-    told.wanted.retired.bits = 0; /* clients go on sending keys there */
+    told.wanted.rebalance = WIRE_REBALANCE_OFF; /* clients go on reading without the log */
+    told.wanted.retired.bits = 0;               /* clients go on sending keys there */
     kv_buffer_clear(&sim->directory);
     wire_directory_encode(&told, &sim->directory);
     welcome->directory = kv_buffer_slice(&sim->directory);

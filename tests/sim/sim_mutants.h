@@ -135,6 +135,10 @@
       "a vote whose guard fails is a plain OK (S8)")                                               \
     X(CROSS_PLAIN_HIDES_STEP, cross_plain_hides_step, CORE,                                        \
       "a vote whose step fails is a plain OK (S8)")                                                \
+    X(GATHER_ONE_ROUND, gather_one_round, CORE, "an MGET is answered after its first round (R5)")  \
+    X(GATHER_SAME_ID, gather_same_id, CORE, "both rounds of an MGET have one id (R5)")             \
+    X(GATHER_NO_VERSION, gather_no_version, CORE, "a stamp ignores versions (R6)")                 \
+    X(GATHER_NO_REMOVAL, gather_no_removal, CORE, "a stamp ignores removals (R6)")                 \
     X(ELASTIC_HOME_UNJUDGED, elastic_home_unjudged, CORE,                                          \
       "whoever is named as home does not judge whether it is")                                     \
     X(ELASTIC_UNLISTED, elastic_unlisted, CORE, "a key that is put behind the walk is not listed") \

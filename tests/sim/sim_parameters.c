@@ -184,6 +184,20 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
         p->place_percent %= 5;
         p->jobs_max = 0;
         return;
+    case SIM_PROFILE_GATHER:
+        p->partitions = 2;
+        p->flicker_percent = 90;
+        p->keys = 1;
+        p->clients = 4;
+        p->outstanding = 2;
+        p->operations = 600;
+        p->safety_us = 3 * (uint64_t)SECOND;
+        p->jobs_max = 0;
+        p->delay_us_max = p->delay_us_min + p->delay_us_max / 8;
+        p->replay_permille = 300;
+        p->straggle_permille += 30;
+        p->straggle_us_max = p->replay_us_max = p->delay_us_max + 50 * (uint64_t)MILLISECOND;
+        return;
     case SIM_PROFILE_LOCKS:
         p->locks_percent = 40;
         return;

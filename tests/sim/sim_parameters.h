@@ -72,6 +72,7 @@
     X(isolate_weight, "a leader cut off from everybody, or from one direction")                    \
     X(bridge_weight, "two nodes cannot talk, all others can")                                      \
     X(wide, "1: every command is an MPUT or MGET of one key in each partition")                    \
+    X(flicker_percent, "operations that read, put or delete the first key of partitions")          \
     X(bare_bytes, "from which size the first SOFTs have no body; 0: as in kvd")                    \
     X(heal_weight, "all links mended")                                                             \
     X(flap_us, "longest life of a cut; 0: until the next heal")                                    \
@@ -108,6 +109,7 @@ struct sim_parameters {
       "every fault, while members, homes and partitions change by the directory")                  \
     X(CALLS, calls, "the same, with tags, calls, and a member that computes wrongly")              \
     X(LIVES, lives, "every fault, and keys that do not last")                                      \
+    X(GATHER, gather, "every fault, and MGETs of a few keys that keep coming and going")           \
     X(WIDE, wide, "no faults, and every command on all partitions: for counting what they cost")
 
 enum sim_profile {

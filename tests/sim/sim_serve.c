@@ -61,7 +61,7 @@ void sim_serve_hello(struct sim *sim, struct sim_node *node, uint32_t client,
     message->from = node->id;
     message->to = KV_NODE_NONE;
     *welcome = (struct wire_welcome){
-        .version = WIRE_VERSION,
+        .version = sim_level(sim, node) == WIRE_VERSION ? WIRE_VERSION : WIRE_LEVEL_TRUST,
         .cluster_name = kv_slice_of_text("sim"),
         .map_version = 1,
         .partitions = (uint32_t)sim->parameters.partitions,

@@ -5,6 +5,7 @@
  * but TXN is done to, and the rest. Every written value is unique, so a read tells which write it saw. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "multicast/base/assert.h"
@@ -293,6 +294,11 @@ static void draw_single(struct sim *sim, bool read_only)
     command->keys[0] = kv_slice_of_text(sim->work.keys[group][family][key]);
 }
 
+static int compare_keys(const void *left, const void *right)
+{
+    return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
+}
+
 /* One key of each partition; commands that follow each other have none in common. */
 static void draw_wide(struct sim *sim)
 {
@@ -307,6 +313,26 @@ static void draw_wide(struct sim *sim)
             command->values[command->value_count++] = new_value(sim, 0, 'w');
         }
     }
+    qsort(command->keys, command->key_count, sizeof command->keys[0], compare_keys); /* as libkv */
+}
+
+/* Keys that appear and vanish between the two rounds of an MGET. */
+static void draw_flicker(struct sim *sim)
+{
+    static const enum wire_op operations[] = {WIRE_OP_MGET, WIRE_OP_MGET, WIRE_OP_PUT,
+                                              WIRE_OP_DELETE};
+    struct wire_command *command = &sim->work.command;
+    wire_command_begin(command, operations[below(sim, 4)]);
+    const uint32_t changed = 1 + below(sim, 2);
+    for (uint32_t group = 1; group <= 2; group++) {
+        if (command->op == WIRE_OP_MGET || group == changed) {
+            command->keys[command->key_count++] =
+                kv_slice_of_text(sim->work.keys[group][SIM_FAMILY_MIXED][0]);
+        }
+    }
+    if (command->op == WIRE_OP_PUT) {
+        command->values[command->value_count++] = new_value(sim, 0, 'f');
+    }
 }
 
 void sim_workload_draw(struct sim *sim, struct client_submit *ret)
@@ -314,6 +340,10 @@ void sim_workload_draw(struct sim *sim, struct client_submit *ret)
     const struct sim_parameters *p = &sim->parameters;
     if (p->wide != 0) {
         draw_wide(sim);
+        return;
+    }
+    if (p->flicker_percent > 0 && happens(sim, p->flicker_percent)) {
+        draw_flicker(sim);
         return;
     }
     if (p->marks_percent > 0 && happens(sim, p->marks_percent)) {

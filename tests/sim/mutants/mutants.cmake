@@ -552,6 +552,26 @@ mutate(partition/kv/kv_vote.c
   "own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK"
   "(own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK || PLANTED(CROSS_PLAIN_HIDES_STEP))")
 
+# gather_one_round
+mutate(client/core/client_gather.c
+  "if (gather->round == ROUND_VALUES) {"
+  "if (gather->round == ROUND_VALUES && !PLANTED(GATHER_ONE_ROUND)) {")
+
+# gather_same_id
+mutate(client/core/client_gather.c
+  "operation->id = client_read_id("
+  "operation->id = PLANTED(GATHER_SAME_ID) && round == ROUND_STAMPS ? operation->id : client_read_id(")
+
+# gather_no_version
+mutate(partition/kv/kv_read.c
+  "state->present ? state->version :"
+  "state->present && !PLANTED(GATHER_NO_VERSION) ? state->version :")
+
+# gather_no_removal
+mutate(partition/kv/kv_places.c
+  "if (kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0) {"
+  "if (!PLANTED(GATHER_NO_REMOVAL) && kv_timestamp_compare(machine->context.timestamp, machine->removed_at) > 0) {")
+
 # elastic_home_unjudged
 mutate(partition/kv/kv_places.c
   "return (duties & WIRE_DUTY_HOME) != 0 ||"

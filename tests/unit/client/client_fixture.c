@@ -242,6 +242,7 @@ void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window)
 {
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
     bench_fill_welcome(&message, "bench", partitions, window);
+    message.as.welcome.version = bench->version != 0 ? bench->version : WIRE_LEVEL_FIRST;
     bench_message(bench, 0, 1, &message);
 }
 

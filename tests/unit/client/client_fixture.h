@@ -83,6 +83,7 @@ struct bench {
     struct trace trace;
     kv_instant now;
     uint64_t next_session;
+    uint16_t version; /* of bench_welcome; 0: the first */
     bool slow[KV_NODES_MAX + 1];
     uint32_t send_count, send_next;
     struct bench_send sends[BENCH_SENDS_MAX];

@@ -152,7 +152,7 @@ static void keys_of_several_partitions_are_one_command(void **state)
         assert_bytes(kv_result_value(result, i), values[i].data);
     }
     assert_int_equal(kv_result_group(result), kv_client_partition_of(client, keys[0]));
-    assert_int_equal(kv_result_attempts(result), 3);
+    assert_int_equal(kv_result_attempts(result), 2 * 3); /* two rounds */
     kv_result_free(result);
     kv_client_close(&client);
     fake_server_stop(&server);

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What makes commands on several partitions cheap changes none of their results.
- * [placement.md, S7, S8] */
+ * [placement.md, S7, S8, R6] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 
 #include <cmocka.h>
 
+#include "oracle/core/oracle_machine.h"
+#include "partition/command/footprint.h"
+#include "partition/kv/kv_machine.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US 100000
@@ -85,6 +88,142 @@ static void all_groups_count_the_rows_of_a_plain_vote_towards_the_limit(void **s
     }
 }
 
+/* ---- Stamps ---- */
+
+static uint32_t ask_stamp(struct together *together, kv_slice key)
+{
+    struct wire_command *command = command_begin(together, WIRE_OP_MGET);
+    command->keys[command->key_count++] = key;
+    command->number = WIRE_MGET_STAMP_ONLY;
+    return together_read(together, group_of(1));
+}
+
+static int64_t stamp_of(struct together *together, kv_slice key)
+{
+    run_for(together, SHORT_US);
+    assert_int_equal(read_verdict(together, ask_stamp(together, key)), WIRE_VERDICT_OK);
+    return together->answer.number;
+}
+
+static void the_stamp_of_a_key_changes_with_that_key_alone(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0), other = together_key(1, 1);
+    order_level(together, WIRE_LEVEL_WIDE);
+    order_put(together, command_id(1, 0), key, 1, "v");
+    const int64_t stamp = stamp_of(together, key);
+    order_put(together, command_id(2, 0), other, 1, "v");
+    order_delete(together, command_id(3, 0), other, 1);
+    assert_true(stamp_of(together, key) == stamp);
+    order_put(together, command_id(4, 0), key, 1, "v");
+    assert_true(stamp_of(together, key) != stamp);
+}
+
+static void the_stamp_of_an_absent_key_changes_if_it_has_come_and_gone(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0);
+    uint64_t sequence = 0;
+    order_level(together, WIRE_LEVEL_WIDE);
+    const int64_t never = stamp_of(together, key);
+    for (unsigned at = 1; at <= 2; at++) { /* at home, and elsewhere */
+        const int64_t stamp = stamp_of(together, key);
+        assert_true(stamp_of(together, key) == stamp);
+        order_create(together, command_id(++sequence, 0), key, at, "v");
+        order_delete(together, command_id(++sequence, 0), key, at);
+        assert_true(stamp_of(together, key) != stamp);
+    }
+    struct together_member *leader = together_leader(together, 1);
+    struct kv_buffer saved = {0};
+    engine_save(leader->engine, &saved);
+    engine_destroy(&leader->engine); /* a new process remembers no removal */
+    leader->machine = kv_machine_new(group_of(1), TOGETHER_PARTITIONS);
+    leader->engine = engine_new(group_of(1), leader->machine, 0);
+    assert_int_equal(engine_load(leader->engine, kv_buffer_slice(&saved)), STATUS_OK);
+    kv_buffer_close(&saved);
+    assert_true(stamp_of(together, key) != never);
+}
+
+static void move_bucket(struct together *together, kv_slice key, unsigned from, uint8_t to)
+{
+    static struct wire_directory next;
+    struct kv_buffer room = {0}, body = {0};
+    together->directory = oracle_machine_directory(&together_leader(together, 0)->machine);
+    next = *together->directory;
+    next.wanted.version++;
+    next.wanted.nodes[1].state = WIRE_NODE_IN;
+    next.wanted.homes.of[wire_bucket_of(key)] = to;
+    for (uint32_t group = 0; group < TOGETHER_GROUPS; group++) {
+        next.wanted.voters[group] = next.wanted.founders[group] =
+            (struct wire_config){1, {{{1}, true}}};
+    }
+    wire_command_begin_directory(&together->command, &next, &room);
+    wire_command_encode(&together->command, &body);
+    together_order_body(together, command_id(from, KV_ATTEMPT_OWN),
+                        kv_group_set_of(KV_GROUP_ORACLE), 0, kv_buffer_slice(&body));
+    kv_buffer_close(&room);
+    kv_buffer_close(&body);
+    run_for(together, SHORT_US);
+    together_tick(together, together_leader(together, from));
+    run_for(together, 10 * (uint64_t)SHORT_US);
+    together->directory = NULL;
+    assert_int_equal(read_verdict(together, read_one(together, key, to)), WIRE_VERDICT_NOT_FOUND);
+}
+
+/* The key may have come and gone at the other home. */
+static void the_stamp_of_an_absent_key_changes_if_its_bucket_has_been_away(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0);
+    order_level(together, WIRE_LEVEL_WIDE);
+    const int64_t stamp = stamp_of(together, key);
+    move_bucket(together, key, 1, 2);
+    move_bucket(together, key, 2, 1);
+    assert_true(stamp_of(together, key) != stamp);
+}
+
+/* Commands queued behind the read could create and delete the key without raising the mark. */
+static void an_absent_key_has_no_stamp_if_a_removal_has_overtaken_the_read(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0), other = together_key(1, 1);
+    order_level(together, WIRE_LEVEL_WIDE);
+    order_put(together, command_id(1, 0), other, 1, "v");
+    const kv_timestamp token = order_lock(together, command_id(2, 0), key, 1);
+    run_for(together, SHORT_US);
+    const uint32_t read = ask_stamp(together, key);
+    order_delete(together, command_id(3, 0), other, 1);
+    order_about(together, command_id(4, 0), WIRE_OP_UNLOCK, token);
+    run_for(together, SHORT_US);
+    assert_int_equal(read_verdict(together, read), WIRE_VERDICT_DEFERRED);
+}
+
+static void a_key_with_an_expiry_time_has_no_stamp(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0);
+    order_level(together, WIRE_LEVEL_WIDE);
+    order_put(together, command_id(1, 0), key, 1, "v");
+    for (uint64_t lasts = 0; lasts <= 1; lasts++) {
+        struct wire_command *command = command_begin(together, WIRE_OP_TXN);
+        command->keys[command->key_count++] = key;
+        command->steps[command->branch_count[WIRE_BRANCH_THEN]++] =
+            (struct wire_step){.kind = WIRE_STEP_END, .number = lasts ? 0 : 1000000};
+        wire_command_mark_uses(command);
+        (void)together_order(together, command_id(2 + lasts, 0), kv_group_set_of(group_of(1)));
+        run_for(together, SHORT_US);
+        assert_int_equal(read_verdict(together, ask_stamp(together, key)),
+                         lasts ? WIRE_VERDICT_OK : WIRE_VERDICT_DEFERRED);
+    }
+}
+
+/* A leader that has seen an expiry time keeps its timer until then, so the cluster never rests. */
+static int close_at_once(void **state)
+{
+    together_close((struct together **)state);
+    return 0;
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, command_setup, command_teardown)
 
 int main(void)
@@ -93,6 +232,12 @@ int main(void)
         TEST(a_follower_keeps_an_acknowledgement_that_comes_before_its_vote),
         TEST(a_plain_vote_has_no_payload_from_level_10),
         TEST(all_groups_count_the_rows_of_a_plain_vote_towards_the_limit),
+        TEST(the_stamp_of_a_key_changes_with_that_key_alone),
+        TEST(the_stamp_of_an_absent_key_changes_if_it_has_come_and_gone),
+        TEST(the_stamp_of_an_absent_key_changes_if_its_bucket_has_been_away),
+        TEST(an_absent_key_has_no_stamp_if_a_removal_has_overtaken_the_read),
+        cmocka_unit_test_setup_teardown(a_key_with_an_expiry_time_has_no_stamp, command_setup,
+                                        close_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

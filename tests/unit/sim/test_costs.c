@@ -10,6 +10,7 @@
 #include "tests/sim/sim.h"
 
 /* Digits of a seed of the profile `wide`. */
+#define READS     10
 #define LOW_LEVEL 100
 
 struct cost {
@@ -49,6 +50,14 @@ static void a_write_takes_two_entries_per_group_and_four_messages_per_pair(void 
     }
 }
 
+static void a_read_takes_two_requests_per_group_and_nothing_else(void **state)
+{
+    (void)state;
+    const struct cost cost = cost_of(READS + 4);
+    assert_true(cost.requests <= 1.1 * 2 * 4);
+    assert_true(cost.exchanges < 0.1 && cost.entries < 0.2); /* elections and probes */
+}
+
 static void below_the_level_each_vote_has_its_own_entry(void **state)
 {
     (void)state;
@@ -59,6 +68,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_write_takes_two_entries_per_group_and_four_messages_per_pair),
+        cmocka_unit_test(a_read_takes_two_requests_per_group_and_nothing_else),
         cmocka_unit_test(below_the_level_each_vote_has_its_own_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

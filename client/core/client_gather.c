@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client_gather: see the header. */
+#include <string.h>
+
+#include "client/core/client_internal.h"
+#include "multicast/base/assert.h"
+
+/* What a partition counts for a row besides its value, when it judges TOO_LARGE. */
+#define ROW_OVERHEAD_BYTES 16
+
+enum round { ROUND_VALUES, ROUND_STAMPS, ROUNDS };
+
+struct gather_part {
+    uint32_t body_at[ROUNDS + 1]; /* its requests, in the operation's body */
+    uint32_t key_count;
+    int64_t stamp;
+    kv_timestamp timestamp; /* of its last answer */
+    kv_index index;
+};
+
+struct gather_row {
+    uint32_t at, size; /* in `values` */
+    uint8_t owner;
+    bool present;
+};
+
+struct client_gather {
+    enum round round;
+    kv_group_set awaited;
+    uint32_t key_count;
+    struct kv_buffer values;
+    struct gather_part parts[KV_GROUPS_MAX]; /* set for the destinations only */
+    struct gather_row rows[];
+};
+
+void client_gather_free(struct client_operation *operation)
+{
+    if (operation->gather != NULL) {
+        kv_buffer_close(&operation->gather->values);
+        kv_free(operation->gather);
+        operation->gather = NULL;
+    }
+}
+
+kv_slice client_gather_body(const struct client_operation *operation, kv_group_id group)
+{
+    const struct client_gather *gather = operation->gather;
+    const uint32_t *at = &gather->parts[group.value].body_at[gather->round];
+    return kv_slice_of(operation->body.data + at[0], at[1] - at[0]);
+}
+
+static void encode_part(struct client *client, struct client_operation *operation,
+                        const kv_slice *keys, kv_group_id group)
+{
+    struct client_gather *gather = operation->gather;
+    struct gather_part *part = &gather->parts[group.value];
+    struct wire_command *command = &client->command;
+    wire_command_begin(command, WIRE_OP_MGET);
+    for (uint32_t i = 0; i < gather->key_count; i++) {
+        if (gather->rows[i].owner == group.value) {
+            command->keys[command->key_count++] = keys[i];
+        }
+    }
+    *part = (struct gather_part){.key_count = command->key_count};
+    for (uint32_t round = 0; round < ROUNDS; round++) {
+        part->body_at[round] = (uint32_t)operation->body.size;
+        command->number = round == ROUND_VALUES ? WIRE_MGET_STAMPED : WIRE_MGET_STAMP_ONLY;
+        wire_command_encode(command, &operation->body);
+    }
+    part->body_at[ROUNDS] = (uint32_t)operation->body.size;
+}
+
+/* Each round has an id of its own, so that a late answer to the first does not count twice. */
+static void begin_round(struct client *client, struct client_operation *operation, enum round round)
+{
+    operation->gather->round = round;
+    operation->gather->awaited = operation->destinations;
+    operation->id = client_read_id(operation, client->read_count++);
+    client_launch(client, operation);
+}
+
+bool client_gather_start(struct client *client, struct client_operation *operation,
+                         const struct wire_command *command)
+{
+    /* The rebalancer learns which keys belong together from commands that name them all. */
+    if (command->op != WIRE_OP_MGET || operation->gathered || operation->in_order ||
+        operation->policy != WIRE_POLICY_EXCHANGE || operation->session != NULL ||
+        client->level.number < WIRE_LEVEL_WIDE || client->rebalances) {
+        return false;
+    }
+    const uint32_t count = command->key_count;
+    kv_slice keys[KV_COMMAND_KEYS_MAX]; /* `command` may be the scratch that the parts need */
+    memcpy(keys, command->keys, count * sizeof *keys);
+    struct client_gather *gather = kv_alloc(sizeof *gather + count * sizeof *gather->rows);
+    gather->key_count = count;
+    gather->values = (struct kv_buffer){0};
+    operation->gather = gather;
+    operation->gathered = true;
+    operation->mode = WIRE_REQUEST_READ;
+    operation->destinations = (kv_group_set){0};
+    for (uint32_t i = 0; i < count; i++) {
+        gather->rows[i] = (struct gather_row){.owner = client->owners[i]};
+        operation->destinations.bits |= kv_group_set_of((kv_group_id){client->owners[i]}).bits;
+    }
+    kv_buffer_clear(&operation->body);
+    for (kv_group_set left = operation->destinations; left.bits != 0;) {
+        encode_part(client, operation, keys, kv_group_set_take(&left));
+    }
+    operation->recoded = false;
+    client->counters.multi_partition += !operation->several;
+    operation->several = true;
+    begin_round(client, operation, ROUND_VALUES);
+    return true;
+}
+
+/* False: there are other rows than were asked for, or more than an ordered read may return. */
+static bool keep_values(struct client_gather *gather, kv_group_id group,
+                        const struct wire_answer *answer)
+{
+    if (answer->row_count != gather->parts[group.value].key_count) {
+        return false;
+    }
+    const struct wire_row *next = answer->rows;
+    for (uint32_t i = 0; i < gather->key_count; i++) {
+        struct gather_row *row = &gather->rows[i];
+        if (row->owner == group.value) {
+            row->present = next->present;
+            row->at = (uint32_t)gather->values.size;
+            row->size = (uint32_t)next->value.size;
+            kv_buffer_append(&gather->values, next->value.data, next->value.size);
+            next++;
+        }
+    }
+    gather->parts[group.value].stamp = answer->number;
+    return gather->values.size + (size_t)gather->key_count * ROW_OVERHEAD_BYTES <=
+           KV_SIGNAL_BYTES_MAX;
+}
+
+/* Answers in the name of the first key's owner, as an ordered read would. */
+static void finish(struct client *client, struct client_operation *operation)
+{
+    const struct client_gather *gather = operation->gather;
+    const struct wire_command *command =
+        client_decode(client, kv_buffer_slice(&operation->command));
+    struct wire_answer *answer = &client->answer;
+    struct wire_reply reply = {.index = gather->parts[gather->rows[0].owner].index};
+    wire_answer_begin(answer, WIRE_VERDICT_OK);
+    answer->row_count = answer->place_count = gather->key_count;
+    for (uint32_t i = 0; i < gather->key_count; i++) {
+        const struct gather_row *row = &gather->rows[i];
+        const kv_timestamp seen = gather->parts[row->owner].timestamp;
+        answer->rows[i] = (struct wire_row){.key = command->keys[i], .present = row->present};
+        if (row->size > 0) {
+            answer->rows[i].value = kv_slice_of(gather->values.data + row->at, row->size);
+        }
+        answer->places[i] = (struct wire_place){i, WIRE_VERDICT_OK, {row->owner}, seen};
+        reply.timestamp = kv_timestamp_compare(seen, reply.timestamp) > 0 ? seen : reply.timestamp;
+    }
+    operation->answered_by = (kv_group_id){gather->rows[0].owner};
+    client_tell(client, operation, CLIENT_ANSWERED, &reply, "");
+    client_release(client, operation);
+}
+
+static void order_instead(struct client *client, struct client_operation *operation,
+                          kv_group_id group)
+{
+    if (client->answer.verdict == WIRE_VERDICT_STALE) {
+        client_learn_no_about(client, client_gather_body(operation, group), kv_group_set_of(group),
+                              /* exec */ false);
+    }
+    CLIENT_TRACE(client, TRACE_DECISION,
+                 "group %u does not confirm its part of an MGET -> order it", group.value);
+    client_gather_free(operation);
+    client_resolve_all(operation);
+    client_attempt(client, operation);
+}
+
+void client_gather_on_answer(struct client *client, struct client_operation *operation,
+                             struct client_leg *leg, const struct client_response *response)
+{
+    struct client_gather *gather = operation->gather;
+    const struct wire_answer *answer = &client->answer;
+    if (leg == NULL || !kv_group_set_has(gather->awaited, leg->group)) {
+        return;
+    }
+    struct gather_part *part = &gather->parts[leg->group.value];
+    const bool agrees = answer->verdict == WIRE_VERDICT_OK &&
+                        (gather->round == ROUND_VALUES ? keep_values(gather, leg->group, answer)
+                                                       : answer->number == part->stamp);
+    if (!agrees) {
+        order_instead(client, operation, leg->group);
+        return;
+    }
+    part->timestamp = response->reply->timestamp;
+    part->index = response->reply->index;
+    leg->state = CLIENT_LEG_PAUSED;
+    leg->wake = KV_INSTANT_NEVER;
+    gather->awaited = kv_group_set_without(gather->awaited, leg->group);
+    if (gather->awaited.bits != 0) {
+        return;
+    }
+    if (gather->round == ROUND_VALUES) {
+        begin_round(client, operation, ROUND_STAMPS);
+    } else {
+        finish(client, operation);
+    }
+}

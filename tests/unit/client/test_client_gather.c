@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An MGET of several partitions is two rounds of reads, and is ordered if they disagree.
+ * [placement.md, R5 to R7] */
+#include "tests/unit/client/client_fixture.h"
+
+#define SECOND     UINT64_C(1000000)
+#define PARTITIONS 2
+
+static void begin(struct bench *bench)
+{
+    bench->version = WIRE_LEVEL_WIDE;
+    (void)bench_begin_session(bench, PARTITIONS);
+}
+
+static int open_bench(void **state)
+{
+    *state = bench_new(42, CLIENT_OUTSTANDING_MAX);
+    return 0;
+}
+
+static int close_bench(void **state)
+{
+    bench_destroy((struct bench **)state);
+    return 0;
+}
+
+/* The first key is on partition 2, the second on partition 1. */
+static struct wire_command *mget(void)
+{
+    static char names[PARTITIONS][32];
+    const char *const keys[] = {bench_keep_key(names[0], 2, PARTITIONS, 0),
+                                bench_keep_key(names[1], 1, PARTITIONS, 0), NULL};
+    return bench_command(WIRE_OP_MGET, keys, "");
+}
+
+static void submit(struct bench *bench, const struct wire_command *command)
+{
+    assert_int_equal(bench_submit_command(bench, 1, command, SECOND, false), STATUS_OK);
+}
+
+static void expect_round(struct bench *bench, int64_t number, struct bench_send ret[PARTITIONS])
+{
+    for (uint32_t i = 0; i < PARTITIONS; i++) {
+        ret[i] = bench_expect_send(bench);
+        assert_int_equal(ret[i].mode, WIRE_REQUEST_READ);
+        assert_int_equal(ret[i].group.value, 1 + i);
+        assert_int_equal(ret[i].key_count, 1);
+        assert_int_equal(ret[i].number, number);
+    }
+    bench_expect_nothing(bench);
+}
+
+/* `value` NULL: the stamp alone. */
+static void answer(struct bench *bench, const struct bench_send *send, int64_t stamp,
+                   const char *value)
+{
+    static struct wire_answer given;
+    wire_answer_begin(&given, WIRE_VERDICT_OK);
+    given.number = stamp;
+    if (value != NULL) {
+        given.rows[given.row_count++] =
+            (struct wire_row){.value = kv_slice_of_text(value), .present = true};
+    }
+    bench_answer_with(bench, send, &given);
+}
+
+static void first_round(struct bench *bench, struct bench_send ret[PARTITIONS])
+{
+    begin(bench);
+    submit(bench, mget());
+    expect_round(bench, WIRE_MGET_STAMPED, ret);
+    answer(bench, &ret[0], 11, "one");
+    bench_expect_nothing(bench);
+    answer(bench, &ret[1], 22, "two");
+}
+
+static void expect_ordered(struct bench *bench)
+{
+    const struct bench_send send = bench_next_request(bench, 0);
+    assert_int_equal(send.mode, WIRE_REQUEST_ORDERED);
+    assert_int_equal(send.key_count, PARTITIONS);
+    assert_int_equal(send.number, 0);
+    bench_assert_open(bench, 1);
+}
+
+static void equal_stamps_give_the_values_of_the_first_round(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send first[PARTITIONS], second[PARTITIONS];
+    first_round(bench, first);
+    expect_round(bench, WIRE_MGET_STAMP_ONLY, second);
+    answer(bench, &first[0], 11, "one"); /* late copies confirm nothing */
+    answer(bench, &first[1], 22, "two");
+    answer(bench, &second[1], 22, NULL);
+    answer(bench, &second[1], 22, NULL);
+    bench_assert_open(bench, 1);
+    answer(bench, &second[0], 11, NULL);
+    bench_assert_completed(bench, 1, CLIENT_ANSWERED);
+    const struct bench_completion *completion = bench_completion(bench, 1);
+    assert_int_equal(completion->rows, PARTITIONS);
+    assert_string_equal(completion->first_value, "two");
+    assert_int_equal(completion->number, 0);
+    assert_int_equal(completion->partitions, PARTITIONS);
+}
+
+static void another_stamp_has_the_read_ordered(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send sends[PARTITIONS];
+    first_round(bench, sends);
+    expect_round(bench, WIRE_MGET_STAMP_ONLY, sends);
+    answer(bench, &sends[1], 23, NULL);
+    expect_ordered(bench);
+}
+
+static void a_partition_that_gives_no_stamp_has_the_read_ordered(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send sends[PARTITIONS];
+    begin(bench);
+    submit(bench, mget());
+    expect_round(bench, WIRE_MGET_STAMPED, sends);
+    bench_answer(bench, &sends[0], WIRE_VERDICT_DEFERRED);
+    expect_ordered(bench);
+}
+
+static void only_the_silent_partition_is_asked_again(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send sends[PARTITIONS];
+    begin(bench);
+    submit(bench, mget());
+    expect_round(bench, WIRE_MGET_STAMPED, sends);
+    answer(bench, &sends[0], 11, "one");
+    assert_int_equal(bench_next_request(bench, SECOND).group.value, 2);
+    assert_int_equal(bench_next_request(bench, SECOND).group.value, 2);
+    bench_advance(bench, SECOND);
+    bench_assert_completed(bench, 1, CLIENT_UNAVAILABLE);
+}
+
+static void a_read_that_must_not_wait_for_locks_is_ordered(void **state)
+{
+    struct bench *bench = *state;
+    begin(bench);
+    struct wire_command *command = mget();
+    command->no_wait = true;
+    submit(bench, command);
+    expect_ordered(bench);
+}
+
+static void below_level_10_the_read_is_ordered(void **state)
+{
+    struct bench *bench = *state;
+    bench->version = WIRE_LEVEL_TRUST;
+    (void)bench_begin_session(bench, PARTITIONS);
+    submit(bench, mget());
+    expect_ordered(bench);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(equal_stamps_give_the_values_of_the_first_round),
+        TEST(another_stamp_has_the_read_ordered),
+        TEST(a_partition_that_gives_no_stamp_has_the_read_ordered),
+        TEST(only_the_silent_partition_is_asked_again),
+        TEST(a_read_that_must_not_wait_for_locks_is_ordered),
+        TEST(below_level_10_the_read_is_ordered),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
