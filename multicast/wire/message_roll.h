@@ -77,6 +77,7 @@ struct wire_origin {
     uint64_t layout; /* a digest of the sender's groups; 0: its cluster has changed since */
     bool ready;      /* the sender has found that the cluster is new */
     bool asks;       /* for the addressee's ORIGIN */
+    uint64_t log;    /* the id of the sender's data directory */
 };
 
 /* An encoded directory (directory.h) with all nodes and groups has half as much. */

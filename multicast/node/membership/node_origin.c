@@ -50,8 +50,8 @@ static bool has_blank_member(const struct node *node)
     return has;
 }
 
-/* A client registers with all groups, so they all exist. That tells where there is no cluster id:
- * at feature level 2. */
+/* From then on an empty directory may replace one with data. That tells where there is no cluster
+ * id: at feature level 2. */
 static bool has_served(const struct node *node)
 {
     bool has = false;
@@ -279,13 +279,17 @@ static bool may_bootstrap(const struct node *node, kv_group_id group)
 
 static void tell(struct node *node, kv_node_id to, bool asks)
 {
-    const struct wire_message message = {
-        .kind = WIRE_MESSAGE_ORIGIN,
-        .to = to,
-        .as.origin = {.restore = node->origin.restore,
-                      .layout = own_layout(node),
-                      .ready = node->origin.ready && may_be_new(node) && !has_served(node),
-                      .asks = asks}};
+    const struct node_origin_peer *peer = &node->origin.of[to.value];
+    const bool is_founder = peer->told && peer->said.log == peer->founder;
+    const struct wire_message message = {.kind = WIRE_MESSAGE_ORIGIN,
+                                         .to = to,
+                                         .as.origin = {.restore = node->origin.restore,
+                                                       .layout = own_layout(node),
+                                                       .ready = node->origin.ready &&
+                                                                may_be_new(node) &&
+                                                                (is_founder || !has_served(node)),
+                                                       .asks = asks,
+                                                       .log = log_id(node->log)}};
     node_outbox_send_alone(&node->outbox, &message);
 }
 
@@ -360,6 +364,7 @@ void node_origin_on_message(struct node *node, const struct wire_frame_reader *f
     peer->told = true;
     peer->has_id = frame->epoch.value != 0;
     peer->said = *origin;
+    peer->founder = has_served(node) ? peer->founder : origin->log;
     if (origin->restore.backup != 0 && !peer->has_id && !has_id(node) && !is_restored(node) &&
         !has_history(node)) { /* it will get its data from that peer */
         node->origin.restore = origin->restore;

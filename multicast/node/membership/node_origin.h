@@ -32,6 +32,7 @@ struct node_origin {
         kv_instant first_at; /* when that began */
         bool told;           /* has sent ORIGIN */
         bool has_id;         /* at that time, or since */
+        uint64_t founder;    /* its directory before this node first served a client */
         struct wire_origin said;
     } of[KV_NODES_MAX + 1];
     struct node_rival { /* the last frame of another cluster with this name */
