@@ -103,6 +103,7 @@ bool node_door_save(const struct node *node, const char *name, kv_slice bytes);
 void node_users_open(struct node *node);
 void node_users_look(struct node *node);
 void node_users_on_peer(struct node *node, const struct wire_message *message);
+void node_users_on_greeting(struct node *node, kv_node_id from);
 
 /* node_leases.c. ASKED: it is not known yet. */
 struct node_lease node_leases_owner(struct node *node, kv_timestamp token);

@@ -78,6 +78,15 @@ void node_users_look(struct node *node)
         door->unsaved && !node_door_save(node, USERS_FILE, kv_buffer_slice(&door->users.bytes));
 }
 
+/* A restarted node may not hear the oracle's leader for long. Nodes of lower levels would take the
+ * table for the latest one. */
+void node_users_on_greeting(struct node *node, kv_node_id from)
+{
+    if (node->door.users.version > 0 && node->level.in_force.number >= WIRE_LEVEL_TRUST) {
+        tell(node, from, kv_buffer_slice(&node->door.users.bytes));
+    }
+}
+
 void node_users_on_peer(struct node *node, const struct wire_message *message)
 {
     const struct wire_users *users = &node->door.users;
@@ -94,7 +103,7 @@ void node_users_on_peer(struct node *node, const struct wire_message *message)
         node_leases_on_reply(node, reply);
         return;
     }
-    learn(node, reply->version, reply->bytes, true /* current */);
+    learn(node, reply->version, reply->bytes, reply->bytes.size == 0); /* the leader sends none */
     if (reply->version > users->version && reply->bytes.size == 0) {
         const struct wire_message request = {.kind = WIRE_MESSAGE_ACCESS_REQUEST,
                                              .to = message->from,

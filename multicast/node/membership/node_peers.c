@@ -302,6 +302,7 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
     if (first || greeting->asks) {
         greet(node, frame->from);
         node_directory_tell(node, frame->from);
+        node_users_on_greeting(node, frame->from);
     }
 }
 

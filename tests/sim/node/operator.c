@@ -248,6 +248,7 @@ static bool manage_user(void)
         os_fail("rights", "a user exceeds her rights");
     }
     operator_settle();
+    os_sleep(2 * OS_SECOND); /* a node that was paused has yet to hear of her */
     if (run_as_user("put ann/1 x --timeout 30s") != 0 ||
         run_as_user("scan --prefix ann/ --timeout 30s") != 0) {
         os_fail("rights", "a user is denied her rights");

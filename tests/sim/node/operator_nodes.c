@@ -9,9 +9,10 @@
 #define NODES_MAX      6
 #define PARTITIONS_MAX 6
 
-/* A partition with more buckets is seldom retired, and only where disks and links are so fast. */
+/* Buckets move one after another, so a partition is retired only if their number times a sync and a
+ * message is below this. One with many buckets seldom is, because that run is long. */
+#define RETIRE_US   (600 * OS_MS)
 #define FEW_BUCKETS 256
-#define FAST_US     600
 
 /* Between two looks at the cluster map. */
 #define LOOK_US (100 * OS_MS)
@@ -218,9 +219,9 @@ bool operator_retire_partition(void)
     const struct wire_directory *map = hosts_map();
     const kv_group_id group = {(uint16_t)os_between(1, map->partitions)};
     const uint32_t buckets = wire_homes_count(&map->wanted.homes, group);
-    const bool is_fast = network.latency_us + world.machines[1].disk->sync_us < FAST_US;
+    const uint64_t step_us = network.latency_us + world.machines[1].disk->sync_us;
     if (kv_group_set_has(map->wanted.retired, group) || buckets == KV_BUCKETS ||
-        (buckets > FEW_BUCKETS && !(is_fast && os_one_in(4)))) {
+        buckets * step_us > RETIRE_US || (buckets > FEW_BUCKETS && !os_one_in(4))) {
         return false;
     }
     operator_insist(world_format("partition retire %u", (unsigned)group.value).of);
