@@ -157,8 +157,9 @@ enum status log_next(struct log *log, struct log_record *ret, struct file_error 
 /* Write what was appended. */
 static enum status flush(struct log *log)
 {
-    if (log->record_count == 0) {
-        return STATUS_OK;
+    (void)log_sync_has_ended(log, true);
+    if (log->record_count == 0 || log->poisoned != STATUS_OK) {
+        return log->poisoned;
     }
     enum status status = log_write_batch(log, &log->error);
     if (status != STATUS_OK) {
@@ -253,6 +254,30 @@ enum status log_sync(struct log *log, struct file_error *error)
     return status == STATUS_OK ? STATUS_OK : file_fail(error, status, "%s", log->error.text);
 }
 
+enum status log_sync_begin(struct log *log, int bell_fd, struct file_error *error)
+{
+    log->defers = log_syncer_open(log, bell_fd);
+    const enum status status = log_sync(log, error);
+    log->defers = false;
+    return status;
+}
+
+bool log_is_syncing(const struct log *log)
+{
+    return log->syncing;
+}
+
+bool log_has_unsynced(const struct log *log)
+{
+    return log->syncing || log->record_count > 0;
+}
+
+enum status log_status(const struct log *log, struct file_error *error)
+{
+    return log->poisoned == STATUS_OK ? STATUS_OK
+                                      : file_fail(error, log->poisoned, "%s", log->error.text);
+}
+
 uint64_t log_synced(const struct log *log)
 {
     return log->durable;
@@ -273,6 +298,7 @@ void log_close(struct log **log)
     if (*log == NULL) {
         return;
     }
+    log_syncer_close(*log);
     if ((*log)->poisoned == STATUS_OK && (*log)->unproven) {
         /* So that damage to the last batch is not taken for a torn tail. If it fails, nothing
          * promised is lost. */

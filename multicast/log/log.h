@@ -104,6 +104,21 @@ bool log_reserve(struct log *log, uint64_t bytes);
 /* Make everything appended durable. No-op when nothing was appended since the last one. */
 KV_MUST_CHECK enum status log_sync(struct log *log, struct file_error *error);
 
+/* The same, but another thread syncs, and then adds 1 to the eventfd `bell_fd`, which is the same in
+ * all calls. Meanwhile records may be appended; they are not part of that sync. Any call that has to
+ * write waits for it. A failed sync poisons the log, which log_status tells.
+ *
+ * log_sync_has_ended looks at the thread, or waits for it; log_is_syncing is what it said last.
+ * log_syncer_close waits, and ends the thread, which log_close does too. */
+KV_MUST_CHECK enum status log_sync_begin(struct log *log, int bell_fd, struct file_error *error);
+bool log_sync_has_ended(struct log *log, bool wait);
+bool log_is_syncing(const struct log *log);
+void log_syncer_close(struct log *log);
+
+/* Whether log_sync would have anything to do; and STATUS_OK, or what has poisoned the log. */
+bool log_has_unsynced(const struct log *log);
+KV_MUST_CHECK enum status log_status(const struct log *log, struct file_error *error);
+
 /* The random number that was made with the directory: another one means another directory. Not 0. */
 uint64_t log_id(const struct log *log);
 
@@ -147,10 +162,11 @@ struct log_counters {
     uint64_t syncs;
     uint64_t batches;
     uint64_t records;
-    uint64_t bytes;     /* written, headers and padding included */
-    uint64_t recovered; /* records read at open */
-    uint64_t cut_bytes; /* of a torn tail, removed at open */
-    uint64_t segments;  /* that there are */
+    uint64_t bytes;        /* written, headers and padding included */
+    uint64_t recovered;    /* records read at open */
+    uint64_t cut_bytes;    /* of a torn tail, removed at open */
+    uint64_t segments;     /* that there are */
+    uint64_t last_sync_us; /* what the last one after log_sync_begin took */
 };
 
 struct log_counters log_counters(const struct log *log);

@@ -5,6 +5,7 @@
  * log_segment.c  write: make segments, fill them with zeros ahead, place a batch, switch
  * log_recover.c  read: walk over all batches, judge what does not continue the chain, cut
  * log_sweep.c    what becomes of segments that were given up
+ * log_syncer.c   the thread of log_sync_begin
  * log_verify.c   the same walk for a person, changing nothing */
 #ifndef KV_LOG_LOG_INTERNAL_H
 #define KV_LOG_LOG_INTERNAL_H
@@ -102,7 +103,16 @@ struct log {
         next_kept; /* room in the next segment, a .new file until it is used; 0: none is made */
     struct log_sweep sweep;
     struct log_counters counters;
+    struct log_syncer *syncer; /* NULL until it is needed */
+    bool defers;               /* the batch that is being written is left to it */
+    bool syncing;              /* the last batch, by it; as far as this thread knows */
 };
+
+/* --- log_syncer.c */
+
+/* Unless it is open. False: there is no thread to be had. */
+bool log_syncer_open(struct log *log, int bell_fd);
+void log_syncer_start(struct log *log);
 
 /* --- log_meta.c */
 

@@ -200,7 +200,9 @@ static enum status batch_put(struct log *log, const struct log_batch_header *hea
     /* An incarnation has to be known before anything is written in it, and a seal before the next
      * segment is. */
     bool sync = !log->unsafe_no_sync || (header->flags & (LOG_BATCH_OPENING | LOG_BATCH_SEAL)) != 0;
-    if (sync) {
+    if (sync && log->defers && header->flags == 0) {
+        log_syncer_start(log);
+    } else if (sync) {
         if ((status = batch_point(log, points.before_sync, error)) != STATUS_OK ||
             (status = file_sync(io, segment->handle, segment->path.text, error)) != STATUS_OK ||
             (status = batch_point(log, points.after_sync, error)) != STATUS_OK) {

@@ -226,6 +226,9 @@ void node_close(struct node **node)
         return;
     }
     node_writer_close(closed);
+    if (closed->log != NULL) {
+        log_syncer_close(closed->log); /* it rings the bell */
+    }
     node_peers_close(closed);
     const bool has_bell = closed->crew.workers != NULL;
     node_crew_close(closed);

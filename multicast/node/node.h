@@ -7,7 +7,7 @@
  *   2. carry out effects: append records to the log, send what may leave at once, execute deliveries, answer;
  *   3. sync the log once for all members, tell the cores, carry out what follows, send what waited for the sync;
  *   4. sleep until something arrives or the next deadline.
- * While a sync runs nothing else does: what arrives meanwhile is the next batch (docs/decisions/0003-inline-sync.md).
+ * What arrives during a sync is the next batch. On a slow disk the node goes on serving meanwhile (node_sync.h).
  *
  * What messages mean is the application's business: one node_application per member.
  *
@@ -213,8 +213,9 @@ struct node_settings {
     bool oracle_first;   /* order.h */
     uint16_t
         level_max; /* to which the feature level may rise (node_level.h); 0: the application has no levels */
-    bool workers_fixed; /* else the node begins with none and finds out itself (node_tuner.h) */
-    uint32_t workers;   /* fixed: threads that compute; 0: the node's own thread does */
+    bool balances_leaders; /* node_balance.h */
+    bool workers_fixed;    /* else the node begins with none and finds out itself (node_tuner.h) */
+    uint32_t workers;      /* fixed: threads that compute; 0: the node's own thread does */
     struct node_application (*application)(kv_group_id group,
                                            void *context); /* makes one per hosted group */
     void *application_context;

@@ -30,6 +30,9 @@ static void note_record(struct node *node, struct node_member *member,
         node->entry_bytes += bytes;
         member->held_bytes += bytes;
         member->cut.log_bytes += bytes;
+        if (persist->entry->kind == WIRE_ENTRY_PROPOSE) {
+            node_sync_expect_more(node);
+        }
         node_meter_pass(node,
                         &(struct node_passage){
                             .station = NODE_STATION_LOGGED,
@@ -59,20 +62,6 @@ static void append_records(struct node *node, struct node_member *member)
     member->appended = raft_persist_sequence(order_raft(member->order));
 }
 
-/* A frame is full of what waits for the sync: sync now. The cores learn of it at the usual place. */
-static void sync_and_send(struct node *node)
-{
-    struct file_error error = {{0}};
-    enum status status = node_meter_sync(node, &error);
-    if (status != STATUS_OK) {
-        node->failure_text = error;
-        fail(node, status);
-        return;
-    }
-    node->outbox.stamp.synced = log_synced(node->log);
-    node_outbox_send(&node->outbox, true);
-}
-
 static void queue_sends(struct node *node, struct node_member *member,
                         const struct raft_send *sends, uint32_t count)
 {
@@ -82,8 +71,8 @@ static void queue_sends(struct node *node, struct node_member *member,
         bool waits = sends[i].after > member->durable;
         bool full = node_outbox_add(&node->outbox, message, waits) == STATUS_FULL;
         if (full && !kv_node_equal(message->to, node->self)) {
-            sync_and_send(node);
-            if (node->failure == STATUS_OK) {
+            if (node_sync_now(node)) { /* the frame is full of what waits for the sync */
+                node_outbox_send(&node->outbox, true);
                 enum status status = node_outbox_add(&node->outbox, message, false);
                 KV_ASSERT(status == STATUS_OK);
             }
@@ -226,31 +215,4 @@ void node_carry_out(struct node *node, struct node_member *member)
     }
     report_trace(node, member);
     order_effects_clear(&member->handled);
-}
-
-void node_sync(struct node *node)
-{
-    if (node->failure == STATUS_OK) {
-        struct file_error error = {{0}};
-        enum status status = node_meter_sync(node, &error);
-        if (status != STATUS_OK) {
-            node->failure_text = error;
-            fail(node, status);
-        }
-    }
-    if (node->failure != STATUS_OK) {
-        return;
-    }
-    node->outbox.stamp.synced = log_synced(node->log);
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        struct node_member *member = &node->members[i];
-        if (member->appended > member->durable) {
-            node_retention_entry(&member->retention, log_segment_now(node->log),
-                                 raft_last(order_raft(member->order)));
-            member->durable = member->appended;
-            (void)node_step_raft(
-                node, member,
-                (struct raft_event){.kind = RAFT_EVENT_DURABLE, .sequence = member->durable});
-        }
-    }
 }

@@ -26,6 +26,8 @@
 #include "multicast/node/storage/node_staging.h"
 #include "multicast/node/storage/node_transfer.h"
 #include "multicast/node/storage/node_writer.h"
+#include "multicast/node/membership/node_balance.h"
+#include "multicast/node/node_sync.h"
 #include "multicast/node/node_waiters.h"
 #include "multicast/node/node_watch.h"
 #include "multicast/order/order.h"
@@ -67,6 +69,7 @@ struct node_member {
     uint64_t directed;   /* names the directory that it has been told of */
 
     uint64_t appended; /* persist sequence handed to the log */
+    uint64_t syncing;  /* the same, when the last sync began */
     uint64_t durable;  /* persist sequence synced and told to raft */
     bool touched;      /* had an event since the last flush */
     struct node_read *reads;
@@ -89,6 +92,7 @@ struct node_member {
     char state_path[NODE_PATH_BYTES], image_path[NODE_PATH_BYTES], incoming_path[NODE_PATH_BYTES];
     char backup_path[NODE_PATH_BYTES];
     struct node_doubt doubt;
+    struct node_balance balance;
     wire_tag tag;                  /* of its life: who begins anew is somebody else */
     bool lost;                     /* it had data that cannot be trusted */
     bool may_bootstrap;            /* as its raft was last told (node_origin.h) */
@@ -122,6 +126,7 @@ struct node {
     struct node_watches watches;
     struct node_space space;
     struct node_crew crew;
+    struct node_sync sync;
     struct wire_frame_reader reader;
     struct wire_frame_writer local; /* what members of this node say to each other, being read */
     struct node_member members[KV_GROUPS_MAX]; /* hosted ones, dense */
@@ -131,6 +136,7 @@ struct node {
     kv_instant now;
     kv_instant started;
     kv_instant stop_by;         /* KV_INSTANT_NEVER until told to stop */
+    kv_instant balance_at;      /* when leaders are looked at next */
     kv_instant compare_at;      /* when digests are told next */
     struct kv_buffer piece;     /* of an image */
     struct node_writer *writer; /* of checkpoints; NULL: no member has any */
@@ -208,9 +214,6 @@ void node_sample_state(struct node_member *member, uint64_t position);
 /* node_effects.c: carry out and clear what the cores want: records, sends, deliveries, reads. */
 void node_carry_out(struct node *node, struct node_member *member);
 void node_put_out(struct node *node, struct node_member *member); /* only records and sends */
-
-/* node_effects.c: make everything appended durable and tell the cores. A failure is kept in node->failure. */
-void node_sync(struct node *node);
 
 /* node_space.c: look at the disk, if it is time. */
 void node_look_at_space(struct node *node);

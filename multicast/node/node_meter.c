@@ -57,7 +57,9 @@ void node_meter_answer(struct node *node, kv_group_id group, kv_message_id id,
     /* One that came again behind its delivery has only waited. */
     const bool ordered = timing->delivered.us != 0;
     const uint64_t delivered_us = ordered ? timing->delivered.us : timing->taken.us;
-    const uint64_t sync_us = ordered ? timing->sync_us : 0;
+    /* A sync on the log's thread may have begun before the request came. */
+    const uint64_t until_us = less(delivered_us, timing->taken.us);
+    const uint64_t sync_us = timing->sync_us < until_us ? timing->sync_us : until_us;
     const uint64_t phases_us[NODE_PHASES] = {
         [NODE_PHASE_ORDERING] = less(delivered_us, timing->taken.us + sync_us),
         [NODE_PHASE_SYNC] = sync_us,
@@ -97,19 +99,10 @@ void node_meter_vote(struct node *node, enum node_station station, kv_group_id g
     }
 }
 
-enum status node_meter_sync(struct node *node, struct file_error *error)
+void node_meter_sync(struct node *node, uint64_t took_us)
 {
-    struct node_observer *observer = node->settings.observer;
-    if (observer == NULL) {
-        return log_sync(node->log, error);
+    node->meter.sync_us += took_us;
+    if (node->settings.observer != NULL) {
+        node->settings.observer->synced(node->settings.observer, took_us);
     }
-    const uint64_t batches = log_counters(node->log).batches;
-    const kv_instant began = node_clock();
-    const enum status status = log_sync(node->log, error);
-    if (log_counters(node->log).batches != batches) {
-        const uint64_t took_us = node_clock().us - began.us;
-        node->meter.sync_us += took_us;
-        observer->synced(observer, took_us);
-    }
-    return status;
 }

@@ -39,9 +39,7 @@ void node_meter_pass(struct node *node, const struct node_passage *passage);
 void node_meter_vote(struct node *node, enum node_station station, kv_group_id group,
                      const struct wire_message *message);
 
-struct file_error;
-
-/* log_sync, timed. */
-KV_MUST_CHECK enum status node_meter_sync(struct node *node, struct file_error *error);
+/* The log has been synced. */
+void node_meter_sync(struct node *node, uint64_t took_us);
 
 #endif

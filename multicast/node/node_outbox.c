@@ -22,6 +22,7 @@ void node_outbox_close(struct node_outbox *outbox)
     for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
         wire_frame_writer_close(&outbox->at_once[i]);
         wire_frame_writer_close(&outbox->after_sync[i]);
+        wire_frame_writer_close(&outbox->held[i]);
     }
     for (uint32_t i = 0; i < NODE_OUTBOX_ROUTES_MAX; i++) {
         wire_frame_writer_close(&outbox->routes[i].frame);
@@ -247,9 +248,11 @@ bool node_outbox_take_local(struct node_outbox *outbox, bool synced, struct wire
 {
     struct wire_frame_writer *now = &outbox->at_once[outbox->self.value];
     struct wire_frame_writer *later = &outbox->after_sync[outbox->self.value];
-    struct wire_frame_writer *taken = now->count > 0               ? now
-                                      : synced && later->count > 0 ? later
-                                                                   : NULL;
+    struct wire_frame_writer *held = &outbox->held[outbox->self.value];
+    struct wire_frame_writer *taken = now->count > 0                                    ? now
+                                      : (synced || outbox->released) && held->count > 0 ? held
+                                      : synced && later->count > 0                      ? later
+                                                                                        : NULL;
     if (taken == NULL) {
         return false;
     }
@@ -271,6 +274,7 @@ void node_outbox_send(struct node_outbox *outbox, bool synced)
             send_to_peer(outbox, peer, &outbox->at_once[i]);
         }
         if (synced) {
+            send_to_peer(outbox, peer, &outbox->held[i]);
             send_to_peer(outbox, peer, &outbox->after_sync[i]);
         }
     }
@@ -278,6 +282,31 @@ void node_outbox_send(struct node_outbox *outbox, bool synced)
         send_to_route(outbox, &outbox->routes[i]);
     }
     outbox->route_count = 0;
+}
+
+bool node_outbox_hold(struct node_outbox *outbox)
+{
+    if (outbox->held[outbox->self.value].count > 0) {
+        return false;
+    }
+    outbox->released = false;
+    for (uint32_t i = 1; i <= outbox->peer_last; i++) {
+        const struct wire_frame_writer empty = outbox->held[i];
+        KV_ASSERT(empty.count == 0);
+        outbox->held[i] = outbox->after_sync[i];
+        outbox->after_sync[i] = empty;
+    }
+    return true;
+}
+
+void node_outbox_release(struct node_outbox *outbox)
+{
+    outbox->released = true;
+    for (uint16_t i = 1; i <= outbox->peer_last; i++) {
+        if (i != outbox->self.value) {
+            send_to_peer(outbox, (kv_node_id){i}, &outbox->held[i]);
+        }
+    }
 }
 
 kv_instant node_outbox_deadline(const struct node_outbox *outbox)

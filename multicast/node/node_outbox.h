@@ -37,6 +37,8 @@ struct node_outbox {
     uint32_t peer_last;                                 /* highest node id added to so far */
     struct wire_frame_writer at_once[KV_NODES_MAX + 1]; /* by node id */
     struct wire_frame_writer after_sync[KV_NODES_MAX + 1];
+    struct wire_frame_writer held[KV_NODES_MAX + 1]; /* for the sync that runs; they are older */
+    bool released;                                   /* it has ended */
     struct node_outbox_route {
         struct net_route route;
         struct wire_frame_writer frame;
@@ -76,6 +78,11 @@ bool node_outbox_take_local(struct node_outbox *outbox, bool synced, struct wire
 
 /* Send what may leave at once; with `synced` also what waited. */
 void node_outbox_send(struct node_outbox *outbox, bool synced);
+
+/* A sync begins that the node does not wait for: what waits so far is held for it, until it is
+ * released. False: the last one's frame to this node has not been taken yet; nothing has changed. */
+bool node_outbox_hold(struct node_outbox *outbox);
+void node_outbox_release(struct node_outbox *outbox);
 
 /* When what waits for company has to leave; and send it now. */
 kv_instant node_outbox_deadline(const struct node_outbox *outbox);

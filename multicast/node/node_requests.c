@@ -217,6 +217,7 @@ static void on_transfer_request(struct node *node, const struct net_route *route
         reply.as.transfer_reply.started = status == STATUS_OK;
         if (status == STATUS_OK) {
             char deed[NODE_DEED_BYTES];
+            node_balance_suspend(node, member, true /* tell */);
             (void)snprintf(deed, sizeof deed, "leader transfer %u", (unsigned)group.value);
             node_guard_audit(node, route, deed);
         }

@@ -4,7 +4,7 @@
  * 1. Frames that have arrived are opened, checked against cluster and addressee, and their messages fed to the cores; results of
  *    workers (node_crew.h) go to their applications.
  * 2. Members whose time has come are ticked; members that had an event are flushed.
- * 3. Effects are carried out, what may leave leaves, the log is synced once, and what follows from that is done. A busy follower answers
+ * 3. Effects are carried out, what may leave leaves, the log is synced once (node_sync.h), and what follows from that is done. A busy follower answers
  *    its leader before it executes. */
 #include <stdio.h>
 
@@ -187,6 +187,8 @@ static void on_node(struct node *node, const struct wire_message *message, bool 
         node_peers_on_greeting(node, &node->reader, &message->as.greeting);
     } else if (heard && message->kind == WIRE_MESSAGE_HELLO) {
         node_level_on_hello(node, message->from, &message->as.hello);
+    } else if (heard && message->kind == WIRE_MESSAGE_TRANSFER_REQUEST) {
+        node_balance_suspend(node, node_member_of(node, message->group), false /* tell */);
     } else if (heard && !node_door_on_peer(node, message)) {
         node->peers.has_heard = true;
         node->frames_dropped += on_peer(node, message) ? 0 : 1;
@@ -323,7 +325,7 @@ static bool flush(struct node *node, bool synced)
         any = true;
         (void)node_step_raft(node, member, (struct raft_event){.kind = RAFT_EVENT_FLUSH});
         member->touched = false;
-        if (!synced && syncs_first(member)) {
+        if (!synced && syncs_first(member) && !node_sync_is_beside(node)) {
             node_put_out(node, member);
         } else {
             node_carry_out(node, member);
@@ -362,24 +364,13 @@ static void settle(struct node *node, bool synced)
     }
 }
 
-/* Whether records wait for a sync. */
-static bool node_is_dirty(const struct node *node)
-{
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        if (node->members[i].appended > node->members[i].durable) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Frames that wait are not asked about: they end the next sleep at once. */
 static bool has_work_left(const struct node *node)
 {
     const struct node_outbox *outbox = &node->outbox;
-    bool any = node_is_dirty(node) || outbox->route_count > 0 ||
-               outbox->at_once[node->self.value].count > 0 ||
-               outbox->after_sync[node->self.value].count > 0;
+    bool any = outbox->route_count > 0 || outbox->at_once[node->self.value].count > 0 ||
+               kv_instant_reached(node_sync_deadline(node), node->now) ||
+               (outbox->after_sync[node->self.value].count > 0 && !node_is_dirty(node));
     for (uint32_t i = 0; i < node->member_count; i++) {
         any = any || node->members[i].touched;
     }
@@ -407,6 +398,7 @@ bool node_turn(struct node *node)
     node->outbox.now = node->now;
     node_look_at_space(node);
     node_directory_turn(node);
+    node_sync_collect(node);
     receive(node);
     const bool computed = node_crew_collect(node);
     node_links_turn(node);
@@ -415,13 +407,15 @@ bool node_turn(struct node *node)
     settle(node, false);
     node_crew_flush(node);
     node_outbox_send(&node->outbox, false);
-    node_sync(node);
+    const bool synced = node_sync(node);
     if (node->failure != STATUS_OK) {
         return false; /* nothing leaves any more: what waited for the sync is lost on purpose */
     }
-    node_outbox_send(&node->outbox, true);
-    settle(node, true);
-    node_crew_flush(node);
+    if (synced) {
+        node_outbox_send(&node->outbox, true);
+        settle(node, true);
+        node_crew_flush(node);
+    }
     node_watch_turn(node);
     node_outbox_send(&node->outbox, !node_is_dirty(node));
     compare(node);
@@ -435,6 +429,7 @@ kv_instant node_deadline(const struct node *node)
 {
     kv_instant deadline = kv_instant_min(node->stop_by, node_watch_deadline(&node->watches));
     deadline = kv_instant_min(deadline, node_peers_deadline(node));
+    deadline = kv_instant_min(deadline, node_sync_deadline(node));
     deadline = kv_instant_min(deadline, node_outbox_deadline(&node->outbox));
     for (uint32_t i = 0; i < node->member_count; i++) {
         deadline = kv_instant_min(deadline, order_deadline(node->members[i].order));

@@ -237,6 +237,8 @@ bool raft_config_is_settled(const struct raft *raft); /* that configuration is c
 kv_index
 raft_config_index(const struct raft *raft);   /* of its entry, or of a snapshot behind that */
 bool raft_can_serve(const struct raft *raft); /* leads, and an entry of its own term is committed */
+/* At a leader: whether another voter follows closely, and has the log up to this index. */
+bool raft_keeps_up(const struct raft *raft, kv_node_id node, kv_index index);
 uint64_t raft_silence_us(const struct raft *raft,
                          kv_node_id node); /* of a voter, as its leader sees it; else 0 */
 bool raft_is_sending_snapshot(

@@ -18,6 +18,17 @@ static bool raft_is_caught_up(const struct raft *raft, const struct raft_peer *p
            peer->progress == RAFT_PROGRESS_PIPELINE && !kv_instant_reached(silent_at, raft->now);
 }
 
+bool raft_keeps_up(const struct raft *raft, kv_node_id node, kv_index index)
+{
+    for (uint32_t i = 0; i < raft->peer_count && raft->role == RAFT_LEADER; i++) {
+        const struct raft_peer *peer = &raft->peers[i];
+        if (kv_node_equal(peer->node, node)) {
+            return raft_is_caught_up(raft, peer) && peer->match.value >= index.value;
+        }
+    }
+    return false;
+}
+
 struct raft_peer *raft_best_successor(struct raft *raft)
 {
     struct raft_peer *best = NULL;

@@ -267,6 +267,7 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .checkpoint_us = options->checkpoint_us,
         .scrub_us = options->scrub_us,
         .report = report,
+        .balances_leaders = !options->keeps_leaders,
         .workers_fixed = options->workers_fixed,
         .workers = options->workers,
     };

@@ -160,6 +160,8 @@ static const struct row table[] = {
      NUMBER(reserve_bytes, MIB, MIB)},
     {"segment-mib", "N", "size of new log segments, in MiB (64)", NUMBER(segment_bytes, 1024, MIB)},
     {"workers", "N|auto", "threads for long commands (auto); see 'kvctl workers'", BY(set_workers)},
+    {"keep-leaders", NULL, "do not move leaders to balance them over the nodes",
+     FLAG(keeps_leaders)},
     {"clock", "N", "with restore: start timestamps after N (Unix us); equal on all nodes",
      NUMBER(restore_clock, RESTORE_CLOCK_MAX, 1)},
     {"transport", "NAME", "direct (default) or zeromq; or $KV_TRANSPORT (docs/links.md)",

@@ -34,7 +34,7 @@ rate 1gbit
 kvctl cluster destroy -q
 
 say "three nodes and a client that share 6 Mbit/s"
-start --nodes 3 --partitions 1
+KVD_OPTIONS="${KVD_OPTIONS:-} --keep-leaders" start --nodes 3 --partitions 1
 before="$(terms)"
 rate 6mbit
 carries 3 put_everywhere

@@ -342,6 +342,7 @@ void node_peers_turn(struct node *node)
     node_level_tick(node);
     ask_around(node);
     show_progress(node);
+    node_balance_tick(node);
     node_doubts_tick(node);
     if (peers->changed) {
         note_commits(node);

@@ -168,6 +168,9 @@ bool node_writer_has(const struct node *node, const struct node_member *member)
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job)
 {
     struct node_writer *writer = node->writer;
+    if ((job == NODE_JOB_WRITE || job == NODE_JOB_PREPARE) && !node_sync_now(node)) { /* Y2 */
+        return;
+    }
     pthread_mutex_lock(&writer->mutex);
     KV_ASSERT(writer->state == WRITER_FREE);
     writer->job = job;

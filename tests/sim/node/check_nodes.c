@@ -2,8 +2,9 @@
 /* check_nodes: what is checked inside of the nodes, so that a fault shows before a client suffers.
  *
  * 1. After each iteration of a node's loop: check_raft and check_digest, across all replicas.
- * 2. When a vote or an acknowledgement leaves: the log holds its term, and its index unless a
- *    checkpoint does. What the log holds is decoded from the bytes that have become durable. */
+ * 2. When a vote or an acknowledgement leaves, or a checkpoint is begun: the log holds its term,
+ *    and its index unless an earlier checkpoint does. What the log holds is decoded from the bytes
+ *    that have become durable. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -123,6 +124,11 @@ static void check_promise(const struct host *host, kv_group_id group, kv_term te
                 (unsigned)group.value, (unsigned)host->node, term.value, index.value, durable->term,
                 durable->index);
     }
+}
+
+void check_nodes_on_checkpoint(const struct host *host, kv_group_id group, kv_index index)
+{
+    check_promise(host, group, (kv_term){0}, index);
 }
 
 void check_nodes_on_send(const struct host *host, kv_slice frame)

@@ -63,6 +63,15 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
     return busy;
 }
 
+OS_WRAP(node_writer_start, void,
+        (struct node * node, struct node_member *member, enum node_job job), (node, member, job))
+{
+    __real_node_writer_start(node, member, job);
+    if (job == NODE_JOB_WRITE && node->failure == STATUS_OK) {
+        check_nodes_on_checkpoint(own_host(), member->group, member->cut.point.index);
+    }
+}
+
 /* With --decisions the cores tell theirs, without the calls of the clock that would change the run. */
 OS_WRAP(node_set_debug, void, (struct node * node, bool on), (node, on))
 {

@@ -16,6 +16,10 @@
     X(CHECKPOINT_DIRECTORY_SYNC, "checkpoint_directory_sync", 50)                                  \
     X(SNAPSHOT_FILE_SYNC, "snapshot_file_sync", 1000)                                              \
     X(SNAPSHOT_DIRECTORY_SYNC, "snapshot_directory_sync", 1000)                                    \
+    X(SYNC_COVERS_LATER, "sync_covers_later", 50)                                                  \
+    X(SYNC_RELEASES_LATER, "sync_releases_later", 50)                                              \
+    X(FAILED_SYNC_RELEASES, "failed_sync_releases", 1000)                                          \
+    X(CHECKPOINT_AHEAD, "checkpoint_ahead", 50)                                                    \
     X(PRUNE_AHEAD, "prune_ahead", 1000)                                                            \
     X(BOOTSTRAP_AGAIN, "bootstrap_again", 1000)                                                    \
     X(MIXED_RESTORES, "mixed_restores", 1000)                                                      \

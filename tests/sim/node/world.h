@@ -113,6 +113,7 @@ void check_nodes_opened(const struct host *host);
 void check_nodes_turned(const struct host *host);
 void check_nodes_forget(void);
 void check_nodes_on_durable(void *host, kv_slice file, size_t offset);
+void check_nodes_on_checkpoint(const struct host *host, kv_group_id group, kv_index index);
 void check_nodes_on_send(const struct host *host, kv_slice frame);
 
 /* ---- faults.c ---- */

@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -162,6 +164,55 @@ static void test_one_sync_serves_all_records_of_a_batch(void **state)
     assert_int_equal(after.batches, before.batches + 1);
     assert_int_equal(after.records, before.records + 20);
     fixture_close(&fixture);
+}
+
+static void wait_for_bell(int bell)
+{
+    eventfd_t rings = 0;
+    assert_int_equal(eventfd_read(bell, &rings), 0);
+}
+
+static void test_a_sync_on_the_thread_covers_only_what_came_before_it(void **state)
+{
+    struct log_fixture fixture;
+    size_t count;
+    const int bell = eventfd(0, 0);
+    init(&fixture, state, 0);
+    fixture_recover(&fixture, &count);
+    const uint64_t before = log_synced(fixture.log);
+    assert_int_equal(fixture_append(&fixture, 0), STATUS_OK);
+    assert_int_equal(log_sync_begin(fixture.log, bell, NULL), STATUS_OK);
+    assert_int_equal(fixture_append(&fixture, 0), STATUS_OK);
+    assert_int_equal(log_synced(fixture.log), before);
+    wait_for_bell(bell);
+    assert_true(log_sync_has_ended(fixture.log, false));
+    assert_int_equal(log_synced(fixture.log), before + 1);
+    assert_true(log_has_unsynced(fixture.log));
+    log_close(&fixture.log);
+    fixture_recover(&fixture, &count);
+    assert_int_equal(count, 1);
+    fixture_close(&fixture);
+    close(bell);
+}
+
+static void test_a_failed_sync_on_the_thread_poisons_the_log(void **state)
+{
+    (void)state;
+    struct log_fixture fixture;
+    size_t count;
+    const int bell = eventfd(0, 0);
+    fixture_init(&fixture, 1, 0);
+    fixture_recover(&fixture, &count);
+    const uint64_t before = log_synced(fixture.log);
+    assert_int_equal(fixture_append(&fixture, 0), STATUS_OK);
+    file_io_fault_arm(fixture.fault, FILE_IO_FAULT_EIO, 2); /* the write, then the sync */
+    assert_int_equal(log_sync_begin(fixture.log, bell, NULL), STATUS_OK);
+    assert_true(log_sync_has_ended(fixture.log, true));
+    assert_int_equal(log_status(fixture.log, NULL), STATUS_IO);
+    assert_int_equal(log_sync(fixture.log, NULL), STATUS_IO);
+    assert_int_equal(log_synced(fixture.log), before);
+    fixture_close(&fixture);
+    close(bell);
 }
 
 static void append_filled(struct log *log, uint8_t fill, size_t size, enum status expected)
@@ -358,6 +409,8 @@ int main(void)
         BOTH(test_what_was_given_up_is_gone_and_the_rest_comes_back),
         BOTH(test_a_sync_of_nothing_writes_nothing),
         BOTH(test_one_sync_serves_all_records_of_a_batch),
+        BOTH(test_a_sync_on_the_thread_covers_only_what_came_before_it),
+        cmocka_unit_test(test_a_failed_sync_on_the_thread_poisons_the_log),
         BOTH(test_records_of_every_size_up_to_the_largest_come_back),
         BOTH(test_a_batch_that_grows_too_large_is_synced_by_itself),
         BOTH(test_a_second_opening_is_refused_and_the_first_is_unharmed),

@@ -121,6 +121,28 @@ static void a_large_message_is_repeated_only_when_it_has_left(void **state)
     assert_sent("B");
 }
 
+static void acknowledge(void)
+{
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_APPEND_REPLY, .to = {2}, .as.append_reply.term = {1}};
+    assert_int_equal(node_outbox_add(&outbox, &message, true), STATUS_OK);
+}
+
+static void the_end_of_a_sync_releases_only_what_waited_when_it_began(void **state)
+{
+    (void)state;
+    acknowledge();
+    assert_true(node_outbox_hold(&outbox));
+    acknowledge();
+    assert_sent("");
+    node_outbox_release(&outbox);
+    assert_sent("p");
+    assert_true(node_outbox_hold(&outbox));
+    assert_sent("");
+    node_outbox_release(&outbox);
+    assert_sent("p");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -128,6 +150,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_long_turn_is_cut_into_frames, begin, end),
         cmocka_unit_test_setup_teardown(a_large_message_is_repeated_only_when_it_has_left, begin,
                                         end),
+        cmocka_unit_test_setup_teardown(the_end_of_a_sync_releases_only_what_waited_when_it_began,
+                                        begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -176,6 +176,25 @@ static int close_scratch(void **state)
     return 0;
 }
 
+static void leaders_are_spread_over_voters_only(void **state)
+{
+    (void)state;
+    static struct node_config config = {.group_count = 6};
+    const uint16_t expected[] = {2, 5, 7, 2, 5, 7};
+    kv_node_id preferred[KV_GROUPS_MAX];
+    for (uint32_t g = 0; g < config.group_count; g++) {
+        config.groups[g] = (struct wire_config){.count = 4,
+                                                .members = {{.node = {7}, .voter = true},
+                                                            {.node = {1}},
+                                                            {.node = {5}, .voter = true},
+                                                            {.node = {2}, .voter = true}}};
+    }
+    node_balance_prefer(&config, preferred);
+    for (uint32_t g = 0; g < config.group_count; g++) {
+        assert_int_equal(preferred[g].value, expected[g]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -185,6 +204,7 @@ int main(void)
         cmocka_unit_test(a_resend_moves_the_answer_to_the_newest_route),
         cmocka_unit_test(beyond_the_limit_the_oldest_waiter_is_forgotten),
         cmocka_unit_test(what_is_delivered_and_not_yet_executed_is_not_submitted_again),
+        cmocka_unit_test(leaders_are_spread_over_voters_only),
     };
     return cmocka_run_group_tests(tests, NULL, close_scratch);
 }

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_sync: when and how the log is synced, and what follows from that
+ * (docs/decisions/0003-log-sync.md).
+ *
+ * On a fast disk the node's thread syncs in each turn. On a slow one it only writes the batch, and
+ * serves on while the log's thread syncs it.
+ *
+ * Invariants. Y1 The end of a sync makes durable, and lets leave, exactly what had been appended
+ *                and held when it began.
+ *             Y2 A checkpoint or a snapshot is written only when the whole log is durable.
+ *             Y3 After a failed sync nothing that was held leaves.
+ *             Y4 A node whose sync lasts half an election timeout stops sending heartbeats.
+ * Threads.    The node's own. A failure is kept in node->failure. */
+#ifndef KV_NODE_NODE_SYNC_H
+#define KV_NODE_NODE_SYNC_H
+
+#include "multicast/base/ids.h"
+
+struct node;
+
+struct node_sync {
+    uint64_t usual_us;     /* smoothed time of a sync */
+    bool running;          /* on the log's thread, or not yet looked at */
+    kv_instant began;      /* of that one */
+    kv_instant not_before; /* the next one waits for the entries of other groups; 0: it does not */
+};
+
+/* Whether syncs go to the log's thread now. */
+bool node_sync_is_beside(const struct node *node);
+
+/* A PROPOSE has been appended: those of the command's other groups are about to arrive. */
+void node_sync_expect_more(struct node *node);
+
+/* Early in a turn: if the running sync has ended, tell the cores and send what it held. */
+void node_sync_collect(struct node *node);
+
+/* Sync what was appended. True: all of it is durable, and the cores know. False: not yet. */
+bool node_sync(struct node *node);
+
+/* Wait until all of it is durable. The cores learn that at the usual place. False: it has failed. */
+bool node_sync_now(struct node *node);
+
+/* Whether records wait for a sync; and when this needs a turn, if nothing else happens. */
+bool node_is_dirty(const struct node *node);
+kv_instant node_sync_deadline(const struct node *node);
+
+#endif
