@@ -113,7 +113,7 @@ class Redis(Case):
             self.assertRegex(self.wire(*command), b"^-ERR.*" + error)
         self.assertEqual((self.wire("hlen", "h"), self.wire("dbsize")), (b":1", b":1"))
         kvctl("append", "h", "x")
-        self.assertIn(b"broken", self.wire("hlen", "h"))
+        self.assertIn(b"corrupt", self.wire("hlen", "h"))
 
     def test_broken_framing_and_http_end_the_connection_before_what_follows(self):
         for junk, error in [(b"*1\r\n$-5\r\n", b"-ERR Protocol error: invalid bulk length\r\n"), (b"POST / HTTP/1.1\r\n", b"")]:

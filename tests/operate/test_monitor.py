@@ -41,7 +41,7 @@ class Monitor(Case):
         url, = monitors()
         until(lambda: fetch(url + "/readyz")[0] == 200)
         self.spawn("kvbench", "run", "-w", "put", "-n", 10, "--clients", 1, "--seconds", PATIENCE_S)
-        until(lambda: "hangs" in fetch(url + "/readyz")[1] and metrics(url)["kv_ready"] == 0)
+        until(lambda: "not responding" in fetch(url + "/readyz")[1] and metrics(url)["kv_ready"] == 0)
 
     def test_the_slow_log_tells_a_slow_disk_from_a_lock(self):
         self.start(1)
@@ -139,7 +139,7 @@ class Monitor(Case):
         restart(3, KV_FAILPOINTS="wal.before_sync=delay:30@1+")
         resource.prlimit(int((self.cluster / "node-3/pid").read_text()), resource.RLIMIT_NOFILE, (500, 500))
         until(lambda: kvctl("leader", "transfer", 1, code=None, timeout="5s") and "sync: node 3: syncs" in findings(code=9))
-        for finding in ("sync: node 2 does not sync", "space: node 2", "--reserve-mib is 1048576 at node 2", "limits: node 3 may open 500",
+        for finding in ("sync: node 2 does not sync", "space: node 2", "--reserve-mib is 1048576 at node 2", "limits: node 3 can open only 500",
                         "clock: node 2: .* behind" if shim.exists() else "."):
             self.assertRegex(findings(code=9), finding)
         kill(1)

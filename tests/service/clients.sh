@@ -70,7 +70,7 @@ rm vault.service/founding
 say "only named clients are served"
 echo "clients: [$(kvctl service keygen shop.key)]" >>vault.yaml
 deploy
-await 120 sh -c 'kvctl --timeout 300ms put a 0 2>&1 | grep "only the keys under"'
+await 120 sh -c 'kvctl --timeout 300ms put a 0 2>&1 | grep "only the clients listed under"'
 export KV_CLIENT_KEY=shop.key
 expect 0 ask get a
 same "the value" 6 "$out"

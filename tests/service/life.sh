@@ -13,7 +13,7 @@ expect 1 test -e at
 rm down-b
 sed -i 's/10.0.0.3/10.0.0.33/' vault.yaml
 expect 5 service deploy
-has "the place" "c: kvd has ended" "$err"
+has "the place" "c: kvd exited" "$err"
 has "the address" "10.0.0.33" "$err"
 expect 1 test -e vault.kvs
 describe "$kind" $((count + 1))
@@ -44,7 +44,7 @@ touch down-a
 halt a kvd
 history_grows
 expect 9 service status
-await 120 refuses "a does not serve: b is not changed" renew b
+await 120 refuses "a is not serving; b will not be changed" renew b
 is_replaced() { service replace a; serves_at "$rest $spare"; }
 await 300 is_replaced
 check_history

@@ -41,10 +41,10 @@ expect 7 kvctl get a --identity mixed.pem
 has "reason" "no certificate for its private key" "$err"
 
 say "the earliest expiry of the chain counts"
-warns "node 3 ends within 2 days, together with an authority"
+warns "node 3 expires within 2 days, together with a CA"
 for command in status "cluster status" doctor; do
     # shellcheck disable=SC2086
-    has "$command" "this user ends within 2 days" "$(kvctl $command)"
+    has "$command" "this user expires within 2 days" "$(kvctl $command)"
 done
 monitor="$(kvctl status -o json | jq -r '.nodes[0].monitor')"
 same "metric" "$(date -d "$(openssl x509 -in middle.crt -noout -enddate | cut -d= -f2)" +%s)" \

@@ -35,12 +35,12 @@ token="$(kvctl lock k --ttl 5m)"
 for command in "move k --to 1" "move k l --to 2" "ttl k"; do
     # shellcheck disable=SC2086
     expect 4 kvctl $command --timeout 2s
-    has "$command" "'k' is locked" "$err"
+    has "$command" "'k' has been locked" "$err"
 done
 expect 0 kvctl pipe --timeout 2s <<<'{"op":"get","key":"k"}'
-has "a read in pipe" "1 line failed with LOCKED (line 1): 'k' is locked" "$err"
+has "a read in pipe" "1 line failed with LOCKED (line 1): 'k' has been locked" "$err"
 expect 6 kvctl pipe --timeout 2s < <(put k)
-has "a write in pipe" "'k' is locked" "$out"
+has "a write in pipe" "'k' has been locked" "$out"
 expect 0 kvctl unlock "$token"
 kvctl lock k --ttl 1ms -- true 2>"$work/short"
 expect 1 grep UNAVAILABLE "$work/short"

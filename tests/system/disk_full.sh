@@ -22,7 +22,7 @@ head -c 330M /dev/zero >"$disk/filler"
 await 10 low true
 expect 8 kvctl put during 1 --timeout 1s
 has "why" "NO_SPACE" "$err"
-has "and what to do" "free space" "$err"
+has "and what to do" "free disk space" "$err"
 expect 8 kvctl incr during --timeout 1s
 expect 0 kvctl get before; same "reads go on" 1 "$out"
 expect 3 kvctl get during

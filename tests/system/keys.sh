@@ -56,9 +56,9 @@ expect 0 status_is 'all(.nodes[]; .security == "keys")'
 
 say "certificates are renewed while it runs; a broken one is not taken"
 expect 0 kvctl keygen node 2 --days 10
-await 10 status_is '.warnings | any(contains("node 2 ends within 10 days"))'
+await 10 status_is '.warnings | any(contains("node 2 expires within 10 days"))'
 truncate -s 400 "$keys/node-2.pem"
-await 10 status_is '.warnings | any(contains("cut off"))'
+await 10 status_is '.warnings | any(contains("truncated"))'
 expect 0 kvctl keygen node 2
 await 20 status_is '.healthy and .warnings == []'
 

@@ -83,7 +83,7 @@ same "writes behind an unlock" 0 "$written"
 say "who gives up waiting is told why, and nothing was done"
 holder d sleep 30
 expect 4 kvctl put d 3 --timeout 300ms
-has "why" "'d' is locked since" "$err"
+has "why" "'d' has been locked for" "$err"
 kill "$holder"
 wait "$holder"
 same "SIGTERM has reached the command" 143 $?

@@ -27,7 +27,7 @@ expect 2 call '{demo}' first 1 --wait 2m
 say "files that cannot be used"
 cp first.so "$KV_CLUSTER/procedures/twin.so"
 head -c 5000 first.so >"$KV_CLUSTER/procedures/cut.so"
-expect 4 kvctl procedures use twin; has "twice" "has a procedure 'first', too" "$err"
+expect 4 kvctl procedures use twin; has "twice" "also defines a procedure 'first'" "$err"
 expect 4 kvctl procedures use cut; has "cut short" "truncated" "$err"
 expect 4 kvctl procedures use absent; has "absent" "at node 1" "$err"
 
@@ -76,7 +76,7 @@ expect 8 call '{big}' fill '0 1025 1'; has "keys" "1024 keys" "$err"
 expect 8 call '{big}' fill '0 5 1000000'; has "bytes" "4 MiB" "$err"
 expect 8 call '{big}' fill '0 1 1048577'; has "a value" "1 MiB" "$err"
 expect 8 call '{big}' fill '0 1 -1'; has "memory" "32 MiB" "$err"
-expect 8 call '{big}' nest nest; has "depth" "16 procedures" "$err"
+expect 8 call '{big}' nest nest; has "depth" "at most 16 deep" "$err"
 expect 8 call '{big}' limit "$(printf %0476d 0) 1"; has "a name" "480 bytes" "$err"
 expect 3 call '{big}' nest nobody
 expect 4 call '{big}' nest 'transfer a b 1'
@@ -137,6 +137,6 @@ await 30 as teller call '{bank}' transfer 'ann bob 1'
 expect 7 as teller call '{jobs}' give x; has "another tag" prefixes "$err"
 await 30 as auditor get '{bank}ann'
 expect 7 as ann call '{bank}' transfer 'bob ann 1'; has "a part of a tag" prefixes "$err"
-expect 7 as auditor call '{bank}' transfer 'ann bob 1'; has "a reader" writers "$err"
-expect 7 as teller procedures drop examples; has "no admin" admins "$err"
+expect 7 as auditor call '{bank}' transfer 'ann bob 1'; has "a reader" "writer role" "$err"
+expect 7 as teller procedures drop examples; has "no admin" "admin role" "$err"
 done_

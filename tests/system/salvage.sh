@@ -41,7 +41,7 @@ expect 1 kvctl salvage "$work/whole" "$(data 3)"
 expect 1 kvctl salvage "$work/rest" "$(data 3)" "$(data 3)"
 expect 1 kvctl salvage "$work/rest" "$(data 2)"
 expect 4 agreeing 1 "$work/rest" "$(data 3)"
-has "the loss" "group 1: 1 of 3 members left (node 3," "$out"
+has "the loss" "group 1: 1 of 3 replicas left (node 3," "$out"
 same "files" "" "$(compgen -G "$work/rest*")"
 expect 0 agreeing "0 1 2 3" "$work/rest" "$(data 3)"
 restored rest
@@ -67,7 +67,7 @@ expect 0 kvctl checkpoint
 expect 0 kvctl cluster stop
 rm -r "$(data "$first")"
 expect 0 kvctl salvage "$work/mixed" "$old"/*/data "$work/earlier" </dev/null
-has "two owners" "newer version is kept: 1;" "$out"
+has "two owners" "newer version is kept): 1;" "$out"
 restored mixed
 same "rows" "leaves new" "$(kvctl scan | xargs)"
 expect 3 kvctl get comes

@@ -15,7 +15,7 @@ refused() {
 say "a certificate alone is nobody"
 expect 0 kvctl keygen user ann
 expect 0 kvctl keygen user bob
-refused "no user 'ann': kvctl user add ann" as ann kvctl get a/1
+refused "no user 'ann'; add it with 'kvctl user add ann'" as ann kvctl get a/1
 expect 0 kvctl user add ann --role writer --prefix c/ --prefix a/ --password < <(printf '\xef\xbb\xbfopen sesame\r\n')
 expect 0 kvctl user add bob --role reader
 same "users" '["admin","gate",true,[],"ann",true,["c/","a/"],"bob"]' "$(kvctl user list -o json | jq -c '[.users[] | .name, (select(.password) | .password, .prefixes)]')"
@@ -28,7 +28,7 @@ expect 4 kvctl user remove admin
 say "roles"
 expect 0 kvctl mput a/1 1 a/2 2 a/3 3 b/1 hidden b/2 hidden b/3 hidden c/1 4 d hidden
 expect 0 as bob kvctl mget a/1 a/2 a/3 b/1 b/2 b/3
-refused "not for reader 'bob'" as bob kvctl put a/1 2
+refused "permission denied for reader 'bob'" as bob kvctl put a/1 2
 for command in checkpoint "workers 2" "leader transfer 1" "backup $work/backup" "user list" "user add ann --role admin" audit; do
     # shellcheck disable=SC2086
     refused "requires the admin role" as ann kvctl $command

@@ -130,7 +130,7 @@ static void advise(const struct range *range)
         options->encoding != KVCTL_ENCODING_UTF8 || (can_be_typed(last) && can_be_typed(bound));
     const enum kvctl_encoding encoding = keeps ? options->encoding : KVCTL_ENCODING_ESCAPE;
     fflush(stdout);
-    fprintf(stderr, "kvctl: scan: there are more rows; continue with: kvctl scan%s%s",
+    fprintf(stderr, "kvctl: scan: there are more rows; go on with: kvctl scan%s%s",
             options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
             range->request->op.stale_ok ? " --stale" : "");
     advise_text("--cluster", options->cluster);
