@@ -17,16 +17,16 @@ while IFS='|' read -r change said; do
     expect 2 kvctl service deploy wrong.yaml
     has "$change" "$said" "$err"
 done <<'END'
-s/faults: 1/faults: 2/|wrong.yaml:3: 3 places cannot survive 2 lying programs: 5 are needed
+s/faults: 1/faults: 2/|wrong.yaml:3: 3 places cannot survive 2 Byzantine programs: 5 are needed
 s/process$/machine/|4 are needed
-s/process$/machine/; s/faults: 1/faults: 2/|survives 1 lying machine, not 2
-s/faults/fault/|'fault' is not known
+s/process$/machine/; s/faults: 1/faults: 2/|tolerates 1 Byzantine machine, not 2
+s/faults/fault/|'fault' is not a known
 /kind/d|'kind' is missing
 s/:7402/:7401/|a and b both need 127.0.0.1:7401
-s/127.0.0.1:7402/10.0.0.256/|b: '10.0.0.256' is no address
-s/127.0.0.1:7402/10.0.0.2/|b: a loopback address
+s/127.0.0.1:7402/10.0.0.256/|b: '10.0.0.256' is not an address
+s/127.0.0.1:7402/10.0.0.2/|b: other machines cannot reach a loopback
 s/name: b/name: a/|two places called a
-s/name: b/name: "b;c"/|'b;c' is no name
+s/name: b/name: "b;c"/|'b;c' is not a valid name
 1i partitions: 2|kind process has no 'partitions'
 d|is empty
 END

@@ -37,6 +37,6 @@ await 120 serves_at "$rest $spare"
 await 120 test ! -d "$liar"
 end_tend
 has "what tend says" "a has signed a false statement: replacing it" "$(cat tend.log)"
-await 120 refuses "a has lied" replace b
+await 120 refuses "a has shown Byzantine behaviour" replace b
 check_history
 done_

@@ -211,7 +211,7 @@ static bool read_list(struct reader *reader, const yaml_node_t *node, int max,
 
 static bool check_promise(struct reader *reader, const yaml_node_t *faults)
 {
-    static const char *const what[] = {"stopped machine", "Byzantine process", "Byzantine machine"};
+    static const char *const what[] = {"stopped machine", "Byzantine program", "Byzantine machine"};
     struct service *service = reader->service;
     service->count = 2 * service->faults + 1 + (service->kind == SERVICE_MACHINE);
     if (service->kind == SERVICE_MACHINE && service->faults > 1) {
