@@ -66,7 +66,7 @@ static void wrong_options_of_placement_do_nothing_and_end_with_2(void **state)
     assert_run(run("mget", "a", "--on", "2"), 2, "", "--policy move or");
     assert_run(run("mget", "a", "--on", "2", "--policy", "exchange"), 2, "", "--policy move or");
     assert_run(run("where"), 2, "", "usage: kvctl where KEY...");
-    assert_run(run("partition"), 2, "", "partition needs a second word");
+    assert_run(run("partition"), 2, "", "partition needs a subcommand");
     assert_run(run("partition", "frob"), 2, "", "unknown command 'partition frob'");
     assert_int_equal(fake.submissions, 0);
 }
