@@ -114,6 +114,8 @@ static bool find_route(struct http_request *request, const char *method, const c
 {
     char methods[TEXT_BYTES_MAX] = "";
     size_t size = 0;
+    /* Clients of version 0.2 compare the Allow of a 405, which leaves out HEAD and OPTIONS. */
+    const bool all = strcmp(method, "OPTIONS") == 0;
     for (const struct http_route *route = routes; route->path != NULL; route++) {
         const size_t fixed = strcspn(route->path, "{");
         if (strncmp(path, route->path, fixed) != 0 ||
@@ -128,18 +130,19 @@ static bool find_route(struct http_request *request, const char *method, const c
                        "a % in a key must be followed by two hex digits; write a literal one "
                        "as %25");
         }
-        size += (size_t)snprintf(methods + size, sizeof methods - size, "%s, %s", route->method,
-                                 strcmp(route->method, "GET") == 0 ? "HEAD, " : "");
+        size += (size_t)snprintf(methods + size, sizeof methods - size, "%s%s%s",
+                                 size == 0 ? "" : ", ", route->method,
+                                 all && strcmp(route->method, "GET") == 0 ? ", HEAD" : "");
     }
-    snprintf(methods + size, sizeof methods - size, "OPTIONS");
-    if (strcmp(path, "*") == 0 && strcmp(method, "OPTIONS") == 0) {
+    snprintf(methods + size, sizeof methods - size, "%s", all ? ", OPTIONS" : "");
+    if (strcmp(path, "*") == 0 && all) {
         return http_send(request, MHD_HTTP_NO_CONTENT, http_response("text/plain", (kv_slice){0}));
     }
     if (size == 0) {
         return http_send(request, MHD_HTTP_NOT_FOUND,
                          http_error("NO_ROUTE", "GET / lists the routes"));
     }
-    if (strcmp(method, "OPTIONS") != 0) {
+    if (!all) {
         return http_send(
             request, MHD_HTTP_METHOD_NOT_ALLOWED,
             http_with(http_error("NO_ROUTE", "this method is not allowed for this path"), "Allow",
