@@ -93,6 +93,8 @@ if(KV_TESTS AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL
   # The figures of BUDGET.md are of the release build.
   add_test(NAME unit.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripts/budget.sh ${PROJECT_BINARY_DIR}/bin --check)
   set_tests_properties(unit.budget PROPERTIES LABELS unit TIMEOUT 300)
+  add_test(NAME unit.budget_wide COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripts/budget_wide.sh ${PROJECT_BINARY_DIR}/bin)
+  set_tests_properties(unit.budget_wide PROPERTIES LABELS unit TIMEOUT 300)
   add_test(NAME system.budget COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/scripts/budget_calls.sh ${PROJECT_BINARY_DIR}/bin --check)
   set_tests_properties(system.budget PROPERTIES LABELS "system;direct" TIMEOUT 300 SKIP_RETURN_CODE 77 RUN_SERIAL ON)
 endif()

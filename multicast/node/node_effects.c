@@ -90,11 +90,25 @@ void node_sample_state(struct node_member *member, uint64_t position)
     }
 }
 
+static void hand_over_votes(struct node_member *member, const struct node_port *port,
+                            const struct order_effects *effects, bool ahead)
+{
+    const struct node_application_ops *ops = member->application.ops;
+    for (uint32_t i = 0; i < effects->remote_count && ops->remote != NULL; i++) {
+        if (order_goes_ahead(effects->remotes[i]) == ahead) {
+            ops->remote(member->application.state, port, effects->remotes[i]);
+        }
+    }
+}
+
 static void execute_deliveries(struct node *node, struct node_member *member,
                                const struct order_effects *effects)
 {
     const struct node_port port = node_port_of(node, member);
     const struct node_application_ops *ops = member->application.ops;
+    member->coming = effects->deliveries;
+    member->coming_count = effects->delivery_count;
+    hand_over_votes(member, &port, effects, true);
     for (uint32_t i = 0; i < effects->delivery_count; i++) {
         const struct order_delivery *delivery = &effects->deliveries[i];
         member->commands++;
@@ -112,9 +126,7 @@ static void execute_deliveries(struct node *node, struct node_member *member,
             node_sample_state(member, delivery->position);
         }
     }
-    for (uint32_t i = 0; i < effects->remote_count && ops->remote != NULL; i++) {
-        ops->remote(member->application.state, &port, effects->remotes[i]);
-    }
+    hand_over_votes(member, &port, effects, false);
     struct order_forecast forecast;
     if (ops->forecast != NULL && order_take_forecast(member->order, &forecast)) {
         ops->forecast(member->application.state, &port, &forecast);

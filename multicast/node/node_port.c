@@ -46,6 +46,12 @@ void node_port_answer(const struct node_port *port, const struct node_answer *an
     node_outbox_answer(&port->node->outbox, &route, &reply);
 }
 
+void node_port_dismiss(const struct node_port *port, kv_message_id id)
+{
+    struct net_route route;
+    (void)node_waiters_take(&port->node->waiters, port->member->group, id, &route);
+}
+
 static void send_to(const struct node_port *port, struct wire_message *message, kv_node_id to)
 {
     message->to = to;

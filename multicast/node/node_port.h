@@ -41,6 +41,9 @@ struct node_port {
 
 /* Answer a message, if somebody waits for it here. */
 void node_port_answer(const struct node_port *port, const struct node_answer *answer);
+
+/* A message is finished here, and another group answers it: nobody waits for it any more. */
+void node_port_dismiss(const struct node_port *port, kv_message_id id);
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);
 void node_port_refuse_read(const struct node_port *port,
                            uint64_t token); /* the body is no valid read */

@@ -130,6 +130,13 @@ struct order_effects {
     uint32_t held_count, held_capacity;
 };
 
+/* Whether one of `remotes` is best handed to the application before the deliveries of the same
+ * effects. A follower then has all votes when the message comes, and opens its command once. */
+static inline bool order_goes_ahead(const struct wire_entry *remote)
+{
+    return remote->kind == WIRE_ENTRY_VOTES;
+}
+
 void order_effects_clear(struct order_effects *effects);
 void order_effects_close(struct order_effects *effects);
 

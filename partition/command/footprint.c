@@ -74,6 +74,13 @@ struct parties {
     bool places;                     /* stub and map may change */
 };
 
+/* Whether key i concerns its owner alone, wherever its home is. True of most keys, and it saves
+ * hashing them. */
+static bool stays(const struct wire_command *command, uint32_t i)
+{
+    return command->target.value == 0 && (wire_command_use(command, i) & WIRE_USE_REMOVE) == 0;
+}
+
 static struct parties parties_of(const struct wire_command *command, uint32_t i,
                                  kv_group_set destinations, uint32_t partitions)
 {
@@ -98,6 +105,10 @@ static struct parties parties_of(const struct wire_command *command, uint32_t i,
 unsigned wire_command_duties(const struct wire_command *command, uint32_t i, kv_group_id group,
                              kv_group_set destinations, uint32_t partitions)
 {
+    if (stays(command, i) && !kv_group_equal(group, KV_GROUP_ORACLE)) {
+        return kv_group_equal(group, wire_command_owner(command, i, destinations)) ? WIRE_DUTY_OWNER
+                                                                                   : 0;
+    }
     const struct parties parties = parties_of(command, i, destinations, partitions);
     unsigned duties = 0;
     if (kv_group_equal(group, KV_GROUP_ORACLE)) {
@@ -126,8 +137,8 @@ bool wire_command_writes(const struct wire_command *command, uint32_t i, kv_grou
     const unsigned duties = wire_command_duties(command, i, group, destinations, partitions);
     const bool only_reads = wire_command_use(command, i) == WIRE_USE_READ;
     if (duties == WIRE_DUTY_OWNER) {
-        const struct parties parties = parties_of(command, i, destinations, partitions);
-        return !only_reads || parties.places;
+        return !only_reads ||
+               (!stays(command, i) && parties_of(command, i, destinations, partitions).places);
     }
     if (duties == WIRE_DUTY_TARGET && command->policy == WIRE_POLICY_BORROW) {
         return !only_reads;
@@ -203,6 +214,10 @@ kv_group_set wire_command_destinations(const struct wire_command *command, uint3
     }
     KV_ASSERT(command->owner_count == command->key_count);
     for (uint32_t i = 0; i < command->key_count; i++) {
+        if (stays(command, i)) {
+            set.bits |= kv_group_set_of((kv_group_id){command->owners[i]}).bits;
+            continue;
+        }
         const struct parties parties = parties_of(command, i, set, partitions);
         set.bits |= kv_group_set_of(parties.owner).bits;
         if (parties.target.value != 0) {

@@ -23,7 +23,7 @@ struct engine_signal *engine_signal_add(struct engine_run *run, kv_group_id grou
 {
     KV_ASSERT(engine_signal_of(run, group) == NULL);
     if (run->signal_count == run->signal_capacity) {
-        run->signal_capacity = run->signal_capacity == 0 ? 2 : 2 * run->signal_capacity;
+        run->signal_capacity = run->signal_capacity == 0 ? 4 : 2 * run->signal_capacity;
         run->signals = kv_realloc(run->signals, run->signal_capacity * sizeof(*run->signals));
     }
     struct engine_signal *signal = &run->signals[run->signal_count++];
@@ -272,13 +272,10 @@ static void engine_on_signal_request(struct engine *engine, const struct wire_me
     }
 }
 
-static void engine_on_acknowledged(struct engine *engine, kv_message_id id, kv_group_id group)
+static void engine_acknowledge(struct engine *engine, struct engine_run *run, kv_message_id id,
+                               kv_group_id group)
 {
-    struct engine_run *run = engine_run_find(engine, id);
     struct engine_owed *owed = run == NULL ? NULL : engine_owed_of(run, group);
-    if (run == NULL && kv_message_id_is_own(id)) {
-        engine_on_receipt(engine, id.sequence);
-    }
     if (owed == NULL || !owed->ready) {
         engine_early_keep(engine, id, group);
         return;
@@ -294,7 +291,20 @@ static void engine_on_acknowledged(struct engine *engine, kv_message_id id, kv_g
     }
     owed->acknowledged = true;
     kv_buffer_close(&owed->payload);
-    engine_run_maybe_forget(engine, run);
+}
+
+static void engine_on_acknowledged(struct engine *engine, kv_message_id id, kv_group_set groups)
+{
+    struct engine_run *run = engine_run_find(engine, id);
+    if (run == NULL && kv_message_id_is_own(id) && groups.bits != 0) {
+        engine_on_receipt(engine, id.sequence);
+    }
+    while (groups.bits != 0) {
+        engine_acknowledge(engine, run, id, kv_group_set_take(&groups));
+    }
+    if (run != NULL) {
+        engine_run_maybe_forget(engine, run);
+    }
 }
 
 void engine_send_forward(struct engine *engine, const struct machine_dispatch *dispatch)
@@ -343,11 +353,9 @@ void engine_on_message(struct engine *engine, const struct wire_message *message
         engine_on_signal_request(engine, message);
     } else if (message->kind == WIRE_MESSAGE_SIGNAL_ACK) {
         engine_on_acknowledged(engine, message->as.signal_ack.id,
-                               message->as.signal_ack.speaker.group);
+                               kv_group_set_of(message->as.signal_ack.speaker.group));
     } else if (message->kind == WIRE_MESSAGE_DONE || message->kind == WIRE_MESSAGE_FORGET) {
-        for (kv_group_set left = wire_message_settled(message); left.bits != 0;) {
-            engine_on_acknowledged(engine, message->as.done.id, kv_group_set_take(&left));
-        }
+        engine_on_acknowledged(engine, message->as.done.id, wire_message_settled(message));
     } else if (message->kind == WIRE_MESSAGE_FORECAST) {
         engine_forecast_hear(engine, &message->as.forecast);
     } else if (message->kind == WIRE_MESSAGE_FORWARD) {

@@ -46,7 +46,9 @@ static void add_votes(struct kv_machine *machine, const struct machine_vote *vot
     for (uint32_t i = 0; i < count; i++) {
         said_no = said_no || kv_group_equal(votes[i].group, machine->group);
     }
-    if (!said_no) {
+    if (!said_no && machine->plain) {
+        kv_branch_reset(machine); /* the vote borrows nothing from the store, but these states do */
+    } else if (!said_no) {
         const enum wire_verdict verdict = kv_vote(machine);
         KV_ASSERT(verdict == WIRE_VERDICT_OK || kv_is_damaged(machine)); /* it was, at its turn, and
                                                                  nobody changed anything since */

@@ -87,7 +87,8 @@ struct kv_machine {
     struct kv_bond given;                           /* what it binds the keys to that it sets */
     uint8_t session_variable[KV_KEY_BYTES_MAX + 1]; /* of the session that it is about */
     bool stale;                                     /* the vote given last is a NO */
-    bool executed;                                  /* it has been done */
+    bool plain;                     /* it is a plain OK [S8], and the command has been open since */
+    bool executed;                  /* it has been done */
     bool mine[KV_COMMAND_KEYS_MAX]; /* this partition is the owner that the command names */
     struct placement_vote own;      /* the vote of this group */
     struct placement_vote others;   /* scratch for decoding those of others */

@@ -33,6 +33,7 @@ static bool kv_machine_open(void *state, const struct machine_context *context, 
     const struct wire_command *command = &machine->command;
     machine->context = *context;
     machine->stale = false;
+    machine->plain = false;
     machine->executed = false;
     if (wire_command_decode(body, &machine->command) != STATUS_OK) {
         return false;

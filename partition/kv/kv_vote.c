@@ -175,11 +175,22 @@ static void vote_keys(struct kv_machine *machine)
     }
 }
 
+/* [S8] The vote says nothing that its receivers cannot tell from the command. */
+static bool is_plain(const struct kv_machine *machine)
+{
+    const struct placement_vote *own = &machine->own;
+    return kv_has_plain_votes(machine) && !machine->stale && own->guards_hold &&
+           own->item_count == 0 && own->row_count == 0 &&
+           own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK &&
+           own->branches[WIRE_BRANCH_ELSE].verdict == WIRE_VERDICT_OK;
+}
+
 enum wire_verdict kv_vote(struct kv_machine *machine)
 {
     enum wire_verdict verdict = WIRE_VERDICT_OK;
     placement_vote_begin(&machine->own);
     kv_branch_reset(machine);
+    machine->plain = false;
     verdict = kv_lives_vote(machine);
     if (verdict != WIRE_VERDICT_OK) {
         machine->stale = true;
@@ -193,6 +204,7 @@ enum wire_verdict kv_vote(struct kv_machine *machine)
         verdict = vote_access(machine);
     }
     machine->stale = verdict != WIRE_VERDICT_OK;
+    machine->plain = is_plain(machine);
     return verdict;
 }
 
@@ -224,22 +236,12 @@ static void send_values(struct kv_machine *machine, bool *spoken_of)
     }
 }
 
-/* [S8] The vote says nothing that its receivers cannot tell from the command. */
-static bool is_plain(const struct kv_machine *machine)
-{
-    const struct placement_vote *own = &machine->own;
-    return kv_has_plain_votes(machine) && !machine->stale && own->guards_hold &&
-           own->item_count == 0 && own->row_count == 0 &&
-           own->branches[WIRE_BRANCH_THEN].verdict == WIRE_VERDICT_OK &&
-           own->branches[WIRE_BRANCH_ELSE].verdict == WIRE_VERDICT_OK;
-}
-
 void kv_vote_payload(struct kv_machine *machine, kv_group_id to, struct kv_buffer *ret)
 {
     const struct wire_command *command = &machine->command;
     const struct placement_vote *own = &machine->own;
     struct placement_vote *sent = &machine->sent;
-    if (kv_is_wide(machine) && is_plain(machine)) {
+    if (machine->plain && kv_is_wide(machine)) {
         return;
     }
     bool spoken_of[KV_COMMAND_KEYS_MAX] = {false};

@@ -239,6 +239,19 @@ void sim_member_durable(struct sim *sim, struct sim_node *node, struct sim_membe
 
 /* ---- All effects ---- */
 
+static void carry_votes(struct sim *sim, struct sim_node *node, struct sim_member *member,
+                        bool ahead)
+{
+    const struct order_effects *effects = &member->handled;
+    for (uint32_t i = 0; i < effects->remote_count; i++) {
+        if (order_goes_ahead(effects->remotes[i]) == ahead) {
+            sim_execute(
+                sim, node, member,
+                (struct engine_event){.kind = ENGINE_EVENT_REMOTE, .entry = effects->remotes[i]});
+        }
+    }
+}
+
 static void carry_once(struct sim *sim, struct sim_node *node, struct sim_member *member)
 {
     const struct order_effects spare = member->handled;
@@ -251,16 +264,15 @@ static void carry_once(struct sim *sim, struct sim_node *node, struct sim_member
     if (effects->raft.role_changed) {
         sim_execute(sim, node, member, (struct engine_event){.kind = ENGINE_EVENT_TICK});
     }
+    member->coming = effects->deliveries;
+    member->coming_count = effects->delivery_count;
+    carry_votes(sim, node, member, true);
     for (uint32_t i = 0; i < effects->delivery_count; i++) {
         member->coming = &effects->deliveries[i] + 1;
         member->coming_count = effects->delivery_count - i - 1;
         sim_execute_delivery(sim, node, member, &effects->deliveries[i]);
     }
-    for (uint32_t i = 0; i < effects->remote_count; i++) {
-        sim_execute(
-            sim, node, member,
-            (struct engine_event){.kind = ENGINE_EVENT_REMOTE, .entry = effects->remotes[i]});
-    }
+    carry_votes(sim, node, member, false);
     struct order_forecast forecast;
     if (order_take_forecast(member->order, &forecast) &&
         kv_timestamp_compare(engine_cursor(member->engine), forecast.cursor) == 0) {

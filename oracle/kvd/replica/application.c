@@ -137,6 +137,8 @@ static void carry_out(struct application *application, const struct node_port *p
         if (effects->replies[i].complete) {
             const struct node_answer answer = answer_of(&effects->replies[i]);
             node_port_answer(port, &answer);
+        } else {
+            node_port_dismiss(port, effects->replies[i].id);
         }
     }
     for (uint32_t i = 0; i < effects->read_count; i++) {
