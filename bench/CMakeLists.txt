@@ -38,6 +38,7 @@ kv_library(kv_service_model apps/chirper_graph.c apps/chirper_timeline.c apps/co
 
 # The loop itself, on client/lib/kv.h: linked with kv_client in kvbench, with a scripted client in its tests.
 kv_library(kv_bench_loop
+  load/connections.c
   load/faults_run.c
   drivers/driver_kv.c
   load/run.c

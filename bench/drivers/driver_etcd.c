@@ -236,14 +236,22 @@ static bool send_out(struct etcd *etcd)
     return size > 0 || errno == EAGAIN;
 }
 
+static bool prepare_wait(void *connection, struct pollfd *ret)
+{
+    struct etcd *etcd = connection;
+    const bool good = etcd->session == NULL || send_out(etcd);
+    *ret = (struct pollfd){etcd->session == NULL ? -1 : etcd->socket,
+                           etcd->output.size > 0 ? POLLIN | POLLOUT : POLLIN, 0};
+    return good;
+}
+
 static void run(void *connection, uint64_t timeout_us)
 {
     struct etcd *etcd = connection;
     const struct timespec timeout = {(time_t)(timeout_us / 1000000),
                                      (long)(timeout_us % 1000000) * 1000};
-    bool good = etcd->session == NULL || send_out(etcd);
-    struct pollfd ready = {etcd->session == NULL ? -1 : etcd->socket,
-                           etcd->output.size > 0 ? POLLIN | POLLOUT : POLLIN, 0};
+    struct pollfd ready;
+    bool good = prepare_wait(etcd, &ready);
     if (good && ppoll(&ready, 1, &timeout, NULL) > 0 && (ready.revents & ~POLLOUT) != 0) {
         uint8_t bytes[READ_BYTES];
         const ssize_t size = recv(etcd->socket, bytes, sizeof bytes, MSG_DONTWAIT);
@@ -388,4 +396,5 @@ const struct bench_driver bench_driver_etcd = {.name = "etcd",
                                                .connect = etcd_connect,
                                                .submit = submit,
                                                .run = run,
+                                               .prepare_wait = prepare_wait,
                                                .partition_of = partition_of};

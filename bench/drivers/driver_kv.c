@@ -107,7 +107,7 @@ static void run(void *connection, uint64_t timeout_us)
 {
     struct connection *mine = connection;
 
-    if (timeout_us < COARSE_US) {
+    if (timeout_us > 0 && timeout_us < COARSE_US) {
         /* What is ready already shows in the library only: look there first. */
         if (kv_client_run(mine->client, 0) > 0) {
             return;
@@ -121,6 +121,14 @@ static void run(void *connection, uint64_t timeout_us)
         timeout_us = 0;
     }
     kv_client_run(mine->client, (int)(timeout_us / 1000));
+}
+
+static bool prepare_wait(void *connection, struct pollfd *ret)
+{
+    struct connection *mine = connection;
+
+    *ret = (struct pollfd){.fd = kv_client_fd(mine->client), .events = POLLIN};
+    return kv_client_timeout_ms(mine->client) != 0;
 }
 
 static uint32_t partition_of(const void *connection, kv_bytes key)
@@ -137,4 +145,5 @@ const struct bench_driver bench_driver_kv = {.name = "kv",
                                              .connect = connect_first,
                                              .submit = submit,
                                              .run = run,
+                                             .prepare_wait = prepare_wait,
                                              .partition_of = partition_of};

@@ -3,6 +3,7 @@
  *
  * 1. As redis-benchmark does without -P: a connection has one command in flight. As many are opened as there are commands at a time,
  *    and they stay. Several endpoints (replicas) are not used: all go to the first.
+ *    With --connections, commands are pipelined instead.
  * 2. hiredis packs and parses; sockets are non-blocking and watched by one epoll.
  * 3. A connection that fails answers IN_DOUBT, and its command is not sent again. */
 #include <fcntl.h>
@@ -24,14 +25,16 @@
 
 struct connection {
     struct pool *pool;
-    redisContext *redis; /* NULL: not open */
-    bool wants_write;    /* epoll knows that the command is not out yet */
-    bool busy;
+    redisContext *redis;          /* NULL: not open */
+    bool wants_write;             /* epoll knows that the command is not out yet */
+    struct command *first, *last; /* in flight */
+};
+
+struct command {
     kv_op_code code;
-    uint32_t keys;
     bench_done done;
     void *context;
-    struct connection *next; /* free ones */
+    struct command *next; /* on its connection, or among the free ones */
 };
 
 struct pool {
@@ -39,8 +42,10 @@ struct pool {
     int port;
     uint64_t timeout_ms;
     int epoll;
-    uint32_t busy;
-    struct connection *free;
+    bool pipelines; /* all commands take the first connection; otherwise each has its own */
+    bool unsent;    /* of those */
+    struct command *free;
+    struct command commands[BENCH_OUTSTANDING_MAX];
     struct connection connections[BENCH_OUTSTANDING_MAX];
 };
 
@@ -130,10 +135,12 @@ static kv_status pool_open(const struct bench_target *target, void **ret)
 
     *ret = pool;
     pool->timeout_ms = target->timeout_ms;
+    pool->pipelines = target->number > 0;
     pool->epoll = epoll_create1(EPOLL_CLOEXEC);
     for (uint32_t i = BENCH_OUTSTANDING_MAX; i-- > 0;) {
-        pool->connections[i] = (struct connection){.pool = pool, .next = pool->free};
-        pool->free = &pool->connections[i];
+        pool->connections[i].pool = pool;
+        pool->commands[i].next = pool->free;
+        pool->free = &pool->commands[i];
     }
     if (pool->epoll < 0 || !parse_endpoint(target->endpoints, pool)) {
         pool_close(ret);
@@ -146,7 +153,7 @@ static kv_status pool_connect(void *connection)
 {
     struct pool *pool = connection;
 
-    return open_connection(pool->free) ? KV_OK : KV_UNAVAILABLE;
+    return open_connection(&pool->connections[0]) ? KV_OK : KV_UNAVAILABLE;
 }
 
 /* Pack a command. False: there is no such one. */
@@ -156,6 +163,7 @@ static bool append(struct connection *connection, const kv_op *op)
     size_t sizes[2 * BENCH_KEYS_MAX + 1];
     const bool several = op->code == KV_OP_MGET || op->code == KV_OP_MPUT;
     const bool puts = op->code == KV_OP_PUT || op->code == KV_OP_MPUT;
+    const uint32_t keys = several ? op->count : 1;
     int count = 1;
 
     if (op->code != KV_OP_GET && op->code != KV_OP_PUT && !several) {
@@ -163,9 +171,8 @@ static bool append(struct connection *connection, const kv_op *op)
     }
     words[0] = puts ? (several ? "MSET" : "SET") : (several ? "MGET" : "GET");
     sizes[0] = strlen(words[0]);
-    connection->keys = several ? op->count : 1;
-    KV_ASSERT(connection->keys <= BENCH_KEYS_MAX);
-    for (uint32_t i = 0; i < connection->keys; i++) {
+    KV_ASSERT(keys <= BENCH_KEYS_MAX);
+    for (uint32_t i = 0; i < keys; i++) {
         const kv_bytes key = several ? op->keys[i] : op->key;
         const kv_bytes value = several && puts ? op->values[i] : op->value;
 
@@ -193,27 +200,28 @@ static bool send_out(struct connection *connection)
 static kv_status submit(void *opaque, const kv_op *op, bench_done done, void *context)
 {
     struct pool *pool = opaque;
-    struct connection *connection = pool->free;
+    struct command *command = pool->free;
 
-    if (connection == NULL) {
+    if (command == NULL) {
         return KV_BUSY;
     }
+    struct connection *connection =
+        &pool->connections[pool->pipelines ? 0 : command - pool->commands];
     if (!open_connection(connection)) {
         return KV_UNAVAILABLE;
     }
     if (!append(connection, op)) {
         return KV_REFUSED;
     }
-    if (!send_out(connection)) {
+    if (!pool->pipelines && !send_out(connection)) {
         close_connection(connection);
         return KV_NETWORK;
     }
-    pool->free = connection->next;
-    pool->busy++;
-    connection->busy = true;
-    connection->code = op->code;
-    connection->done = done;
-    connection->context = context;
+    pool->unsent = pool->pipelines;
+    pool->free = command->next;
+    *command = (struct command){.code = op->code, .done = done, .context = context};
+    *(connection->first == NULL ? &connection->first : &connection->last->next) = command;
+    connection->last = command;
     return KV_OK;
 }
 
@@ -230,9 +238,9 @@ static bool get_row(const void *source, uint32_t row, kv_bytes *ret_key, kv_byte
     return reply->type == REDIS_REPLY_STRING;
 }
 
-static kv_status status_of(const struct connection *connection, const redisReply *reply)
+static kv_status status_of(const struct command *command, const redisReply *reply)
 {
-    const bool puts = connection->code == KV_OP_PUT || connection->code == KV_OP_MPUT;
+    const bool puts = command->code == KV_OP_PUT || command->code == KV_OP_MPUT;
 
     if (reply == NULL) {
         return KV_IN_DOUBT;
@@ -248,10 +256,9 @@ static kv_status status_of(const struct connection *connection, const redisReply
 }
 
 /* The command has ended, with a reply or (NULL) with its connection. */
-static void complete(struct connection *connection, redisReply *reply)
+static void complete(struct pool *pool, struct command *command, redisReply *reply)
 {
-    struct pool *pool = connection->pool;
-    const kv_status status = status_of(connection, reply);
+    const kv_status status = status_of(command, reply);
     const bool has_rows = reply != NULL && reply->type != REDIS_REPLY_STATUS;
     const struct bench_rows rows = {.count = !has_rows ? 0
                                              : reply->type == REDIS_REPLY_ARRAY
@@ -260,30 +267,62 @@ static void complete(struct connection *connection, redisReply *reply)
                                     .source = reply,
                                     .get = get_row};
 
-    connection->busy = false;
-    connection->next = pool->free;
-    pool->free = connection;
-    pool->busy--;
-    connection->done(connection->context, status, &rows);
+    command->next = pool->free;
+    pool->free = command;
+    command->done(command->context, status, &rows);
     if (reply != NULL) {
         freeReplyObject(reply);
     }
 }
 
+static struct command *take_first(struct command **first)
+{
+    struct command *command = *first;
+
+    *first = command->next;
+    return command;
+}
+
 static bool read_in(struct connection *connection)
 {
-    void *reply = NULL;
+    bool good = redisBufferRead(connection->redis) == REDIS_OK;
 
-    if (redisBufferRead(connection->redis) != REDIS_OK ||
-        redisGetReplyFromReader(connection->redis, &reply) != REDIS_OK) {
-        return false;
+    while (good && connection->first != NULL) {
+        void *reply = NULL;
+
+        good = redisGetReplyFromReader(connection->redis, &reply) == REDIS_OK;
+        if (reply == NULL) {
+            break;
+        }
+        complete(connection->pool, take_first(&connection->first), reply);
     }
-    if (reply != NULL && connection->busy) {
-        complete(connection, reply);
-    } else if (reply != NULL) {
-        freeReplyObject(reply);
+    return good;
+}
+
+/* Their callbacks may open it again. */
+static void fail(struct connection *connection)
+{
+    struct command *lost = connection->first;
+
+    connection->first = NULL;
+    close_connection(connection);
+    while (lost != NULL) {
+        complete(connection->pool, take_first(&lost), NULL);
     }
-    return true;
+}
+
+static bool prepare_wait(void *opaque, struct pollfd *ret)
+{
+    struct pool *pool = opaque;
+    struct connection *connection = &pool->connections[0];
+    const bool unsent = pool->unsent && connection->redis != NULL;
+
+    pool->unsent = false;
+    if (unsent && !send_out(connection)) {
+        fail(connection);
+    }
+    *ret = (struct pollfd){.fd = pool->epoll, .events = POLLIN};
+    return !pool->unsent;
 }
 
 static void run(void *opaque, uint64_t timeout_us)
@@ -292,6 +331,8 @@ static void run(void *opaque, uint64_t timeout_us)
     struct epoll_event events[EVENTS_MAX];
     const struct timespec timeout = {.tv_sec = (time_t)(timeout_us / 1000000),
                                      .tv_nsec = (long)(timeout_us % 1000000) * 1000};
+
+    (void)prepare_wait(pool, &(struct pollfd){0});
     const int count = epoll_pwait2(pool->epoll, events, EVENTS_MAX, &timeout, NULL);
 
     for (int i = 0; i < count; i++) {
@@ -305,12 +346,10 @@ static void run(void *opaque, uint64_t timeout_us)
             good = read_in(connection);
         }
         if (!good) {
-            close_connection(connection);
-            if (connection->busy) {
-                complete(connection, NULL);
-            }
+            fail(connection);
         }
     }
+    (void)prepare_wait(pool, &(struct pollfd){0});
 }
 
 static uint32_t partition_of(const void *connection, kv_bytes key)
@@ -326,4 +365,5 @@ const struct bench_driver bench_driver_redis = {.name = "redis",
                                                 .connect = pool_connect,
                                                 .submit = submit,
                                                 .run = run,
+                                                .prepare_wait = prepare_wait,
                                                 .partition_of = partition_of};

@@ -2,7 +2,7 @@
 /* ZooKeeper as a driver, with the single-threaded C client: a key is a node below /kvbench.
  *
  * 1. A session with each server of the endpoints, used in turn, because a session is served by one server only. Commands of one session
- *    are pipelined.
+ *    are pipelined. With --connections, each one is a session, and they take the servers in turn.
  * 2. A put is a set, and, if there is no such node, a create. Gets are answered by the session's server from what it has: they may be old, unlike
  *    those of the other systems. MPUT is a multi of sets.
  * 3. A command whose session was lost is answered IN_DOUBT, and not sent again. */
@@ -85,7 +85,12 @@ static kv_status open_all(const struct bench_target *target, void **ret)
         mine->free = &mine->flights[i];
     }
     zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
-    while (*next != '\0' && mine->session_count < SESSIONS_MAX) {
+    for (uint32_t i = 1; i < target->number; i++) {
+        const char *comma = strchr(next, ',');
+
+        next = comma == NULL || comma[1] == '\0' ? target->endpoints : comma + 1;
+    }
+    while (*next != '\0' && mine->session_count < (target->number > 0 ? 1 : SESSIONS_MAX)) {
         struct session *session = &mine->sessions[mine->session_count];
         const size_t size = strcspn(next, ",");
         char endpoint[256];
@@ -103,6 +108,24 @@ static kv_status open_all(const struct bench_target *target, void **ret)
     return KV_OK;
 }
 
+static struct pollfd interest_of(const struct session *session, struct timeval *ret_patience)
+{
+    int socket = -1, interest = 0;
+
+    (void)zookeeper_interest(session->handle, &socket, &interest, ret_patience);
+    return (struct pollfd){.fd = socket,
+                           .events = (short)(((interest & ZOOKEEPER_READ) != 0 ? POLLIN : 0) |
+                                             ((interest & ZOOKEEPER_WRITE) != 0 ? POLLOUT : 0))};
+}
+
+static bool prepare_wait(void *connection, struct pollfd *ret)
+{
+    const struct connection *mine = connection;
+
+    *ret = interest_of(&mine->sessions[0], &(struct timeval){0});
+    return true;
+}
+
 static void run(void *connection, uint64_t timeout_us)
 {
     struct connection *mine = connection;
@@ -112,12 +135,8 @@ static void run(void *connection, uint64_t timeout_us)
 
     for (uint32_t i = 0; i < mine->session_count; i++) {
         struct timeval patience = {0};
-        int socket = -1, interest = 0;
 
-        (void)zookeeper_interest(mine->sessions[i].handle, &socket, &interest, &patience);
-        polls[i] = (struct pollfd){.fd = socket};
-        polls[i].events = (short)(((interest & ZOOKEEPER_READ) != 0 ? POLLIN : 0) |
-                                  ((interest & ZOOKEEPER_WRITE) != 0 ? POLLOUT : 0));
+        polls[i] = interest_of(&mine->sessions[i], &patience);
         if ((uint64_t)patience.tv_sec * 1000000 + (uint64_t)patience.tv_usec < wait_us) {
             wait_us = (uint64_t)patience.tv_sec * 1000000 + (uint64_t)patience.tv_usec;
         }
@@ -345,4 +364,5 @@ const struct bench_driver bench_driver_zookeeper = {.name = "zookeeper",
                                                     .connect = connect_first,
                                                     .submit = submit,
                                                     .run = run,
+                                                    .prepare_wait = prepare_wait,
                                                     .partition_of = partition_of};

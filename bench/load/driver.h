@@ -9,6 +9,7 @@
 #ifndef KV_BENCH_DRIVER_H
 #define KV_BENCH_DRIVER_H
 
+#include <poll.h>
 #include <stdbool.h>
 
 #include "client/lib/kv.h"
@@ -30,6 +31,9 @@ struct bench_target {
     const char *endpoints; /* "host:port,host:port" */
     const char *cluster;   /* the name that nodes must have; NULL: any */
     uint64_t timeout_ms;
+    /* With --connections, from 1: this is one connection, on which commands are pipelined. With 0
+     * the driver opens as many as is usual for its system. */
+    uint32_t number;
 };
 
 struct bench_driver {
@@ -49,6 +53,9 @@ struct bench_driver {
 
     /* Work until something has completed or timeout_us have passed, to the precision of the system's timers. */
     void (*run)(void *connection, uint64_t timeout_us);
+
+    /* Send what was submitted, and say what to wait for. False: it has to be run at once. */
+    bool (*prepare_wait)(void *connection, struct pollfd *ret);
 
     /* The partition of a key; 0: not known, or there are none. */
     uint32_t (*partition_of)(const void *connection, kv_bytes key);

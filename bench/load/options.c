@@ -59,6 +59,8 @@ static const struct number_option {
     {BENCH_OPTION_CLIENTS, 1, BENCH_THREADS_MAX *BENCH_CLIENTS_PER_THREAD_MAX, PLACE(clients),
      "a number from 1 to 65536"},
     {BENCH_OPTION_THREADS, 1, BENCH_THREADS_MAX, PLACE(threads), "a number from 1 to 64"},
+    {BENCH_OPTION_CONNECTIONS, 1, BENCH_CONNECTIONS_MAX, PLACE(connections),
+     "a number from 1 to 4096"},
     {BENCH_OPTION_RATE, 1, BENCH_RATE_MAX, PLACE(rate),
      "a number of operations per second from 1 to 100000000"},
     {BENCH_OPTION_STEP_SECONDS, 1, BENCH_SECONDS_MAX, PLACE(step_seconds),
@@ -151,6 +153,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_WARMUP:
     case BENCH_OPTION_CLIENTS:
     case BENCH_OPTION_THREADS:
+    case BENCH_OPTION_CONNECTIONS:
     case BENCH_OPTION_RATE:
     case BENCH_OPTION_STEP_SECONDS:
     case BENCH_OPTION_FIELDS:
@@ -242,6 +245,12 @@ static const char *complete_clients(const struct bench_settings *settings)
 {
     if (settings->threads > settings->clients) {
         return "more --threads than --clients; each thread needs a client";
+    }
+    if (settings->connections > settings->clients) {
+        return "more --connections than --clients; each connection needs a client";
+    }
+    if (settings->connections > 0 && settings->connections < settings->threads) {
+        return "more --threads than --connections; each thread needs a connection";
     }
     if ((settings->clients + settings->threads - 1) / settings->threads >
         BENCH_CLIENTS_PER_THREAD_MAX) {

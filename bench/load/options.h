@@ -26,6 +26,8 @@ struct bench_driver;
     X(CLIENTS, "clients", 'c', "N",                                                                \
       "virtual clients, each with one operation in flight; without --rate, a closed loop")         \
     X(THREADS, "threads", 't', "N", "threads that run the clients; default: 1")                    \
+    X(CONNECTIONS, "connections", 0, "N",                                                          \
+      "connections that the clients share; default: one per thread, for redis one per client")     \
     X(RATE, "rate", 'r', "N",                                                                      \
       "open loop: operations started per second; default: 75 % of the throughput of 64 clients")   \
     X(CLOSED, "closed", 0, NULL,                                                                   \
@@ -73,6 +75,7 @@ enum bench_option {
 
 /* Most virtual clients of one thread: what one kv_client takes in flight. */
 #define BENCH_CLIENTS_PER_THREAD_MAX 1024
+#define BENCH_CONNECTIONS_MAX        4096
 #define BENCH_THREADS_MAX            64
 
 /* More than any cluster does; beyond it someone has mistaken the unit. */
@@ -115,6 +118,7 @@ struct bench_settings {
     uint64_t warmup_seconds;
     uint32_t clients;
     uint32_t threads;
+    uint32_t connections; /* 0: as is usual for the driver */
     enum bench_loop loop;
     uint64_t rate;             /* per second, of BENCH_LOOP_RATE */
     uint32_t bound_per_myriad; /* of BENCH_LOOP_SEARCH: of operations ... */

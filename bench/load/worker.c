@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "bench/load/arrivals.h"
+#include "bench/load/connections.h"
 #include "bench/load/keys.h"
 #include "bench/load/value.h"
 #include "multicast/base/assert.h"
@@ -45,7 +46,7 @@ struct player {
 struct bench_worker {
     const struct bench_settings *settings;
     const struct bench_driver *driver;
-    void *connection;
+    struct bench_connections connections;
     struct kv_prng prng;
     struct bench_values values;
     struct bench_chooser chooser;
@@ -69,6 +70,13 @@ static void submit_part(struct player *player, enum bench_op part, uint64_t due,
 static bool is_open_loop(const struct bench_worker *worker)
 {
     return worker->plan->rate > 0;
+}
+
+static void *connection_of(const struct player *player)
+{
+    const struct bench_worker *worker = player->worker;
+
+    return worker->connections.of[(uint32_t)(player - worker->players) % worker->connections.count];
 }
 
 static bool is_measured(const struct player *player)
@@ -328,7 +336,7 @@ static void submit_part(struct player *player, enum bench_op part, uint64_t due,
     player->sent_us = now;
     player->state = PLAYER_WAITING;
     make_question(player, &question);
-    status = worker->driver->submit(worker->connection, &question.op, on_done, player);
+    status = worker->driver->submit(connection_of(player), &question.op, on_done, player);
     if (status == KV_OK) {
         worker->in_flight++;
         return;
@@ -389,8 +397,8 @@ static void choose_keys(struct player *player, uint64_t last)
     }
     /* Fewer keys if a small set of records does not have so many. */
     (void)bench_keys_choose(&player->keys, spread, home_of(player), &worker->chooser, last,
-                            &worker->prng, worker->driver, worker->connection);
-    player->crosses = bench_keys_cross(&player->keys, worker->driver, worker->connection);
+                            &worker->prng, worker->driver, connection_of(player));
+    player->crosses = bench_keys_cross(&player->keys, worker->driver, connection_of(player));
 }
 
 /* Choose the next operation of a run. False: the window of inserts is full. */
@@ -497,7 +505,7 @@ static void run_closed(struct bench_worker *worker)
             /* Everything was refused at once; the driver may have nothing to wait for. */
             nanosleep(&(struct timespec){.tv_nsec = TURN_US * 1000}, NULL);
         }
-        worker->driver->run(worker->connection, TURN_US);
+        bench_connections_run(&worker->connections, TURN_US);
     }
 }
 
@@ -531,7 +539,7 @@ static void run_open(struct bench_worker *worker)
         if (worker->arrivals_ended && worker->in_flight == 0) {
             return;
         }
-        worker->driver->run(worker->connection, free_time_us(worker));
+        bench_connections_run(&worker->connections, free_time_us(worker));
     }
 }
 
@@ -570,7 +578,7 @@ kv_status bench_worker_open(const struct bench_settings *settings, uint32_t inde
     kv_prng_init(&worker->prng, settings->seed * BENCH_THREADS_MAX + index);
     bench_values_init(&worker->values, settings->fields, settings->field_bytes,
                       settings->keys_per_command);
-    status = worker->driver->open(&target, &worker->connection);
+    status = bench_connections_open(&worker->connections, settings, index, target);
     if (status != KV_OK) {
         bench_worker_close(&worker);
     }
@@ -583,7 +591,7 @@ void bench_worker_close(struct bench_worker **worker)
     if (*worker == NULL) {
         return;
     }
-    (*worker)->driver->close(&(*worker)->connection);
+    bench_connections_close(&(*worker)->connections);
     bench_values_close(&(*worker)->values);
     kv_free((*worker)->players);
     kv_free((*worker)->free);
@@ -593,7 +601,7 @@ void bench_worker_close(struct bench_worker **worker)
 
 kv_status bench_worker_connect(struct bench_worker *worker)
 {
-    return worker->driver->connect(worker->connection);
+    return bench_connections_connect(&worker->connections);
 }
 
 struct bench_progress bench_worker_progress(const struct bench_worker *worker)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* worker: one thread with one connection that plays many virtual clients.
+/* worker: one thread that plays many virtual clients, each of them on one of its connections.
  *
  * A virtual client has one operation in flight: when its answer comes, it goes on inside of the callback. Operations that were due before
  * plan.measure_from_us are carried out and not counted.

@@ -229,6 +229,8 @@ static json_t *settings_of(const struct bench_settings *settings)
     set(object, "warmup_seconds", COUNT(settings->warmup_seconds));
     set(object, "clients", COUNT(settings->clients));
     set(object, "threads", COUNT(settings->threads));
+    set(object, "connections",
+        settings->connections > 0 ? COUNT(settings->connections) : json_null());
     set(object, "loop", json_string(bench_loop_name(settings->loop)));
     set(object, "rate", settings->rate > 0 ? COUNT(settings->rate) : json_null());
     set(object, "arrivals",

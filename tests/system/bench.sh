@@ -22,6 +22,14 @@ expect 0 kvbench run -w a -n 1000 --no-load --closed --operations 2000 --multi 2
 share="$(jq '.run.multi_partition.ok.count / .run.operations' <<<"$out")"
 same "a quarter of them cross" true "$(jq -n "$share > 0.2 and $share < 0.3")"
 
+say "one thread serves many connections"
+for loop in "--clients 40" "--rate 2000"; do
+    # shellcheck disable=SC2086
+    expect 0 kvbench run -w a -n 1000 --no-load $loop --connections 20 --operations 2000 --timeout 30s -o json
+    same "all are answered" "20 2000 0" "$(jq -r '"\(.settings.connections) \(.run.operations) \(.run.failed)"' <<<"$out")"
+done
+expect 2 kvbench run --clients 4 --connections 5
+
 if command -v etcd >/dev/null && [[ "$(kvbench run --driver etcd --endpoints 127.0.0.1:1 2>&1)" != *"has no driver"* ]]; then
     say "the same on etcd"
     etcd --data-dir "$work/etcd" --listen-client-urls http://127.0.0.1:0 --advertise-client-urls http://127.0.0.1:0 \
@@ -31,6 +39,7 @@ if command -v etcd >/dev/null && [[ "$(kvbench run --driver etcd --endpoints 127
     at="$(grep -i 'serving.*client' "$work/etcd.log" | grep -om 1 '127.0.0.1:[0-9]*')"
     expect 0 kvbench run --driver etcd --endpoints "$at" -w e -n 200 --closed --operations 200
     expect 0 kvbench run --driver etcd --endpoints "$at" -w a -n 20 --value-bytes 100000 --closed --operations 100
+    expect 0 kvbench run --driver etcd --endpoints "$at" -w a -n 200 --clients 8 --connections 3 --operations 200
     kill "$etcd"
     wait "$etcd" 2>/dev/null
     expect 5 kvbench run --driver etcd --endpoints "$at" -n 500 --no-load
@@ -48,6 +57,10 @@ if command -v redis-server >/dev/null && [[ "$(kvbench run --driver redis --endp
     done
     expect 0 kvbench run --driver redis --endpoints "127.0.0.1:$port" -w f -n 500 --closed --operations 3000 -k 3 -o json
     same "everything is there" 3000 "$(jq '.run.by_operation | .READ.ok.count' <<<"$out")"
+    for connections in 1 3; do
+        expect 0 kvbench run --driver redis --endpoints "127.0.0.1:$port" -w a -n 500 --clients 30 \
+            --connections "$connections" --operations 3000
+    done
     expect 0 kvbench run --driver redis --endpoints "127.0.0.1:$port" -w d -n 500 --no-load --rate 2000 --seconds 1
     kill "$redis"
     wait "$redis" 2>/dev/null
