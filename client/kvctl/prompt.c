@@ -248,6 +248,13 @@ static bool read_as_shell(char *line)
             *word = '\0';
             break;
         }
+        if (memmem(word, size, "\xc2\xa0", 2) != NULL && memchr(word, '#', size) != NULL &&
+            strcspn(word, "'\"\\") >= size) {
+            fputs("kvctl: a word has both # and a no-break space, so nothing was run; use a plain "
+                  "space, or quotes\n",
+                  stderr);
+            return false;
+        }
         for (size_t i = 0; i < sizeof operators / sizeof operators[0]; i++) {
             if (size == strlen(operators[i]) && strncmp(word, operators[i], size) == 0) {
                 fprintf(stderr,

@@ -97,7 +97,8 @@ static void kv_on_renewed(void *context, kv_status status, kv_result *result)
     }
     if (status == KV_OK) {
         kv_held_extend(held, held->asked_at);
-    } else if (status == KV_LOCK_LOST) {
+    } else if (status == KV_LOCK_LOST ||
+               (status == KV_REFUSED && kv_lock_now_us() >= held->good_until)) {
         held->lost = true;
     }
 }

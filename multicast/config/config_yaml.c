@@ -31,7 +31,7 @@ static uint32_t take_character(kv_slice text, size_t *at)
         *at += 2;
         return text.data[0] == 0xff ? c[0] + 256U * c[1] : c[1] + 256U * c[0];
     }
-    const size_t size = c[0] < 0xc0 ? 1 : c[0] < 0xe0 ? 2 : 3;
+    const size_t size = c[0] < 0xc0 ? 1 : c[0] < 0xe0 ? 2 : c[0] < 0xf0 ? 3 : 4;
     uint32_t character = size == 1 ? c[0] : c[0] & (0x7fU >> size);
     for (size_t i = 1; i < size && i < left; i++) {
         character = character << 6U | (c[i] & 0x3fU);

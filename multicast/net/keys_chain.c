@@ -21,13 +21,18 @@ static bool has_signed(gnutls_x509_crt_t issuer, gnutls_x509_crt_t certificate)
            faults == 0;
 }
 
+/* Of two certificates for one key, the one that is valid already and lasts longer is better. */
+static time_t rank_of(gnutls_x509_crt_t certificate)
+{
+    return gnutls_x509_crt_get_activation_time(certificate) > time(NULL)
+               ? 0
+               : gnutls_x509_crt_get_expiration_time(certificate);
+}
+
 /* Two authorities may have one name: a replaced one has another key, a renewed one lasts longer. */
 static bool is_better_issuer(gnutls_x509_crt_t one, gnutls_x509_crt_t other, gnutls_x509_crt_t of)
 {
-    return has_signed(one, of) &&
-           (!has_signed(other, of) || (gnutls_x509_crt_get_activation_time(one) <= time(NULL) &&
-                                       gnutls_x509_crt_get_expiration_time(one) >
-                                           gnutls_x509_crt_get_expiration_time(other)));
+    return has_signed(one, of) && (!has_signed(other, of) || rank_of(one) > rank_of(other));
 }
 
 unsigned keys_chain_order(gnutls_x509_crt_t *at, unsigned count, struct keys_who *who)
@@ -68,9 +73,7 @@ bool keys_order(struct keys *keys)
     gnutls_x509_crt_t *at = keys->certificates;
     bool found = false;
     for (unsigned i = 0; i < keys->count; i++) {
-        if (is_for_key(at[i], keys->key) &&
-            (!found || gnutls_x509_crt_get_expiration_time(at[i]) >
-                           gnutls_x509_crt_get_expiration_time(at[0]))) {
+        if (is_for_key(at[i], keys->key) && (!found || rank_of(at[i]) > rank_of(at[0]))) {
             swap(at, 0, i);
             found = true;
         }

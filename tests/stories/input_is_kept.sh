@@ -43,7 +43,7 @@ expect 6 kvctl pipe --timeout 2s < <(put k)
 has "a write in pipe" "'k' has been locked" "$out"
 expect 0 kvctl unlock "$token"
 kvctl lock k --ttl 1ms -- true 2>"$work/short"
-expect 1 grep UNAVAILABLE "$work/short"
+expect 1 grep -E 'UNAVAILABLE|not answered' "$work/short"
 
 say "a call that was asked to wait is not slow"
 use_procedures examples

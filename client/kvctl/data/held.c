@@ -139,8 +139,8 @@ int kvctl_run_held(const struct kvctl_options *options, kv_client *client, struc
         } else if (!unsure && kv_lock_is_lost(client, token)) {
             unsure = true;
             kvctl_note(options,
-                       "%s: the cluster has not answered for a whole ttl, so it may be lost; "
-                       "the command keeps running until that is known",
+                       "%s: it was not renewed within its ttl (is --ttl too short?), so it "
+                       "may be lost; the command keeps running until that is known",
                        kind.name);
         }
     }
