@@ -23,6 +23,9 @@
 /* Room that a disk must have so that it was not full a moment ago: more than LMDB writes at once. */
 #define FILE_ROOM_BYTES (INT64_C(4) * 1024 * 1024)
 
+/* What another process may have freed between a short write and the look at the disk. */
+#define FILE_FREED_BYTES (UINT64_C(32) * 1024 * 1024)
+
 /* The releases of 0.9 share one format of free pages. LMDB's development branches call themselves
  * 0.9.70 and above, and change it. CMakeLists.txt has the same bounds. */
 #define LMDB_KNOWN_FROM MDB_VERINT(0, 9, 24)
@@ -135,12 +138,23 @@ enum status store_lmdb_file_check(const struct store_lmdb *lmdb)
 
 /* ---- Is there room? ---- */
 
+static bool is_almost_full(MDB_env *env)
+{
+    const char *directory = NULL;
+    uint64_t bytes = 0;
+    return mdb_env_get_path(env, &directory) == 0 && file_free_bytes(directory, &bytes) == 0 &&
+           bytes < FILE_FREED_BYTES;
+}
+
 enum status store_lmdb_file_status(MDB_env *env, int code)
 {
     struct stat found;
     int file;
     if (code != EIO || mdb_env_get_fd(env, &file) != 0 || fstat(file, &found) != 0) {
         return store_lmdb_status(code);
+    }
+    if (is_almost_full(env)) {
+        return STATUS_NO_SPACE;
     }
     /* Room at the end of the file is room for the next generation, so it may stay. */
     const int result = fallocate(file, 0, found.st_size, FILE_ROOM_BYTES) == 0 ? 0 : errno;
