@@ -33,7 +33,8 @@ done
 returns() { # OPTION...
     kvd --node 3 --dir "$KV_CLUSTER/node-3/data" "$@" 2>>"$KV_CLUSTER/node-3/log" &
     await 60 is_back
-    expect 7 kvctl get k --stale --endpoints "$three" --identity "$KV_CLUSTER/keys/node-1.pem"
+    # It may count as a voter a moment before it has the new cluster map.
+    await 30 exits 7 kvctl get k --stale --endpoints "$three" --identity "$KV_CLUSTER/keys/node-1.pem"
     kill -9 $! && wait $! 2>/dev/null
     rm -r "$KV_CLUSTER/node-3/data"
 }

@@ -31,6 +31,14 @@ for user in ann bob; do expect 0 kvctl procedures mode "{$user}" verify; done
 same "her tags" "{ann}" "$(as ann procedures list -o json | jq -r '.modes[].tag')"
 same "all tags" 2 "$(kvctl procedures list -o json | jq '.modes | length')"
 
+say "a command under a lock ends when its user may no longer renew it"
+as bob lock bob/held --ttl 5s -- sleep 300 2>/dev/null &
+holder=$!
+await 20 queued bob/held 1
+expect 0 kvctl user add bob --role reader --prefix bob/
+expect 4 wait "$holder"
+expect 0 kvctl user add bob --role writer --prefix bob/ --prefix "{bob}" --prefix both/
+
 say "what waits ends when its prefix is taken away, and a lock is not renewed"
 expect 0 kvctl put both/1 secret
 token="$(kvctl lock both/1 --ttl 5m)"
