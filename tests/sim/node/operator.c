@@ -274,7 +274,6 @@ static bool use_old_copy(void)
     if (hosts_count() == 1) { /* nobody could notice */
         return false;
     }
-    os_sleep(NOTICE_US); /* nor while a link between nodes is still coming back */
     disk_put(shelf, WORLD_DATA, disk_find(host->machine->disk, WORLD_DATA));
     clients_probe(); /* other nodes do not remember the last moments */
     os_sleep(os_spread(OS_SECOND, 8 * OS_SECOND));
