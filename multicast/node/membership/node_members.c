@@ -56,6 +56,7 @@ static void maybe_close_member(struct node *node, struct node_member *member)
     struct node_member *last = &node->members[node->member_count - 1];
     if (node_writer_has(node, member) || node_writer_has(node, last) ||
         node_crew_status(node).out > 0 ||
+        !node_sync_now(node) || /* its acknowledgements may still wait for a sync */
         !node_directory_save(node, kv_group_set_without(node->directory.hosted, group))) {
         return;
     }
