@@ -106,6 +106,7 @@ void wire_pack_origin(struct kv_buffer *packer, const struct wire_origin *messag
     wire_pack_bool(packer, message->ready);
     wire_pack_bool(packer, message->asks);
     wire_pack_uint(packer, message->log);
+    wire_pack_bool(packer, message->exists);
 }
 
 void wire_read_origin(struct wire_reader *reader, struct wire_origin *ret)
@@ -117,6 +118,7 @@ void wire_read_origin(struct wire_reader *reader, struct wire_origin *ret)
     ret->ready = wire_read_bool(reader);
     ret->asks = wire_read_bool(reader);
     ret->log = wire_read_u64(reader);
+    ret->exists = wire_read_bool(reader);
 }
 
 void wire_pack_news(struct kv_buffer *packer, const struct wire_news *message)

@@ -78,6 +78,7 @@ struct wire_origin {
     bool ready;      /* the sender has found that the cluster is new */
     bool asks;       /* for the addressee's ORIGIN */
     uint64_t log;    /* the id of the sender's data directory */
+    bool exists;     /* the sender knows that the cluster is older than the addressee's directory */
 };
 
 /* An encoded directory (directory.h) with all nodes and groups has half as much. */

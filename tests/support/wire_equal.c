@@ -321,7 +321,7 @@ static bool equal_greeting(const struct wire_greeting *a, const struct wire_gree
 static bool equal_origin(const struct wire_origin *a, const struct wire_origin *b)
 {
     return SAME(restore.backup) && SAME(restore.cut_us) && SAME(restore.clock_us) && SAME(layout) &&
-           SAME(ready) && SAME(asks) && SAME(log);
+           SAME(ready) && SAME(asks) && SAME(log) && SAME(exists);
 }
 
 static bool equal_news(const struct wire_news *a, const struct wire_news *b)

@@ -540,7 +540,8 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
                                               any64(random),
                                               wire_random_number(random, 1) == 1,
                                               wire_random_number(random, 1) == 1,
-                                              any64(random)};
+                                              any64(random),
+                                              wire_random_number(random, 1) == 1};
         return;
     case WIRE_MESSAGE_NEWS:
         ret->as.news = (struct wire_news){wire_random_bytes(random, WIRE_ENDPOINT_BYTES_MAX - 1),

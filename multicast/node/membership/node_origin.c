@@ -280,16 +280,17 @@ static bool may_bootstrap(const struct node *node, kv_group_id group)
 static void tell(struct node *node, kv_node_id to, bool asks)
 {
     const struct node_origin_peer *peer = &node->origin.of[to.value];
-    const bool is_founder = peer->told && peer->said.log == peer->founder;
+    const bool is_founder =
+        peer->told && peer->said.log == node->peers.witness.peers[to.value].tag.value;
+    const bool is_new = may_be_new(node) && (is_founder || !has_served(node));
     const struct wire_message message = {.kind = WIRE_MESSAGE_ORIGIN,
                                          .to = to,
                                          .as.origin = {.restore = node->origin.restore,
                                                        .layout = own_layout(node),
-                                                       .ready = node->origin.ready &&
-                                                                may_be_new(node) &&
-                                                                (is_founder || !has_served(node)),
+                                                       .ready = node->origin.ready && is_new,
                                                        .asks = asks,
-                                                       .log = log_id(node->log)}};
+                                                       .log = log_id(node->log),
+                                                       .exists = peer->told && !is_new}};
     node_outbox_send_alone(&node->outbox, &message);
 }
 
@@ -364,7 +365,9 @@ void node_origin_on_message(struct node *node, const struct wire_frame_reader *f
     peer->told = true;
     peer->has_id = frame->epoch.value != 0;
     peer->said = *origin;
-    peer->founder = has_served(node) ? peer->founder : origin->log;
+    if (may_be_new(node) && !has_history(node)) {
+        node_peers_note_founder(node, frame->from, (wire_tag){origin->log});
+    }
     if (origin->restore.backup != 0 && !peer->has_id && !has_id(node) && !is_restored(node) &&
         !has_history(node)) { /* it will get its data from that peer */
         node->origin.restore = origin->restore;
@@ -435,7 +438,8 @@ static void note_waiting(const struct node *node, struct kv_buffer *ret)
     char list[KV_NODES_MAX * sizeof ", 192"] = "";
     size_t used = 0;
     for (uint32_t i = 0; i < node->config->node_count; i++) {
-        if (is_peer(node, i) && !consents(node, peer_at(node, i), false)) {
+        const struct node_origin_peer *peer = peer_at(node, i);
+        if (is_peer(node, i) && !consents(node, peer, node->origin.ready && !peer->said.exists)) {
             used += (size_t)snprintf(list + used, sizeof list - used, "%s%u", used > 0 ? ", " : "",
                                      (unsigned)node->config->nodes[i].node.value);
         }
@@ -450,8 +454,10 @@ static void note_waiting(const struct node *node, struct kv_buffer *ret)
 
 static void note_lost(const struct node *node, struct kv_buffer *ret)
 {
-    const bool exists = !may_be_new(node) || (node->origin.ready && !node->origin.agreed &&
-                                              node->now.us - node->started.us > SILENT_US);
+    bool exists = !may_be_new(node);
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        exists = exists || peer_at(node, i)->said.exists;
+    }
     for (uint32_t i = 0; i < node->member_count && exists; i++) {
         const kv_group_id group = node->members[i].group;
         if (raft_is_blank(order_raft(node->members[i].order)) &&

@@ -5,7 +5,8 @@
  * 1. Bootstrap has two phases. An empty node is *ready* when every other node of its file has
  *    answered without a cluster id, and with the same layout of groups. It bootstraps its groups
  *    when all of them are ready. A cluster gets its id only after all its groups exist, so a node
- *    that knows an id never bootstraps one of the first groups.
+ *    that knows an id never bootstraps one of the first groups. A node that has served a client
+ *    still consents to a *founder*: a data directory that it knew before it bootstrapped.
  * 2. Until it is ready, an empty node joins the cluster of any node that reaches it, even one that
  *    its file does not name. The second phase ensures that no other node bootstraps meanwhile.
  * 3. A restored node exchanges nothing else with a peer until that has shown the same restore.
@@ -32,7 +33,6 @@ struct node_origin {
         kv_instant first_at; /* when that began */
         bool told;           /* has sent ORIGIN */
         bool has_id;         /* at that time, or since */
-        uint64_t founder;    /* its directory before this node first served a client */
         struct wire_origin said;
     } of[KV_NODES_MAX + 1];
     struct node_rival { /* the last frame of another cluster with this name */

@@ -121,17 +121,28 @@ void node_peers_close(struct node *node)
     file_close(NULL, &node->peers.file);
 }
 
+void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag)
+{
+    struct node_seen *seen = &node->peers.witness.peers[peer.value];
+    if (seen->stamp.start == 0 && seen->tag.value != tag.value) {
+        seen->tag = tag;
+        (void)node_peers_sync(node);
+    }
+}
+
 /* ---- Greetings ---- */
 
 static void greet(struct node *node, kv_node_id to)
 {
     struct node_peer *peer = &node->peers.of[to.value];
     const struct node_seen *seen = &node->peers.witness.peers[to.value];
+    /* A founder's disk may have been replaced before the cluster got its id. */
+    const wire_tag your_tag = seen->stamp.start != 0 ? seen->tag : (wire_tag){0};
     const struct wire_message message = {.kind = WIRE_MESSAGE_GREETING,
                                          .to = to,
                                          .as.greeting = {.tag = node->peers.witness.tag,
                                                          .asks = peer->tag.value == 0,
-                                                         .your_tag = seen->tag,
+                                                         .your_tag = your_tag,
                                                          .your_stamp = seen->stamp}};
     peer->greet_at = kv_instant_add(node->now, TICK_US);
     (void)!node_outbox_add(&node->outbox, &message, false);
@@ -245,7 +256,7 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
         maybe_greet(node, frame->from);
         /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory now. */
         return peers->witness.started && frame->epoch.value == 0 &&
-               peers->witness.peers[frame->from.value].tag.value == 0 &&
+               peers->witness.peers[frame->from.value].stamp.start == 0 &&
                node_origin_hears(node, frame->from);
     }
     if (frame->version > node->level.in_force.number) {

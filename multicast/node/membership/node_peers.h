@@ -44,6 +44,9 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
 void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *frame,
                             const struct wire_greeting *greeting);
 
+/* Remember durably which data directory a peer has before this node bootstraps (node_origin.h). */
+void node_peers_note_founder(struct node *node, kv_node_id peer, wire_tag tag);
+
 /* The level in force, or the epoch, is new. */
 void node_peers_on_level(struct node *node);
 

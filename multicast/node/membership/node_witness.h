@@ -21,8 +21,8 @@ struct node_witness {
     struct wire_stamp starts
         [NODE_WITNESS_STARTS]; /* oldest first, each with where it ended; 0: that is not known yet */
     struct node_seen {
-        wire_tag tag; /* 0: never */
-        struct wire_stamp stamp;
+        wire_tag tag;            /* 0: never */
+        struct wire_stamp stamp; /* 0: only as a founder, before the cluster had an id */
     } peers[KV_NODES_MAX + 1];
     struct node_committed {
         kv_index index; /* 0: none */
