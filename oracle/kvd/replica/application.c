@@ -33,7 +33,7 @@ struct application {
     struct state *checkpoints;
     enum status health;          /* OK, or the damage on disk that was met */
     kv_instant voted_at;         /* when a vote last arrived outside of the log */
-    struct kv_buffer remote;     /* scratch for the body of a REMOTE entry */
+    struct kv_buffer remote;     /* scratch for the body of a REMOTE entry or an answer */
     struct wire_command command; /* scratch for the check of a body */
 };
 
@@ -70,6 +70,35 @@ static bool is_above_level(struct application *application, const struct wire_re
            level < wire_command_level(&application->command);
 }
 
+/* [elastic.md, N2] A restored oracle has settings and a bucket map at version 0. A node that has not
+ * heard of them yet gives out a guess with the same version, and a change of that would undo them.
+ * The check is made here and not at execution, where it would change the meaning of old logs. */
+static bool changes_a_guess(struct application *application, const struct wire_request *request)
+{
+    const struct wire_directory *truth =
+        application->oracle.ops == NULL ? NULL : oracle_machine_directory(&application->oracle);
+    if (truth == NULL || truth->wanted.version > 0 || truth->moves == 0 ||
+        wire_command_decode(request->body, &application->command) != STATUS_OK ||
+        application->command.op != WIRE_OP_DIRECTORY) {
+        return false;
+    }
+    struct wire_directory *next = kv_alloc(sizeof *next);
+    const bool guessed = wire_directory_decode(application->command.values[0], next) == STATUS_OK &&
+                         next->wanted.version == 1 && next->moves == 0;
+    kv_free(next);
+    return guessed;
+}
+
+static struct node_answer answer_mismatch(struct application *application, kv_message_id id)
+{
+    struct wire_answer *answer = kv_alloc(sizeof *answer);
+    wire_answer_begin(answer, WIRE_VERDICT_MISMATCH);
+    kv_buffer_clear(&application->remote);
+    wire_answer_encode(answer, &application->remote);
+    kv_free(answer);
+    return (struct node_answer){.id = id, .body = kv_buffer_slice(&application->remote)};
+}
+
 static enum node_admission application_admit(void *state, const struct wire_request *request,
                                              struct node_answer *ret)
 {
@@ -78,6 +107,10 @@ static enum node_admission application_admit(void *state, const struct wire_requ
     if (!is_well_formed(application, request) ||
         (application->seat.host == NULL && is_about_calls(application, request))) {
         return NODE_MALFORMED;
+    }
+    if (changes_a_guess(application, request)) {
+        *ret = answer_mismatch(application, request->id);
+        return NODE_RECORDED;
     }
     if (is_above_level(application, request)) {
         return NODE_BUSY; /* not refused: LEVEL may be on its way, and other groups may have it */

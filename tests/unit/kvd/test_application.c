@@ -10,6 +10,7 @@
 #include "multicast/base/assert.h"
 #include "partition/command/command.h"
 #include "oracle/kvd/replica/application.h"
+#include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
 #include "tests/support/memory_base.h"
 
@@ -105,11 +106,48 @@ static void a_command_above_the_level_is_to_be_sent_again(void **state)
     kv_buffer_close(&body);
 }
 
+/* It would drop the procedures of the backup, and move buckets back to where they began. */
+static void a_restored_oracle_refuses_a_change_of_a_guessed_cluster_map(void **state)
+{
+    static struct node_config config;
+    static struct wire_command command;
+    static struct wire_directory next;
+    static struct wire_answer said;
+    struct application_context context = {.config = &config, .self = {1}, .state_bytes = 1 << 20};
+    (void)state;
+    node_config_single(&config, "tcp://127.0.0.1:*", 1);
+    const struct node_application application = application_new(KV_GROUP_ORACLE, &context);
+    ((struct wire_directory *)application.ops->directory(application.state))->moves = 1;
+    for (uint64_t moves = 0; moves <= 1; moves++) {
+        struct kv_buffer room = {0};
+        struct kv_buffer body = {0};
+        struct node_answer answer;
+        (void)node_config_to_directory(&config, 1, (kv_node_id){1}, &next);
+        next.wanted.version = 1;
+        next.moves = moves;
+        wire_command_begin_directory(&command, &next, &room);
+        wire_command_encode(&command, &body);
+        const struct wire_request request = {.id = {.session = {{.clock = {1}}}, .sequence = 1},
+                                             .destinations = kv_group_set_of(KV_GROUP_ORACLE),
+                                             .body = kv_buffer_slice(&body)};
+        assert_int_equal(application.ops->admit(application.state, &request, &answer),
+                         moves == 0 ? NODE_RECORDED : NODE_BUSY /* it waits for its level */);
+        if (moves == 0) {
+            assert_int_equal(wire_answer_decode(answer.body, &said), STATUS_OK);
+            assert_int_equal(said.verdict, WIRE_VERDICT_MISMATCH);
+        }
+        kv_buffer_close(&room);
+        kv_buffer_close(&body);
+    }
+    application.ops->destroy(application.state);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(changes_of_a_damaged_store_are_not_told),
         cmocka_unit_test(a_command_above_the_level_is_to_be_sent_again),
+        cmocka_unit_test(a_restored_oracle_refuses_a_change_of_a_guessed_cluster_map),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
