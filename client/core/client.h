@@ -278,6 +278,9 @@ struct client_counters client_counters(const struct client *client);
 /* Whether most nodes are of another cluster by now. */
 bool client_is_orphaned(const struct client *client);
 
+/* Whether the last word of some node was that this client's user has no access. */
+bool client_is_barred(const struct client *client);
+
 /* Why a node refused this client last: fixed or learnt text, "" if none did. */
 const char *client_refusal(const struct client *client);
 

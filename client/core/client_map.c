@@ -505,6 +505,16 @@ bool client_is_orphaned(const struct client *client)
     return 2 * foreign > known;
 }
 
+bool client_is_barred(const struct client *client)
+{
+    bool barred = false;
+    for (uint16_t id = 1; id <= KV_NODES_MAX && client->gone_at.us != 0; id++) {
+        barred =
+            barred || (client->nodes[id].known && client->nodes[id].foreign == WIRE_REFUSAL_USER);
+    }
+    return barred;
+}
+
 const char *client_refusal(const struct client *client)
 {
     return client->refusal;

@@ -85,7 +85,9 @@ static void kv_ask_work(kv_client *client, void *context)
 uint32_t kv_ask(kv_client *client, kv_node_id node, const struct wire_message *question)
 {
     struct kv_asking asking = {.node = node, .question = question};
-    (void)kv_try(client, kv_ask_work, &asking); /* else no answer comes */
+    if (client_node_endpoint(client->core, node).size > 0) {
+        (void)kv_try(client, kv_ask_work, &asking); /* else no answer comes */
+    }
     return asking.slot;
 }
 

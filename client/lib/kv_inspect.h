@@ -13,7 +13,7 @@ typedef void (*kv_inspect_cb)(void *context, uint32_t node, kv_bytes answer);
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context);
 
-/* Whether any node has ever answered this client. */
-bool kv_has_map(const kv_client *client);
+/* Whether a node has ever answered this client, and none refuses its user now. */
+bool kv_is_welcome(const kv_client *client);
 
 #endif

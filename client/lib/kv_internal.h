@@ -179,7 +179,8 @@ void kv_call_free(kv_client *client, struct kv_call *call);
 /* kv_cluster.c */
 /* Run until the map is known; false: not in time, and why not. */
 bool kv_find_cluster(kv_client *client, uint64_t until_us);
-/* Send a question to a node and return the slot that its answer will come from. */
+/* Send a question to a node and return the slot that its answer will come from. A node that has
+ * left the map since the caller chose it is not asked, and so counts as silent. */
 uint32_t kv_ask(kv_client *client, kv_node_id node, const struct wire_message *question);
 /* The node to ask after `last`: by number, around. */
 kv_node_id kv_next_node(const kv_client *client, kv_node_id last);

@@ -164,7 +164,7 @@ static bool find_holder(kvctl_execute_once execute, kv_client **client, const kv
     const kv_op question = {.code = KV_OP_LOCKS,
                             .deadline_us = kv_now_us() + KVCTL_QUESTION_MS * 1000};
     kv_result *locks = NULL;
-    const bool found = *client != NULL && kv_has_map(*client) &&
+    const bool found = *client != NULL && kv_is_welcome(*client) &&
                        execute(client, &question, &locks) == KV_OK &&
                        kvctl_find_holder(locks, op, queued, holder);
     kv_result_free(locks);

@@ -124,7 +124,7 @@ static void on_landed(void *context, kv_status status, bool in_doubt, json_t *an
     requests->any_in_doubt = requests->any_in_doubt || in_doubt;
     request->answer = answer;
     if (kvctl_may_have_waited(op, status) && requests->client != NULL &&
-        kv_has_map(requests->client)) {
+        kv_is_welcome(requests->client)) {
         STAILQ_INSERT_TAIL(&requests->held, request, next);
         requests->held_count++;
     } else {

@@ -168,6 +168,19 @@ static void operations_are_refused_when_all_endpoints_have_refused(void **state)
     bench_assert_completed(bench, 1, CLIENT_REFUSED);
 }
 
+static void a_client_is_barred_from_one_refusal_of_its_user_until_that_node_answers(void **state)
+{
+    struct bench *bench = *state;
+    struct wire_message refusal = {.kind = WIRE_MESSAGE_REFUSAL};
+    refusal.as.refusal = (struct wire_refusal){.reason = WIRE_REFUSAL_USER, .text = {NULL, 0}};
+    bench_welcome_named(bench, 0, "any");
+    assert_false(client_is_barred(bench->client));
+    bench_message(bench, CLIENT_ENDPOINTS_MAX, 1, &refusal);
+    assert_true(client_is_barred(bench->client));
+    bench_welcome_named(bench, 0, "any");
+    assert_false(client_is_barred(bench->client));
+}
+
 static void keys_of_several_partitions_are_one_message_to_all_of_them(void **state)
 {
     struct bench *bench = *state;
@@ -662,6 +675,7 @@ int main(void)
         TEST(keys_are_routed_to_their_home),
         TEST(another_cluster_is_refused_by_its_name),
         TEST(operations_are_refused_when_all_endpoints_have_refused),
+        TEST(a_client_is_barred_from_one_refusal_of_its_user_until_that_node_answers),
         TEST(keys_of_several_partitions_are_one_message_to_all_of_them),
         TEST(no_more_than_the_maximum_is_outstanding),
         TEST(a_hint_is_followed_at_once_and_remembered),

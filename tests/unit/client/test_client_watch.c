@@ -81,11 +81,26 @@ static void what_has_come_is_taken_before_a_node_is_called_silent(void **state)
     fake_server_stop(&server);
 }
 
+/* A watch or a backup may still hold the id of a node that the last map has dropped. */
+static void a_node_that_is_not_on_the_map_is_not_asked(void **state)
+{
+    struct fake_server *server = fake_server_start("tcp://127.0.0.1:*");
+    const struct wire_message hello = {.kind = WIRE_MESSAGE_HELLO};
+    kv_client *client = NULL;
+    (void)state;
+    assert_int_equal(kv_client_open(fake_server_address(server), NULL, &client), KV_OK);
+    assert_true(kv_find_cluster(client, kv_now_us() + 60000000));
+    assert_int_equal(kv_node_of_slot(kv_ask(client, (kv_node_id){9}, &hello)).value, 0);
+    kv_client_close(&client);
+    fake_server_stop(&server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_round_asks_every_node_once_and_ends_also_when_its_first_one_has_left),
         cmocka_unit_test(what_has_come_is_taken_before_a_node_is_called_silent),
+        cmocka_unit_test(a_node_that_is_not_on_the_map_is_not_asked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 
 /* ---- Surveys: its nodes have no monitors ---- */
 
-bool kv_has_map(const kv_client *client)
+bool kv_is_welcome(const kv_client *client)
 {
     (void)client;
     return true;
