@@ -533,6 +533,20 @@ void network_cut(uint32_t from, uint32_t to, bool cut)
     }
 }
 
+bool network_connects(uint32_t from, uint32_t to)
+{
+    const struct link_set *set = NULL;
+    bool connects = false;
+    LIST_FOREACH(set, &sets, others)
+    {
+        for (uint32_t i = 0; i < set->count; i++) {
+            const struct link *link = set->links[i];
+            connects = connects || (link->from == from && link->to == to && link->peer != NULL);
+        }
+    }
+    return connects;
+}
+
 void network_reset(uint32_t machine)
 {
     const struct link_set *set = NULL;

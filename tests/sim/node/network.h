@@ -21,6 +21,9 @@ extern struct network {
 /* Cut or mend the route on which `from` makes connections to `to`. */
 void network_cut(uint32_t from, uint32_t to, bool cut);
 
+/* Whether a connection that `from` has made to `to` works at both ends. */
+bool network_connects(uint32_t from, uint32_t to);
+
 /* Reset the connections that a machine has made; their frames are lost. */
 void network_reset(uint32_t machine);
 

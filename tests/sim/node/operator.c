@@ -7,6 +7,7 @@
 
 #include "client/kvctl/commands.h"
 #include "multicast/base/assert.h"
+#include "tests/sim/node/network.h"
 #include "tests/sim/node/procedures.h"
 
 #define TASKS_MAX 4
@@ -266,6 +267,24 @@ static bool manage_user(void)
 
 /* ---- Mistakes: the last task of a run ---- */
 
+/* A node that no other hears has no witness, and status may be 0 before a link is back. */
+static void await_links(const struct host *witnessed)
+{
+    const uint32_t here = witnessed->machine->number;
+    EACH_HOST(host)
+    {
+        const uint32_t there = host->machine->number;
+        const uint64_t until = os.now + HEAL_US;
+        while (host->wanted && host != witnessed &&
+               !(network_connects(here, there) && network_connects(there, here))) {
+            if (os.now > until) {
+                os_fail("liveness", "machines %u and %u do not reconnect", here, there);
+            }
+            os_sleep(100 * OS_MS);
+        }
+    }
+}
+
 static bool use_old_copy(void)
 {
     struct disk *shelf = disk_new(0);
@@ -274,6 +293,7 @@ static bool use_old_copy(void)
     if (hosts_count() == 1) { /* nobody could notice */
         return false;
     }
+    await_links(host);
     disk_put(shelf, WORLD_DATA, disk_find(host->machine->disk, WORLD_DATA));
     clients_probe(); /* other nodes do not remember the last moments */
     os_sleep(os_spread(OS_SECOND, 8 * OS_SECOND));
