@@ -139,6 +139,27 @@ kv_slice kvctl_line_trim(kv_slice line)
                               : kv_slice_of(line.data + mark, line.size - mark);
 }
 
+static bool is_blank(uint8_t c)
+{
+    return c == ' ' || c == '\t';
+}
+
+kv_slice kvctl_line_of_pipe(kv_slice line)
+{
+    kv_slice text = kvctl_line_trim(line);
+    while (text.size > 0 && is_blank(text.data[0])) {
+        text = kv_slice_of(text.data + 1, text.size - 1);
+    }
+    while (text.size > 0 && is_blank(text.data[text.size - 1])) {
+        text.size--;
+    }
+    if (text.size == 1 && (text.data[0] == '[' || text.data[0] == ']')) {
+        text.size = 0;
+    }
+    text.size -= text.size > 1 && text.data[0] == '{' && text.data[text.size - 1] == ',';
+    return text;
+}
+
 static int append_piece(const char *data, size_t size, void *lines)
 {
     kv_buffer_append(lines, data, size);

@@ -19,6 +19,9 @@ json_t *kvctl_flight_refusal(const struct kvctl_operation *operation);
 /* A line without byte order mark and CR; empty if it is blank. */
 kv_slice kvctl_line_trim(kv_slice line);
 
+/* The same for one of many lines: a JSON array with one request on each is as good as the lines. */
+kv_slice kvctl_line_of_pipe(kv_slice line);
+
 /* Append JSON and a line end; frees it. */
 void kvctl_line_append(struct kv_buffer *lines, json_t *json);
 

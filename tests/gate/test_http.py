@@ -140,7 +140,8 @@ class Http(Case):
         def answers(text):
             return [{**json.loads(line), "index": 0, "timestamp": 0} for line in text.splitlines()]
 
-        lines = "\ufeff" + "".join(f'{{"id":{i},"op":"put","key":"l{i}","value":"ä","tll":1}}\r\n\n' for i in range(300)) + "junk"
+        lines = "\ufeff" + "".join(f'{{"id":{i},"op":"put","key":"l{i}","value":"ä","tll":1}}\r\n\n' for i in range(300))
+        lines += '[\n {"op":"get","key":"none"},\n]\njunk'
         for encoding in ("utf-8", "utf-16-le"):
             self.assertCountEqual(answers(self.ask("POST", "/v1/pipe", lines.encode(encoding), **JSON).read()),
                                   answers(kvctl("pipe", "-q", input=lines)))

@@ -93,6 +93,21 @@ class Memory(Case):
         for watch in watches:
             watch.close()
 
+    def test_reads_that_wait_for_a_lock_leave_room_for_others(self):
+        def metric(name):
+            return int(start(gate, "GET", "/metrics").read().split(b"\n" + name + b" ")[1].split()[0])
+
+        gate = self.another_gate("--timeout=5m", doors=self.doors)
+        client(gate.redis).set("locked", "1")
+        token = kvctl("lock", "locked", "--ttl", "5m", "-q").strip()
+        waiting = [http.client.HTTPConnection(*place(gate.http), timeout=PATIENCE_S) for _ in range(120)]
+        for connection in waiting:
+            connection.request("GET", "/v1/keys/locked")
+        until(lambda: metric(b"kvgate_http_requests_in_flight") >= len(waiting))
+        until(lambda: metric(b"kvgate_reserved_bytes") < 30 * MIB)
+        kvctl("unlock", token)
+        self.assertEqual({connection.getresponse().read() for connection in waiting}, {b"1"})
+
     def test_no_memory_for_a_password_is_not_a_wrong_password(self):
         kvctl("user", "add", "ann", "--role", "reader", "--password", input="secret\n")
         gate, login = self.capped_gate(32 * MIB), {"Authorization": "Basic " + base64.b64encode(b"ann:secret").decode()}

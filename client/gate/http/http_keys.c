@@ -87,6 +87,9 @@ static void conditions_close(struct conditions *conditions)
 
 /* ---- GET ---- */
 
+/* A read that takes longer is taken to wait for a lock or a leader. */
+#define QUICK_READ_US 250000
+
 /* So that a browser shows what it can. */
 static const char *type_of(kv_bytes value)
 {
@@ -98,17 +101,54 @@ static const char *type_of(kv_bytes value)
     return type;
 }
 
+/* A read needs room for the largest value. One that waits for a lock or a leader would keep that
+ * from other keys, so it gives the room back and waits with its last step alone, which has no value.
+ * False: the gateway is out of memory, and has said so. */
+static bool read_value(struct http_request *request, kv_op op, kv_status *ret_status,
+                       kv_result **ret)
+{
+    const size_t room = (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX;
+    const size_t before = request->share.bytes;
+    const uint64_t until_us = kv_now_us() + request->gate->timeout_ms * 1000;
+    if (!http_reserve(request, room)) {
+        return false;
+    }
+    const uint64_t soon_us = kv_now_us() + QUICK_READ_US;
+    op.deadline_us = soon_us < until_us ? soon_us : 0;
+    *ret_status = http_execute(request, &op, ret);
+    if (*ret_status != KV_UNAVAILABLE || op.deadline_us == 0) {
+        return true;
+    }
+    kv_result_free(*ret);
+    gate_share_set(&request->share, before);
+    const kv_op wait = {.code = KV_OP_TXN,
+                        .steps = &op.steps[op.step_count - 1],
+                        .step_count = 1,
+                        .deadline_us = until_us};
+    *ret_status = http_execute(request, &wait, ret);
+    if (*ret_status != KV_OK) {
+        return true;
+    }
+    kv_result_free(*ret);
+    if (!http_reserve(request, room)) {
+        return false;
+    }
+    op.deadline_us = 0;
+    *ret_status = http_execute(request, &op, ret);
+    return true;
+}
+
 void http_on_get(struct http_request *request)
 {
     const kv_step steps[] = {step_of(request, KV_STEP_GET), step_of(request, KV_STEP_STAT)};
-    if (!http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX)) {
+    kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 2};
+    kv_result *result;
+    kv_status status;
+    char etag[ETAG_BYTES];
+    if (!read_value(request, op, &status, &result)) {
         return;
     }
     struct conditions conditions = conditions_of(request);
-    kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 2};
-    kv_result *result;
-    char etag[ETAG_BYTES];
-    kv_status status = http_execute(request, &op, &result);
     if (kv_result_end(result, 1) != 0 && kv_result_end(result, 1) <= gate_unix_us() / 1000) {
         kv_result_free(result);
         op.no_wait = true; /* [gate.md, R18] now it is ordered, and has a time of its own */

@@ -192,7 +192,7 @@ static bool take_line(struct http_request *request)
     const size_t left = request->body.size - request->body_taken;
     const uint8_t *end = memchr(at, '\n', left);
     const size_t size = end == NULL ? left : (size_t)(end - at);
-    const kv_slice line = kvctl_line_trim(kv_slice_of(at, size));
+    const kv_slice line = kvctl_line_of_pipe(kv_slice_of(at, size));
     const bool taken = line.size == 0 || start_line(request, line);
     request->body_taken += taken ? size + 1 : 0;
     return taken;

@@ -90,27 +90,6 @@ static bool passes_over(struct pipeline *pipeline, struct kvctl_operation *opera
     return true;
 }
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || c == '\t';
-}
-
-/* A JSON array with one request on each line is as good as the lines alone. */
-static kv_slice without_array(kv_slice text)
-{
-    while (text.size > 0 && is_blank(text.data[0])) {
-        text = kv_slice_of(text.data + 1, text.size - 1);
-    }
-    while (text.size > 0 && is_blank(text.data[text.size - 1])) {
-        text.size--;
-    }
-    if (text.size == 1 && (text.data[0] == '[' || text.data[0] == ']')) {
-        text.size = 0;
-    }
-    text.size -= text.size > 1 && text.data[0] == '{' && text.data[text.size - 1] == ',';
-    return text;
-}
-
 static void hint_at_form(kv_slice text, struct kvctl_operation *operation)
 {
     const bool array = text.data[0] == '[' && text.size > 2 && text.data[1] != '[';
@@ -127,7 +106,7 @@ static void hint_at_form(kv_slice text, struct kvctl_operation *operation)
 
 static void take_line(struct pipeline *pipeline, const char *line, size_t size)
 {
-    const kv_slice text = without_array(kvctl_line_trim(kv_slice_of(line, size)));
+    const kv_slice text = kvctl_line_of_pipe(kv_slice_of(line, size));
     if (text.size == 0) {
         return;
     }
