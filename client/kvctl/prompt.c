@@ -34,6 +34,8 @@ struct prompt {
     char offers[OFFERS_MAX][OFFER_BYTES_MAX];
     int offer_count;
     bool offers_cut;        /* there are more */
+    size_t tab_at;          /* offset of the cursor after the last tab of this line; 0: none */
+    bool tab_hides_comment; /* a pasted tab stood before a #, and has completed a word instead */
     struct kv_scout *scout; /* NULL: each line reads the cluster file */
 };
 
@@ -188,10 +190,20 @@ static bool insert_common(EditLine *editor, const struct prompt *prompt)
     return el_insertstr(editor, text) == 0;
 }
 
+static void note_comment_after_tab(struct prompt *prompt, const char *line, size_t size)
+{
+    const size_t at = prompt->tab_at;
+    prompt->tab_hides_comment =
+        prompt->tab_hides_comment || (at > 0 && at < size && line[at] == '#' &&
+                                      (at + 1 == size || strchr(BLANKS, line[at + 1]) != NULL));
+}
+
 static unsigned char complete_cb(EditLine *editor, int key)
 {
     (void)key;
     struct prompt *prompt = read_words(editor);
+    const LineInfo *line = el_line(editor);
+    note_comment_after_tab(prompt, line->buffer, (size_t)(line->lastchar - line->buffer));
     const struct kvctl_command *command =
         prompt->at == 0 ? NULL : kvctl_command_find(prompt->words, (uint32_t)prompt->at);
     prompt->offer_count = 0;
@@ -208,7 +220,10 @@ static unsigned char complete_cb(EditLine *editor, int key)
     } else if (kvctl_command_knows(command, KVCTL_OPTION_ENCODING)) {
         offer_keys(prompt);
     }
-    if (prompt->offer_count == 0 || insert_common(editor, prompt)) {
+    const bool done = prompt->offer_count == 0 || insert_common(editor, prompt);
+    line = el_line(editor);
+    prompt->tab_at = (size_t)(line->cursor - line->buffer);
+    if (done) {
         return CC_REFRESH;
     }
     for (int i = 0; i < prompt->offer_count; i++) {
@@ -273,7 +288,14 @@ static bool read_as_shell(char *line)
 static bool run_line(struct prompt *prompt, const char *typed)
 {
     char *line = memcpy(kv_alloc(strlen(typed) + 1), typed, strlen(typed) + 1);
-    const bool runs = read_as_shell(line);
+    note_comment_after_tab(prompt, typed, strlen(typed));
+    if (prompt->tab_hides_comment) {
+        fputs(
+            "kvctl: a tab stood before #, and here a tab completes words, so nothing was run; use "
+            "a space\n",
+            stderr);
+    }
+    const bool runs = !prompt->tab_hides_comment && read_as_shell(line);
     tok_reset(prompt->tokenizer);
     const int result = tok_str(prompt->tokenizer, runs ? line : "", &prompt->count, &prompt->words);
     kv_free(line);
@@ -312,18 +334,18 @@ static void converse(EditLine *editor, struct prompt *prompt, History *lines)
     history(lines, &event, H_SETUNIQUE, 1);
     history(lines, &event, H_LOAD, file);
     while ((line = el_gets(editor, &size)) != NULL || (size < 0 && errno == EINTR)) {
-        if (line == NULL) {
-            putchar('\n');
-            continue;
-        }
-        if (line[0] != ' ' &&
-            line[0] != '\n') { /* a blank in front keeps a secret out, as in shells */
+        /* A blank in front keeps a secret out of the history, as in shells. */
+        if (line != NULL && line[0] != ' ' && line[0] != '\n') {
             history(lines, &event, H_ENTER, line);
             history(lines, &event, H_SAVE, file);
         }
-        if (!run_line(prompt, line)) {
+        if (line == NULL) {
+            putchar('\n');
+        } else if (!run_line(prompt, line)) {
             return;
         }
+        prompt->tab_at = 0;
+        prompt->tab_hides_comment = false;
     }
     putchar('\n');
 }

@@ -28,6 +28,8 @@ class Habits(Case):
         type_until("\x1b[A\n", "first", "kv> ")
         type_until("mput tmp 1 config #ff0000 '#' \\|\n", "OK", "kv> ")
         type_until("delete tmp   # keep config, it's needed\n", "kv> ")
+        type_until("delete tmp\t# keep config\n", "a tab stood before #", "kv> ")
+        type_until("delete tmp \u00a0# keep config\n", "no-break space", "kv> ")
         for operator in (">", ">>", "|", ";"):
             type_until(f"delete user:bob {operator} config\n", "not a shell", "kv> ")
         self.assertEqual(kvctl("mget", "config", "#", "user:bob").split(), "config #ff0000 # | user:bob second".split())
