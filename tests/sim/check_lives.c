@@ -130,6 +130,19 @@ static void check_gone(struct check *check, const struct history_operation *oper
     }
 }
 
+/* A session that has to last still lets keys be bound to it, in every partition. */
+static void check_ended(struct check *check, const struct history_operation *operation)
+{
+    enum wire_verdict verdict;
+    uint32_t number;
+    if (read_operation(check, operation, &verdict) && verdict == WIRE_VERDICT_SESSION_ENDED &&
+        wire_command_has_session(check->command) &&
+        check_lives_is_brief(check->command->keys[0], &number)) {
+        const struct life life = {.set = operation, .session = check->command->session};
+        check_gone(check, operation, &life, number);
+    }
+}
+
 static void check_read(struct check *check, const struct history_operation *operation)
 {
     enum wire_verdict verdict;
@@ -167,6 +180,7 @@ void check_lives_run(const struct history *history, uint64_t clock_rate_permille
     note_all(&check);
     for (uint32_t i = 0; i < history->count; i++) {
         check_read(&check, &history->operations[i]);
+        check_ended(&check, &history->operations[i]);
     }
     kv_free(check.lives);
     kv_free(check.command);

@@ -4,7 +4,8 @@
  *
  * We check, at the end of a run:
  *   1. A key with a ttl is there until its ttl has passed, by the fastest clock there is; one that is bound to a session until its ttl has
- *      passed since the session was renewed last, unless somebody asked for the session's end.
+ *      passed since the session was renewed last, unless somebody asked for the session's end. Until then no
+ *      command is told that the session has ended.
  *   2. A key that has gone does not come back.
  *   3. All of them have gone when nobody renews sessions any more (sim_run.c asks for it before a run is over). */
 #ifndef KV_SIM_CHECK_LIVES_H

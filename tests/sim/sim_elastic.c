@@ -3,14 +3,19 @@
  *
  * He wants other homes for the buckets of keys that are in use, other members, and partitions retired, without waiting for any of it. A
  * node's copy follows at random, so leaders work by copies of different ages. In the end all that he wanted last must have come true. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/footprint.h"
+#include "tests/sim/check_lives.h"
 #include "tests/sim/sim.h"
 
 /* Of the loops of a node, one in so many learns something. */
-#define LEARNS_EVERY 8
+#define LEARNS_EVERY     8
+
+#define BRIEF_KEYS_AHEAD 12
 
 static uint32_t below(struct sim *sim, uint64_t bound)
 {
@@ -53,6 +58,18 @@ static void want_members(struct sim *sim, struct wire_wanted *wanted)
     }
 }
 
+/* Keys that are about to be bound to sessions go to the newest partition, which must know those. */
+static void want_brief_keys(const struct sim *sim, struct wire_directory *next)
+{
+    for (uint64_t ahead = 1; ahead <= BRIEF_KEYS_AHEAD; ahead++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, CHECK_LIVES_PREFIX "%" PRIu64,
+                       sim->work.brief_keys + ahead);
+        next->wanted.homes.of[wire_bucket_in(&next->homes, kv_slice_of_text(name))] =
+            (uint8_t)(next->wanted.group_count - 1);
+    }
+}
+
 static void change(struct sim *sim, struct sim_node *node, struct sim_member *oracle)
 {
     static struct wire_directory next;
@@ -71,6 +88,9 @@ static void change(struct sim *sim, struct sim_node *node, struct sim_member *or
             wanted->homes.of[wire_bucket_in(&next.homes, command->keys[0])] =
                 (uint8_t)(1 + below(sim, wanted->group_count - 1));
         }
+    }
+    if (sim->parameters.lives_percent > 0 && wanted->group_count > next.partitions + 1) {
+        want_brief_keys(sim, &next);
     }
     wanted->retired =
         kv_group_set_without(kv_group_set_of((kv_group_id){(uint16_t)(1 + below(sim, 8))}),
