@@ -96,6 +96,9 @@ struct node_application_ops {
     /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on an almost full disk, too. NULL: none
      * is. */
     bool (*frees)(void *state, const struct wire_request *request);
+    /* What this group logs of an admitted request: its body, or a shorter one that is valid until
+     * the next call (multicast rule 47). NULL: always its body. */
+    kv_slice (*trim)(void *state, const struct wire_request *request);
     /* Whether a user may ask this; and the table of users, if this member keeps it, else NULL. Needed with a key_path. */
     void (*permit)(void *state, struct node_permit *permit);
     const struct wire_users *(*users)(const void *state);

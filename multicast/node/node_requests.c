@@ -62,6 +62,11 @@ static bool order_request(struct node *node, struct node_member *member,
     if (kv_session_is_none(request->id.session) && order_delivered(member->order) == 0) {
         node_level_maybe_raise(node); /* a new cluster has its level before its first client */
     }
+    if (member->application.ops->trim != NULL) {
+        event.submit.body = member->application.ops->trim(member->application.state, request);
+        event.submit.request_bytes =
+            event.submit.body.size < request->body.size ? (uint32_t)request->body.size : 0;
+    }
     member->touched = true;
     enum status status = order_step(member->order, &event, &member->effects);
     if (status == STATUS_OK || status == STATUS_EXISTS) {

@@ -78,6 +78,8 @@ struct order_submit {
     bool
         by_application; /* not a client's: the application has not seen it delivered, so a floor says nothing about it */
     uint16_t user; /* not 0: a registration, whose timestamp is to name this user (wire/users.h) */
+    /* Not 0: `body` is only this group's part of a request of so many bytes (rule 47). */
+    uint32_t request_bytes;
 };
 
 /* What another group has told about a message that this group shares with it; becomes a REMOTE entry. */

@@ -7,6 +7,16 @@
  * 3. What has become committed makes candidates, facts for others (rule 13), and DONEs (rule 34). */
 #include "multicast/order/order_internal.h"
 
+/* The slowest rate, in bytes per microsecond, at which a client is expected to send. */
+#define CLIENT_BYTES_PER_US 20
+
+/* [rule 47] How long the other groups' copies of a trimmed request may still be on their way. */
+static uint64_t arrival_us(const struct order *order, const struct order_message *message)
+{
+    const uint64_t us = (uint64_t)order->request_bytes * message->fact_count / CLIENT_BYTES_PER_US;
+    return us < KV_ROUND_TRIP_RETRY_US_MAX ? us : KV_ROUND_TRIP_RETRY_US_MAX;
+}
+
 static bool is_message(enum wire_entry_kind kind)
 {
     return kind == WIRE_ENTRY_CMD || kind == WIRE_ENTRY_PROPOSE;
@@ -58,7 +68,7 @@ static void on_message_entry(struct order *order, struct wire_entry *entry, bool
     if (order_leads(order)) {
         order_send_soft(order, message, false); /* rule 8: at once, before the local sync */
         message->proposed_at = order->now;
-        order_schedule(order, message, order_retry_us(order));
+        order_schedule(order, message, order_retry_us(order) + arrival_us(order, message));
     }
 }
 

@@ -114,9 +114,10 @@ void order_send_soft(struct order *order, struct order_message *message, bool ev
     if (order_waits_for_commit(order) && !message->committed) {
         return;
     }
-    const bool bare =
-        !everyone && order->level >= WIRE_LEVEL_WIDE && order_is_lean(order, message->entry) &&
+    const bool large =
+        order->level >= WIRE_LEVEL_WIDE && order_is_lean(order, message->entry) &&
         (uint64_t)message->entry->body_size * message->fact_count >= order->settings.bare_bytes;
+    const bool bare = !everyone && (large || order->request_bytes != 0); /* rules 45, 47 */
     for (uint32_t f = 0; f < message->fact_count; f++) {
         kv_group_id group = message->facts[f].group;
         uint32_t count =

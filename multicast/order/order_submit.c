@@ -73,7 +73,10 @@ enum status order_propose(struct order *order, const struct order_submit *submit
                 (unsigned long long)submit->id.sequence, wire_entry_kind_name(entry->kind),
                 (unsigned long long)entry->timestamp.clock.value,
                 (unsigned long long)entry->reach.value);
-    return order_append(order, entry);
+    order->request_bytes = submit->request_bytes;
+    const enum status status = order_append(order, entry);
+    order->request_bytes = 0;
+    return status;
 }
 
 enum status order_on_submit(struct order *order, const struct order_submit *submit)

@@ -31,11 +31,13 @@ enum {
     /* Cheaper commands on several partitions: VOTES entries, SOFTs without a body, votes without a
      * payload, and stamps for MGET. */
     WIRE_LEVEL_WIDE = 10,
+    /* Commands that hold only one group's values; machine labels in the cluster map. */
+    WIRE_LEVEL_TRIM = 11,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_WIDE
+#define WIRE_VERSION     WIRE_LEVEL_TRIM
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -1,4 +1,4 @@
-kv_core(kv_command call.c command.c command_codec.c footprint.c op_row.c rights.c LIBS kv_wire)
+kv_core(kv_command call.c command.c command_codec.c footprint.c op_row.c rights.c trim.c LIBS kv_wire)
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit)
 set(random ${tests}/command/command_equal.c)
@@ -12,6 +12,7 @@ if(KV_FUZZ)
 endif()
 
 kv_test(unit command_op ${tests}/command/test_op.c LIBS kv_command)
+kv_test(unit command_trim ${tests}/command/test_trim.c LIBS kv_command)
 kv_test(unit rights ${tests}/command/test_rights.c LIBS kv_command)
 if(KV_TESTS)
   target_compile_definitions(test_unit_rights PRIVATE PAGE="${PROJECT_SOURCE_DIR}/docs/reference/permissions.md")

@@ -78,7 +78,8 @@ static uint16_t level_of_step(enum wire_step_kind kind)
 
 uint16_t wire_command_level(const struct wire_command *command)
 {
-    uint16_t level = wire_op_row(command->op)->level;
+    uint16_t level =
+        command->trimmed_for.value != 0 ? WIRE_LEVEL_TRIM : wire_op_row(command->op)->level;
     if (command->home_count > 0 && level < WIRE_LEVEL_ELASTIC) {
         level = WIRE_LEVEL_ELASTIC;
     }
@@ -105,6 +106,7 @@ void wire_command_begin(struct wire_command *command, enum wire_op op)
     command->exec = false;
     command->policy = WIRE_POLICY_EXCHANGE;
     command->target = KV_GROUP_ORACLE;
+    command->trimmed_for = KV_GROUP_ORACLE;
     command->key_count = 0;
     command->owner_count = 0;
     command->home_count = 0;

@@ -43,6 +43,7 @@ struct wire_command {
     bool exec; /* for the oracle: find the owners, and run it */
     enum wire_policy policy;
     kv_group_id target; /* CREATE, MOVE, and policies other than EXCHANGE: a partition; else 0 */
+    kv_group_id trimmed_for; /* not 0: only this partition's values are here (trim.h) */
     uint32_t key_count;
     /* 1..KV_KEY_BYTES_MAX each; the bounds of a SCAN may be empty. Those of TXN, CREATE, MOVE and DELETE ascend strictly; with owners,
      * a policy or `exec`, none comes twice. */
@@ -162,6 +163,13 @@ static inline uint32_t wire_command_step_count(const struct wire_command *comman
 {
     return command->guard_count + command->branch_count[WIRE_BRANCH_THEN] +
            command->branch_count[WIRE_BRANCH_ELSE];
+}
+
+/* Whether each of its values concerns only the owner of its key [placement.md, H1]. */
+static inline bool wire_command_may_trim(const struct wire_command *command)
+{
+    return (command->op == WIRE_OP_MPUT || command->op == WIRE_OP_TXN) &&
+           command->policy == WIRE_POLICY_EXCHANGE && command->owner_count > 0;
 }
 
 /* Fill command->uses of a TXN from its steps. */

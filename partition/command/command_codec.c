@@ -4,7 +4,8 @@
  *   command    [op, [key ...], [value ...], number, limit]                          most of them
  *              [op, [key ...], [value ...], number, limit, placement, txn]          if one of the two is there
  *              [op, [key ...], [value ...], number, limit, placement, txn, lock]    if there is a lock
- *   placement  [exec, policy, target, owners] or nil, if all of that is zero; owners: one byte per key, or none; behind them homes, if there are any
+ *   placement  [exec, policy, target, owners] or nil, if all of that is zero; owners: one byte per key, or none; behind them homes, if there are any;
+ *              behind those (perhaps none) the partition that it is trimmed for, if it is
  *   txn        [guards, then, [step ...]] or nil; how many of the steps are guards and the first branch
  *   step       [kind, key, operand ...]
  *   lock       [token clock, token group, no wait, shared, ttl, session clock, session group]
@@ -157,6 +158,7 @@ static bool placement_fits(const struct wire_command *command)
     return (on_keys || !has_placement(command)) &&
            (command->policy == WIRE_POLICY_EXCHANGE || wire_op_is_access(command->op)) &&
            needs_target == (command->target.value != 0) &&
+           (command->trimmed_for.value == 0 || wire_command_may_trim(command)) &&
            (command->home_count == 0 || command->home_count == command->key_count) &&
            (command->owner_count == 0 ||
             (command->owner_count == command->key_count && !command->exec));
@@ -175,6 +177,11 @@ static bool txn_fits(const struct wire_command *command)
     return fits;
 }
 
+static uint32_t placement_fields(const struct wire_command *command)
+{
+    return PLACEMENT_FIELDS + (command->trimmed_for.value != 0 ? 2 : command->home_count > 0);
+}
+
 /* ---- Encoding ---- */
 
 static void pack_placement(struct kv_buffer *packer, const struct wire_command *command)
@@ -183,13 +190,17 @@ static void pack_placement(struct kv_buffer *packer, const struct wire_command *
         wire_pack_nil(packer);
         return;
     }
-    wire_pack_array(packer, PLACEMENT_FIELDS + (command->home_count > 0));
+    const uint32_t fields = placement_fields(command);
+    wire_pack_array(packer, fields);
     wire_pack_bool(packer, command->exec);
     wire_pack_uint(packer, command->policy);
     wire_pack_uint(packer, command->target.value);
     wire_pack_bytes(packer, kv_slice_of(command->owners, command->owner_count));
-    if (command->home_count > 0) {
+    if (fields > PLACEMENT_FIELDS) {
         wire_pack_bytes(packer, kv_slice_of(command->homes, command->home_count));
+    }
+    if (fields > PLACEMENT_FIELDS + 1) {
+        wire_pack_uint(packer, command->trimmed_for.value);
     }
 }
 
@@ -333,7 +344,10 @@ static void read_placement(struct wire_reader *reader, struct wire_command *ret)
     ret->target.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
     ret->owner_count = read_partitions(reader, ret->owners);
     ret->home_count = fields > PLACEMENT_FIELDS ? read_partitions(reader, ret->homes) : 0;
-    wire_reader_require(reader, fields == PLACEMENT_FIELDS + (ret->home_count > 0));
+    if (fields > PLACEMENT_FIELDS + 1) {
+        ret->trimmed_for.value = (uint16_t)wire_read_uint(reader, KV_GROUPS_MAX - 1);
+    }
+    wire_reader_require(reader, fields == placement_fields(ret));
     wire_reader_require(reader, has_placement(ret)); /* else it is a nil */
 }
 

@@ -3,6 +3,7 @@
  *
  * Only keys that the command assigns to this partition are judged, from the state as it is; nobody else can change them before the
  * command is finished. */
+#include "partition/command/trim.h"
 #include "partition/kv/kv_internal.h"
 
 static unsigned duties_of(const struct kv_machine *machine, uint32_t i, kv_group_id group)
@@ -114,6 +115,9 @@ static enum wire_verdict vote_access(struct kv_machine *machine)
     const size_t lent = vote_presence(machine, &verdict);
     if (verdict != WIRE_VERDICT_OK) {
         return verdict;
+    }
+    if (wire_command_is_hollow(&machine->command, machine->group)) {
+        return WIRE_VERDICT_STALE; /* H3: clients of every version then make another attempt */
     }
     if (machine->command.policy != WIRE_POLICY_EXCHANGE && lent > KV_SIGNAL_BYTES_MAX) {
         return WIRE_VERDICT_TOO_LARGE;

@@ -198,7 +198,8 @@ static bool is_stale(const struct reference *reference, uint32_t i)
 {
     const kv_group_id owner = believed(reference, i);
     const struct reference_key key = reference_find(reference, reference->command.keys[i]);
-    return !refused_at(reference, owner) && !kv_group_equal(owner, key.group);
+    return !refused_at(reference, owner) && (!kv_group_equal(owner, key.group) ||
+                                             kv_group_set_has(reference->message->hollow, owner));
 }
 
 /* The strongest refusal of a destination. */

@@ -20,6 +20,7 @@ struct reference_message {
     kv_slice body;
     const uint64_t *
         floors; /* by group, if not the same everywhere: legs are sent at different times; else NULL */
+    kv_group_set hollow; /* the groups that did not get their values (H3) */
 };
 
 enum reference_outcome {

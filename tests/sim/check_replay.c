@@ -22,6 +22,8 @@
 /* A message in the order of timestamps, and what the reference says of it. */
 struct message {
     const struct wire_entry *entry;
+    kv_slice body;       /* as it was sent, before any group trimmed it */
+    kv_group_set hollow; /* the groups that have logged another group's values */
     kv_timestamp timestamp;
     struct kv_buffer expected; /* encoded; empty: nothing to say */
     uint32_t operation;        /* of the history; UINT32_MAX: of a client that died */
@@ -87,10 +89,22 @@ static bool next_message(struct replay *replay, uint64_t *positions, kv_timestam
     return any;
 }
 
-static bool is_same_message(const struct wire_entry *a, const struct wire_entry *b)
+/* The group that an entry was trimmed for; 0: none. */
+static uint32_t trimmed_for(struct replay *replay, const struct wire_entry *entry)
 {
-    return kv_message_id_equal(a->id, b->id) && a->destinations.bits == b->destinations.bits &&
-           kv_slice_equal(wire_entry_body(a), wire_entry_body(b));
+    return entry->kind == WIRE_ENTRY_PROPOSE &&
+                   wire_command_decode(wire_entry_body(entry), &replay->command) == STATUS_OK
+               ? replay->command.trimmed_for.value
+               : 0;
+}
+
+static bool is_same_message(struct replay *replay, const struct wire_entry *entry,
+                            const struct message *message)
+{
+    return kv_message_id_equal(entry->id, message->entry->id) &&
+           entry->destinations.bits == message->entry->destinations.bits &&
+           (kv_slice_equal(wire_entry_body(entry), message->body) ||
+            trimmed_for(replay, entry) != 0);
 }
 
 /* 1: every destination has it, and nobody else. */
@@ -106,7 +120,7 @@ static void check_destinations(struct replay *replay, const struct message *mess
             FAIL("sequence %" PRIu64 " to %" PRIx64 " with timestamp %" PRIu64 " is %s by group %u",
                  message->entry->id.sequence, message->entry->destinations.bits,
                  message->timestamp.clock.value, meant ? "not delivered" : "delivered", g);
-        } else if (delivery != NULL && !is_same_message(delivery->entry, message->entry)) {
+        } else if (delivery != NULL && !is_same_message(replay, delivery->entry, message)) {
             FAIL("two messages have timestamp %" PRIu64, message->timestamp.clock.value);
         }
     }
@@ -130,6 +144,11 @@ static void gather_messages(struct replay *replay)
                 kv_timestamp_compare(chronicle->deliveries[positions[g]].timestamp, timestamp) ==
                     0) {
                 message->entry = chronicle->deliveries[positions[g]++].entry;
+                const uint32_t group = trimmed_for(replay, message->entry);
+                message->hollow.bits |= (uint64_t)(group != 0 && group != g) << g;
+                message->body = group == 0
+                                    ? wire_entry_body(message->entry)
+                                    : history_request(replay->check->history, message->entry->id);
             }
         }
         check_destinations(replay, message);
@@ -354,12 +373,14 @@ static void replay_message(struct replay *replay, struct message *message)
     const struct reference_message said = {.id = entry->id,
                                            .destinations = entry->destinations,
                                            .timestamp = message->timestamp,
-                                           .body = wire_entry_body(entry),
+                                           .body = message->body,
+                                           .hollow = message->hollow,
                                            .floors = floors};
     note_presence(replay, said.body);
     switch (reference_run(check->reference, &said, &replay->expected)) {
     case REFERENCE_ANSWERED:
         check->stale += replay->expected.verdict == WIRE_VERDICT_STALE ? 1 : 0;
+        check->hollow += message->hollow.bits != 0 ? 1 : 0;
         check->pinned += replay->expected.verdict == WIRE_VERDICT_PINNED ? 1 : 0;
         check->errands += kv_message_id_is_execution(entry->id) ? 1 : 0;
         wire_answer_encode(&replay->expected, &message->expected);

@@ -29,6 +29,7 @@ struct check_replay {
     uint32_t sessions_max;           /* of partitions' engines */
     struct reference *reference;     /* behind the last message, when all is done */
     FILE *trace;                     /* NULL: none; the commands of a cycle are written there */
+    uint64_t hollow;                 /* messages that some group proposed without its values */
     uint64_t stale, pinned, errands; /* answers of these kinds, and executions by the oracle */
 };
 

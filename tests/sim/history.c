@@ -77,8 +77,34 @@ void history_leave(struct history *history, uint32_t number)
     history->operations[number].state = HISTORY_UNKNOWN;
 }
 
+kv_slice history_request(const struct history *history, kv_message_id id)
+{
+    for (uint32_t i = history->request_count; i-- > 0;) {
+        if (kv_message_id_equal(history->requests[i].id, id)) {
+            return kv_buffer_slice(&history->requests[i].body);
+        }
+    }
+    return (kv_slice){0};
+}
+
+void history_keep_request(struct history *history, kv_message_id id, kv_slice body)
+{
+    if (history_request(history, id).size > 0) {
+        return;
+    }
+    history->requests =
+        kv_realloc(history->requests, (history->request_count + 1) * sizeof *history->requests);
+    struct history_request *request = &history->requests[history->request_count++];
+    *request = (struct history_request){.id = id};
+    kv_buffer_append(&request->body, body.data, body.size);
+}
+
 void history_close(struct history *history)
 {
+    for (uint32_t i = 0; i < history->request_count; i++) {
+        kv_buffer_close(&history->requests[i].body);
+    }
+    kv_free(history->requests);
     for (uint32_t i = 0; i < history->count; i++) {
         kv_buffer_close(&history->operations[i].body);
         kv_buffer_close(&history->operations[i].answer);

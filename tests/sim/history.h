@@ -35,6 +35,11 @@ struct history_operation {
 };
 
 struct history {
+    struct history_request {
+        kv_message_id id;
+        struct kv_buffer body;
+    } * requests; /* as their clients sent them; only those that some group has trimmed */
+    uint32_t request_count;
     struct history_operation *operations;
     uint32_t count, capacity;
     uint64_t moment;
@@ -51,6 +56,10 @@ void history_leave(struct history *history, uint32_t number);
 /* A scan at one partition, asked at that moment and answered now. */
 void history_scan(struct history *history, uint64_t asked, kv_slice body, kv_group_id group,
                   kv_timestamp timestamp, kv_slice answer);
+
+/* Keep the whole body of a request that a group trims; and find it again, or an empty slice. */
+void history_keep_request(struct history *history, kv_message_id id, kv_slice body);
+kv_slice history_request(const struct history *history, kv_message_id id);
 
 void history_close(struct history *history);
 

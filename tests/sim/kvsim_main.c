@@ -79,12 +79,10 @@ static const struct {
     const char *mutant;
     uint64_t seed;
 } leads[] = {
-    {"commit_old_term", 367},         {"leader_counts_unsynced", 169},
-    {"blank_acknowledges", 323},      {"found_by_majority", 516},
-    {"admitted_uncommitted", 632},    {"former_life_counts", 862},
-    {"read_of_new_leader", 172},      {"no_not_recorded", 133},
-    {"cross_forecast_any_time", 142}, {"elastic_no_sessions", 2921},
-    {"calls_token_twice", 17},        {"calls_second_verdict", 290},
+    {"commit_old_term", 367},    {"leader_counts_unsynced", 169}, {"blank_acknowledges", 323},
+    {"found_by_majority", 516},  {"admitted_uncommitted", 632},   {"former_life_counts", 862},
+    {"read_of_new_leader", 172}, {"no_not_recorded", 133},        {"cross_forecast_any_time", 306},
+    {"gather_same_id", 92},      {"calls_token_twice", 17},       {"calls_second_verdict", 290},
 };
 
 /* Core mutants exist in the program that is linked with the broken cores only. */

@@ -41,6 +41,9 @@
     X(shared)                                                                                      \
     X(scans)                                                                                       \
     X(stale)                                                                                       \
+    X(trimmed)                                                                                     \
+    X(hollow)                                                                                      \
+    X(body_bytes)                                                                                  \
     X(pinned)                                                                                      \
     X(marks)                                                                                       \
     X(executions)                                                                                  \

@@ -85,7 +85,13 @@ static void on_send(struct sim *sim, struct sim_client *client, uint32_t slot,
         message->as.request = send->as.request;
     }
     client->slot_of[node.value] = slot;
-    sim_net_send(&sim->net, sim->now, client->endpoint, node.value, message);
+    /* The request then races with the repeated SOFTs of its other groups [placement.md, H4]. */
+    const bool late = sim->parameters.late_percent > 0 && !sim->healed &&
+                      send->kind == WIRE_MESSAGE_REQUEST &&
+                      kv_group_set_count(send->as.request.destinations) > 1 &&
+                      kv_prng_chance(&sim->timing, (uint32_t)sim->parameters.late_percent, 100);
+    const uint64_t late_us = late ? kv_prng_below(&sim->timing, UINT64_C(4) * ORDER_RETRY_US) : 0;
+    sim_net_send(&sim->net, sim->now + late_us, client->endpoint, node.value, message);
 }
 
 static const char *result_text(enum client_result result)

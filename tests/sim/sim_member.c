@@ -154,6 +154,7 @@ static void persist(struct sim *sim, struct sim_node *node, struct sim_member *m
     }
     sim_disk_append(&node->disk, member->group, sequence, &written);
     sim->counters.entries += record->kind == RAFT_PERSIST_ENTRY;
+    sim->counters.body_bytes += record->kind == RAFT_PERSIST_ENTRY ? record->entry->body_size : 0;
     if (sim->options.mutant == SIM_MUTANT_EXECUTE_UNCOMMITTED &&
         record->kind == RAFT_PERSIST_ENTRY && record->entry->kind == WIRE_ENTRY_CMD &&
         raft_role(order_raft(member->order)) == RAFT_LEADER &&

@@ -124,6 +124,16 @@
       "a vote goes ahead while its keys are taken (rule 42c)")                                     \
     X(CROSS_FORECAST_ANY_TIME, cross_forecast_any_time, CORE,                                      \
       "a vote ahead counts for another timestamp (rule 42)")                                       \
+    X(CROSS_TRIM_OWN_VALUE, cross_trim_own_value, CORE,                                            \
+      "a step loses its value by its position, not by its key (H1)")                               \
+    X(CROSS_HOLLOW_REFUSED, cross_hollow_refused, CORE,                                            \
+      "a group waits for the request of a trimmed command (H2)")                                   \
+    X(CROSS_HOLLOW_VOTES_OK, cross_hollow_votes_ok, CORE,                                          \
+      "a group without its values votes as usual (H3)")                                            \
+    X(CROSS_HOLLOW_FILLED, cross_hollow_filled, CORE,                                              \
+      "a late request fills the leader's hollow proposal (H4)")                                    \
+    X(CROSS_TRIM_BELOW_LEVEL, cross_trim_below_level, CORE,                                        \
+      "commands are trimmed at any feature level (H6)")                                            \
     X(CROSS_EARLY_ACK_ANY_ID, cross_early_ack_any_id, CORE,                                        \
       "an early acknowledgement counts for another attempt (S7)")                                  \
     X(CROSS_VOTES_SETTLE_ALL, cross_votes_settle_all, CORE,                                        \

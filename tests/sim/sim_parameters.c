@@ -205,7 +205,8 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
 }
 
 /* A healthy cluster with the settings of kvd. The seed's last digit gives the partitions, an odd
- * tens digit makes the commands read, and an odd hundreds digit keeps the feature level low. */
+ * tens digit makes the commands read, and an odd hundreds digit keeps the feature level low. The
+ * thousands give the size of values in hundreds of bytes. */
 static void set_wide(uint64_t seed, struct sim_parameters *p)
 {
     const uint64_t partitions = seed % 10;
@@ -231,7 +232,8 @@ static void set_wide(uint64_t seed, struct sim_parameters *p)
         .news_us = ORDER_COMPANY_US,
         .company_us = ORDER_COMPANY_US,
         .look_ahead_us = ORDER_LOOK_AHEAD_US,
-        .bare_bytes = 1};
+        .wide_value_bytes = seed / 1000 % 100 * 100};
+    p->bare_bytes = p->wide_value_bytes == 0;
 }
 
 void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_parameters *ret)
@@ -268,6 +270,11 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
     ret->no_fast_path = kv_prng_chance(&prng, 1, 2);
     ret->partitions += kv_prng_chance(&prng, 1, 4) ? 3 : 0; /* up to six; such runs take longer */
     ret->bare_bytes = kv_prng_chance(&prng, 3, 4) ? 1 : 60;
+    if (profile != SIM_PROFILE_ALL) { /* values have a few bytes, so the threshold is as low */
+        ret->trim_bytes = kv_prng_chance(&prng, 3, 4) ? kv_prng_between(&prng, 1, 4) : 0;
+        const bool late = profile == SIM_PROFILE_CROSS || ret->straggle_permille > 0;
+        ret->late_percent = late ? sometimes(&prng, 5, 30) : 0;
+    }
     if (profile == SIM_PROFILE_WIDE) {
         set_wide(seed, ret);
     }

@@ -73,6 +73,9 @@
     X(bridge_weight, "two nodes cannot talk, all others can")                                      \
     X(wide, "1: every command is an MPUT or MGET of one key in each partition")                    \
     X(flicker_percent, "operations that read, put or delete the first key of partitions")          \
+    X(late_percent, "requests of multi-group commands that are held up")                           \
+    X(trim_bytes, "what trimming a command must save; 0: as in kvd")                               \
+    X(wide_value_bytes, "the size of the values of `wide`; 0: a few bytes")                        \
     X(bare_bytes, "from which size the first SOFTs have no body; 0: as in kvd")                    \
     X(heal_weight, "all links mended")                                                             \
     X(flap_us, "longest life of a cut; 0: until the next heal")                                    \

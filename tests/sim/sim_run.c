@@ -423,6 +423,7 @@ static void check_all_messages(struct sim *sim, struct engine **engines)
     }
     sim->counters.stale = replay.stale;
     sim->counters.pinned = replay.pinned;
+    sim->counters.hollow = replay.hollow;
     sim->counters.executions = replay.errands;
     sim->counters.marks = sim->cuts.checked;
     check_replay_close(&replay);

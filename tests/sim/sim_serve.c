@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "partition/command/trim.h"
 #include "tests/sim/sim.h"
 
 /* Scans for a hundred reads. */
@@ -102,18 +103,43 @@ static void add_waiter(struct sim_member *member, kv_message_id id, uint32_t cli
     member->waiters[member->waiter_count++] = (struct sim_waiter){id, client};
 }
 
+/* What the group logs of a request; it may borrow from *room. */
+static struct order_submit trim(struct sim *sim, const struct sim_node *node, kv_group_id group,
+                                const struct wire_request *request, struct kv_buffer *room)
+{
+    static struct wire_command scratch;
+    const uint32_t least = (uint32_t)sim->parameters.trim_bytes;
+    const struct wire_trim wish = {.body = request->body,
+                                   .destinations = request->destinations,
+                                   .group = group,
+                                   .level = sim_level(sim, node),
+                                   .saves_least = least == 0 ? WIRE_TRIM_BYTES : least};
+    struct order_submit submit = {.id = request->id,
+                                  .destinations = request->destinations,
+                                  .floor = request->floor,
+                                  .body = request->body};
+    if (wire_command_trim(&wish, &scratch, room)) {
+        if (sim->now < sim->parameters.level_us) { /* then no node has the level */
+            sim_report_fail(&sim->report, "order", "a command is trimmed below the feature level");
+        }
+        history_keep_request(&sim->history, request->id, request->body);
+        sim->counters.trimmed++;
+        submit.body = kv_buffer_slice(room);
+        submit.request_bytes = (uint32_t)request->body.size;
+    }
+    return submit;
+}
+
 static void submit(struct sim *sim, struct sim_node *node, struct sim_member *member,
                    uint32_t client, const struct wire_request *request)
 {
     /* Before the step: it may deliver at once, e.g. with a single member. */
     add_waiter(member, request->id, client);
-    enum status status =
-        sim_member_step(sim, node, member,
-                        (struct order_event){.kind = ORDER_EVENT_SUBMIT,
-                                             .submit = {.id = request->id,
-                                                        .destinations = request->destinations,
-                                                        .floor = request->floor,
-                                                        .body = request->body}});
+    struct kv_buffer room = {0};
+    const struct order_event event = {.kind = ORDER_EVENT_SUBMIT,
+                                      .submit = trim(sim, node, member->group, request, &room)};
+    enum status status = sim_member_step(sim, node, member, event);
+    kv_buffer_close(&room);
     if (status == STATUS_OK || status == STATUS_EXISTS) {
         return;
     }

@@ -299,6 +299,19 @@ static int compare_keys(const void *left, const void *right)
     return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
 }
 
+/* Valid until the next call. */
+static kv_slice wide_value(struct sim *sim)
+{
+    static char text[100 * 100];
+    const kv_slice unique = new_value(sim, 0, 'w');
+    if (sim->parameters.wide_value_bytes == 0) {
+        return unique;
+    }
+    memset(text, '.', sim->parameters.wide_value_bytes);
+    memcpy(text, unique.data, unique.size);
+    return kv_slice_of(text, sim->parameters.wide_value_bytes);
+}
+
 /* One key of each partition; commands that follow each other have none in common. */
 static void draw_wide(struct sim *sim)
 {
@@ -310,7 +323,7 @@ static void draw_wide(struct sim *sim)
         command->keys[command->key_count++] = kv_slice_of_text(
             sim->work.keys[group][SIM_FAMILY_MIXED + turn % 2][turn / 2 % SIM_KEYS_MAX]);
         if (!reads) {
-            command->values[command->value_count++] = new_value(sim, 0, 'w');
+            command->values[command->value_count++] = wide_value(sim);
         }
     }
     qsort(command->keys, command->key_count, sizeof command->keys[0], compare_keys); /* as libkv */

@@ -19,6 +19,7 @@
 #include "partition/engine/engine.h"
 #include "partition/engine/engine_obstacle.h"
 #include "partition/command/footprint.h"
+#include "partition/command/trim.h"
 #include "partition/kv/kv_barriers.h"
 #include "partition/kv/kv_machine.h"
 
@@ -34,6 +35,7 @@ struct application {
     enum status health;          /* OK, or the damage on disk that was met */
     kv_instant voted_at;         /* when a vote last arrived outside of the log */
     struct kv_buffer remote;     /* scratch for the body of a REMOTE entry or an answer */
+    struct kv_buffer trimmed;    /* scratch for the body of a PROPOSE entry */
     struct wire_command command; /* scratch for the check of a body */
 };
 
@@ -161,6 +163,19 @@ static bool application_frees(void *state, const struct wire_request *request)
     struct application *application = state;
     return wire_command_decode(request->body, &application->command) == STATUS_OK &&
            wire_command_frees(&application->command);
+}
+
+static kv_slice application_trim(void *state, const struct wire_request *request)
+{
+    struct application *application = state;
+    const struct wire_trim trim = {.body = request->body,
+                                   .destinations = request->destinations,
+                                   .group = application->group,
+                                   .level = engine_level(application->engine).number,
+                                   .saves_least = WIRE_TRIM_BYTES};
+    return wire_command_trim(&trim, &application->command, &application->trimmed)
+               ? kv_buffer_slice(&application->trimmed)
+               : request->body;
 }
 
 static void carry_out(struct application *application, const struct node_port *port)
@@ -612,6 +627,7 @@ static void application_destroy(void *state)
     engine_effects_close(&application->effects);
     kv_barriers_close(&application->barriers);
     kv_buffer_close(&application->remote);
+    kv_buffer_close(&application->trimmed);
     kv_buffer_close(&application->narrowed);
     kv_free(application);
 }
@@ -619,6 +635,7 @@ static void application_destroy(void *state)
 static const struct node_application_ops application_ops = {
     .admit = application_admit,
     .frees = application_frees,
+    .trim = application_trim,
     .permit = application_permit,
     .users = application_users,
     .holder = application_holder,

@@ -542,6 +542,34 @@ mutate(multicast/order/order_send.c
   "bare = !everyone &&"
   "bare = (!everyone || PLANTED(CROSS_BARE_AGAIN)) &&")
 
+# cross_trim_own_value
+mutate(partition/command/trim.c
+  "step->key, &step->value"
+  "PLANTED(CROSS_TRIM_OWN_VALUE) ? i % scratch->key_count : step->key, &step->value")
+
+# cross_hollow_refused
+mutate(multicast/order/order_on_soft.c
+  "struct order_submit submit = {"
+  "static struct wire_command seen; if (PLANTED(CROSS_HOLLOW_REFUSED) && wire_command_decode(soft->body, &seen) == STATUS_OK && seen.trimmed_for.value != 0) { return; } struct order_submit submit = {")
+mutate(multicast/order/order_on_soft.c
+  "#define CLOCK_AHEAD_US_MAX"
+  "#include \"partition/command/command.h\"\n#define CLOCK_AHEAD_US_MAX")
+
+# cross_hollow_votes_ok
+mutate(partition/kv/kv_vote.c
+  "if (wire_command_is_hollow("
+  "if (!PLANTED(CROSS_HOLLOW_VOTES_OK) && wire_command_is_hollow(")
+
+# cross_hollow_filled
+mutate(multicast/order/order_submit.c
+  "if (known != NULL) {"
+  "if (known != NULL && PLANTED(CROSS_HOLLOW_FILLED) && submit->request_bytes != 0) { struct order_message *filled = order_messages_find(&order->messages, submit->id); struct wire_entry *full = wire_entry_new(WIRE_ENTRY_PROPOSE, submit->body); full->term = known->entry->term; full->index = known->entry->index; full->id = known->entry->id; full->destinations = known->entry->destinations; full->floor = known->entry->floor; full->timestamp = known->entry->timestamp; full->reach = known->entry->reach; wire_entry_drop(&filled->entry); filled->entry = full; } if (known != NULL) {")
+
+# cross_trim_below_level
+mutate(partition/command/trim.c
+  "trim->level < WIRE_LEVEL_TRIM"
+  "(trim->level < WIRE_LEVEL_TRIM && !PLANTED(CROSS_TRIM_BELOW_LEVEL))")
+
 # cross_plain_hides_guard
 mutate(partition/kv/kv_vote.c
   "&& own->guards_hold &&"

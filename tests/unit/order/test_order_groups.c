@@ -563,6 +563,28 @@ static void ids_of_own_messages_from_before_a_snapshot_are_asked_about(void **st
 
 #define ORDER_TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+/* Rule 47. */
+static void the_body_of_a_trimmed_request_is_sent_only_when_the_request_is_overdue(void **state)
+{
+    struct fixture *f = *state;
+    const struct wire_message *message = NULL;
+    const struct order_submit trimmed = {.id = id_of(1),
+                                         .destinations = BOTH,
+                                         .body = kv_slice_of("body", 4),
+                                         .request_bytes = KV_BODY_BYTES_MAX};
+    lead(f);
+    assert_int_equal(step(f, (struct order_event){.kind = ORDER_EVENT_SUBMIT, .submit = trimmed}),
+                     STATUS_OK);
+    f->now.us += ORDER_RETRY_US;
+    step_raft(f, (struct raft_event){.kind = RAFT_EVENT_TICK});
+    assert_int_equal(sent(f, WIRE_MESSAGE_SOFT, &message), 1);
+    assert_true(message->as.soft.bare);
+    f->now.us += KV_ROUND_TRIP_RETRY_US_MAX;
+    step_raft(f, (struct raft_event){.kind = RAFT_EVENT_TICK});
+    assert_int_equal(sent(f, WIRE_MESSAGE_SOFT, &message), 2);
+    assert_int_equal(message->as.soft.body.size, 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -580,6 +602,7 @@ int main(void)
                                         set_up_oracle_first, tear_down),
         ORDER_TEST(the_application_may_order_what_a_floor_covers_but_nothing_twice),
         ORDER_TEST(a_forwarded_own_message_is_ordered_however_old_its_name),
+        ORDER_TEST(the_body_of_a_trimmed_request_is_sent_only_when_the_request_is_overdue),
         ORDER_TEST(own_messages_displace_no_session_of_a_client),
         ORDER_TEST(an_own_message_is_proposed_at_once_unless_it_may_have_been_here_long_ago),
         ORDER_TEST(ids_of_own_messages_from_before_a_snapshot_are_asked_about),

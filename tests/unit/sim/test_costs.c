@@ -10,11 +10,14 @@
 #include "tests/sim/sim.h"
 
 /* Digits of a seed of the profile `wide`. */
-#define READS     10
-#define LOW_LEVEL 100
+#define READS      10
+#define LOW_LEVEL  100
+#define VALUES_100 1000 /* bytes, and multiples */
 
 struct cost {
     double requests, exchanges, entries;
+    double body_bytes; /* of the entries */
+    uint64_t hollow;
 };
 
 static struct cost cost_of(uint64_t seed)
@@ -29,9 +32,10 @@ static struct cost cost_of(uint64_t seed)
     const double commands = (double)(counters->operations - probes);
     const struct cost cost = {(double)counters->requests / commands,
                               (double)counters->exchanges / commands,
-                              (double)counters->entries / commands};
-    print_message("seed %3u: %.1f requests, %.1f messages, %.1f entries per command\n",
-                  (unsigned)seed, cost.requests, cost.exchanges, cost.entries);
+                              (double)counters->entries / commands,
+                              (double)counters->body_bytes / commands, counters->hollow};
+    print_message("seed %3u: %.1f requests, %.1f messages, %.1f entries, %.0f bytes per command\n",
+                  (unsigned)seed, cost.requests, cost.exchanges, cost.entries, cost.body_bytes);
     return cost;
 }
 
@@ -64,11 +68,20 @@ static void below_the_level_each_vote_has_its_own_entry(void **state)
     assert_true(cost_of(LOW_LEVEL + 4).entries >= 3 * 4 * 4);
 }
 
+static void each_value_is_logged_only_by_the_replicas_of_its_group(void **state)
+{
+    (void)state;
+    const struct cost cost = cost_of(VALUES_100 + 8);
+    assert_true(cost.body_bytes <= 3 * 8 * (100 + 120)); /* a value; the keys and the votes */
+    assert_int_equal(cost.hollow, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_write_takes_two_entries_per_group_and_four_messages_per_pair),
         cmocka_unit_test(a_read_takes_two_requests_per_group_and_nothing_else),
+        cmocka_unit_test(each_value_is_logged_only_by_the_replicas_of_its_group),
         cmocka_unit_test(below_the_level_each_vote_has_its_own_entry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
