@@ -107,6 +107,19 @@ static enum status read_endpoint(struct reader *reader, const yaml_node_t *node,
     return STATUS_OK;
 }
 
+static enum status read_machine(struct reader *reader, const yaml_node_t *node,
+                                char ret[WIRE_MACHINE_BYTES_MAX + 1])
+{
+    if (node == NULL) {
+        return STATUS_OK;
+    }
+    if (!wire_is_machine(config_yaml_text(node))) {
+        return fail(reader, node, "machine must be a name of " WIRE_MACHINE_FORM);
+    }
+    snprintf(ret, WIRE_MACHINE_BYTES_MAX + 1, "%s", config_yaml_text(node));
+    return STATUS_OK;
+}
+
 static enum status read_node(struct reader *reader, const yaml_node_t *node)
 {
     struct node_config *config = reader->config;
@@ -116,15 +129,16 @@ static enum status read_node(struct reader *reader, const yaml_node_t *node)
     if (config->node_count == KV_NODES_MAX) {
         return fail(reader, node, "more than %d nodes", KV_NODES_MAX);
     }
-    enum { ID, ENDPOINT, LISTEN, KEYS };
-    static const char *const keys[] = {"id", "endpoint", "listen", NULL};
+    enum { ID, ENDPOINT, LISTEN, MACHINE, KEYS };
+    static const char *const keys[] = {"id", "endpoint", "listen", "machine", NULL};
     const yaml_node_t *values[KEYS] = {0};
     struct node_config_node read = {0};
     uint64_t id = 0;
     if (read_map(reader, node, keys, " in a node", values) != STATUS_OK ||
         read_number(reader, values[ID], "a node's id", 1, KV_NODES_MAX, &id) != STATUS_OK ||
         read_endpoint(reader, values[ENDPOINT], "endpoint", read.endpoint) != STATUS_OK ||
-        read_endpoint(reader, values[LISTEN], "listen", read.listen) != STATUS_OK) {
+        read_endpoint(reader, values[LISTEN], "listen", read.listen) != STATUS_OK ||
+        read_machine(reader, values[MACHINE], read.machine) != STATUS_OK) {
         return STATUS_INVALID;
     }
     read.node.value = (uint16_t)id;
@@ -255,18 +269,68 @@ static enum status read_root(struct reader *reader, const yaml_node_t *root)
                : fail(reader, values[SECURITY], "security must be none, both or keys");
 }
 
+static bool share_machine(const struct node_config_node *a, const struct node_config_node *b)
+{
+    return a->machine[0] != '\0' && strcmp(a->machine, b->machine) == 0;
+}
+
+static bool has_shared_machine(const struct node_config *config)
+{
+    bool shared = false;
+    for (uint32_t i = 0; i < config->node_count; i++) {
+        for (uint32_t j = 0; j < i; j++) {
+            shared = shared || share_machine(&config->nodes[i], &config->nodes[j]);
+        }
+    }
+    return shared;
+}
+
+/* [elastic.md, N9] The lower, the better for one more member of group g. */
+static uint32_t cost_of(const struct node_config *config, uint32_t g,
+                        const struct node_config_node *node)
+{
+    const struct wire_config *group = &config->groups[g];
+    uint32_t cost = 0;
+    if (wire_config_find(group, node->node) != NULL) {
+        return UINT32_MAX;
+    }
+    for (uint32_t i = 0; i < group->count; i++) {
+        cost += share_machine(node, node_config_find(config, group->members[i].node))
+                    ? KV_GROUPS_MAX
+                    : 0;
+    }
+    for (uint32_t other = 0; other < config->group_count; other++) {
+        cost += wire_config_find(&config->groups[other], node->node) != NULL;
+    }
+    return cost;
+}
+
+static kv_node_id cheapest_node(const struct node_config *config, uint32_t g)
+{
+    const struct node_config_node *best = &config->nodes[0];
+    for (uint32_t i = 1; i < config->node_count; i++) {
+        if (cost_of(config, g, &config->nodes[i]) < cost_of(config, g, best)) {
+            best = &config->nodes[i];
+        }
+    }
+    return best->node;
+}
+
 void node_config_spread(struct node_config *config)
 {
+    const bool shared = has_shared_machine(config);
     uint32_t size = config->node_count < NODE_CONFIG_MEMBERS_DEFAULT ? config->node_count
                                                                      : NODE_CONFIG_MEMBERS_DEFAULT;
     for (uint32_t g = 0; g < config->group_count; g++) {
-        if (config->groups[g].count != 0) {
+        struct wire_config *group = &config->groups[g];
+        if (group->count != 0) {
             continue;
         }
-        config->groups[g].count = size;
         for (uint32_t i = 0; i < size; i++) {
-            config->groups[g].members[i] = (struct wire_config_member){
-                .node = config->nodes[(g + i) % config->node_count].node, .voter = true};
+            const kv_node_id node = shared ? cheapest_node(config, g)
+                                           : config->nodes[(g + i) % config->node_count].node;
+            group->members[group->count++] =
+                (struct wire_config_member){.node = node, .voter = true};
         }
     }
 }
@@ -397,6 +461,7 @@ kv_group_set node_config_to_directory(const struct node_config *config, uint32_t
         struct wire_directory_node *node = &wanted->nodes[config->nodes[i].node.value];
         node->state = WIRE_NODE_IN;
         memcpy(node->endpoint, config->nodes[i].endpoint, sizeof node->endpoint);
+        memcpy(node->machine, config->nodes[i].machine, sizeof node->machine);
     }
     for (uint16_t g = 0; g < config->group_count; g++) {
         wanted->founders[g] = wanted->voters[g] = ret->members[g].config = config->groups[g];
@@ -418,6 +483,7 @@ void node_config_of_directory(const struct wire_directory *directory, struct nod
             struct node_config_node *node = &ret->nodes[ret->node_count++];
             *node = (struct node_config_node){.node = {id}};
             memcpy(node->endpoint, wanted->nodes[id].endpoint, sizeof node->endpoint);
+            memcpy(node->machine, wanted->nodes[id].machine, sizeof node->machine);
         }
     }
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {

@@ -7,6 +7,7 @@
  *       - id: 1
  *         endpoint: tcp://127.0.0.1:7401
  *         listen: tcp://0.0.0.0:7401   # optional
+ *         machine: db1                 # optional
  *     groups:                      # optional; default: three members each, spread over the nodes
  *       - id: 0
  *         members: [1, 2, 3]
@@ -42,8 +43,9 @@ struct node_config {
     uint32_t node_count; /* 1..KV_NODES_MAX */
     struct node_config_node {
         kv_node_id node;
-        char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* what others are told */
-        char listen[WIRE_ENDPOINT_BYTES_MAX];   /* "": the same */
+        char endpoint[WIRE_ENDPOINT_BYTES_MAX];   /* what others are told */
+        char listen[WIRE_ENDPOINT_BYTES_MAX];     /* "": the same */
+        char machine[WIRE_MACHINE_BYTES_MAX + 1]; /* "": it shares none */
     } nodes[KV_NODES_MAX];
     uint32_t group_count; /* partitions + 1; groups[g] is group g */
     struct wire_config groups[KV_GROUPS_MAX];
@@ -63,7 +65,7 @@ KV_MUST_CHECK enum status node_config_read(const char *path, struct node_config 
 void node_config_single(struct node_config *ret, const char *endpoint, uint32_t partitions);
 
 /* Members for the groups that have none: group g on the nodes g, g+1, g+2 (modulo the number of nodes), which spreads
- * leaders and load. */
+ * leaders and load. If nodes share machines: on the least loaded nodes of different machines. */
 void node_config_spread(struct node_config *config);
 
 /* The node with this id, or NULL. */

@@ -60,7 +60,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .version = back.version,
         .cluster_name = kv_slice_of_text(node->config->name),
         .map_version = MAP_VERSION + copy->wanted.version + copy->partitions - copy->founded,
-        .directory = node_guard_map(node, route, &room),
+        .directory = node_guard_map(node, &back, &room),
         .partitions = node->config->partitions,
         .node_count = node_links_welcome(node, nodes),
         .nodes = nodes,

@@ -2,7 +2,7 @@
 /* directory: see the header. As msgpack, one behind the other:
  *
  *   moves  founded  partitions  homes  version  name  retired  rebalance  wanted homes
- *   [[id, state, endpoint] ...]  [[founders, voters, members, index] ...]
+ *   [[id, state, endpoint, machine if any] ...]  [[founders, voters, members, index] ...]
  *     tags  [name, hash ...]  [tag, mode ...]        unless all of that is zero
  *
  * Homes are a byte for each bucket; none if they are those of the founding. A configuration is nil where it is not known. */
@@ -156,6 +156,46 @@ void wire_wanted_even(struct wire_wanted *wanted)
     }
 }
 
+bool wire_is_machine(const char *name)
+{
+    size_t size = 0;
+    for (char c; (c = name[size]) != '\0'; size++) {
+        if ((c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_') {
+            return false;
+        }
+    }
+    return size >= 1 && size <= WIRE_MACHINE_BYTES_MAX;
+}
+
+bool wire_wanted_has_machines(const struct wire_wanted *wanted)
+{
+    bool has = false;
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        has = has || wanted->nodes[id].machine[0] != '\0';
+    }
+    return has;
+}
+
+void wire_wanted_drop_machines(struct wire_wanted *wanted)
+{
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        wanted->nodes[id].machine[0] = '\0';
+    }
+}
+
+uint32_t wire_wanted_neighbours(const struct wire_wanted *wanted, const struct wire_config *members,
+                                kv_node_id node)
+{
+    const kv_slice machine = kv_slice_of_text(wanted->nodes[node.value].machine);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < members->count && machine.size > 0; i++) {
+        const kv_node_id other = members->members[i].node;
+        count += !kv_node_equal(other, node) &&
+                 kv_slice_equal(kv_slice_of_text(wanted->nodes[other.value].machine), machine);
+    }
+    return count;
+}
+
 /* ---- Bytes ---- */
 
 static void pack_homes(struct kv_buffer *ret, const struct wire_homes *homes,
@@ -214,10 +254,14 @@ void wire_directory_encode(const struct wire_directory *directory, struct kv_buf
     wire_pack_array(ret, nodes);
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
         if (wanted->nodes[id].state != WIRE_NODE_NONE) {
-            wire_pack_array(ret, NODE_FIELDS);
+            const kv_slice machine = kv_slice_of_text(wanted->nodes[id].machine);
+            wire_pack_array(ret, NODE_FIELDS + (machine.size > 0));
             wire_pack_uint(ret, id);
             wire_pack_uint(ret, wanted->nodes[id].state);
             wire_pack_text(ret, kv_slice_of_text(wanted->nodes[id].endpoint));
+            if (machine.size > 0) {
+                wire_pack_text(ret, machine);
+            }
         }
     }
     wire_pack_array(ret, wanted->group_count);
@@ -300,10 +344,15 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
     wanted->rebalance = wire_read_choice(&reader, WIRE_REBALANCE_OFF, WIRE_REBALANCE_ON);
     read_homes(&reader, &wanted->homes);
     for (uint32_t left = wire_read_array(&reader, KV_NODES_MAX); left > 0; left--) {
-        wire_read_arity(&reader, NODE_FIELDS);
+        const uint32_t fields = wire_read_array(&reader, NODE_FIELDS + 1);
+        wire_reader_require(&reader, fields >= NODE_FIELDS);
         struct wire_directory_node *node = &wanted->nodes[wire_read_some_node(&reader).value];
         node->state = wire_read_choice(&reader, WIRE_NODE_IN, WIRE_NODE_OUT);
         read_name(&reader, node->endpoint, sizeof node->endpoint);
+        if (fields > NODE_FIELDS) {
+            read_name(&reader, node->machine, sizeof node->machine);
+            wire_reader_require(&reader, wire_is_machine(node->machine));
+        }
     }
     wanted->group_count = wire_read_array(&reader, KV_GROUPS_MAX);
     for (uint32_t g = 0; g < wanted->group_count; g++) {

@@ -50,12 +50,17 @@ struct wire_procedures {
     } modes[WIRE_MODES_MAX];
 };
 
+/* Of a machine's name; and what it may consist of, in words. */
+#define WIRE_MACHINE_BYTES_MAX 63
+#define WIRE_MACHINE_FORM      "1 to 63 lower-case letters, digits, '.', '-' or '_'"
+
 struct wire_wanted {
     uint64_t version; /* 0: as the cluster file says; the oracle knows no nodes and members then */
     char name[WIRE_CLUSTER_NAME_BYTES_MAX + 1];
     struct wire_directory_node {
         enum wire_node_state state;
         char endpoint[WIRE_ENDPOINT_BYTES_MAX];
+        char machine[WIRE_MACHINE_BYTES_MAX + 1]; /* [N9] "": it shares none */
     } nodes[KV_NODES_MAX + 1];
     uint32_t group_count; /* those that are not born yet, too */
     struct wire_config founders[KV_GROUPS_MAX];
@@ -96,6 +101,16 @@ bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_
 
 /* Spread the wanted homes evenly over the partitions that are not retired, of which there is one at least; as few as possible change. */
 void wire_wanted_even(struct wire_wanted *wanted);
+
+bool wire_is_machine(const char *name);
+
+/* Whether any node names its machine. Such a directory is encoded in the form of WIRE_LEVEL_TRIM. */
+bool wire_wanted_has_machines(const struct wire_wanted *wanted);
+void wire_wanted_drop_machines(struct wire_wanted *wanted);
+
+/* How many of `members`, other than `node` itself, are on the machine of `node`. */
+uint32_t wire_wanted_neighbours(const struct wire_wanted *wanted, const struct wire_config *members,
+                                kv_node_id node);
 
 /* Append at most WIRE_DIRECTORY_BYTES_MAX. STATUS_CORRUPT: *ret is undefined. */
 void wire_directory_encode(const struct wire_directory *directory, struct kv_buffer *ret);

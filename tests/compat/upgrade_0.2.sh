@@ -97,6 +97,11 @@ for command in status "node list" "partition list" "cluster status" "where count
     check_fields $command
 done
 
+say "it reads and changes a cluster map that has machine labels, and they stay"
+expect 0 kvctl node label 1 db1
+expect 0 "${bins[old]}/kvctl" rebalance off
+has "the label" db1 "$(kvctl node list)"
+
 say "its own tests of the gateway, with these programs"
 expect 0 env -C "$source/tests/gate" /usr/bin/python3 -B -W ignore -m unittest test_http test_zeromq
 done_

@@ -16,6 +16,7 @@
     X(NODE_ADD, node_add)                                                                          \
     X(NODE_REMOVE, node_remove)                                                                    \
     X(NODE_EVEN, node_even)                                                                        \
+    X(NODE_LABEL, node_label)                                                                      \
     X(NODE_LIST, node_list)                                                                        \
     X(ADD_NODE, cluster_add_node)                                                                  \
     X(EXPORT, cluster_export)                                                                      \
@@ -79,7 +80,7 @@ enum kvctl_exit kvctl_elastic_number(const struct kvctl_elastic *elastic, const 
 void kvctl_elastic_result(const struct kvctl_elastic *elastic, json_t *json, const char *format,
                           ...) __attribute__((format(printf, 3, 4)));
 
-/* Add the nodes that have the fewest members to a group, until it has `size`. False: there are too few. */
+/* Add the nodes that have the fewest members to a group, from other machines if possible, until it has `size`. False: there are too few. */
 bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
                       uint32_t group, uint32_t size);
 

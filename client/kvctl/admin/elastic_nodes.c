@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* elastic_nodes: node add, remove, replace, even and list; cluster add-node and export. */
+/* elastic_nodes: node add, remove, replace, even, label and list; cluster add-node and export. */
 #include <limits.h>
 #include <string.h>
 
@@ -30,25 +30,28 @@ static uint32_t members_on(const struct wire_wanted *wanted, kv_node_id node)
     return count;
 }
 
-/* The lower, the better for one more member: the node that takes another one's place, then those that are up. */
+/* The lower, the better as one of these voters: first a node on a machine of its own [N9], then the
+ * node that takes another one's place, then those that are up, then those with few members. */
 static uint32_t burden_of(const struct kvctl_elastic *elastic, const struct wire_wanted *wanted,
-                          kv_node_id node)
+                          const struct wire_config *voters, kv_node_id node)
 {
+    const uint32_t shared = wire_wanted_neighbours(wanted, voters, node) * 4 * KV_GROUPS_MAX;
     return kv_node_equal(node, elastic->added)
-               ? 0
-               : 1 + members_on(wanted, node) +
+               ? shared
+               : shared + 1 + members_on(wanted, node) +
                      (kvctl_elastic_is_up(elastic, node) ? 0 : KV_GROUPS_MAX);
 }
 
 static kv_node_id lightest_outside(const struct kvctl_elastic *elastic,
-                                   const struct wire_wanted *wanted, uint32_t group)
+                                   const struct wire_wanted *wanted,
+                                   const struct wire_config *voters)
 {
     kv_node_id best = KV_NODE_NONE;
     for (kv_node_id node = {1}; node.value <= KV_NODES_MAX; node.value++) {
         if (wanted->nodes[node.value].state == WIRE_NODE_IN &&
-            wire_config_find(&wanted->voters[group], node) == NULL &&
+            wire_config_find(voters, node) == NULL &&
             (best.value == 0 ||
-             burden_of(elastic, wanted, node) < burden_of(elastic, wanted, best))) {
+             burden_of(elastic, wanted, voters, node) < burden_of(elastic, wanted, voters, best))) {
             best = node;
         }
     }
@@ -61,8 +64,8 @@ static kv_node_id heaviest_inside(const struct kvctl_elastic *elastic,
     const struct wire_config *voters = &wanted->voters[group];
     kv_node_id worst = voters->members[0].node;
     for (uint32_t i = 1; i < voters->count; i++) {
-        if (burden_of(elastic, wanted, voters->members[i].node) >
-            burden_of(elastic, wanted, worst)) {
+        if (burden_of(elastic, wanted, voters, voters->members[i].node) >
+            burden_of(elastic, wanted, voters, worst)) {
             worst = voters->members[i].node;
         }
     }
@@ -74,7 +77,7 @@ bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *w
 {
     struct wire_config *voters = &wanted->voters[group];
     while (voters->count < size) {
-        const kv_node_id node = lightest_outside(elastic, wanted, group);
+        const kv_node_id node = lightest_outside(elastic, wanted, voters);
         if (node.value == 0) {
             return false;
         }
@@ -230,6 +233,40 @@ static enum kvctl_exit read_endpoint(struct kvctl_elastic *elastic, const char *
                       elastic->command->name, elastic->endpoint);
 }
 
+/* [N9] */
+static enum kvctl_exit label(const struct kvctl_elastic *elastic, struct wire_directory_node *node,
+                             const char *machine)
+{
+    if (!wire_is_machine(machine)) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
+                          "%s: '%s' is not a machine name; use " WIRE_MACHINE_FORM,
+                          elastic->command->name, machine);
+    }
+    if (elastic->status == NULL || kv_cluster_status_level(elastic->status) < WIRE_LEVEL_TRIM) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "%s: machine labels require feature level %d; upgrade all nodes",
+                          elastic->command->name, WIRE_LEVEL_TRIM);
+    }
+    (void)snprintf(node->machine, sizeof node->machine, "%s", machine);
+    return KVCTL_EXIT_OK;
+}
+
+/* Without a label, a new node would pass for a machine of its own. */
+static enum kvctl_exit label_added(const struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    if (elastic->options->machine != NULL) {
+        return label(elastic, &wanted->nodes[elastic->added.value], elastic->options->machine);
+    }
+    if (wanted->nodes[elastic->added.value].machine[0] == '\0' &&
+        wire_wanted_has_machines(wanted)) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
+                          "%s: the nodes of this cluster have machine labels; name the new "
+                          "node's machine with --machine (see 'kvctl node list')",
+                          elastic->command->name);
+    }
+    return KVCTL_EXIT_OK;
+}
+
 /* [N1] Above all ids that there ever were. */
 static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
@@ -253,7 +290,7 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
     elastic->added.value = last + 1;
     wanted->nodes[last + 1].state = WIRE_NODE_IN;
     memcpy(wanted->nodes[last + 1].endpoint, elastic->endpoint, sizeof elastic->endpoint);
-    return KVCTL_EXIT_OK;
+    return label_added(elastic, wanted);
 }
 
 static enum node_security security_of(const struct kvctl_elastic *elastic)
@@ -382,9 +419,13 @@ static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wa
         }
         code = elastic->added.value == 0 || kv_node_equal(elastic->added, leaving)
                    ? edit_add(elastic, wanted)
-                   : code;
+                   : label_added(elastic, wanted);
         for (uint32_t g = 0; g < wanted->group_count && code == KVCTL_EXIT_OK; g++) {
-            swap_voter(&wanted->voters[g], leaving, elastic->added);
+            struct wire_config others = wanted->voters[g];
+            wire_config_remove(&others, leaving);
+            if (wire_wanted_neighbours(wanted, &others, elastic->added) == 0) {
+                swap_voter(&wanted->voters[g], leaving, elastic->added);
+            } /* else resize() finds the best node */
         }
     } else {
         elastic->stays = KV_NODE_NONE;
@@ -437,16 +478,36 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
     return code;
 }
 
+/* The heaviest voter for which there is a clearly better node; none if there is none. It need not
+ * be the heaviest of all, whose machine may have no other node. */
+static kv_node_id worth_moving(const struct kvctl_elastic *elastic,
+                               const struct wire_wanted *wanted, const struct wire_config *voters)
+{
+    kv_node_id worst = KV_NODE_NONE;
+    uint32_t most = 0;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        const kv_node_id from = voters->members[i].node;
+        struct wire_config others = *voters;
+        wire_config_remove(&others, from);
+        const uint32_t burden = burden_of(elastic, wanted, &others, from);
+        const kv_node_id to = lightest_outside(elastic, wanted, &others);
+        if (burden > most && to.value != 0 &&
+            burden_of(elastic, wanted, &others, to) + 1 < burden) {
+            worst = from;
+            most = burden;
+        }
+    }
+    return worst;
+}
+
 static enum kvctl_exit edit_even(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
     const enum kvctl_exit code = resize(elastic, wanted, KV_NODE_NONE);
     for (bool changed = code == KVCTL_EXIT_OK; changed;) {
         changed = false;
         for (uint32_t g = 0; g < wanted->group_count; g++) {
-            const kv_node_id from = heaviest_inside(elastic, wanted, g);
-            const kv_node_id to = lightest_outside(elastic, wanted, g);
-            if (to.value != 0 &&
-                burden_of(elastic, wanted, to) + 1 < burden_of(elastic, wanted, from)) {
+            const kv_node_id from = worth_moving(elastic, wanted, &wanted->voters[g]);
+            if (from.value != 0) {
                 wire_config_remove(&wanted->voters[g], from);
                 changed = kvctl_fill_group(elastic, wanted, g, wanted->voters[g].count + 1);
             }
@@ -462,6 +523,33 @@ enum kvctl_exit kvctl_node_even(struct kvctl_elastic *elastic)
     code = code == KVCTL_EXIT_OK ? watch_members(elastic, KV_NODE_NONE) : code;
     kvctl_elastic_ask(elastic);
     return code == KVCTL_EXIT_OK ? kvctl_node_list(elastic) : code;
+}
+
+/* ---- node label ---- */
+
+static enum kvctl_exit edit_label(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
+{
+    struct wire_directory_node *node = &wanted->nodes[elastic->subject];
+    if (node->state == WIRE_NODE_NONE || node->state == WIRE_NODE_OUT) {
+        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
+                          "node label: there is no node %u; see 'kvctl node list'",
+                          elastic->subject);
+    }
+    return label(elastic, node, elastic->arguments.words[1]);
+}
+
+enum kvctl_exit kvctl_node_label(struct kvctl_elastic *elastic)
+{
+    const char *machine = elastic->arguments.words[1];
+    enum kvctl_exit code =
+        kvctl_elastic_number(elastic, elastic->arguments.words[0], KV_NODES_MAX, &elastic->subject);
+    code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_label) : code;
+    if (code == KVCTL_EXIT_OK) {
+        kvctl_elastic_result(elastic,
+                             json_pack("{si ss}", "node", elastic->subject, "machine", machine),
+                             "node %u is on machine %s", elastic->subject, machine);
+    }
+    return code;
 }
 
 /* ---- node list, cluster export ---- */
@@ -490,16 +578,21 @@ static void list_node(const struct kvctl_elastic *elastic, kv_node_id node,
                     lacked == NULL ? "" : ",lacks-procedures:", lacked == NULL ? "" : lacked);
     kvctl_table_add(table, "%d", members);
     kvctl_table_add(table, "%d", leads);
-    json_array_append_new(list, json_pack("{si ss ss sb si si ss*}", "node", node.value, "endpoint",
-                                          entry->endpoint, "state", states[entry->state],
-                                          "reachable", up, "members", members, "leads", leads,
-                                          "lacks_procedures", lacked));
+    const char *machine = entry->machine[0] == '\0' ? NULL : entry->machine;
+    if (wire_wanted_has_machines(&directory->wanted)) {
+        kvctl_table_add(table, "%s", machine == NULL ? "-" : machine);
+    }
+    json_array_append_new(
+        list, json_pack("{si ss ss sb si si ss* ss*}", "node", node.value, "endpoint",
+                        entry->endpoint, "state", states[entry->state], "reachable", up, "members",
+                        members, "leads", leads, "lacks_procedures", lacked, "machine", machine));
 }
 
 enum kvctl_exit kvctl_node_list(struct kvctl_elastic *elastic)
 {
-    static const char *const heads[] = {"NODE", "ENDPOINT", "STATE", "MEMBERS", "LEADS"};
-    struct kvctl_table table = {.columns = sizeof heads / sizeof heads[0]};
+    static const char *const heads[] = {"NODE", "ENDPOINT", "STATE", "MEMBERS", "LEADS", "MACHINE"};
+    const uint32_t unused = wire_wanted_has_machines(&elastic->directory.wanted) ? 0 : 1;
+    struct kvctl_table table = {.columns = (uint32_t)(sizeof heads / sizeof heads[0]) - unused};
     json_t *list = json_array();
     for (uint32_t i = 0; i < table.columns; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
@@ -553,6 +646,8 @@ static enum kvctl_exit add_locally(struct kvctl_elastic *elastic, struct kvctl_c
     struct node_config_node *node = &file->nodes[file->node_count++];
     node->node = elastic->added;
     memcpy(node->endpoint, elastic->endpoint, sizeof node->endpoint);
+    memcpy(node->machine, elastic->directory.wanted.nodes[node->node.value].machine,
+           sizeof node->machine);
     if (!kvctl_cluster_file_write(file, /* write_groups */ true, path, error, sizeof error)) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_FAILURE, "cluster add-node: %s", error);
     }

@@ -101,6 +101,8 @@
     X(REPLICAS, "replicas", 0, "N", NUMBER(replicas, KV_MEMBERS_MAX),                              \
       "replicas per group; default for a new cluster: 3, or the number of nodes if lower")         \
     X(NAME, "name", 0, "NAME", TEXT(name), "name of a new cluster; default: demo")                 \
+    X(MACHINE, "machine", 0, "NAME", TEXT(machine),                                                \
+      "the machine that the new node runs on, which it may share with others")                     \
     X(RECEIPT, "receipt", 0, NULL, SWITCH,                                                         \
       "print the signed answer of a service, for 'service verify'")                                \
     X(ANYWAY, "anyway", 0, NULL, SWITCH,                                                           \
@@ -158,7 +160,7 @@ struct kvctl_options {
     const char *after;                                                        /* NULL: not given */
     const char *keys, *looks;
     uint64_t wait_ms;
-    const char *identity, *role;
+    const char *identity, *role, *machine;
     const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */
     uint32_t prefix_count, days;
     kv_policy policy;

@@ -157,6 +157,10 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
         if (monitor[0] != '\0') {
             json_object_set_new(node, "monitor", json_string(monitor));
         }
+        const char *machine = kv_cluster_status_node_note(status, i, "machine");
+        if (machine[0] != '\0') {
+            json_object_set_new(node, "machine", json_string(machine));
+        }
         kvctl_health_calls_json(status, i, node);
         json_array_append_new(nodes, node);
     }
@@ -172,9 +176,14 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
 
 static void print_nodes(const kv_cluster_status *status, FILE *file)
 {
-    struct kvctl_table table = {.columns = 6};
-    static const char *const heads[] = {"NODE", "ENDPOINT", "STATE", "UPTIME", "SYNCS", "DROPPED"};
-    for (size_t i = 0; i < sizeof(heads) / sizeof(heads[0]); i++) {
+    bool labelled = false;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        labelled = labelled || kv_cluster_status_node_note(status, i, "machine")[0] != '\0';
+    }
+    struct kvctl_table table = {.columns = labelled ? 7 : 6};
+    static const char *const heads[] = {"NODE",  "ENDPOINT", "STATE",  "UPTIME",
+                                        "SYNCS", "DROPPED",  "MACHINE"};
+    for (size_t i = 0; i < table.columns; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
     }
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
@@ -190,6 +199,10 @@ static void print_nodes(const kv_cluster_status *status, FILE *file)
             for (int column = 0; column < 3; column++) {
                 kvctl_table_add(&table, "-");
             }
+        }
+        if (labelled) {
+            const char *machine = kv_cluster_status_node_note(status, i, "machine");
+            kvctl_table_add(&table, "%s", machine[0] == '\0' ? "-" : machine);
         }
     }
     kvctl_table_print(&table, file);

@@ -25,6 +25,9 @@ void kvctl_cluster_file_print(const struct node_config *config, bool write_group
     for (uint32_t i = 0; i < config->node_count; i++) {
         fprintf(stream, "  - id: %u\n    endpoint: %s\n", (unsigned)config->nodes[i].node.value,
                 config->nodes[i].endpoint);
+        if (config->nodes[i].machine[0] != '\0') {
+            fprintf(stream, "    machine: \"%s\"\n", config->nodes[i].machine);
+        }
     }
     if (config->security != NODE_SECURITY_UNSAID) {
         fprintf(stream, "security: %s\n", node_security_name(config->security));

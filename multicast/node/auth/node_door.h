@@ -124,7 +124,7 @@ void node_guard_sweep(struct node *node);
 /* Have the waiting requests of users who differ from `before` sent again, and so checked again. */
 void node_guard_recall(struct node *node, const struct wire_users *before);
 
-/* The cluster map as the user of a route may see it; *room may hold it. */
+/* The cluster map as the user of a route may see it and its version can read it; *room may hold it. */
 kv_slice node_guard_map(const struct node *node, const struct net_route *route,
                         struct kv_buffer *room);
 

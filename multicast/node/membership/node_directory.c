@@ -31,6 +31,33 @@ static bool has_changed(const struct wire_directory *directory)
     return directory->wanted.version > 0 || directory->moves > 0;
 }
 
+/* [N9] For the disk and for other nodes. The labels of version 0 are those of this node's cluster
+ * file, and need no feature level as long as they go to neither. */
+static void encode(const struct wire_directory *directory, struct kv_buffer *ret)
+{
+    struct wire_directory *told = memcpy(kv_alloc(sizeof *told), directory, sizeof *told);
+    if (told->wanted.version == 0) {
+        wire_wanted_drop_machines(&told->wanted);
+    }
+    wire_directory_encode(told, ret);
+    kv_free(told);
+}
+
+/* [N9] Give the nodes without a label that of the cluster file. Returns whether there were any. */
+static bool label_from_file(const struct node_config *file, struct wire_wanted *wanted)
+{
+    bool changed = false;
+    for (uint32_t i = 0; i < file->node_count; i++) {
+        struct wire_directory_node *entry = &wanted->nodes[file->nodes[i].node.value];
+        if (entry->state == WIRE_NODE_IN && entry->machine[0] == '\0' &&
+            file->nodes[i].machine[0] != '\0') {
+            memcpy(entry->machine, file->nodes[i].machine, sizeof entry->machine);
+            changed = true;
+        }
+    }
+    return changed;
+}
+
 /* ---- The file ---- */
 
 enum status node_directory_read(const char *path, struct wire_directory *ret,
@@ -68,7 +95,7 @@ enum status node_directory_write(const char *path, const struct wire_directory *
     struct file_error failure = {{0}};
     struct kv_buffer inner = {0};
     struct kv_buffer bytes = {0};
-    wire_directory_encode(directory, &inner);
+    encode(directory, &inner);
     wire_pack_uint(&bytes, FILE_FORM);
     wire_pack_uint(&bytes, hosted.bits);
     wire_pack_bytes(&bytes, kv_buffer_slice(&inner));
@@ -102,7 +129,7 @@ static void derive(struct node_directory *directory)
 {
     node_config_of_directory(&directory->copy, &directory->config);
     kv_buffer_clear(&directory->bytes);
-    wire_directory_encode(&directory->copy, &directory->bytes);
+    encode(&directory->copy, &directory->bytes);
 }
 
 static void explain_difference(struct node *node)
@@ -136,6 +163,9 @@ enum status node_directory_open(struct node *node, struct node_error *error)
             node_config_to_directory(file, file->partitions, node->self, &directory->copy);
     } else if (status != STATUS_OK) {
         return status;
+    }
+    if (directory->copy.wanted.version == 0) {
+        (void)label_from_file(file, &directory->copy.wanted);
     }
     directory->config = *file;
     node->config = &directory->config;
@@ -242,7 +272,7 @@ static bool is_address(const char *endpoint)
     return names_parse(endpoint, &parsed) && !names_is_wildcard(&parsed);
 }
 
-/* What no person has to say: that a node has left, or moved. */
+/* What no person has to say: that a node has left or moved, or is labelled in the file. */
 static void maybe_change(struct node *node, struct node_member *oracle)
 {
     struct node_directory *directory = &node->directory;
@@ -258,6 +288,10 @@ static void maybe_change(struct node *node, struct node_member *oracle)
         } else {
             continue;
         }
+        next->wanted.version = directory->copy.wanted.version + 1;
+    }
+    if (node->level.in_force.number >= WIRE_LEVEL_TRIM && next->wanted.version > 0 &&
+        label_from_file(node->settings.config, &next->wanted)) {
         next->wanted.version = directory->copy.wanted.version + 1;
     }
     if (next->wanted.version > directory->copy.wanted.version) {
@@ -389,6 +423,38 @@ void node_directory_turn(struct node *node)
     spread(node);
 }
 
+/* Only the oracle's leader reports it, so that it is said once. */
+static void note_shared_machines(const struct node *node, struct kv_buffer *ret)
+{
+    const struct wire_wanted *wanted = &node->directory.copy.wanted;
+    bool leads = false;
+    uint32_t count = 0;
+    uint32_t first = 0;
+    const char *machine = NULL;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        leads = leads || (kv_group_equal(node->members[i].group, KV_GROUP_ORACLE) &&
+                          raft_role(order_raft(node->members[i].order)) == RAFT_LEADER);
+    }
+    for (uint32_t g = wanted->group_count; leads && g-- > 0;) {
+        const struct wire_config *voters = &wanted->voters[g];
+        for (uint32_t i = 0; i < voters->count; i++) {
+            if (wire_wanted_neighbours(wanted, voters, voters->members[i].node) > 0) {
+                machine = wanted->nodes[voters->members[i].node.value].machine;
+                first = g;
+                count++;
+                break;
+            }
+        }
+    }
+    if (count > 0) {
+        node_problem(ret, PROBLEM_SHARED_MACHINE,
+                     "%u of %u groups have several replicas on one machine (group %u on %s), and "
+                     "may stop if it fails; run 'kvctl node even', after adding a node on another "
+                     "machine if there are fewer machines than replicas",
+                     count, wanted->group_count, first, machine);
+    }
+}
+
 void node_directory_notes(const struct node *node, struct kv_buffer *ret)
 {
     const struct wire_directory *copy = &node->directory.copy;
@@ -408,6 +474,10 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
         node_note(ret, "directory=%" PRIu64, copy->wanted.version);
     }
     node_note(ret, "voters=%s", sizes);
+    if (copy->wanted.nodes[node->self.value].machine[0] != '\0') {
+        node_note(ret, "machine=%s", copy->wanted.nodes[node->self.value].machine);
+    }
+    note_shared_machines(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         if (application->ops->notes != NULL) {
