@@ -226,15 +226,45 @@ static bool administer(void)
     return true;
 }
 
-/* The exit status of a command that a user runs on a machine of their own. */
-static int run_as_user(const char *command)
+/* A command that a user runs on a machine of their own. */
+static struct os_process *start_as_user(const char *command)
 {
     const struct world_text line =
         world_format("kvctl %s --endpoints %s", command, hosts_addresses().of);
     struct os_process *kvctl =
         os_exec(&world.machines[OS_MACHINES - 1], "user", run_kvctl, line.of);
     world_identify(kvctl);
-    return os_join(kvctl);
+    return kvctl;
+}
+
+static int run_as_user(const char *command)
+{
+    return os_join(start_as_user(command));
+}
+
+/* Wait for `lock -q`, and return the command that releases its lock. */
+static struct world_text unlock_of(struct os_process *kvctl)
+{
+    if (os_join(kvctl) != 0) {
+        os_fail("rights", "a lock is not granted in a healthy cluster: %s", tail_of(kvctl));
+    }
+    const char *token = (const char *)kvctl->output.data;
+    return world_format("unlock %.*s --timeout 30s", (int)strcspn(token, "\n"), token);
+}
+
+/* A user releases her own locks only. Returns how to release one that she has to wait for. */
+static struct world_text try_locks(void)
+{
+    const struct world_text own = unlock_of(start_as_user("lock ann/1 -q --ttl 9m --timeout 30s"));
+    const struct world_text other =
+        unlock_of(operator_kvctl("lock ann/2 -q --ttl 9m --timeout 30s"));
+    if (run_as_user(other.of) == 0) {
+        os_fail("rights", "a user releases the lock of another");
+    }
+    if (run_as_user("locks --timeout 30s") != 0 || run_as_user(own.of) != 0) {
+        os_fail("rights", "a user cannot list or release her lock");
+    }
+    return other;
 }
 
 /* A user may do what was granted, nothing else, and nothing at all after being removed. */
@@ -254,6 +284,9 @@ static bool manage_user(void)
         run_as_user("scan --prefix ann/ --timeout 30s") != 0) {
         os_fail("rights", "a user is denied her rights");
     }
+    const struct world_text unlock = try_locks();
+    struct os_process *waiter =
+        start_as_user(os_one_in(2) ? "lock ann/2 --timeout 9m" : "get ann/2 --timeout 9m");
     faults_set(FAULTS_RAGE);
     (void)os_join(operator_kvctl("user list"));
     const bool removed = os_join(operator_kvctl("user remove ann")) == 0;
@@ -262,6 +295,12 @@ static bool manage_user(void)
     if (removed && run_as_user("get ann/1") == 0) {
         os_fail("rights", "a removed user still reads");
     }
+    const uint64_t until = os.now + HEAL_US;
+    if (removed && (os_join(waiter) == 0 || os.now > until)) {
+        os_fail("rights", "a removed user goes on waiting: %s", tail_of(waiter));
+    }
+    os_exit(waiter, OS_KILLED);
+    operator_insist_or(unlock.of, KVCTL_EXIT_CONDITION);
     return true;
 }
 

@@ -8,12 +8,14 @@
 #include "partition/backup/backup_file.h"
 #include "tests/sim/node/operator.h"
 
-#define FILE_NAME "backup.kvb"
-
 /* Long enough for nodes that differ to find out. */
 #define COMPARE_US (6 * OS_SECOND)
 
+/* A --clock counts only if it is ahead of the backup, whatever the old nodes' clocks showed. */
+#define LATER_US (1000000 * OS_SECOND)
+
 struct backup {
+    uint32_t number, full;  /* of this one, and of the full backup that its increments follow */
     struct world_text file; /* on the operator's machine */
     uint32_t partitions;
     struct clients_span span;
@@ -28,10 +30,17 @@ static struct disk *own_disk(void)
     return world.machines[0].disk;
 }
 
+static struct world_text file_of(uint32_t number)
+{
+    return world_format("%u.kvb", number);
+}
+
 static struct backup begin_backup(void)
 {
     static uint32_t number;
-    return (struct backup){.file = world_format("%u.kvb", ++number), .span = clients_span_begin()};
+    number++;
+    return (struct backup){
+        .number = number, .full = number, .file = file_of(number), .span = clients_span_begin()};
 }
 
 static void end_backup(struct backup *backup)
@@ -51,7 +60,12 @@ static void end_backup(struct backup *backup)
 bool operator_back_up(void)
 {
     struct backup backup = begin_backup();
-    operator_insist(world_format("backup %s", backup.file.of).of);
+    struct world_text since = {""};
+    if (backup_count > 0 && backups[0].partitions == hosts_map()->partitions && os_one_in(2)) {
+        since = world_format(" --since %s", backups[0].file.of);
+        backup.full = backups[0].full;
+    }
+    operator_insist(world_format("backup %s%s", backup.file.of, since.of).of);
     end_backup(&backup);
     return true;
 }
@@ -62,11 +76,13 @@ static void restore_node(struct host *host, const struct backup *backup, uint64_
 {
     host_disable(host, false);
     host_empty_disk(host);
-    disk_put(host->machine->disk, FILE_NAME, disk_find(own_disk(), backup->file.of));
-    const struct world_text command =
-        world_format("restore --config " WORLD_FILE " --node %u --dir " WORLD_DATA
-                     " --clock %" PRIu64 " %s " FILE_NAME,
-                     (unsigned)host->node, clock_us, hosts_security());
+    for (uint32_t number = backup->full; number <= backup->number; number++) {
+        disk_put(host->machine->disk, file_of(number).of,
+                 disk_find(own_disk(), file_of(number).of));
+    }
+    const struct world_text command = world_format(
+        "restore --config " WORLD_FILE " --node %u --dir " WORLD_DATA " --clock %" PRIu64 " %s %s",
+        (unsigned)host->node, clock_us, hosts_security(), backup->file.of);
     if (host_run(host, command.of) != 0) {
         os_fail("restore", "node %u cannot be restored", (unsigned)host->node);
     }
@@ -86,12 +102,12 @@ static void stop_all(void)
     }
 }
 
-/* One node gets another backup. That must not pass for a healthy cluster. */
+/* One node gets another backup or clock. That must not pass for a healthy cluster. */
 static void mix_up(struct host *odd, const struct backup *right, uint64_t clock_us)
 {
     os_sleep(COMPARE_US);
     if (os_join(operator_kvctl("status --timeout 1s")) == 0 && odd->kvd != NULL) {
-        os_fail("health", "status says healthy, but node %u was restored from another backup",
+        os_fail("health", "status says healthy, but node %u was restored differently",
                 (unsigned)odd->node);
     }
     restore_node(odd, right, clock_us);
@@ -107,9 +123,17 @@ static void restore_all(struct backup backup, const struct backup *wrong)
         backup.partitions < world.nodes ? backup.partitions + 1 : world.nodes;
     struct host *odd = wrong == NULL ? NULL : &world.hosts[os_between(0, with_data - 1)];
     hosts_forget_cluster();
-    operator_lay_out(world.nodes, world.nodes == 1 || os_one_in(4) ? 1 : 3, backup.partitions);
+    const uint32_t replicas = world.nodes == 1 || os_one_in(4) ? 1 : 3;
+    const struct host *forgotten = /* it gets its data from the others */
+        odd == NULL && replicas == 3 && os_one_in(4) ? &world.hosts[os_between(0, 2)] : NULL;
+    const uint64_t later_us = wrong != NULL && wrong->number == backup.number ? LATER_US : 0;
+    operator_lay_out(world.nodes, replicas, backup.partitions);
     for (struct host *host = world.hosts; host < world.hosts + world.nodes; host++) {
-        restore_node(host, host == odd ? wrong : &backup, clock_us);
+        if (host == odd) {
+            restore_node(host, wrong, clock_us + later_us);
+        } else if (host != forgotten) {
+            restore_node(host, &backup, clock_us);
+        }
         host->suspect = host == odd;
     }
     for (struct host *host = world.hosts; host < world.hosts + world.nodes; host++) {
@@ -128,14 +152,15 @@ static void restore_all(struct backup backup, const struct backup *wrong)
 
 bool operator_restore(void)
 {
-    const uint32_t wanted = os_one_in(3) ? 2 : 1;
+    const uint32_t wanted = os_one_in(2) ? 2 : 1;
     while (backup_count < wanted) {
         (void)operator_back_up();
         os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
     }
-    const bool mixes = wanted == 2 && backups[0].partitions == backups[1].partitions;
+    const bool mixes =
+        wanted == 2 && backups[0].partitions == backups[1].partitions && !os_one_in(3);
     stop_all();
-    restore_all(backups[0], mixes ? &backups[1] : NULL);
+    restore_all(backups[0], mixes ? &backups[os_one_in(4) ? 0 : 1] : NULL);
     return true;
 }
 
