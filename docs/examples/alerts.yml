@@ -58,7 +58,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is low on disk space and will soon reject writes"
-          description: "Enlarge the disk, or delete keys and run kvctl checkpoint."
+          description: "Enlarge the disk, or delete keys and run kvctl compact."
       - alert: KvRequestsRejected
         expr: rate(kv_requests_rejected_total{reason=~"busy|no_space"}[1m]) > 0
         for: 5m

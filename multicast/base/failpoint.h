@@ -72,6 +72,8 @@
     X(STATE_AFTER_LAYER, "state.after_layer", "the table is written, not committed")               \
     X(STATE_BEFORE_BLOB, "state.before_blob", "before a blob is written")                          \
     X(STATE_BEFORE_COMMIT, "state.before_commit", "a generation is complete in memory")            \
+    X(STATE_BETWEEN_RENAMES, "state.between_renames",                                              \
+      "the old checkpoint is renamed, its replacement not yet")                                    \
     X(STATE_AFTER_COMMIT, "state.after_commit", "the generation is synced but not yet reported")
 
 enum failpoint {

@@ -108,6 +108,12 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     if (node->settings.checkpoint_bytes == 0) {
         node->settings.checkpoint_bytes = NODE_CHECKPOINT_BYTES;
     }
+    if (node->settings.memory_bytes == 0) {
+        const uint64_t period = node->settings.checkpoint_bytes;
+        node->settings.memory_bytes =
+            NODE_MEMORY_CHECKPOINTS *
+            (period > NODE_CHECKPOINT_BYTES ? period : NODE_CHECKPOINT_BYTES);
+    }
     if (node->settings.checkpoint_us == 0) {
         node->settings.checkpoint_us = NODE_CHECKPOINT_US;
     }

@@ -158,6 +158,14 @@ struct node_application_ops {
     void (*sweep)(void *state);
     /* [as write] Give the disk back what the last checkpoint does not need. NO_SPACE, FULL: not now. */
     enum status (*shrink)(void *state);
+    /* The size of the last checkpoint's file, and its unused part. Never during a writer's job. */
+    void (*sizes)(const void *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes);
+    /* Rows written or deleted since the last freeze. */
+    uint64_t (*changed_rows)(const void *state);
+    /* [as write] Replace that file, durably, by a packed copy. NO_SPACE, FULL: nothing has changed.
+     * After OK the node calls use_packed, between two turns, and then sweep. */
+    enum status (*pack)(void *state);
+    void (*use_packed)(void *state);
     /* [as write] Read all of the last checkpoint and compare it with its checksums. */
     enum status (*scrub)(void *state);
     /* OK, or the damage on disk that a slot has met: what it answered has not left, and the state is of no use. */
@@ -205,6 +213,7 @@ struct node_settings {
     uint64_t
         bootstrap_wait_us;     /* an empty node waits so long for an existing cluster to reach it */
     uint64_t log_bytes_max;    /* of entries held; 0: NODE_LOG_BYTES_MAX */
+    uint64_t memory_bytes;     /* for changes that wait for a checkpoint; 0: by checkpoint_bytes */
     uint64_t checkpoint_bytes; /* 0: NODE_CHECKPOINT_BYTES */
     uint64_t checkpoint_us;    /* 0: NODE_CHECKPOINT_US */
     uint64_t scrub_us;         /* 0: NODE_SCRUB_US */
@@ -232,6 +241,9 @@ struct node_settings {
 /* A follower waits this long, and up to as much again, for its leader: several times what a loaded two-core machine or
  * a slow sync takes, so that only a real failure moves the leader. */
 #define NODE_ELECTION_TIMEOUT_US 1000000
+
+/* The default of memory_bytes is so many times checkpoint_bytes, or its default if that is more. */
+#define NODE_MEMORY_CHECKPOINTS 16
 
 /* Entries' bytes of all members that a node holds; beyond it its leaders answer BUSY: checkpoints cannot keep up, or cannot be
  * written. */

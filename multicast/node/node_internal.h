@@ -10,6 +10,7 @@
 #include "multicast/node/node.h"
 #include "multicast/node/storage/node_backup.h"
 #include "multicast/node/storage/node_checkpoint.h"
+#include "multicast/node/storage/node_compact.h"
 #include "multicast/node/membership/node_compare.h"
 #include "multicast/node/node_crew.h"
 #include "multicast/node/auth/node_door.h"
@@ -84,11 +85,12 @@ struct node_member {
     uint32_t coming_count;
     struct node_retention retention; /* where its records stand in the log */
     struct node_cut cut;             /* its checkpoints */
-    struct node_compare compare;     /* digests of its state */
-    uint64_t sampled;                /* position of the last one */
-    struct node_image image;         /* of the last one, for others */
-    struct node_incoming incoming;   /* an image of another member */
-    struct node_backup backup;       /* an image for a client */
+    struct node_compact compact;
+    struct node_compare compare;   /* digests of its state */
+    uint64_t sampled;              /* position of the last one */
+    struct node_image image;       /* of the last one, for others */
+    struct node_incoming incoming; /* an image of another member */
+    struct node_backup backup;     /* an image for a client */
     char state_path[NODE_PATH_BYTES], image_path[NODE_PATH_BYTES], incoming_path[NODE_PATH_BYTES];
     char backup_path[NODE_PATH_BYTES];
     struct node_doubt doubt;

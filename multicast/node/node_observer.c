@@ -15,6 +15,11 @@ static struct node_member_facts facts_of(const struct node *node, const struct n
         .buckets = wire_homes_count(&node->directory.copy.homes, member->group),
         .checkpoints = member->cut.count,
         .log_bytes_since_checkpoint = member->cut.log_bytes,
+        .state_bytes = member->compact.file_bytes,
+        .state_free_bytes = member->compact.free_bytes,
+        .compactions = member->compact.count,
+        .compacting = member->compact.wanted,
+        .compaction_failed = member->compact.result != STATUS_OK,
     };
     for (uint32_t i = 0; i < config->count; i++) {
         facts.voters += config->members[i].voter;

@@ -103,6 +103,8 @@ struct node_facts {
     struct node_member_facts {
         struct wire_member_status status;
         uint64_t voters, buckets, checkpoints, log_bytes_since_checkpoint;
+        uint64_t state_bytes, state_free_bytes, compactions;
+        bool compacting, compaction_failed; /* an operator waits for one; the last had no room */
     } members[KV_GROUPS_MAX];
 };
 
@@ -114,6 +116,9 @@ const struct node_config *node_file_in_force(const struct node *node);
 
 /* Whether the cores tell their decisions, as NODE_DEBUG. */
 void node_set_debug(struct node *node, bool on);
+
+/* Have every replica write a checkpoint, and compact it. */
+void node_want_compaction(struct node *node);
 
 /* Stop holding the feature level back. */
 void node_release_level(struct node *node);

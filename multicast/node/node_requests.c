@@ -55,7 +55,8 @@ static bool order_request(struct node *node, struct node_member *member,
         node->settings.level_max != 0 &&
         request->destinations.bits >
             kv_group_set_up_to(node->config->partitions).bits; /* or not heard of yet */
-    if (unborn || node->entry_bytes > node->settings.log_bytes_max) {
+    if (unborn || node->entry_bytes > node->settings.log_bytes_max ||
+        node_checkpoint_is_behind(node, member)) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_BUSY);
         return true;
     }

@@ -248,6 +248,7 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .election_timeout_us = options->dev ? DEV_ELECTION_TIMEOUT_US : 0,
         .bootstrap_wait_us =
             options->dev || getenv("KVD_NEW_CLUSTER") != NULL ? 0 : BOOTSTRAP_WAIT_US,
+        .memory_bytes = options->memory_bytes,
         .log_bytes_max = options->log_bytes_max,
         .segment_bytes = options->segment_bytes,
         .reserve_bytes = options->reserve_bytes,

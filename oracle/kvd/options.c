@@ -148,6 +148,8 @@ static const struct row table[] = {
      NUMBER(partitions, KV_GROUPS_MAX - 1, 1)},
     {"log-mib-max", "N", "reject writes as BUSY when the log exceeds N MiB (8192)",
      NUMBER(log_bytes_max, MIB, MIB)},
+    {"write-buffer-mib", "N", "memory for changes that are not yet in a checkpoint (512)",
+     NUMBER(memory_bytes, MIB, MIB)},
     {"state-gib-max", "N", "maximum size of one group's checkpoints, in GiB (256)",
      NUMBER(state_bytes, 1024, GIB)},
     {"checkpoint-mib", "N", "checkpoint a group after N MiB of log (32)",
@@ -200,8 +202,9 @@ static const struct row table[] = {
 static const struct {
     const char *word, *means;
 } abbreviations[] = {
-    {"lo", "log-mib-max"}, {"log", "log-mib-max"}, {"log-", "log-mib-max"}, {"p", "partitions"},
-    {"t", "trace"},        {"tr", "trace"},        {"tra", "trace"},        {"se", "segment-mib"},
+    {"lo", "log-mib-max"}, {"log", "log-mib-max"}, {"log-", "log-mib-max"},
+    {"p", "partitions"},   {"t", "trace"},         {"tr", "trace"},
+    {"tra", "trace"},      {"se", "segment-mib"},  {"w", "workers"},
 };
 #define ABBREVIATIONS (sizeof abbreviations / sizeof abbreviations[0])
 

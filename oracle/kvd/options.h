@@ -23,7 +23,8 @@ struct kvd_options {
     struct calls_host_settings calls;
     bool dev, unsafe_no_sync, keeps_leaders, workers_fixed;
     uint32_t workers;
-    uint64_t log_bytes_max, state_bytes, checkpoint_bytes, segment_bytes, reserve_bytes;
+    uint64_t log_bytes_max, memory_bytes, state_bytes, checkpoint_bytes, segment_bytes,
+        reserve_bytes;
     uint64_t checkpoint_us, scrub_us;
 };
 

@@ -109,6 +109,7 @@ static struct kv_map_entry *kv_map_take(struct kv_map *map, kv_slice key, kv_sli
     }
     struct kv_map_entry *entry = kv_map_entry_new(key, value);
     kv_map_leaf_insert(leaf, position, entry);
+    map->entries++;
     return entry;
 }
 
@@ -162,6 +163,7 @@ bool kv_map_remove(struct kv_map *map, kv_slice key)
     map->digest -= entry->hash;
     map->count -= entry->tombstone ? 0 : 1;
     map->bytes -= kv_map_entry_bytes(entry);
+    map->entries--;
     kv_map_leaf_remove(node, position);
     kv_map_entry_free(entry);
     while (steps > 0) {
@@ -211,6 +213,11 @@ uint64_t kv_map_count(const struct kv_map *map)
 uint64_t kv_map_digest(const struct kv_map *map)
 {
     return map->digest;
+}
+
+uint64_t kv_map_entries(const struct kv_map *map)
+{
+    return map->entries;
 }
 
 uint64_t kv_map_bytes(const struct kv_map *map)

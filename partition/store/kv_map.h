@@ -71,7 +71,8 @@ bool kv_map_next(struct kv_map_cursor *cursor, struct kv_map_row *ret);
 uint64_t kv_map_count(const struct kv_map *map);
 uint64_t kv_map_digest(const struct kv_map *map);
 
-/* Memory of all rows and tombstones. */
+/* Number and memory of all rows and tombstones. */
+uint64_t kv_map_entries(const struct kv_map *map);
 uint64_t kv_map_bytes(const struct kv_map *map);
 
 /* Assert M1-M3 over the whole map; slow, for tests. */

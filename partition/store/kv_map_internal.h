@@ -63,6 +63,7 @@ struct kv_map_fences {
 struct kv_map {
     struct kv_map_node *root;
     uint64_t count;
+    uint64_t entries; /* rows and tombstones */
     uint64_t digest;
     uint64_t bytes; /* of all entries */
     bool sealed;

@@ -148,6 +148,11 @@ uint64_t store_digest(const struct store *store)
     return kv_map_digest(store->live) + store->below.digest;
 }
 
+uint64_t store_changes(const struct store *store)
+{
+    return kv_map_entries(store->live);
+}
+
 uint64_t store_memory_bytes(const struct store *store)
 {
     return kv_map_bytes(store->live) + (store->frozen == NULL ? 0 : kv_map_bytes(store->frozen));
@@ -171,6 +176,13 @@ void store_freeze(struct store *store, struct store_layer *ret)
 bool store_is_frozen(const struct store *store)
 {
     return store->frozen != NULL;
+}
+
+void store_rebase(struct store *store, const struct store_base *base)
+{
+    KV_ASSERT(store->frozen == NULL && base->sum.count == store->base.sum.count &&
+              base->sum.digest == store->base.sum.digest);
+    store->base = *base;
 }
 
 enum status store_thaw(struct store *store, const struct store_base *base,

@@ -94,6 +94,9 @@ uint64_t store_digest(const struct store *store);
 /* Memory of rows and tombstones: when this is large, it is time for a checkpoint. */
 uint64_t store_memory_bytes(const struct store *store);
 
+/* Rows and tombstones in the live layer. */
+uint64_t store_changes(const struct store *store);
+
 /* A position between rows. */
 enum { STORE_LIVE, STORE_FROZEN, STORE_BASE, STORE_LAYERS };
 struct store_cursor {
@@ -120,6 +123,9 @@ bool store_is_frozen(const struct store *store);
  * CORRUPT  the base does not have the content that was frozen; nothing has changed. */
 KV_MUST_CHECK enum status store_thaw(struct store *store, const struct store_base *base,
                                      struct kv_map **ret_layer);
+
+/* Another base with the same content takes the place of the present one. Not while a layer is frozen. */
+void store_rebase(struct store *store, const struct store_base *base);
 
 /* The frozen layer could not be written: it joins the live one again. Nobody reads it any more. O(live). */
 void store_abandon(struct store *store);

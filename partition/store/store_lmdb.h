@@ -121,9 +121,13 @@ KV_MUST_CHECK enum status store_lmdb_write_new(struct store_lmdb *lmdb,
 void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,
                             const struct store_layer *layer);
 
-/* Put rows, by ascending keys, into a table of generation 0, which has none: its sum is theirs. CORRUPT: not ascending. */
+/* Put rows, by ascending keys, into a table of generation 0, which has none: its sum is theirs. CORRUPT: not ascending.
+ * To bound memory they are committed in portions, so an environment whose write has failed must be removed. */
 void store_lmdb_write_row(struct store_lmdb_write *write, uint32_t table,
                           const struct kv_map_row *row);
+
+/* The same with all rows and blobs of a view of another environment. CORRUPT: that one is damaged. */
+void store_lmdb_write_copy(struct store_lmdb_write *write, struct store_lmdb_view *view);
 
 /* Put a blob in place of the one of this name. */
 void store_lmdb_write_blob(struct store_lmdb_write *write, const char *name, kv_slice bytes);

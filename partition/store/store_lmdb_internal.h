@@ -78,7 +78,8 @@ struct store_lmdb_write {
         *env; /* of its own: what LMDB has kept for it goes when it ends, and so does a failure */
     struct store_lmdb_handles handles;
     MDB_txn *txn;
-    enum status failure; /* the first one */
+    enum status failure;    /* the first one */
+    uint64_t portion_bytes; /* of rows since the last commit */
     struct store_lmdb_head head;
 };
 

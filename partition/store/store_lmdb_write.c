@@ -126,10 +126,26 @@ void store_lmdb_write_layer(struct store_lmdb_write *write, uint32_t table,
     write_fail(write, store_lmdb_failpoint(FAILPOINT_STATE_AFTER_LAYER));
 }
 
-void store_lmdb_write_row(struct store_lmdb_write *write, uint32_t table,
-                          const struct kv_map_row *row)
+/* LMDB keeps a transaction's pages in memory, up to 512 MiB of them. */
+#define PORTION_BYTES (UINT64_C(16) * 1024 * 1024)
+
+static void end_portion(struct store_lmdb_write *write)
 {
-    KV_ASSERT(table < write->lmdb->options.table_count && !row->tombstone);
+    write->portion_bytes = 0;
+    write_fail(write,
+               store_lmdb_head_put(write->lmdb, write->txn, write->handles.head, &write->head));
+    if (write->failure != STATUS_OK) {
+        return;
+    }
+    int code = mdb_txn_commit(write->txn);
+    write->txn = NULL;
+    code = code != 0 ? code : mdb_txn_begin(write->env, NULL, 0, &write->txn);
+    write_fail(write, write_status(write, code));
+}
+
+/* Also to the table of blobs. */
+static void append_row(struct store_lmdb_write *write, uint32_t table, const struct kv_map_row *row)
+{
     if (write->failure != STATUS_OK) {
         return;
     }
@@ -139,6 +155,39 @@ void store_lmdb_write_row(struct store_lmdb_write *write, uint32_t table,
     write_fail(write, code == MDB_KEYEXIST ? STATUS_CORRUPT : write_status(write, code));
     write->head.sums[table].count++;
     write->head.sums[table].digest += hash;
+    write->portion_bytes += STORE_LMDB_RECORD_OVERHEAD + row->key.size + row->value.size;
+    if (write->portion_bytes >= PORTION_BYTES) {
+        end_portion(write);
+    }
+}
+
+void store_lmdb_write_row(struct store_lmdb_write *write, uint32_t table,
+                          const struct kv_map_row *row)
+{
+    KV_ASSERT(table < write->lmdb->options.table_count && !row->tombstone);
+    append_row(write, table, row);
+}
+
+void store_lmdb_write_copy(struct store_lmdb_write *write, struct store_lmdb_view *view)
+{
+    for (uint32_t t = 0; t <= write->lmdb->options.table_count && write->failure == STATUS_OK;
+         t++) {
+        const struct store_sum *sum = &write->head.sums[t];
+        MDB_cursor *cursor = view->tables[t].probe;
+        MDB_val key, value;
+        struct kv_map_row row;
+        int code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST);
+        for (; code == 0 && write->failure == STATUS_OK;
+             code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
+            write_fail(write, store_lmdb_record_decode(store_lmdb_slice(key),
+                                                       store_lmdb_slice(value), &row));
+            append_row(write, t, &row);
+        }
+        write_fail(write, code == MDB_NOTFOUND ? STATUS_OK : store_lmdb_status(code));
+        if (sum->count != view->head.sums[t].count || sum->digest != view->head.sums[t].digest) {
+            write_fail(write, STATUS_CORRUPT);
+        }
+    }
 }
 
 /* ---- Blobs ---- */

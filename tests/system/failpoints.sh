@@ -54,7 +54,8 @@ expect 2 env KV_FAILPOINTS=wal.never=kill kvd --dev; has "why" "unknown failpoin
 expect 2 env KV_FAILPOINTS=wal.before_sync=explode kvd --dev; has "why" "the action must be" "$err"
 expect 0 kvd --failpoints
 # The calls of the file layer are what the steps are made of: here they fail by chance only, unit tests let each fail.
-all="$(kvd --failpoints | cut -d ' ' -f 1 | grep -v '^file\.')"
+# Only a compaction or a snapshot swaps directories; stories/space_returns.sh has that point.
+all="$(kvd --failpoints | cut -d ' ' -f 1 | grep -v '^file\.\|^state\.between_renames')"
 reached=""
 
 say "kill while the logs of a new cluster are made: each life gets a step further"

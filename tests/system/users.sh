@@ -29,7 +29,7 @@ say "roles"
 expect 0 kvctl mput a/1 1 a/2 2 a/3 3 b/1 hidden b/2 hidden b/3 hidden c/1 4 d hidden
 expect 0 as bob kvctl mget a/1 a/2 a/3 b/1 b/2 b/3
 refused "permission denied for reader 'bob'" as bob kvctl put a/1 2
-for command in checkpoint "workers 2" "leader transfer 1" "backup $work/backup" "user list" "user add ann --role admin" audit; do
+for command in checkpoint compact "workers 2" "leader transfer 1" "backup $work/backup" "user list" "user add ann --role admin" audit; do
     # shellcheck disable=SC2086
     refused "requires the admin role" as ann kvctl $command
 done
@@ -95,6 +95,7 @@ cp -p "$keys/user-admin.pem" "$keys/user-old.pem"
 expect 0 kvctl user rotate admin
 expect 0 kvctl keygen user admin
 expect 0 kvctl checkpoint
+expect 0 kvctl compact 1
 kvctl cluster kill 1 2 3 4 -q
 rm -r "$KV_CLUSTER/node-4/data" "$KV_CLUSTER"/node-*/data/USERS 2>/dev/null
 start --secure
@@ -106,6 +107,7 @@ say "what was done and refused is told, and no secret"
 expect 0 kvctl audit
 has "audit" "admin  user add ann: writer, 2 prefixes, a password" "$out"
 has "audit" "admin  checkpoint" "$out"
+has "audit" "admin  compact" "$out"
 expect 0 status_is '[.nodes[].refused] | add > 0'
 same "once at a node" 1 "$(grep -ch "user ann from 127.0.0.1: .*outside the user's prefixes" "$KV_CLUSTER"/node-*/log | sort -n | tail -n 1)"
 expect 1 grep -E 'hidden|b/1|argon2' "$KV_CLUSTER"/node-*/log

@@ -107,7 +107,7 @@ static void check_space(struct doctor *doctor, const struct patient *patient)
     const double reserve = json_number_value(machine_field(patient, "reserve_bytes"));
     if ((double)patient->node.disk_free < RESERVES_LEAST * reserve) {
         find(doctor, patient->node.no_space ? PROBLEM_DISK_FULL : PROBLEM_DISK_LOW,
-             "enlarge its disk, or delete keys and run 'kvctl checkpoint'",
+             "enlarge its disk, or delete keys and run 'kvctl compact'",
              "node %u has %.0f MiB free, and rejects writes below %.0f MiB", patient->node.node,
              (double)patient->node.disk_free / MIB, reserve / MIB);
     }

@@ -28,6 +28,14 @@ static const struct kvctl_command commands[] = {
      "examine disks, clocks, limits, ports, versions and settings",
      "Each finding says what to do. Exit code 9 for a problem, 10 for warnings.\n\n"
      "  kvctl doctor\n"},
+    {"compact", "[NODE]", 0, 1, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_INSPECT_COMPACT,
+     kvctl_run_inspect, "give unused disk space back",
+     "All nodes, one after another, or only NODE, write a checkpoint and copy it into a packed "
+     "file while they serve. The copy needs room beside the old file. Waits up to --timeout (1h). "
+     "Nodes do this automatically when more than half of a file is free.\n"
+     "\n"
+     "  kvctl compact\n"
+     "  kvctl compact 2\n"},
     {"upgrade", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(DRY_RUN)), KVCTL_INSPECT_UPGRADE,
      kvctl_run_inspect, "raise the feature level that $KV_LEVEL_MAX holds back",
      "After this, no node can return to its old kvd. Exit code 4 unless all nodes run the new "

@@ -175,6 +175,8 @@ static enum kvctl_exit act(struct kvctl_inspect *inspect)
         return change_log(inspect);
     case KVCTL_INSPECT_DOCTOR:
         return kvctl_doctor(inspect);
+    case KVCTL_INSPECT_COMPACT:
+        return kvctl_compact(inspect);
     case KVCTL_INSPECT_UPGRADE:
         return kvctl_upgrade(inspect);
     }

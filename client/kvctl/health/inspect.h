@@ -15,7 +15,8 @@ enum kvctl_inspect_act {
     KVCTL_INSPECT_SLOW,
     KVCTL_INSPECT_LOG,
     KVCTL_INSPECT_DOCTOR,
-    KVCTL_INSPECT_UPGRADE
+    KVCTL_INSPECT_UPGRADE,
+    KVCTL_INSPECT_COMPACT
 };
 
 struct kvctl_inspect {
@@ -28,6 +29,7 @@ struct kvctl_inspect {
 
 enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect);
 enum kvctl_exit kvctl_upgrade(struct kvctl_inspect *inspect);
+enum kvctl_exit kvctl_compact(struct kvctl_inspect *inspect);
 
 /* Find the nodes anew, and ask them as survey_ask does. */
 enum kvctl_exit kvctl_inspect_ask(struct kvctl_inspect *inspect, uint32_t node, json_t *question);

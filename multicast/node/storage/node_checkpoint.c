@@ -61,6 +61,51 @@ bool node_mark_decode(kv_slice mark, struct raft_snapshot_point *ret_point, kv_s
     return ret_point->index.value > 0;
 }
 
+/* ---- Memory ----
+ *
+ * Two things grow until a checkpoint: the entries of all replicas, each with about as much again in
+ * changed rows; and the pages that the checkpoint will change, which are in memory all at once. */
+
+#define PAGE_BYTES 4096
+
+/* Parts of settings.memory_bytes, in eighths. A checkpoint is due when the pages or the entries
+ * reach theirs; while one is being written, the pages and ENTRIES_MAX hold back new writes. */
+#define PAGES_EIGHTHS       5
+#define ENTRIES_DUE_EIGHTHS 2
+#define ENTRIES_MAX_EIGHTHS 3
+
+static bool exceeds(const struct node *node, uint64_t bytes, uint64_t eighths)
+{
+    return bytes >= node->settings.memory_bytes / 8 * eighths;
+}
+
+/* Each changed row may be on a page of its own, as long as there are so many. */
+static bool has_many_pages(const struct node *node, const struct node_member *member)
+{
+    const struct node_application *application = &member->application;
+    const struct node_compact *file = &member->compact;
+    return exceeds(node, file->file_bytes - file->free_bytes + member->cut.log_bytes,
+                   PAGES_EIGHTHS) &&
+           application->ops->changed_rows != NULL &&
+           exceeds(node, application->ops->changed_rows(application->state) * PAGE_BYTES,
+                   PAGES_EIGHTHS);
+}
+
+/* Of the entries, only a replica with at least half the average share is to blame. */
+static bool holds_much(const struct node *node, const struct node_member *member, uint64_t eighths)
+{
+    return has_many_pages(node, member) ||
+           (exceeds(node, node->entry_bytes, eighths) &&
+            2 * member->held_bytes * node->member_count >= node->entry_bytes);
+}
+
+/* The oracle always takes requests, because leases expire if they are not renewed. */
+bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member)
+{
+    return !kv_group_equal(member->group, KV_GROUP_ORACLE) &&
+           holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node);
+}
+
 /* ---- Beginning ---- */
 
 bool node_checkpoint_can_begin(const struct node_member *member)
@@ -92,7 +137,7 @@ static bool is_due(const struct node *node, const struct node_member *member)
     const uint64_t lead = node_stagger_lead(raft_config(raft), node->self, period);
     const uint64_t lead_us =
         cut->count > 0 ? 0 : node_stagger_lead(raft_config(raft), node->self, pause_us);
-    return cut->wanted || pins ||
+    return cut->wanted || pins || holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
            node_stagger_is_due(lead, period, cut->log_bytes_before, cut->log_bytes) ||
            (cut->log_bytes > 0 &&
             kv_instant_reached(kv_instant_add(cut->at, pause_us - lead_us), node->now));
@@ -121,6 +166,7 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member)
     struct node_cut *cut = &member->cut;
     if (is_due(node, member)) {
         const bool hurries = cut->wanted || node->space.is_low ||
+                             holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
                              cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;
         node_checkpoint_freeze(node, member);
         cut->hurries = hurries;
@@ -138,7 +184,7 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 
 /* ---- Ending ---- */
 
-static void fail(struct node *node, const struct node_member *member, enum status status)
+void node_checkpoint_fail(struct node *node, const struct node_member *member, enum status status)
 {
     if (status == STATUS_CORRUPT) {
         node_distrust(node, member, "its checkpoint is damaged");
@@ -155,14 +201,14 @@ static void fail(struct node *node, const struct node_member *member, enum statu
 void node_checkpoint_on_scrubbed(struct node *node, struct node_member *member, enum status result)
 {
     if (result != STATUS_OK) {
-        fail(node, member, result);
+        node_checkpoint_fail(node, member, result);
     }
 }
 
 void node_checkpoint_on_shrunk(struct node *node, struct node_member *member, enum status result)
 {
     if (result != STATUS_OK && result != STATUS_NO_SPACE && result != STATUS_FULL) {
-        fail(node, member, result);
+        node_checkpoint_fail(node, member, result);
     }
 }
 
@@ -178,6 +224,7 @@ void node_checkpoint_moved(struct node *node, struct node_member *member,
     node->entry_bytes -= member->held_bytes - held;
     member->held_bytes = held;
     member->cut.last = point->index;
+    node_compact_measure(member);
 }
 
 void node_checkpoint_on_written(struct node *node, struct node_member *member, enum status result)
@@ -186,13 +233,13 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
     const bool no_room = result == STATUS_NO_SPACE || result == STATUS_FULL;
     const bool written = result == STATUS_OK;
     if (!written && !no_room) {
-        fail(node, member, result);
+        node_checkpoint_fail(node, member, result);
         return;
     }
     node_backup_on_written(node, member, written);
     const enum status status = member->application.ops->thaw(member->application.state, written);
     if (status != STATUS_OK) {
-        fail(node, member, status);
+        node_checkpoint_fail(node, member, status);
         return;
     }
     cut->failed = result;

@@ -4,7 +4,7 @@
  * A checkpoint is cut between two turns: everything that the order has delivered up to its commit index has gone to the application, so
  * the state is that of a log index, and what waits for other groups is part of it (docs/decisions/0008-checkpoints-between-turns.md).
  * The mark that stands with it holds raft's snapshot point and the state of the order. When it is durable, raft drops the log up to the
- * point, and segments of the log that nobody needs any more are given up. No command waits for any of it. */
+ * point, and segments of the log that nobody needs any more are given up. Commands wait for it only when memory is short. */
 #ifndef KV_NODE_CHECKPOINT_H
 #define KV_NODE_CHECKPOINT_H
 
@@ -44,6 +44,12 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member);
 
 /* Begin one, if it is due and the writer is free. */
 void node_checkpoint_begin_due(struct node *node, struct node_member *member);
+
+/* Whether new writes have to wait for the running checkpoint, to bound memory. */
+bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
+
+/* The checkpoint is damaged, or the disk has failed. */
+void node_checkpoint_fail(struct node *node, const struct node_member *member, enum status status);
 
 /* It has been written, or not. */
 void node_checkpoint_on_written(struct node *node, struct node_member *member, enum status result);

@@ -58,6 +58,8 @@ static enum status run_job(const struct node_writer *writer)
         return STATUS_OK;
     case NODE_JOB_SHRINK:
         return application->ops->shrink(application->state);
+    case NODE_JOB_PACK:
+        return application->ops->pack(application->state);
     case NODE_JOB_DUMP:
         return node_transfer_dump(member);
     case NODE_JOB_PREPARE:
@@ -68,19 +70,24 @@ static enum status run_job(const struct node_writer *writer)
     KV_UNREACHABLE();
 }
 
-static void *run_niced(void *context)
+static void *run_apart(void *context)
 {
     struct node_writer *writer = context;
-    (void)!nice(GENTLE_NICENESS); /* on Linux: of this thread */
+    if (writer->gentle) {
+        (void)!nice(GENTLE_NICENESS); /* on Linux: of this thread */
+    }
     writer->result = run_job(writer);
     return NULL;
 }
 
-/* A gentle job has a thread of its own, since none gets its priority back without privileges. */
+/* A gentle job has a thread of its own, since none gets its priority back without privileges. So
+ * has every checkpoint: these threads inherit one malloc arena from each other, and a second one
+ * would keep as many pages again. */
 static void run_as_wanted(struct node_writer *writer)
 {
     pthread_t thread;
-    if (writer->gentle && pthread_create(&thread, NULL, run_niced, writer) == 0) {
+    if ((writer->gentle || writer->job == NODE_JOB_WRITE) &&
+        pthread_create(&thread, NULL, run_apart, writer) == 0) {
         pthread_join(thread, NULL);
     } else {
         writer->result = run_job(writer);
@@ -121,6 +128,7 @@ void node_writer_open(struct node *node)
         any = any || node->members[i].application.ops->freeze != NULL;
         node->members[i].cut.at = node->now;
         node->members[i].cut.scrub_at = node->now; /* what is on disk has not been looked at yet */
+        node_compact_measure(&node->members[i]);
     }
     if (!any) {
         return;
@@ -165,6 +173,13 @@ bool node_writer_has(const struct node *node, const struct node_member *member)
            node->writer->member == member;
 }
 
+bool node_writer_is_checkpointing(const struct node *node)
+{
+    const enum node_job job =
+        node->writer == NULL || node_writer_is_free(node) ? NODE_JOB_NONE : node->writer->job;
+    return job == NODE_JOB_WRITE || job == NODE_JOB_SWEEP || job == NODE_JOB_PRUNE;
+}
+
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job)
 {
     struct node_writer *writer = node->writer;
@@ -174,7 +189,8 @@ void node_writer_start(struct node *node, struct node_member *member, enum node_
     pthread_mutex_lock(&writer->mutex);
     KV_ASSERT(writer->state == WRITER_FREE);
     writer->job = job;
-    writer->gentle = job == NODE_JOB_WRITE && !member->cut.hurries;
+    writer->gentle = (job == NODE_JOB_PACK && !member->compact.wanted) ||
+                     (job == NODE_JOB_WRITE && !member->cut.hurries);
     writer->member = member;
     writer->state = WRITER_RUNNING;
     pthread_cond_broadcast(&writer->changed);
@@ -210,6 +226,9 @@ static void on_done(struct node *node)
         return;
     case NODE_JOB_SHRINK:
         node_checkpoint_on_shrunk(node, member, result);
+        return;
+    case NODE_JOB_PACK:
+        node_compact_on_done(node, member, result);
         return;
     case NODE_JOB_DUMP:
         node_transfer_on_dumped(node, member, result);
@@ -260,6 +279,9 @@ void node_writer_turn(struct node *node)
         /* In turn: a busy member must not keep the others from theirs. */
         struct node_member *member = &node->members[(node->writer_next + i) % node->member_count];
         node_transfer_begin_due(node, member);
+        if (node_writer_is_free(node)) {
+            node_compact_begin_due(node, member); /* under load a checkpoint is always due */
+        }
         if (node_writer_is_free(node)) {
             node_checkpoint_begin_due(node, member);
         }

@@ -21,6 +21,7 @@ enum node_job {
     NODE_JOB_SCRUB,   /* read it through */
     NODE_JOB_SWEEP,   /* what the checkpoint before has left */
     NODE_JOB_SHRINK,  /* room that the last one does not need */
+    NODE_JOB_PACK,    /* a packed copy of it                           node_compact.c */
     NODE_JOB_DUMP,    /* an image of the last checkpoint, for others   node_transfer.c */
     NODE_JOB_PREPARE, /* a state from an image of another member */
     NODE_JOB_BACKUP   /* an image of a cut, for a client              node_backup.c */
@@ -37,6 +38,9 @@ bool node_writer_is_free(const struct node *node);
 
 /* It has a job of this member, or its result. */
 bool node_writer_has(const struct node *node, const struct node_member *member);
+
+/* It is writing a checkpoint, or clearing up after one. */
+bool node_writer_is_checkpointing(const struct node *node);
 
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job);
 

@@ -10,6 +10,7 @@
  *   {"ask":"log", "level":WORD, "slow_ms":N}       change what is given, and tell both
  *   {"ask":"trace", "key":HEX}                     begin to follow commands on this key for this connection; without it, tell what was seen
  *   {"ask":"untrace"}
+ *   {"ask":"compact", "begin":true}                compact all replicas; without "begin", only tell how far that is
  *   {"ask":"upgrade"}                              stop holding the feature level back
  *
  * Threads. Made and destroyed by the node's thread, with the signals blocked that other threads must not take. */

@@ -116,6 +116,26 @@ static bool change_log(struct monitor *monitor, struct node *node, const json_t 
     return has_slow || has_level;
 }
 
+static json_t *compact(struct node *node, bool begins)
+{
+    struct node_facts *facts = kv_alloc(sizeof *facts);
+    json_t *groups = json_array();
+    if (begins) {
+        node_want_compaction(node);
+    }
+    node_facts(node, facts);
+    for (uint32_t i = 0; i < facts->member_count; i++) {
+        const struct node_member_facts *member = &facts->members[i];
+        json_array_append_new(
+            groups, json_pack("{si sI sb sb sb}", "group", member->status.group.value, "bytes",
+                              (json_int_t)member->state_bytes, "pending", member->compacting,
+                              "no_space", member->compaction_failed, "untouched",
+                              member->compactions == 0 && !member->compaction_failed));
+    }
+    kv_free(facts);
+    return json_pack("{so}", "groups", groups);
+}
+
 static int append_cb(const char *text, size_t size, void *buffer)
 {
     kv_buffer_append(buffer, text, size);
@@ -141,6 +161,9 @@ const char *monitor_inspect(struct node_observer *self, struct node *node,
         answer = monitor_trace(monitor, route, survey_word(question, "key"));
     } else if (strcmp(ask, "untrace") == 0) {
         monitor_untrace(monitor, route);
+    } else if (strcmp(ask, "compact") == 0) {
+        deed = json_is_true(json_object_get(question, "begin")) ? "compact" : NULL;
+        answer = compact(node, deed != NULL);
     } else if (strcmp(ask, "upgrade") == 0) {
         deed = "upgrade";
         monitor->released = true;

@@ -46,6 +46,10 @@
     X("kv_group_checkpoint_index", member->status.checkpoint.value,                                \
       "Index of the last checkpointed log entry.")                                                 \
     X("kv_group_checkpoints_total", member->checkpoints, "Checkpoints written.")                   \
+    X("kv_group_state_bytes", member->state_bytes, "Size of the checkpoint file.")                 \
+    X("kv_group_state_free_bytes", member->state_free_bytes,                                       \
+      "Unused bytes in the checkpoint file.")                                                      \
+    X("kv_group_compactions_total", member->compactions, "Compactions of the checkpoint file.")    \
     X("kv_group_replay_bytes", member->log_bytes_since_checkpoint,                                 \
       "Log bytes since the last checkpoint.")                                                      \
     X("kv_group_commands_total", member->status.commands, "Ordered commands applied.")             \

@@ -554,6 +554,26 @@ static enum status application_shrink(void *state)
     return state_shrink(((struct application *)state)->checkpoints);
 }
 
+static void application_sizes(const void *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes)
+{
+    state_sizes(((const struct application *)state)->checkpoints, ret_bytes, ret_free_bytes);
+}
+
+static uint64_t application_changed_rows(const void *state)
+{
+    return state_changed_rows(((const struct application *)state)->checkpoints);
+}
+
+static enum status application_pack(void *state)
+{
+    return state_pack(((struct application *)state)->checkpoints);
+}
+
+static void application_use_packed(void *state)
+{
+    state_use_packed(((struct application *)state)->checkpoints);
+}
+
 static void application_sweep(void *state)
 {
     state_sweep(((struct application *)state)->checkpoints);
@@ -662,6 +682,10 @@ static const struct node_application_ops application_ops = {
     .thaw = application_thaw,
     .scrub = application_scrub,
     .shrink = application_shrink,
+    .sizes = application_sizes,
+    .changed_rows = application_changed_rows,
+    .pack = application_pack,
+    .use_packed = application_use_packed,
     .sweep = application_sweep,
     .health = application_health,
     .dump = application_dump,

@@ -35,6 +35,7 @@ struct state {
     /* What the last thaw left, for the sweep. */
     struct kv_map *old_layers[MACHINE_STORES_MAX];
     struct store_lmdb_view *old_view;
+    struct store_lmdb *old_lmdb; /* if a packed copy has replaced it */
 };
 
 struct state *state_new(const struct state_settings *settings, struct engine *engine,
@@ -55,9 +56,9 @@ void state_close(struct state **state_ref)
     if (state == NULL) {
         return;
     }
-    state_sweep(state);
     store_lmdb_view_destroy(&state->written);
     store_lmdb_view_destroy(&state->view);
+    state_sweep(state);
     store_lmdb_close(&state->lmdb);
     kv_buffer_close(&state->head);
     kv_buffer_close(&state->mark);
@@ -92,7 +93,7 @@ static void remove_environment(const char *path)
     (void)rmdir(path);
 }
 
-/* What an adoption that was interrupted has left: the new one, or the old one. */
+/* What an interrupted swap has left: the new one, or the old one. */
 static void settle_directories(const struct state *state)
 {
     char next[STATE_PATH_BYTES], old[STATE_PATH_BYTES];
@@ -100,6 +101,10 @@ static void settle_directories(const struct state *state)
     path_of(state, ".old", old);
     if (!exists(state->directory) && exists(old)) {
         (void)file_rename(NULL, exists(next) ? next : old, state->directory, NULL);
+    }
+    /* A killed process may have left its renames in the cache alone. */
+    if (exists(old) && file_sync_name(NULL, state->directory, NULL) != STATUS_OK) {
+        return;
     }
     remove_environment(next);
     remove_environment(old);
@@ -295,15 +300,20 @@ enum status state_thaw(struct state *state, bool written)
     return STATUS_OK;
 }
 
-enum status state_scrub(struct state *state)
+static enum status read_back(struct store_lmdb *lmdb)
 {
     struct store_lmdb_view *view = NULL;
-    enum status status = store_lmdb_view_new(state->lmdb, &view);
+    enum status status = store_lmdb_view_new(lmdb, &view);
     if (status == STATUS_OK) {
         status = walk(view);
     }
     store_lmdb_view_destroy(&view);
     return status;
+}
+
+enum status state_scrub(struct state *state)
+{
+    return read_back(state->lmdb);
 }
 
 enum status state_shrink(struct state *state)
@@ -319,6 +329,26 @@ void state_sweep(struct state *state)
         }
     }
     store_lmdb_view_destroy(&state->old_view);
+    store_lmdb_close(&state->old_lmdb);
+}
+
+void state_sizes(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes)
+{
+    struct store_lmdb_sizes sizes = {0};
+    /* Scrubbing reports what is wrong with a file. */
+    const bool known = state->lmdb != NULL && store_lmdb_sizes(state->lmdb, &sizes) == STATUS_OK &&
+                       sizes.free_bytes <= sizes.file_bytes;
+    *ret_bytes = known ? sizes.file_bytes : 0;
+    *ret_free_bytes = known ? sizes.free_bytes : 0;
+}
+
+uint64_t state_changed_rows(const struct state *state)
+{
+    uint64_t changes = 0;
+    for (uint32_t i = 0; i < state->count; i++) {
+        changes += store_changes(state->stores[i].store);
+    }
+    return changes;
 }
 
 /* ---- State transfer ---- */
@@ -348,7 +378,23 @@ enum status state_dump(struct state *state, const char *path, uint64_t *ret_byte
     return status;
 }
 
-enum status state_prepare(struct state *state, const struct state_image_source *source)
+static enum status copy(const struct state *state, struct store_lmdb_write *write)
+{
+    struct store_lmdb_view *view = NULL;
+    enum status status = store_lmdb_view_new(state->lmdb, &view);
+    if (status == STATUS_OK &&
+        store_lmdb_view_generation(view) != store_lmdb_view_generation(state->view)) {
+        status = STATUS_FULL; /* a checkpoint that ran out of room at its very end comes first */
+    }
+    if (status == STATUS_OK) {
+        store_lmdb_write_copy(write, view);
+    }
+    store_lmdb_view_destroy(&view);
+    return status;
+}
+
+/* Make DIRECTORY.next of an image, or without one as a copy of the last checkpoint. */
+static enum status make_next(struct state *state, const struct state_image_source *source)
 {
     const struct state_image_form form = form_of(state);
     char next[STATE_PATH_BYTES];
@@ -362,10 +408,13 @@ enum status state_prepare(struct state *state, const struct state_image_source *
         status = store_lmdb_write_new(lmdb, &write);
     }
     if (status == STATUS_OK) {
-        status = state_image_load(&form, source, write);
+        status = source != NULL ? state_image_load(&form, source, write) : copy(state, write);
     }
     if (status == STATUS_OK) {
         status = store_lmdb_write_commit(&write, &generation);
+    }
+    if (status == STATUS_OK && source == NULL) {
+        status = read_back(lmdb);
     }
     if (status == STATUS_OK) {
         status = file_sync_directory(NULL, next, NULL);
@@ -378,6 +427,11 @@ enum status state_prepare(struct state *state, const struct state_image_source *
     return status;
 }
 
+enum status state_prepare(struct state *state, const struct state_image_source *source)
+{
+    return make_next(state, source);
+}
+
 /* The prepared environment takes the place of the own one, durably. */
 static enum status swap_directories(const struct state *state)
 {
@@ -386,6 +440,8 @@ static enum status swap_directories(const struct state *state)
     path_of(state, ".old", old);
     enum status status = file_sync_name(NULL, state->directory, NULL);
     status = status != STATUS_OK ? status : file_rename(NULL, state->directory, old, NULL);
+    status =
+        status != STATUS_OK ? status : file_failpoint(FAILPOINT_STATE_BETWEEN_RENAMES, old, NULL);
     status = status != STATUS_OK ? status : file_rename(NULL, next, state->directory, NULL);
     status = status != STATUS_OK ? status : file_sync_name(NULL, state->directory, NULL);
     if (status == STATUS_OK) {
@@ -417,4 +473,60 @@ enum status state_adopt(struct state *state, struct kv_buffer *ret_mark)
         store_lmdb_close(&old_lmdb);
     }
     return status; /* or the process ends, with both of them open */
+}
+
+/* ---- Compaction ---- */
+
+/* Even a rename can find the disk full. Returns whether all is as it was before the copy. */
+static bool undo_swap(const struct state *state)
+{
+    char next[STATE_PATH_BYTES], old[STATE_PATH_BYTES];
+    path_of(state, ".next", next);
+    path_of(state, ".old", old);
+    if (!exists(next) ||
+        (!exists(state->directory) &&
+         file_rename(NULL, old, state->directory, NULL) != STATUS_OK) ||
+        file_sync_name(NULL, state->directory, NULL) != STATUS_OK) {
+        return false;
+    }
+    remove_environment(next);
+    return true;
+}
+
+enum status state_pack(struct state *state)
+{
+    struct store_lmdb *packed = NULL;
+    if (state->view == NULL) {
+        return STATUS_OK; /* nothing has been written yet */
+    }
+    enum status status = make_next(state, NULL);
+    if (status != STATUS_OK) {
+        return status;
+    }
+    status = swap_directories(state);
+    if (status == STATUS_NO_SPACE && undo_swap(state)) {
+        return status;
+    }
+    status = status != STATUS_OK ? status : open_environment(state, state->directory, &packed);
+    if (status == STATUS_OK) {
+        state->old_lmdb = state->lmdb; /* the stores still read its unlinked file */
+        state->lmdb = packed;
+        status = store_lmdb_view_new(packed, &state->written);
+    }
+    return status == STATUS_OK ? STATUS_OK : STATUS_IO; /* a restart settles the directories */
+}
+
+void state_use_packed(struct state *state)
+{
+    struct store_base bases[MACHINE_STORES_MAX];
+    if (state->written == NULL) {
+        return;
+    }
+    bases_of(state, state->written, bases);
+    for (uint32_t i = 0; i < state->count; i++) {
+        store_rebase(state->stores[i].store, &bases[i]);
+    }
+    state->old_view = state->view;
+    state->view = state->written;
+    state->written = NULL;
 }

@@ -7,10 +7,10 @@
  * At its opening a checkpoint of up to STATE_WALK_BYTES is read through: damage that no lookup can notice, rows that are gone, is found
  * before anybody is answered. A larger one is read through as soon as the node runs, as all are then and now and then (scrub).
  *
- * A checkpoint that came from another member is made in DIRECTORY.next and takes the place of DIRECTORY; whatever the power does in
+ * A checkpoint that came from another member, or a packed copy, is made in DIRECTORY.next and takes the place of DIRECTORY; whatever the power does in
  * between, one of them is there.
  *
- * Threads. state_write, _scrub, _shrink, _sweep, _dump and _prepare run on another thread, beside everything else but _freeze, _thaw and _adopt. */
+ * Threads. state_write, _scrub, _shrink, _pack, _sweep, _dump and _prepare run on another thread, beside everything else but _freeze, _thaw and _adopt. */
 #ifndef KV_KVD_STATE_H
 #define KV_KVD_STATE_H
 
@@ -44,6 +44,10 @@ enum status state_thaw(struct state *state, bool written);
 void state_sweep(struct state *state);
 enum status state_scrub(struct state *state);
 enum status state_shrink(struct state *state);
+void state_sizes(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes);
+uint64_t state_changed_rows(const struct state *state);
+enum status state_pack(struct state *state);
+void state_use_packed(struct state *state);
 enum status state_dump(struct state *state, const char *path, uint64_t *ret_bytes,
                        uint64_t *ret_digest);
 enum status state_prepare(struct state *state, const struct state_image_source *source);

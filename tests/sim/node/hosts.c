@@ -37,6 +37,7 @@ OS_WRAP(node_open, enum status,
     struct node_settings small = *settings;
     small.segment_bytes = world.segment_bytes;
     small.checkpoint_bytes = world.checkpoint_bytes;
+    small.memory_bytes = 8 * world.checkpoint_bytes;
     small.checkpoint_us = world.checkpoint_us;
     small.reserve_bytes = world.reserve_bytes;
     small.scrub_us = 4 * world.checkpoint_us;

@@ -211,6 +211,7 @@ static bool administer(void)
         world_format("workers %u", (unsigned)os_between(0, 3)),
         {"workers auto"},
         {"checkpoint"},
+        {"compact"},
         {"rebalance on"},
         {"partition list"},
         {"locks"},
@@ -400,8 +401,12 @@ static const struct task *draw_task(void)
     const struct task *chosen = tasks;
     uint64_t total = 0;
     for (const struct task *task = tasks; task < tasks + sizeof tasks / sizeof *tasks; task++) {
-        total += task->weight;
-        chosen = os_between(1, total) <= task->weight ? task : chosen;
+        /* An old copy is hardest to notice where commands need no messages between nodes. */
+        const bool telling =
+            task->run == use_old_copy && world.replicas == 1 && world.partitions == 1;
+        const uint64_t weight = (telling ? 16 : 1) * (uint64_t)task->weight;
+        total += weight;
+        chosen = os_between(1, total) <= weight ? task : chosen;
     }
     return chosen;
 }

@@ -24,11 +24,19 @@ mutate(partition/store/store_lmdb.c
 # The snapshot is renamed into place and then opened, and both steps sync its name.
 mutate(partition/store/store_lmdb.c
   "const enum status status = file_make_directory(NULL, path, NULL);"
-  "if (PLANTED(SNAPSHOT_DIRECTORY_SYNC) && access(path, F_OK) == 0) { return STATUS_OK; }
+  "if ((PLANTED(SNAPSHOT_DIRECTORY_SYNC) || PLANTED(COMPACTION_SWAP_SYNC)) && access(path, F_OK) == 0) { return STATUS_OK; }
    const enum status status = file_make_directory(NULL, path, NULL);")
 mutate(oracle/kvd/replica/state.c
   "status = status != STATUS_OK ? status : file_sync_name(NULL, state->directory, NULL);"
   "status = status != STATUS_OK || PLANTED(SNAPSHOT_DIRECTORY_SYNC) ? status : file_sync_name(NULL, state->directory, NULL);")
+mutate(oracle/kvd/replica/state.c
+  "status = swap_directories(state); if (status == STATUS_NO_SPACE"
+  "char next[STATE_PATH_BYTES], old[STATE_PATH_BYTES];
+   path_of(state, \".next\", next);
+   path_of(state, \".old\", old);
+   if (PLANTED(COMPACTION_SWAP_SYNC) && rename(state->directory, old) == 0 && rename(next, state->directory) == 0) { remove_environment(old); }
+   else { status = swap_directories(state); }
+   if (status == STATUS_NO_SPACE")
 
 mutate(multicast/node/storage/node_checkpoint.c
   "&member->retention, raft_snapshot_index(order_raft(member->order)));"

@@ -16,6 +16,7 @@
     X(CHECKPOINT_DIRECTORY_SYNC, "checkpoint_directory_sync", 50)                                  \
     X(SNAPSHOT_FILE_SYNC, "snapshot_file_sync", 1000)                                              \
     X(SNAPSHOT_DIRECTORY_SYNC, "snapshot_directory_sync", 1000)                                    \
+    X(COMPACTION_SWAP_SYNC, "compaction_swap_sync", 1000)                                          \
     X(SYNC_COVERS_LATER, "sync_covers_later", 50)                                                  \
     X(SYNC_RELEASES_LATER, "sync_releases_later", 50)                                              \
     X(FAILED_SYNC_RELEASES, "failed_sync_releases", 1000)                                          \

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_compact: see the header. */
+#include "multicast/node/storage/node_compact.h"
+
+#include <inttypes.h>
+
+#include "multicast/node/node_internal.h"
+#include "multicast/node/storage/node_stagger.h"
+
+/* An automatic compaction has to gain at least a checkpoint's worth of log, divided by this. */
+#define GAIN_PART 4
+
+/* A replica is quiet when it has needed no checkpoint for so long, and has little log. */
+#define QUIET_US        5000000
+#define QUIET_LOG_BYTES (UINT64_C(1024) * 1024)
+
+/* After one compaction, the next automatic one waits so many times its duration. */
+#define PAUSE_TIMES 20
+
+/* After one that found no room. */
+#define RETRY_US 30000000
+
+void node_compact_measure(struct node_member *member)
+{
+    const struct node_application *application = &member->application;
+    if (application->ops->sizes != NULL) {
+        application->ops->sizes(application->state, &member->compact.file_bytes,
+                                &member->compact.free_bytes);
+    }
+}
+
+void node_want_compaction(struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        if (member->application.ops->pack != NULL && !member->compact.wanted) {
+            member->compact.wanted = member->cut.wanted = true;
+            member->compact.after = order_delivered_index(member->order);
+        }
+    }
+}
+
+/* Random writes keep up to two thirds of a file free, and use those pages again at once. So a busy
+ * replica is compacted only when seven eighths are free. */
+static bool is_worthwhile(const struct node *node, const struct node_member *member)
+{
+    const struct node_compact *compact = &member->compact;
+    if (compact->free_bytes < node->settings.checkpoint_bytes / GAIN_PART ||
+        compact->free_bytes <= compact->file_bytes / 2 ||
+        !kv_instant_reached(compact->not_before, node->now)) {
+        return false;
+    }
+    const uint64_t turn_us =
+        node_stagger_lead(raft_config(order_raft(member->order)), node->self, QUIET_US);
+    const bool quiet =
+        member->cut.log_bytes < QUIET_LOG_BYTES &&
+        kv_instant_reached(kv_instant_add(member->cut.at, QUIET_US + turn_us), node->now);
+    return quiet || compact->free_bytes > compact->file_bytes - compact->file_bytes / 8;
+}
+
+/* A small copy may use a part of the reserve: it is what ends a shortage. */
+static bool has_room(const struct node *node, uint64_t bytes)
+{
+    return bytes <= node->space.free_bytes / 4 ||
+           bytes + node->settings.reserve_bytes <= node->space.free_bytes;
+}
+
+/* What was deleted before the operator asked has to be in the checkpoint. */
+static bool awaits_checkpoint(const struct node_member *member)
+{
+    return member->cut.last.value < member->compact.after.value && member->cut.failed == STATUS_OK;
+}
+
+void node_compact_begin_due(struct node *node, struct node_member *member)
+{
+    struct node_compact *compact = &member->compact;
+    const bool due = compact->wanted ? !awaits_checkpoint(member) : is_worthwhile(node, member);
+    if (!due || node_backup_holds(node, member)) {
+        return;
+    }
+    compact->began = node->now;
+    if (has_room(node, compact->file_bytes - compact->free_bytes)) {
+        node_writer_start(node, member, NODE_JOB_PACK);
+    } else {
+        node_compact_on_done(node, member, STATUS_NO_SPACE);
+    }
+}
+
+void node_compact_on_done(struct node *node, struct node_member *member, enum status result)
+{
+    struct node_compact *compact = &member->compact;
+    const uint64_t before = compact->file_bytes;
+    compact->wanted = compact->wanted && awaits_checkpoint(member); /* asked for meanwhile */
+    compact->result = result;
+    if (result == STATUS_NO_SPACE || result == STATUS_FULL) {
+        compact->not_before = kv_instant_add(node->now, RETRY_US);
+        member->cut.shrinks = true; /* holes over the free pages need no room */
+        node_complain(node, NODE_WARN,
+                      "group %u: no room to compact its checkpoint: the copy needs %" PRIu64
+                      " bytes; free disk space",
+                      (unsigned)member->group.value, before - compact->free_bytes);
+        return;
+    }
+    if (result != STATUS_OK) {
+        node_checkpoint_fail(node, member, result);
+        return;
+    }
+    member->application.ops->use_packed(member->application.state);
+    node_compact_measure(member);
+    compact->count++;
+    compact->not_before =
+        kv_instant_add(node->now, PAUSE_TIMES * (node->now.us - compact->began.us));
+    node_report(node, "group %u: compacted its checkpoint from %" PRIu64 " to %" PRIu64 " bytes",
+                (unsigned)member->group.value, before, compact->file_bytes);
+    node_writer_start(node, member, NODE_JOB_SWEEP);
+}

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Changes that fill their memory start a checkpoint, and hold back writes only while it runs. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <semaphore.h>
+
+#include "multicast/node/node_internal.h"
+#include "tests/unit/node/node_rig.h"
+
+#define MEMORY_BYTES (UINT64_C(8) * 1024 * 1024)
+#define MANY_ROWS    (MEMORY_BYTES / 4096)
+
+static sem_t may_finish;
+
+static void ignore(const char *line, void *context)
+{
+    (void)line, (void)context;
+}
+
+static enum node_admission admit(void *state, const struct wire_request *request,
+                                 struct node_answer *ret)
+{
+    (void)state, (void)request, (void)ret;
+    return NODE_ADMIT;
+}
+
+/* The state is the number of changed rows. */
+static uint64_t changed_rows(const void *state)
+{
+    return *(const uint64_t *)state;
+}
+
+static void sizes(const void *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes)
+{
+    (void)state;
+    *ret_bytes = 10 * MEMORY_BYTES;
+    *ret_free_bytes = 0;
+}
+
+static void freeze(void *state, kv_slice mark)
+{
+    (void)mark;
+    *(uint64_t *)state = 0;
+}
+
+static enum status write_slowly(void *state)
+{
+    (void)state;
+    return sem_wait(&may_finish) == 0 ? STATUS_OK : STATUS_IO;
+}
+
+static enum status thaw(void *state, bool written)
+{
+    (void)state, (void)written;
+    return STATUS_OK;
+}
+
+static void sweep(void *state)
+{
+    (void)state;
+}
+
+static struct node_application application_new(kv_group_id group, void *context)
+{
+    static struct node_application_ops ops;
+    (void)group, (void)context;
+    ops = node_rig_ops();
+    ops.admit = admit;
+    ops.changed_rows = changed_rows;
+    ops.sizes = sizes;
+    ops.freeze = freeze;
+    ops.write = write_slowly;
+    ops.thaw = thaw;
+    ops.sweep = sweep;
+    return (struct node_application){.ops = &ops, .state = kv_alloc_zero(1, sizeof(uint64_t))};
+}
+
+/* Whether a new request gets into the log. */
+static bool takes_write(struct node *node, const struct node_member *member)
+{
+    static uint64_t sequence;
+    const uint64_t before = raft_last(order_raft(member->order)).value;
+    const struct wire_message message = {
+        .kind = WIRE_MESSAGE_REQUEST,
+        .group = member->group,
+        .as.request = {.mode = WIRE_REQUEST_ORDERED,
+                       .id = {.session.registered.clock = {1}, .sequence = ++sequence},
+                       .destinations = kv_group_set_of(member->group),
+                       .body = kv_slice_of_text("write")}};
+    node_on_client(node, &(struct net_route){.size = 1, .version = WIRE_VERSION}, &message);
+    (void)node_turn(node);
+    return raft_last(order_raft(member->order)).value > before;
+}
+
+static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
+{
+    struct node_rig rig;
+    (void)state;
+    assert_int_equal(sem_init(&may_finish, 0, 0), 0);
+    node_rig_open(&rig, 1,
+                  (struct node_settings){.application = application_new,
+                                         .report = ignore,
+                                         .election_timeout_us = 10000,
+                                         .memory_bytes = MEMORY_BYTES,
+                                         .checkpoint_us = UINT64_C(3600000000)});
+    struct node *node = rig.node;
+    struct node_member *member = node_member_of(node, (kv_group_id){1});
+    uint64_t *rows = member->application.state;
+    while (!raft_can_serve(order_raft(member->order))) {
+        (void)node_turn(node);
+    }
+    *rows = MANY_ROWS;
+    assert_true(takes_write(node, member));
+    assert_int_equal(*rows, 0); /* frozen */
+    assert_true(takes_write(node, member));
+
+    *rows = MANY_ROWS;
+    assert_false(takes_write(node, member));
+    assert_int_equal(sem_post(&may_finish), 0);
+    while (*rows != 0) {
+        (void)node_turn(node);
+    }
+    assert_true(takes_write(node, member));
+    assert_int_equal(sem_post(&may_finish), 0);
+    node_rig_close(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(writes_wait_for_a_checkpoint_that_falls_behind),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
