@@ -6,7 +6,8 @@
 #
 # usage: bench/scripts/compare.sh [BIN [ROUNDS [SECONDS]]]
 #   RECORDS=10000  WARM=10 (seconds of puts before, for compilers at run time)  KEEP=DIR (the JSON of every run is left there)  PAGE=FILE.html (plots)  SYSTEMS="kv etcd zookeeper redis"
-#   CASES="put-1 get-64 put-16-10000" (workload-clients, and bytes of a value if not 100; "dead": this store without one node)
+#   CASES="put-1-1 get-64-64 put-16-1-10000" (workload-clients-connections, and bytes of a value if not 100; "dead": this store
+#   without one node). Every system gets the same number of connections, on which its clients' commands are pipelined.
 #
 # Installs Debian packages that are missing (the servers, a JRE, their client libraries; root), and builds kvbench
 # again if it lacks a driver.
@@ -14,7 +15,7 @@ set -euo pipefail
 here="$(cd "$(dirname "$0")" && pwd)"
 bin="$(realpath "${1:-build/bin}")" rounds="${2:-5}" seconds="${3:-5}"
 records="${RECORDS:-10000}" warm="${WARM:-10}" systems="${SYSTEMS:-kv etcd zookeeper redis}"
-cases="${CASES:-put-1 put-64 put-256 get-1 get-64 get-256 dead put-16-10000 put-16-100000}"
+cases="${CASES:-put-1-1 put-64-64 put-64-1 get-1-1 get-64-64 get-64-1 dead put-16-16-10000 put-16-16-100000}"
 declare -A pids
 export PATH="$bin:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-compare-XXXXXX")"
@@ -217,11 +218,12 @@ for case in $cases; do
         ! uses kv || measure_dead
         continue
     fi
-    IFS=- read -r workload clients bytes <<<"$case"
+    IFS=- read -r workload clients connections bytes <<<"$case"
     for round in $(seq "$rounds"); do
         for system in $systems; do
             # Fewer large records: ZooKeeper has them all in its heap.
-            measure "$case" "$system" "$round" -w "$workload" --clients "$clients" ${bytes:+--value-bytes "$bytes" -n 1000}
+            measure "$case" "$system" "$round" -w "$workload" --clients "$clients" --connections "${connections:-1}" \
+                ${bytes:+--value-bytes "$bytes" -n 1000}
         done
     done
 done

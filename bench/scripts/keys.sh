@@ -13,7 +13,7 @@ trap 'kvctl cluster destroy -q 2>/dev/null || true; rm -rf "$work"' EXIT
 rate() { kvbench run -n "$records" -c 256 --timeout 60s -o json "$@" | jq '(.run // .load).throughput | floor'; }
 disk_bytes() { echo $(($(du -sk "$KV_CLUSTER/node-1/data/state" | cut -f 1) * 1024)); }
 private_kib() { awk '/^RssAnon/ { print $2 }' "/proc/$pid/status"; }
-written_bytes() { awk '/^write_bytes/ { print $2 }' "/proc/$pid/io"; }
+written_bytes() { awk '/^wchar/ { print $2 }' "/proc/$pid/io"; }
 
 echo "| keys | load/s | gets/s | puts/s | bytes written per put | peak private MiB | private bytes per key at rest | bytes per key on disk" \
     "| after compaction | compaction ms | serves after ms | first answer after ms |"
