@@ -28,6 +28,6 @@ check_library() {
 # check_fields COMMAND...: kvctl prints every JSON field that the released one prints.
 check_fields() {
     local paths='[paths | map(strings) | join(".")] | unique[]'
-    same "fields of '$*' that are gone" "" "$("$KV_RELEASED/bin/kvctl" "$@" -o json | jq -r "$paths" |
-        grep -vxFf <(kvctl "$@" -o json | jq -r "$paths"))"
+    same "fields of '$*' that are gone" "" "$("$KV_RELEASED/bin/kvctl" "$@" -o json --timeout 30s | jq -r "$paths" |
+        grep -vxFf <(kvctl "$@" -o json --timeout 30s | jq -r "$paths"))"
 }

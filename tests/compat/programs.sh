@@ -17,7 +17,7 @@ done
 say "its binaries against these nodes"
 expect 0 "$KV_RELEASED/bin/kvbench" bank --accounts 20 --clients 4 --moves 20 --seconds 1
 expect 0 "$KV_RELEASED/bin/kvctl" lock a -- "$KV_RELEASED/bin/kvctl" put a 1
-await 10 "$KV_RELEASED/bin/kvctl" status
+await 30 "$KV_RELEASED/bin/kvctl" status
 check_fields status
 
 say "its binaries follow a node that is added, and are refused once a partition is"
@@ -25,7 +25,7 @@ expect 0 kvctl cluster add-node --timeout 60s
 expect 0 kvctl node even --timeout 60s
 expect 0 "$KV_RELEASED/bin/kvctl" --endpoints "$endpoints" mput a 2 b 2 c 2 d 2
 expect 0 kvctl partition add --yes --timeout 120s
-expect 7 "$KV_RELEASED/bin/kvctl" --endpoints "$endpoints" put a 3 --timeout 2s
+expect_soon 7 "" "$KV_RELEASED/bin/kvctl" --endpoints "$endpoints" put a 3 --timeout 2s
 same "what it was refused" 2 "$(kvctl get a)"
 
 say "its scripts with these programs"

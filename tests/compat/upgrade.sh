@@ -32,7 +32,7 @@ for bin in "$KV_BIN" "$old" "$KV_BIN"; do
     say "node by node to $bin"
     debs="$bin" manual upgrade
     expect "$([ "$bin" = "$old" ] && echo 4 || echo 0)" kvctl upgrade --dry-run --timeout 60s
-    expect 0 status_is '.level == 2 and .id == null'
+    await 30 status_is '.level == 2 and .id == null'
 done
 
 say "a key gets no end that a node which goes back could not read"
@@ -42,7 +42,7 @@ has "below the level" TRYAGAIN "$("${gate[@]}" setex ending 1000 v)"
 say "nobody holds the level any more"
 manual upgrade-finish
 await 20 status_is '.level > 2 and .level == .nodes[0].level_max and .id != null'
-same "at the level" OK "$("${gate[@]}" setex ending 1000 v)"
+expect_soon 0 OK "${gate[@]}" setex ending 1000 v
 touch "$work/stop"
 wait "$banker"
 ended=$?

@@ -41,7 +41,7 @@ roll() {
         await 60 kvctl status
         [ $node != 2 ] || use_programs
     done
-    expect 0 status_is '.level == 8'
+    await 30 status_is '.level == 8'
 }
 
 check_library
@@ -86,7 +86,7 @@ expect 0 jq -es 'length >= 2 and all(.correct) and (map(.transfers.ok) | add > 0
 for version in old new; do await 20 has_seen $version; done
 
 say "at level 11: positions, output fields and exit codes of version 0.2"
-expect 5 "${bins[old]}/kvctl" watch counter --timeout 100ms
+expect_soon 5 "ends; --from" "${bins[old]}/kvctl" watch counter --timeout 100ms
 from="$(sed -n 's/^kvctl: watch: ends; --from //p' <<<"$err")"
 use_programs
 expect 0 kvctl watch counter --from "$from" --count 4 --timeout 20s

@@ -2,7 +2,7 @@
 # Redis 7.0's own tests against a gate. They come from Debian's source package, or from $REDIS_SOURCE. Fails if one fails that
 # redis_suite_known.txt does not list. Needs tcl.
 here="$(cd "$(dirname "$0")" && pwd)"
-source "$here/../system/lib.sh"
+KV_OWN_NETWORK=shared source "$here/../system/lib.sh"
 if [ -z "${REDIS_SOURCE:-}" ]; then
     mkdir -p "$work/lists/partial"
     echo 'deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian bookworm main' >"$work/sources.list"

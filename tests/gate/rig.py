@@ -104,6 +104,7 @@ class Case(unittest.TestCase):
 
     def hold(self, key):
         """Lock a key until the function that is returned is called."""
-        holder = subprocess.Popen([program("kvctl"), "lock", key, "--", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        holder = subprocess.Popen([program("kvctl"), "lock", key, "--ttl=10m", "--", "sh", "-c", "echo; cat"],
+                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         holder.stdout.readline()
         return holder.communicate

@@ -3,7 +3,7 @@ import socket
 import struct
 from concurrent.futures import ThreadPoolExecutor
 
-from rig import Case, Wire, client, pack, until
+from rig import Case, Wire, client, kvctl, pack, until
 
 
 class Promises(Case):
@@ -65,6 +65,7 @@ class Promises(Case):
             until(lambda: self.redis.llen(key) == 500)
 
     def test_notifications_are_those_of_the_classes_that_were_asked_for(self):
+        kvctl("procedures", "tags", "--yes")  # events have an order only within a partition
         self.addCleanup(self.redis.config_set, "notify-keyspace-events", "")
         self.wire("psubscribe", "*")
         for classes, events in [("Ex", ["expired t"]), ("Egh", ["set h", "del h"]), ("E$", ["set t"])]:

@@ -147,8 +147,9 @@ class Closed(Case):
         for name in ("identity", "tls"):
             self.assertGreater(int(metrics.split(f'{{certificate="{name}"}} ')[1].split()[0]), time.time())
         endless = ("-udan:secret", "--cacert", certificate, "-HTransfer-Encoding: chunked", "-T/dev/zero")
-        self.assertEqual(subprocess.run(["curl", "-so/dev/null", "-w%{http_code}", *endless, gate.http + "/v1/keys/d"],
-                                        stdout=subprocess.PIPE, timeout=PATIENCE_S).stdout, b"413")
+        # The gateway resets the connection a second after its answer, which a stalled curl may miss.
+        until(lambda: subprocess.run(["curl", "-so/dev/null", "-w%{http_code}", *endless, gate.http + "/v1/keys/d"],
+                                     stdout=subprocess.PIPE, timeout=PATIENCE_S).stdout == b"413")
         refused = subprocess.run([program("kvgate"), *tls, "--anonymous=dan", "--redis=0.0.0.0:0"], capture_output=True, timeout=PATIENCE_S)
         self.assertIn(b"loopback", refused.stderr)
 

@@ -20,7 +20,7 @@ if [ $$ != 1 ]; then
     TMPDIR="$outer" debs="$outer/debs" base="$base" unshare -nmpf --kill-child --mount-proc bash "$0"
     exit
 fi
-. "$here/../system/lib.sh"
+KV_OWN_NETWORK=1 . "$here/../system/lib.sh"
 . "$here/manual.sh"
 trap '[ "$failures" = 0 ] || tail -n 20 "$work"/db?/root/var/log/kv*' EXIT
 export no_proxy='*'

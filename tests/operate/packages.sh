@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # shellcheck disable=SC2016 # other shells expand
 # The packages have no error by lintian; their completions complete, and their cluster files are valid.
-. "$(dirname "$0")/../system/lib.sh"
+KV_OWN_NETWORK=shared . "$(dirname "$0")/../system/lib.sh"
 . "$(dirname "$0")/manual.sh"
 expect 0 "$(dirname "$0")/../../cmake/packaging/build.sh" "$KV_BIN/.." "$work"
 expect 0 lintian --fail-on error "$work"/*.deb

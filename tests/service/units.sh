@@ -7,7 +7,7 @@ if [ $$ != 1 ]; then
     [ -x "$sshd" ] && command -v systemd-analyze >/dev/null && unshare -nmpf --mount-proc true || exit 77
     exec unshare -nmpf --kill-child --mount-proc bash "$0"
 fi
-. "$(dirname "$0")/../system/lib.sh"
+KV_OWN_NETWORK=1 . "$(dirname "$0")/../system/lib.sh"
 for directory in /run /var/lib /var/log; do mount -t tmpfs -o mode=755 none $directory || exit 77; done
 mkdir -p /run/{etc,scratch,sshd,systemd/system}
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/scratch none /etc && cd "$work" || exit 77

@@ -64,7 +64,7 @@ same "copies that are left" "" "$(ls -A "$TMPDIR")"
 say "salvage: the only survivor of a partition is from before it took its buckets"
 lose_store
 KVD_OPTIONS=--unsafe-no-sync start --nodes 3 --replicas 1 --partitions 2
-taker="$(kvctl status -o json | jq '.groups[2].leader')"
+taker="$(leader_of 2)"
 expect 0 kvctl cluster kill "$taker"
 cp -r "$KV_CLUSTER/node-$taker/data" "$work/earlier"
 KVD_OPTIONS=--unsafe-no-sync start

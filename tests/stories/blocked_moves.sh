@@ -7,7 +7,7 @@ trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 
 is_named() { { kvctl status -o json || true; } | grep -F "$1" | grep -qF "$2"; }
 nothing_is_named() { ! is_named "cannot" "move"; }
-a_write_waits() { kvctl top --count 1 -o json | jq -e 'any(.tables.groups[]; .waiting > 0)'; }
+a_write_waits() { kvctl top --count 1 --interval 50ms -o json | jq -e 'any(.tables.groups[]; .waiting > 0)'; }
 buckets_are() { [ "$(kvctl partition list -o json | jq ".result[0].buckets")" = "$1" ]; }
 # at_home PARTITION FORMAT: the first key of this form whose home that is.
 at_home() {

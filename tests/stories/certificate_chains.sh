@@ -44,9 +44,9 @@ say "the earliest expiry of the chain counts"
 warns "node 3 expires within 2 days, together with a CA"
 for command in status "cluster status" doctor; do
     # shellcheck disable=SC2086
-    has "$command" "this user expires within 2 days" "$(kvctl $command)"
+    has "$command" "this user expires within 2 days" "$(kvctl $command --timeout 30s)"
 done
-monitor="$(kvctl status -o json | jq -r '.nodes[0].monitor')"
+monitor="$(status_of '.nodes[0].monitor')"
 same "metric" "$(date -d "$(openssl x509 -in middle.crt -noout -enddate | cut -d= -f2)" +%s)" \
     "$(curl -s "$monitor/metrics" | sed -n 's/^kv_certificate_expiry_timestamp_seconds //p')"
 cat old.crt node-1.crt middle.crt >gate.crt
@@ -67,7 +67,7 @@ give node-1 node-1.key node-1.crt new.crt old.crt
 warns "would disconnect this node"
 give node-2 old.crt middle.crt node-2.crt node-2.key new.crt
 warns "would disconnect this node from node 3"
-expect 0 status_is '.healthy'
+await 30 status_is '.healthy'
 give user-admin old.crt user-admin.crt middle.crt user-admin.key new.crt
 give node-3 middle.crt node-3.key old.crt node-3.crt new.crt
 await 20 expires_after 0 300

@@ -27,7 +27,7 @@ said() { [ "$(xargs <"$work/$1")" = "$2" ]; }
 KV_SECURE=1 start --nodes 3 --partitions 2
 old="$(address_of 1),$(address_of 2),$(address_of 3)" first="$(address_of 1)"
 for user in ann bob; do expect 0 kvctl user add $user --role writer --password <<<"secret-$user"; done
-for group in 0 1 2; do expect 0 kvctl leader transfer $group --to 3; done
+for group in 0 1 2; do lead $group --to 3; done
 
 say "clients of every kind"
 # shellcheck disable=SC2016 # the inner shell expands it

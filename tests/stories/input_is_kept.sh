@@ -34,13 +34,12 @@ expect 0 kvctl mput k old l old
 token="$(kvctl lock k --ttl 5m)"
 for command in "move k --to 1" "move k l --to 2" "ttl k"; do
     # shellcheck disable=SC2086
-    expect 4 kvctl $command --timeout 2s
-    has "$command" "'k' has been locked" "$err"
+    expect_soon 4 "'k' has been locked" kvctl $command --timeout 500ms
 done
-expect 0 kvctl pipe --timeout 2s <<<'{"op":"get","key":"k"}'
-has "a read in pipe" "1 line failed with LOCKED (line 1): 'k' has been locked" "$err"
-expect 6 kvctl pipe --timeout 2s < <(put k)
-has "a write in pipe" "'k' has been locked" "$out"
+briefly() { kvctl pipe --timeout 500ms <<<"$1"; }
+expect_soon 0 "1 line failed with LOCKED (line 1): 'k' has been locked" briefly '{"op":"get","key":"k"}'
+write_names_lock() { exits 6 briefly "$(put k)" >"$work/write" && grep "'k' has been locked" "$work/write"; }
+await 60 write_names_lock
 expect 0 kvctl unlock "$token"
 kvctl lock k --ttl 1ms -- true 2>"$work/short"
 expect 1 grep -E 'UNAVAILABLE|not answered' "$work/short"

@@ -12,7 +12,12 @@ done
 await 90 are_even
 
 say "an operator's choice holds"
-await 60 kvctl leader transfer 1 --to 1
+moves_back() { grep -c 'group 1: transfers the leadership' "$KV_CLUSTER/node-1/log"; }
+lead 1 --to 1
+before="$(moves_back)"
 expect 0 kvctl cluster restart 3 --timeout 60s
-await 90 status_is "$leaders == [1, 1, 3, 1, 2, 3, 1, 2, 3]"
+# Node 3 has to wait longer for its groups than node 2 would for group 1. A stall may still cause an
+# election in group 1, so the log is checked, not the leader.
+await 90 status_is "$leaders | del(.[1]) == [1, 3, 1, 2, 3, 1, 2, 3]"
+same "transfers of group 1 by node 1" "$before" "$(moves_back)"
 done_

@@ -8,7 +8,7 @@ trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
 
 # Unlike 'kvctl put', 'kvctl pipe' queues for a lock as the library does.
 queue() { echo "$1" | "${KV_CLIENT_BIN:-$KV_BIN}/kvctl" pipe --timeout 60s; }
-a_write_waits() { kvctl top --count 1 -o json | jq -e 'any(.tables.groups[]; .waiting > 0)'; }
+a_write_waits() { kvctl top --count 1 --interval 50ms -o json | jq -e 'any(.tables.groups[]; .waiting > 0)'; }
 changes_of() { awk -v key="$1" '$3 == key' "$work/watch"; }
 has_changes() { [ "$(changes_of "$1" | wc -l)" = "$2" ]; }
 is_watched() { kvctl mput ready-1 x ready-2 x && grep -q ready-1 "$work/watch" && grep -q ready-2 "$work/watch"; }

@@ -22,7 +22,7 @@ fills() { # a slow machine needs several attempts
     exits 8 kvctl put refused 1 --timeout 500ms
 }
 await 90 fills
-await 10 all_up
+await 30 all_up
 expect 0 kvctl get first --timeout 30s
 
 say "another program takes the last byte while writes are under way"
@@ -32,10 +32,10 @@ load b 100 &
 cat /dev/zero >"$KV_CLUSTER/filler" 2>/dev/null
 wait $!
 await 30 exits 8 kvctl put full 1 --timeout 500ms
-await 10 all_up
+await 30 all_up
 
 say "and an election needs no more room than the log has kept"
-expect 0 kvctl leader transfer 1
+lead 1
 expect 0 kvctl get first --timeout 30s
 
 say "with room again, every acknowledged write is there"

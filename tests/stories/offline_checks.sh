@@ -8,7 +8,7 @@ start --nodes 1 --partitions 1
 expect 0 kvctl partition add --yes --timeout 120s
 expect 0 kvctl put a 1
 expect 0 kvctl backup "$work/a.kvb"
-id="$(kvctl status | sed -n 's/.*cluster id //p')"
+id="$(kvctl status --timeout 30s | sed -n 's/.*cluster id //p')"
 expect 0 kvctl cluster stop
 data="$KV_CLUSTER/node-1/data"
 

@@ -5,6 +5,7 @@ export KV_LINK_FAULTS="$work/faults"
 
 fetch() { curl -s "$(kvctl status -o json | jq -r ".nodes[$1 - 1].monitor")$2"; }
 has_metric() { fetch "$1" /metrics | grep "^kv_problem{kind=\"$2\".* 1$"; }
+is_ready() { [ "$(fetch "$1" /readyz)" = ok ]; }
 page_has() { fetch 1 /status.json | jq -e "any(.problems[]; contains(\"$1\"))"; }
 start --partitions 1
 
@@ -13,19 +14,19 @@ printf '3 cut_in\n' >"$KV_LINK_FAULTS"
 await 30 status_is '.degraded and any(.warnings[]; contains("gets no answers from its replica on node 3"))'
 printf '3 cut_in cut_out\n' >"$KV_LINK_FAULTS"
 await 30 has_metric 3 replica_isolated
-await 10 exits 10 kvctl status
-await 10 page_has "no contact with a leader"
-expect 0 fetch 1 /readyz; same "a node that serves" ok "$out"
+await 30 exits 10 kvctl status
+await 30 page_has "no contact with a leader"
+await 30 is_ready 1
 rm "$KV_LINK_FAULTS"
 await 30 kvctl status
 
 say "a node that does not sync"
 KVD_OPTIONS=--unsafe-no-sync expect 0 kvctl cluster restart 2
-expect 9 kvctl status; has "why" "node 2: it does not sync" "$out"
-expect 9 kvctl doctor
-await 10 has_metric 2 no_sync
-await 10 page_has "does not sync"
-expect 0 fetch 2 /readyz; same "it serves all the same" ok "$out"
+expect_soon 9 "node 2: it does not sync" kvctl status --timeout 30s
+expect 9 kvctl doctor --timeout 30s
+await 30 has_metric 2 no_sync
+await 30 page_has "does not sync"
+await 30 is_ready 2
 expect 0 kvctl cluster restart 2
 
 say "a lock holds one partition add back; the next one adds all the same"

@@ -26,12 +26,12 @@ await 60 is_told
 await 60 voters_are '[3, 2]'
 expect 0 kvctl call '{a}' count
 expect 0 test "$(kvctl status >/dev/null 2>&1; echo $?)" != 0
-expect 0 voters_are '[3, 2]'
+await 30 voters_are '[3, 2]'
 
 say "the file lets it catch up"
 cp "$KV_CLUSTER/node-1/data/procedures/$old" "$KV_CLUSTER/procedures/"
 await 60 kvctl status
-await 60 kvctl leader transfer 1 --to 3
+lead 1 --to 3
 expect 0 kvctl call '{a}' count
 same "at the new replica" 4 "$out"
 done_

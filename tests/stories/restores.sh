@@ -33,7 +33,7 @@ say "from the same backup, with another clock"
 restore 1 two --clock "$(date +%s%6N)"
 launch 1
 await 30 told "but node 1 with [0-9]+"
-expect 0 status_is 'all(.groups[].members[]; .node != 1 or .leader == 0)'
+await 30 status_is 'all(.groups[].members[]; .node != 1 or .leader == 0)'
 
 say "with another layout of groups"
 kvctl cluster kill 1 -q
@@ -48,7 +48,7 @@ kvctl cluster kill 1 -q
 rm -r "$(data 1)"
 launch 1
 await 60 status_is '.healthy and .id != null and .findings == []'
-expect 0 kvctl leader transfer "$(kvctl where money -o json | jq '.. | .partition? // empty')" --to 1
+lead "$(kvctl where money -o json | jq '.. | .partition? // empty')" --to 1
 expect 0 kvctl get money; same "its value" 5 "$out"
 expect 0 kvctl rebalance status -o json; has "the planner after a restore" '"on"' "$out"
 

@@ -32,17 +32,15 @@ same "her tags" "{ann}" "$(as ann procedures list -o json | jq -r '.modes[].tag'
 same "all tags" 2 "$(kvctl procedures list -o json | jq '.modes | length')"
 
 say "a command under a lock ends when its user may no longer renew it"
-as bob lock bob/held --ttl 5s -- sleep 300 2>/dev/null &
+as bob lock bob/held --ttl 6s -- sleep 300 2>/dev/null &
 holder=$!
 await 20 queued bob/held 1
 expect 0 kvctl user add bob --role reader --prefix bob/
-expect 4 wait "$holder"
-expect 0 kvctl user add bob --role writer --prefix bob/ --prefix "{bob}" --prefix both/
 
 say "what waits ends when its prefix is taken away, and a lock is not renewed"
 expect 0 kvctl put both/1 secret
 token="$(kvctl lock both/1 --ttl 5m)"
-as ann lock both/2 --ttl 2s -- sleep 300 2>/dev/null &
+as ann lock both/2 --ttl 6s -- sleep 300 2>/dev/null &
 await 20 queued both/2 1
 as ann lock both/1 --timeout 5m -- true 2>"$work/lock" &
 locker=$!
@@ -60,7 +58,9 @@ expect 0 kvctl unlock "$token"
 expect 6 wait $locker
 expect 7 wait $reader
 wait $writer
-await 20 queued both/2 0
+await 60 queued both/2 0
+expect 4 wait "$holder" # only now, so that both locks expire at the same time
+expect 0 kvctl user add bob --role writer --prefix bob/ --prefix "{bob}" --prefix both/
 
 say "rights do not grow in silence"
 expect 0 kvctl user add ann --role writer --password -q <<<sesame
@@ -87,7 +87,7 @@ same "audit" "user remove eve (refused: NOT_FOUND),user remove eve,user remove e
 
 say "a removed node's certificate is refused at once, and a node that missed its removal is told"
 expect 0 kvctl cluster add-node
-expect 0 kvctl get admin --identity "$keys/node-4.pem"
+await 30 kvctl get admin --identity "$keys/node-4.pem"
 kvctl watch --identity "$keys/node-4.pem" --timeout 5m 2>"$work/watch" >/dev/null &
 await 20 test -s "$work/watch"
 kvctl cluster kill 4 -q

@@ -27,7 +27,7 @@ KV_FAILPOINTS="wal.before_sync=delay:5@1+" expect 0 kvctl cluster restart 2 --ti
 KV_FAILPOINTS="wal.before_sync=delay:5@1+" expect 0 kvctl cluster restart 3 --timeout 60s
 KV_FAILPOINTS="wal.before_sync=delay:5@1+,wal.after_sync=delay:600000@100" \
     expect 0 kvctl cluster restart 1 --timeout 60s
-await 60 kvctl leader transfer 1 --to 1
+lead 1 --to 1
 for id in $(seq 100); do
     echo "{\"id\":$id,\"op\":\"put\",\"key\":\"k\",\"value\":\"v\"}" >&"${client[1]}"
     read -r answer <&"${client[0]}"

@@ -7,7 +7,7 @@ start --partitions 1
 for node in 2 3; do
     KV_FAILPOINTS="wal.before_sync=delay:$delay_ms@1+" expect 0 kvctl cluster restart "$node" --timeout 60s
 done
-await 60 kvctl leader transfer 1 --to 1
+lead 1 --to 1
 
 # One client, so that the time of its registration counts only for its first write.
 coproc client { kvctl pipe --timeout 60s; }

@@ -50,7 +50,7 @@ done
 expect 0 kvctl partition add --yes --timeout 120s
 write_round
 follow fresh
-expect 5 kvctl watch k --timeout 1s
+expect_soon 5 "ends; --from" kvctl watch k --timeout 300ms
 http="$other" follow valid -H "Last-Event-ID: $(sed -n 's/.*ends; --from //p' <<<"$err")"
 has "a position of the new partition" "id: " "$(cat "$work/valid")"
 expect 0 curl --noproxy '*' -s -H 'Content-Type: application/x-ndjson' "$third/v1/pipe" \
@@ -92,7 +92,7 @@ same "messages" "3 4 5 6" "$(grep -x '[2-9]' "$work/news" | xargs)"
 
 say "a new subscriber gets no old message, although the gate's watch is stuck at a paused node"
 redis="$(sed -n 's/^redis //p' "$work/gate")"
-for group in 0 1 2 3; do expect 0 kvctl leader transfer $group --to 3; done
+for group in 0 1 2 3; do lead $group --to 3; done
 for stuck in 1 2; do
     expect 0 redis-cli -u "redis://$redis" publish news "ready$stuck"
     await 30 grep -x "ready$stuck" "$work/news"

@@ -27,8 +27,7 @@ await 20 all_have 1
 
 say "a name gets another address"
 kvctl cluster kill 3 -q
-out="$(kvctl status)"
-has "reason" "node 3 (tcp://three:7403): connection refused" "$out"
+expect_soon 10 "node 3 (tcp://three:7403): connection refused" kvctl status
 hosts 127.0.0.4
 expect 0 kvctl cluster restart 3
 expect 0 kvctl put b 1
@@ -41,8 +40,7 @@ expect 0 kvctl --endpoints 127.0.0.6:7405 put c 1
 await 20 all_have 3
 
 say "what cannot be reached or bound says why"
-expect 5 kvctl --endpoints nowhere:7401 --timeout 500ms get a
-has "reason" "tcp://nowhere:7401: no such host" "$err"
+expect_soon 5 "tcp://nowhere:7401: no such host" kvctl --endpoints nowhere:7401 --timeout 500ms get a
 ip address add 192.0.2.1/32 dev lo
 expect 69 kvd --dev --listen 192.0.2.2:7410
 has "advice" "not an address of this machine; 'listen: tcp://*:7410' listens on all" "$err"
@@ -54,7 +52,7 @@ say "a client is told the address that it has used, not 0.0.0.0"
 for transport in direct zeromq; do
     kvd --dev --listen 0.0.0.0:7410 --security none --transport $transport 2>/dev/null &
     await 20 kvctl --endpoints 192.0.2.1:7410 status
-    same "endpoint" tcp://192.0.2.1:7410 "$(kvctl --endpoints 192.0.2.1:7410 status -o json | jq -r '.nodes[0].endpoint')"
+    same "endpoint" tcp://192.0.2.1:7410 "$(kvctl --endpoints 192.0.2.1:7410 status -o json --timeout 30s | jq -r '.nodes[0].endpoint')"
     kill $!
     wait $!
 done

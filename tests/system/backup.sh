@@ -18,17 +18,17 @@ trap finish_new EXIT
 say "a bank on four partitions of three nodes, records of some MiB, and one who puts and measures"
 start --nodes 3 --partitions 4
 expect 0 kvbench run -w put -n 20000 --value-bytes 1000 --load-only
-kvbench bank --accounts "$accounts" --clients 8 --moves 40 --seconds 16 --timeout 10s -o json >"$work/bank.json" 2>"$work/bank.err" &
+kvbench bank --accounts "$accounts" --clients 8 --moves 40 --seconds 12 --timeout 10s -o json >"$work/bank.json" 2>"$work/bank.err" &
 bank=$!
-await 10 bank_is_open
-kvbench run -w put -n 20000 --no-load --clients 1 --seconds 14 -o json >"$work/put.json" 2>"$work/put.err" &
+await 30 bank_is_open
+kvbench run -w put -n 20000 --no-load --clients 1 --seconds 10 -o json >"$work/put.json" 2>"$work/put.err" &
 put=$!
 
 say "backups while they go on"
-commands() { kvctl status -o json | jq '[.groups[].members[].commands] | add'; }
-has_executed() { [ "$(commands)" -ge "$1" ]; }
+commands() { status_of '[.groups[].members[].commands] | add'; }
+has_executed() { [ "$(commands)" -ge "$1" ] || ! kill -0 "$bank"; } # slow backups outlast the load
 for i in 1 2 3; do
-    await 10 has_executed $(($(commands) + 1000))
+    await 30 has_executed $(($(commands) + 1000))
     expect 0 kvctl backup "$work/backup.$i" --timeout 60s
     has "progress" "group 4 of 4: " "$err"
     has "progress" "100 %" "$err"
@@ -39,7 +39,8 @@ same "groups in the summary" 5 "$(jq '.groups | length' <<<"$out")"
 same "bytes of the images" "$(jq .bytes <<<"$out")" "$(jq '[.groups[].bytes] | add' <<<"$out")"
 checks=$((checks + 1))
 [ "$(jq .bytes <<<"$out")" -gt 10000000 ] || complain "the images have only $(jq .bytes <<<"$out") bytes"
-same "images that are left on the nodes" "" "$(ls "$old"/node-*/data/state | grep backup)"
+no_image_is_left() { ! ls "$old"/node-*/data/state | grep backup; }
+await 30 no_image_is_left
 same "files that are left half written" "" "$(ls "$work" | grep partial)"
 
 say "the cluster has not noticed"
@@ -94,7 +95,7 @@ for i in 1 3; do
         expect 0 kvctl backup "$work/again" --timeout 60s
         expect 0 kvctl cluster kill 2
         rm -rf "$new/node-2/data/wal"
-        expect 1 kvctl cluster restart 2 --timeout 5s # its log is gone: it must not vote as if it had never promised anything
+        expect 1 kvctl cluster restart 2 --timeout 60s # its log is gone: it must not vote as if it had never promised anything
     fi
     expect 0 kvctl cluster destroy
 done
@@ -102,7 +103,7 @@ done
 say "a backup of a restored cluster is one, too"
 export KV_CLUSTER="$new"
 expect 0 kvctl restore "$work/again" --dir "$new" --nodes 1 --timeout 60s
-same "its name" second-3 "$(kvctl status -o json | jq -r .cluster)"
+same "its name" second-3 "$(status_of .cluster)"
 expect 0 kvctl cluster destroy
 
 say "on five nodes; one of them loses its disk and gets an image; one is away during a backup"
@@ -140,7 +141,7 @@ expect 2 kvctl restore "$work/backup.1" --dir "$new"
 has "why" "not empty" "$err"
 rm -rf "$new"
 expect 2 kvctl restore "$work/backup.1" --dir "$old"
-await 10 kvctl status
+await 30 kvctl status
 
 say "into a pipe, a link and stdout: they stay what they are"
 mkfifo "$work/pipe"

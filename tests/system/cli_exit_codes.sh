@@ -28,7 +28,7 @@ expect 0 kvctl cas a 1 2; same "cas" "OK" "$out"
 expect 0 kvctl append a x; expect 0 kvctl get a; same "append" "2x" "$out"
 expect 0 kvctl put-if-absent p 1
 expect 0 kvctl delete p
-expect 0 kvctl get a --stale
+await 30 kvctl get a --stale
 expect 0 kvctl scan; same "scan" $'a\t2x\nn\t-2' "$out"
 expect 0 kvctl where -q a; has "where" "$out" "1 2"
 
@@ -75,14 +75,14 @@ say "with -o json results and errors are JSON, each where it belongs"
 expect 0 kvctl -o json get a; same "json" "ok" "$(jq -r .status <<<"$out")"
 expect 3 kvctl -o json get nokey; same "json" "" "$out"; same "json" "NOT_FOUND 3" "$(jq -r '"\(.error) \(.exit)"' <<<"$err")"
 expect 2 kvctl -o json frob; same "json" "USAGE" "$(jq -r .error <<<"$err")"
-expect 0 kvctl -o json status; same "json" "true" "$(jq -r .healthy <<<"$out")"
+expect_soon 0 "" kvctl -o json status; same "json" "true" "$(jq -r .healthy <<<"$out")"
 expect 0 kvctl -o json put t 1
 same "64-bit ids are strings, index and group are numbers" "string number number" \
     "$(jq -r '"\(.timestamp|type) \(.index|type) \(.group|type)"' <<<"$out")"
 
 say "another cluster's name is refused with 7"
 sed 's/^cluster: .*/cluster: another/' "$KV_CLUSTER/cluster.yaml" >"$work/another.yaml"
-expect 7 kvctl get a --cluster "$work/another.yaml" --timeout 2s
+expect 7 kvctl get a --cluster "$work/another.yaml" --timeout 30s
 
 say "an interrupt is 130"
 kvctl cluster pause 1 2 3 -q
@@ -92,12 +92,12 @@ catches_sigterm() { # it is kvctl, and its handler is there
     grep -q kvctl "/proc/$waiting/comm" &&
         (((0x$(sed -n 's/^SigCgt:[[:space:]]*//p' "/proc/$waiting/status") >> 14) & 1))
 }
-await 5 catches_sigterm
+await 30 catches_sigterm
 kill -TERM "$waiting"
 code=0; wait "$waiting" || code=$?
 same "interrupted get" 130 "$code"
 kvctl cluster resume 1 2 3 -q
-await 15 kvctl status
+await 30 kvctl status
 
 say "a cluster without a majority: 9 for status, 5 for what was not executed"
 kvctl cluster kill 2 3 -q

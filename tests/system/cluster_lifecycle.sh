@@ -15,7 +15,7 @@ for node in 1 2 3; do
     [ -f "$KV_CLUSTER/node-$node/log" ] || complain "node $node has no log"
     [ -d "$KV_CLUSTER/node-$node/data" ] || complain "node $node has no data directory"
 done
-expect 0 kvctl status
+expect_soon 0 "" kvctl status
 same "leaders" 3 "$(grep -c leader <<<"$out")"
 
 say "start again changes nothing"
@@ -28,11 +28,11 @@ say "one node of three may be killed"
 for i in $(seq 20); do expect 0 kvctl put "key$i" "$i"; done
 expect 0 kvctl cluster kill 1
 expect 1 kvctl cluster kill 1; has "killed twice" "not running" "$err"
-await 15 kvctl put during 1
+await 30 kvctl put during 1
 for i in $(seq 20); do expect 0 kvctl get "key$i"; same "key$i" "$i" "$out"; done
-await 15 exits 10 kvctl status
+await 30 exits 10 kvctl status
 expect 0 kvctl cluster restart 1
-expect 0 kvctl cluster status -o json
+expect_soon 0 "" kvctl cluster status -o json
 same "all run" '["running","running","running"]' "$(jq -c '[.processes[].state]' <<<"$out")"
 same "all answer" '[true,true,true]' "$(jq -c '[.nodes[].reachable]' <<<"$out")"
 
@@ -56,13 +56,13 @@ alike() { # every group has one digest at one position
     kvctl status -o json |
         jq -e 'all(.groups[]; (.members | length) == 3 and ([.members[] | [.applied, .digest]] | unique | length) == 1)'
 }
-await 15 alike
+await 30 alike
 
 say "leadership is handed over on request"
-leader="$(kvctl status -o json | jq '.groups[1].leader')"
+leader="$(leader_of 1)"
 target=$((leader % 3 + 1))
-expect 0 kvctl leader transfer 1 --to "$target"
-same "the new leader" "$target" "$(kvctl status -o json | jq '.groups[1].leader')"
+lead 1 --to "$target"
+same "the new leader" "$target" "$(leader_of 1)"
 
 say "all nodes killed at once, as in a power cut: nothing is lost"
 expect 0 kvctl cluster kill 1 2 3

@@ -16,7 +16,7 @@ expect 0 kvctl cluster destroy -q
 
 say "the data of another cluster named alike"
 start --nodes 3 --partitions 1
-id="$(kvctl status -o json | jq -r .id)"
+id="$(status_of .id)"
 expect 0 kvctl put k 1
 expect 0 kvctl cluster kill 1
 await 20 exits 10 kvctl status --timeout 200ms
@@ -68,15 +68,15 @@ await 20 kvctl status
 
 say "under writes status raises no false alarm"
 kvbench bank --accounts 20 --clients 8 --seconds 3 >/dev/null 2>&1 &
-while kill -0 $! 2>/dev/null; do expect 0 status_is 'all(.problems[]; test("different") | not)'; done
+while kill -0 $! 2>/dev/null; do same "false alarms" "" "$(status_of '.problems[] | select(test("different"))')"; done
 
 say "a restored cluster has another id, and knows no position of before"
 expect 0 kvctl backup "$work/backup"
 expect 0 kvctl put k later
-position="$(kvctl watch --timeout 500ms 2>&1 | sed -n 's/.*begins; --from //p')"
+expect_soon 5 "begins; --from" kvctl watch --timeout 500ms
+position="$(sed -n 's/.*begins; --from //p' <<<"$err")"
 expect 0 kvctl cluster destroy -q
 expect 0 kvctl restore "$work/backup" --dir "$KV_CLUSTER" --timeout 60s
 await 20 status_is ".id != null and .id != \"$id\""
-expect 5 kvctl watch --from "$position" --timeout 1s
-has "the watcher is told" "gap: group 1" "$err"
+expect_soon 5 "gap: group 1" kvctl watch --from "$position" --timeout 500ms
 done_

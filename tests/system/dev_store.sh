@@ -11,8 +11,7 @@ say "commands on both partitions"
 for i in $(seq 20); do expect 0 kvctl --endpoints "$endpoint" incr "counter$i" "$i"; done
 expect 0 kvctl --endpoints "$endpoint" get counter7
 same "a counter" 7 "$out"
-expect 0 kvctl --endpoints "$endpoint" status
-has "the status" "2 partitions" "$out"
+expect_soon 0 "2 partitions" kvctl --endpoints "$endpoint" status
 data="$(sed -n 's/.*data in \([^;]*\);.*/\1/p' "$work/log")"
 checks=$((checks + 1))
 [ -d "$data" ] || complain "no data in '$data'"
@@ -29,7 +28,7 @@ code=0
 wait "$daemon" || code=$?
 same "exit status" 0 "$code"
 gone() { [ ! -e "$data" ]; }
-await 10 gone
+await 30 gone
 
 say "a mistake on the command line or in the cluster file is an error with a status of its own"
 expect 2 kvd --node 1

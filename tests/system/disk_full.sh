@@ -14,35 +14,38 @@ low() { [ "$(kvctl status -o json | jq -c '[.nodes[].no_space] | unique')" = "[$
 start --nodes 3 --partitions 2
 say "with room"
 expect 0 kvctl put before 1
-expect 0 kvctl status
-same "low" false "$(kvctl status -o json | jq '.nodes[0].no_space')"
+await 30 kvctl status
+same "low" false "$(status_of '.nodes[0].no_space')"
 
 say "almost full"
 head -c 330M /dev/zero >"$disk/filler"
-await 10 low true
-expect 8 kvctl put during 1 --timeout 1s
-has "why" "NO_SPACE" "$err"
+await 30 low true
+expect_soon 8 NO_SPACE kvctl put during 1 --timeout 500ms
 has "and what to do" "free disk space" "$err"
-expect 8 kvctl incr during --timeout 1s
+expect_soon 8 NO_SPACE kvctl incr during --timeout 500ms
 expect 0 kvctl get before; same "reads go on" 1 "$out"
 expect 3 kvctl get during
-expect 9 kvctl status; has "a problem" "its disk is almost full" "$(kvctl status -o json | jq -r '.problems[]')"
-printf '{"id":1,"op":"put","key":"k","value":"1"}\n{"id":2,"op":"get","key":"before"}\n' | kvctl pipe --timeout 1s >"$work/answers"
-same "pipe" '1 NO_SPACE,2 null' "$(jq -r '"\(.id) \(.error)"' "$work/answers" | sort | paste -s -d ,)"
+expect 9 kvctl status; has "a problem" "its disk is almost full" "$(status_of '.problems[]')"
+pipe_is_refused() {
+    printf '{"id":1,"op":"put","key":"k","value":"1"}\n{"id":2,"op":"get","key":"before"}\n' | kvctl pipe --timeout 1s >"$work/answers"
+    jq -r '"\(.id) \(.error)"' "$work/answers" | sort | paste -s -d ,
+}
+expect_soon 0 '1 NO_SPACE,2 null' pipe_is_refused
 
 say "leaders change without room"
-leader="$(kvctl status -o json | jq '.groups[1].leader')"
-expect 0 kvctl leader transfer 1 --to $((leader % 3 + 1))
+leader="$(leader_of 1)"
+lead 1 --to $((leader % 3 + 1))
 expect 0 kvctl cluster kill "$leader"
 await 20 kvctl get before
 expect 0 kvctl cluster restart "$leader"
+await 30 low true
 
 say "a write that is patient is done when there is room"
 kvctl put patient 1 --timeout 30s >"$work/patient" 2>&1 &
 patient=$!
 rm "$disk/filler"
 wait "$patient" || complain "the patient write: $(cat "$work/patient")"
-await 10 low false
+await 30 low false
 expect 0 kvctl put after 1
 expect 0 kvctl mget before patient after
 same "what is there" $'before\t1\npatient\t1\nafter\t1' "$out"

@@ -63,11 +63,12 @@ expect 0 kvctl mput a 5 b 6 c 7 d 8 --timeout 30s
 
 say "two operators add nodes at once while node 3 is away; it finds them, also with an empty disk"
 kvctl cluster add-node >"$work/said" 2>&1 &
-expect 0 kvctl node add "127.0.0.1:$(free_port)"
+absent="127.0.0.1:$(free_port)"
+expect 0 kvctl node add "$absent"
 wait $!
 same "the other operator" 0 $?
 expect 0 nodes_are 'map(.node) == [1, 2, 3, 4, 5, 6]'
-expect 0 kvctl node remove "$(nodes_are '.[4:][] | select(.reachable | not).node')" --timeout 60s
+expect 0 kvctl node remove "$(nodes_are ".[4:][] | select(.endpoint == \"tcp://$absent\").node")" --timeout 60s
 rm -r "$KV_CLUSTER/node-3/data"
 expect 0 kvctl cluster restart 3 --timeout 60s
 await 60 kvctl status

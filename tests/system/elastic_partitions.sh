@@ -28,7 +28,7 @@ expect 0 kvctl partition add --yes --timeout 300s
 wait $!
 same "the other operator" 0 $?
 has "old programs are told of" "libkv 0.1" "$err$(cat "$work/said")"
-await 10 column_is buckets "[1366,1365,1365]"
+await 30 column_is buckets "[1366,1365,1365]"
 same "what was placed stays" $((3 - home)) "$(kvctl where -q k1)"
 for i in $(seq 12); do expect 0 cmp "$work/large" <(kvctl get --raw "large$i"); done
 for i in $(seq 30); do same "a ttl travels" true "$(kvctl ttl "t$i" -o json | jq '[.. | numbers] | any(. > 3000000 and . < 3700000)')"; done

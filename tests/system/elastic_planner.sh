@@ -13,7 +13,7 @@ expect 0 kvctl rebalance on
 
 say "random pairs stay where they are"
 expect 0 kvbench counter --counters 1000 --multi 100 --seconds 12
-same "placed keys" 0 "$(kvctl status -o json | jq '[.groups[0].members[].keys] | max')"
+same "placed keys" 0 "$(status_of '[.groups[0].members[].keys] | max')"
 
 say "shops come together, and every count is right meanwhile"
 await 120 shops '< 10'

@@ -18,7 +18,7 @@ all_present() {
     jq -r 'select(.status == "ok" and .result == true) | .id' "$work"/answers* | sort >"$work/acked"
     acked="$(wc -l <"$work/acked")"
     awk '{printf "{\"id\":\"%s\",\"op\":\"get\",\"key\":\"%s\"}\n", $1, $1}' "$work/acked" |
-        kvctl pipe >"$work/found" 2>"$work/err" || complain "reading back: $(cat "$work/err")"
+        kvctl pipe --timeout 60s >"$work/found" 2>"$work/err" || complain "reading back: $(cat "$work/err")"
     wrong="$(jq -r 'select(.status != "ok" or .result != "value of " + .id) | .id' "$work/found" | wc -l)"
     same "acknowledged puts that are lost or wrong, of $acked" 0 "$wrong"
     same "answers when reading back" "$acked" "$(wc -l <"$work/found")"
@@ -32,8 +32,6 @@ all_well() {
         ([.groups[] | [.members[] | .digest] | unique | length] | max)]')" = "[9,1]" ]
 }
 
-leader_of() { kvctl status -o json | jq ".groups[] | select(.group == $1).leader"; }
-
 start --nodes 3 --partitions 2
 await 30 all_well
 
@@ -44,11 +42,12 @@ await 30 answered 2000
 emptied="$(leader_of 1)"
 expect 0 kvctl cluster kill "$emptied"
 rm -rf "$KV_CLUSTER/node-$emptied/data"
+lines="$(wc -l <"$KV_CLUSTER/node-$emptied/log")"
 expect 0 kvctl cluster restart "$emptied"
 wait "$pipe"
 await 30 all_well
-has "the node's log" "no local data; asking peers" "$(tail -n 40 "$KV_CLUSTER/node-$emptied/log")"
-has "the node's log" "learns in term" "$(tail -n 40 "$KV_CLUSTER/node-$emptied/log")"
+has "the node's log" "no local data; asking peers" "$(tail -n "+$((lines + 1))" "$KV_CLUSTER/node-$emptied/log")"
+has "the node's log" "learns in term" "$(tail -n "+$((lines + 1))" "$KV_CLUSTER/node-$emptied/log")"
 all_present
 
 say "another node is killed: the one that came back is part of the majority"
@@ -66,7 +65,8 @@ third=$((other % 3 + 1))
 expect 0 kvctl cluster kill "$emptied"
 expect 0 kvctl cluster kill "$third"
 rm -rf "$KV_CLUSTER/node-$emptied/data"
-kvctl cluster restart "$emptied" >/dev/null 2>&1
+kvctl cluster restart "$emptied" --timeout 1ms >/dev/null 2>&1
+await 30 status_is '[.nodes[] | select(.reachable)] | length == 2'
 checks=$((checks + 1))
 kvctl put lonely 1 --timeout 4s >/dev/null 2>&1 && complain "a put was served without a majority"
 expect 0 kvctl cluster restart "$third"

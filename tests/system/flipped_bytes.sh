@@ -27,7 +27,7 @@ puts() {
 # Keys that are said to have another value than theirs, or none. An error is no answer.
 wrong() {
     seq 1 "$keys" | awk '{ printf "{\"id\":%d,\"op\":\"get\",\"key\":\"key%d\"}\n", $1, $1 }' |
-        kvctl --endpoints "$endpoint" --timeout 3s pipe 2>/dev/null >"$work/answers"
+        kvctl --endpoints "$endpoint" --timeout "${1:-3s}" pipe 2>/dev/null >"$work/answers"
     jq -r 'select(.status == "ok" and (.result // "" | split(" ")[1]) != (.id | tostring)) | "\(.id) \(.result)"' "$work/answers"
 }
 right() { jq -r 'select(.status == "ok") | .id' "$work/answers" | wc -l; }
@@ -52,11 +52,11 @@ places_of() {
 
 say "a small node: a checkpoint and a log behind it"
 begin "$good" || complain "does not start: $(cat "$work/log")"
-await 10 kvctl --endpoints "$endpoint" put key0 0
+await 30 kvctl --endpoints "$endpoint" put key0 0
 same "puts that failed" "" "$(puts 1 300)"
 expect 0 kvctl --endpoints "$endpoint" checkpoint
 same "puts that failed" "" "$(puts 301 "$keys")"
-same "wrong answers before anything is changed" "" "$(wrong)"
+same "wrong answers before anything is changed" "" "$(wrong 60s)"
 same "right ones" "$keys" "$(right)"
 end TERM
 same "its exit status" 0 "$code"

@@ -54,9 +54,8 @@ for kind in ${KV_DISKS:-tmpfs ext4 btrfs quota}; do
         written=$((written + 100))
     done
     say "$kind: full with $written values of 100 KB"
-    expect 0 low true
-    expect 8 kvctl put more 1 --timeout 5s
-    has "why" NO_SPACE "$err"
+    await 30 low true
+    expect_soon 8 NO_SPACE kvctl put more 1 --timeout 1s
     expect 0 kvctl get k1
     same "deletes that were refused" 0 "$(delete_all "$written")"
     await 60 low false
@@ -65,7 +64,7 @@ for kind in ${KV_DISKS:-tmpfs ext4 btrfs quota}; do
     same "the node has not ended" 1 "$(grep -c 'serves at' "$KV_CLUSTER/node-1/log")"
     [ "$failures" = 0 ] || done_
     kvctl cluster destroy -q
-    await 10 umount "$disk"
+    await 30 umount "$disk"
 done
 [ "$mounted" -gt 0 ] || { echo "skipped: no file system can be mounted here"; exit 77; }
 done_

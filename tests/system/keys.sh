@@ -29,7 +29,7 @@ describe '*' >"$file"
 rm -r "$KV_CLUSTER/node-3/data"
 KV_SECURE='' start
 await 30 kvctl status
-has "status" "kvctl cluster secure" "$(kvctl status)"
+has "status" "kvctl cluster secure" "$(kvctl status --timeout 30s)"
 has "log" "kvctl cluster secure" "$(cat "$KV_CLUSTER/node-3/log")"
 
 say "closed, its key is found by its id"
@@ -52,13 +52,13 @@ expect 78 kvd --config "$file" --node 3 --dir "$KV_CLUSTER/node-3/data" --transp
 has "reason" "does not support TLS" "$err"
 expect 78 kvd --config "$file" --node 3 --dir "$KV_CLUSTER/node-3/data" --identity "$keys/node-2.pem"
 expect 0 kvctl cluster restart 3
-expect 0 status_is 'all(.nodes[]; .security == "keys")'
+await 30 status_is 'all(.nodes[]; .security == "keys")'
 
 say "certificates are renewed while it runs; a broken one is not taken"
 expect 0 kvctl keygen node 2 --days 10
-await 10 status_is '.warnings | any(contains("node 2 expires within 10 days"))'
+await 30 status_is '.warnings | any(contains("node 2 expires within 10 days"))'
 truncate -s 400 "$keys/node-2.pem"
-await 10 status_is '.warnings | any(contains("truncated"))'
+await 30 status_is '.warnings | any(contains("truncated"))'
 expect 0 kvctl keygen node 2
 await 20 status_is '.healthy and .warnings == []'
 
@@ -72,12 +72,16 @@ expect 0 test -e restored/CLOSED
 say "the authority is changed while it runs"
 expect 0 kvctl keygen --cluster keyless.yaml
 cp -a "$keys" before
+reloads() { grep -c 'reloaded the identity file' "$KV_CLUSTER/node-$1/log"; }
+has_reloaded() { [ "$(reloads "$1")" -gt "${reloaded[$1]}" ]; }
 for step in "before keys" "keys before" "keys keys"; do
+    for id in 1 2 3; do reloaded[id]="$(reloads $id)"; done
     for name in node-1 node-2 node-3 user-admin; do
         (umask 077 && { cat "${step% *}/$name.pem" && sed -n '/BEGIN CERT/,$p' "${step#* }/authority.pem"; } >next.pem)
         mv next.pem "$keys/$name.pem"
         expect 0 kvctl put a 1 --timeout 20s
     done
+    for id in 1 2 3; do await 30 has_reloaded $id; done # a node that skips a step refuses the next
     await 20 kvctl status
 done
 await 20 exits 7 kvctl get a --identity before/user-admin.pem
@@ -98,7 +102,7 @@ for id in 1 2 3; do issue demo node $id >"$keys/node-$id.pem"; done
 issue demo user admin >"$keys/user-admin.pem"
 issue other user admin >other.pem
 KV_SECURE='' start
-expect 0 status_is 'all(.nodes[]; .security == "keys")'
+await 30 status_is 'all(.nodes[]; .security == "keys")'
 expect 0 kvctl put a 1
 expect 7 kvctl get a --identity former.pem
 has "reason" "a different CA" "$err"
@@ -107,5 +111,5 @@ has "reason" "another cluster" "$err"
 timeout 10 openssl s_client -quiet -connect 127.0.0.1:7401 </dev/null >told 2>/dev/null
 expect 0 grep -a "presented no node or user certificate" told
 printf 'GET / HTTP/1.0\r\n\r\n' >/dev/tcp/127.0.0.1/7401
-await 10 status_is '.healthy and .nodes[0].refused > 1'
+await 30 status_is '.healthy and .nodes[0].refused > 1'
 done_

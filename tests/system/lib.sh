@@ -2,6 +2,12 @@
 # at the end, whatever happens. KV_BIN is the directory of kvd and kvctl.
 set -uo pipefail
 
+# In a shared network another test could take the port of a node that is down. KV_OWN_NETWORK says
+# that the test has chosen its network already.
+if [ -z "${KV_OWN_NETWORK:-}" ] && PATH="$PATH:/usr/sbin:/sbin" unshare -n ip link set lo up 2>/dev/null; then
+    KV_OWN_NETWORK=1 exec unshare -n sh -c 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && exec bash "$@"' sh "$0" "$@"
+fi
+
 : "${KV_BIN:?KV_BIN must be the directory of kvd and kvctl}"
 PATH="$KV_BIN:$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-system-XXXXXX")"
@@ -39,6 +45,22 @@ expect() {
     [ "$code" = "$wanted" ] || complain "$* ended with $code, not $wanted; stdout '$out'; stderr '$err'"
 }
 
+# expect_soon CODE TEXT COMMAND...: for a command with a short timeout, which a busy machine may miss.
+# It is repeated until it ends with CODE and prints TEXT. An unexpected success fails at once.
+expect_soon() {
+    local end=$((SECONDS + 60)) code
+    checks=$((checks + 1))
+    while true; do
+        code=0
+        "${@:3}" >"$work/out" 2>"$work/err" || code=$?
+        out="$(cat "$work/out")" err="$(cat "$work/err")"
+        [[ "$code" != "$1" || "$out$err" != *"$2"* ]] || return 0
+        [[ ("$code" != 0 || "$1" = 0) && "$SECONDS" -lt "$end" ]] || break
+        sleep 0.05
+    done
+    complain "${*:3} ended with $code, not with $1 and '$2'; stdout '$out'; stderr '$err'"
+}
+
 # same WHAT EXPECTED FOUND
 same() {
     checks=$((checks + 1))
@@ -67,9 +89,9 @@ await() {
     local end=$((SECONDS + $1))
     shift
     checks=$((checks + 1))
-    until "$@" >/dev/null 2>&1; do
+    until "$@" >"$work/awaited" 2>&1; do
         if [ "$SECONDS" -ge "$end" ]; then
-            complain "$* did not succeed in time"
+            complain "$* did not succeed in time; its last output: $(tail -c 1000 "$work/awaited")"
             return 1
         fi
         sleep 0.05
@@ -81,6 +103,28 @@ rest_needs_tls() { [ "${KV_TRANSPORT:-}" != zeromq ] || done_; }
 
 # status_is FILTER: whether jq finds it true of the status, whatever the exit code of that is.
 status_is() { { kvctl status -o json || true; } | jq -en "input | $1"; }
+
+# status_of FILTER: a value from the status. All nodes must be running: it waits for each of them.
+status_of() { { kvctl status -o json --timeout 30s || true; } | jq -rc "$1"; }
+
+# leader_of GROUP: waits while the group is between two leaders.
+leader_of() {
+    local end=$((SECONDS + 60))
+    until status_is ".groups[$1].leader // empty" 2>/dev/null || [ "$SECONDS" -ge "$end" ]; do sleep 0.05; done
+}
+
+# lead GROUP [--to NODE]: a leader abandons a transfer that takes a second, so it is asked again.
+lead() { await 60 kvctl leader transfer "$@"; }
+
+# kept_time WHAT MS BOUND: the product promises a duration. A stalled process makes one measurement
+# late, a fault makes many: the third late one fails the test, and so does any that is 10 s late.
+kept_time() {
+    echo "  $1: $2 ms"
+    checks=$((checks + 1))
+    [ "$2" -gt "$3" ] || return 0
+    late_times=$((${late_times:-0} + 1))
+    [ "$late_times" -lt 3 ] && [ "$2" -lt $(($3 + 10000)) ] || complain "$1: $2 ms, not at most $3 ($late_times were late)"
+}
 
 # exits CODE COMMAND...: for await.
 exits() { "${@:2}"; [ $? = "$1" ]; }

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/lib.sh"
 export KV_LINK_FAULTS="$work/faults"
 start --partitions 1
-expect 0 kvctl leader transfer 1 --to 3
+lead 1 --to 3
 
 say "nobody hears or reaches the leader"
 echo "3 cut_in cut_out" >"$KV_LINK_FAULTS"

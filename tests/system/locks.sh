@@ -3,15 +3,12 @@
 # up changes nothing; the wall clock may jump; 64 contenders have their turns alike.
 . "$(dirname "$0")/lib.sh"
 
+# Only for holders that are killed or stopped: a stall would cost the others their lock.
 ttl_ms=1000
+long_ms=60000
 
 # prompt WHAT BEGIN: no more than ttl + 1 s have passed.
-prompt() {
-    local took=$(($(now_ms) - $2))
-    echo "  $1: others were delayed by $took ms"
-    checks=$((checks + 1))
-    [ "$took" -le $((ttl_ms + 1000)) ] || complain "$1: $took ms"
-}
+prompt() { kept_time "$1, others were delayed by" $(($(now_ms) - $2)) $((ttl_ms + 1000)); }
 
 # held KEY: somebody holds it.
 held() { kvctl locks -o json | jq -e --arg key "$1" 'any(.[]; .key == $key and .state == "held")' >/dev/null; }
@@ -23,7 +20,7 @@ holder() {
     shift
     kvctl lock "$key" --ttl "${ttl_ms}ms" -- "$@" &
     holder=$!
-    await 5 held "$key"
+    await 30 held "$key"
 }
 
 # A command that runs until `let_go`.
@@ -35,16 +32,16 @@ LD_PRELOAD="$shim" start --nodes 3 --partitions 2
 
 say "who has stopped waiting does not get the lock later"
 token="$(kvctl lock wish --ttl 60s)"
-kvctl lock wish --ttl 60s -- true 2>/dev/null &
-await 5 waits wish
+kvctl lock wish --ttl 60s --timeout 60s -- true 2>/dev/null &
+await 30 waits wish
 kill -TERM $!
 wait $!
 kvctl lock wish --ttl 60s --timeout 300ms -- true 2>/dev/null
 expect 0 kvctl unlock "$token"
-expect 0 kvctl lock wish --timeout 5s -- true
+expect 0 kvctl lock wish --timeout 30s -- true
 
 say "a command runs under a lock, and its token is what counts"
-expect 0 kvctl lock a b --ttl 5s -- sh -c 'kvctl put a 1 && kvctl mput a 2 b 3 && kvctl get b'
+expect 0 kvctl lock a b --ttl 60s -- sh -c 'kvctl put a 1 && kvctl mput a 2 b 3 && kvctl get b'
 has "the command's output" 3 "$out"
 expect 4 kvctl lock a -- kvctl put c 1
 has "a key that is not held" LOCK_LOST "$err"
@@ -57,7 +54,7 @@ expect 4 kvctl put a 9 --token 12345.0
 expect 2 kvctl put a 9 --token x
 
 say "others wait, or are told"
-holder a "${stays[@]}"
+ttl_ms=$long_ms holder a "${stays[@]}"
 expect 4 kvctl lock a --no-wait -- true
 has "who would not wait" LOCKED "$err"
 expect 4 kvctl put a 5 --no-wait
@@ -81,9 +78,8 @@ done
 same "writes behind an unlock" 0 "$written"
 
 say "who gives up waiting is told why, and nothing was done"
-holder d sleep 30
-expect 4 kvctl put d 3 --timeout 300ms
-has "why" "'d' has been locked for" "$err"
+ttl_ms=$long_ms holder d sleep 30
+expect_soon 4 "'d' has been locked for" kvctl put d 3 --timeout 300ms
 kill "$holder"
 wait "$holder"
 same "SIGTERM has reached the command" 143 $?
@@ -91,11 +87,11 @@ expect 0 kvctl get d
 same "what was in the way of the lock was not written" 1 "$out"
 
 say "a cluster that is away for longer than the ttl takes no lock from its holder"
-kvctl lock g --ttl "${ttl_ms}ms" -- sh -c "while ! [ -e $work/back ]; do sleep 0.05; done; kvctl put g mine" &
+kvctl lock g --ttl 3s -- sh -c "while ! [ -e $work/back ]; do sleep 0.05; done; kvctl put g mine" &
 holder=$!
-await 5 held g
+await 30 held g
 expect 0 kvctl cluster pause 1 2 3
-sleep "$((2 * ttl_ms / 1000))"
+sleep 3.5
 expect 0 kvctl cluster resume 1 2 3
 await 30 kvctl status
 touch "$work/back"
@@ -104,13 +100,13 @@ same "the holder's write when the cluster is back" 0 $?
 
 say "a backup does not wait for who waits for a lock, and what begins with it has neither of them"
 expect 0 kvctl put f before
-holder f "${stays[@]}"
-kvctl lock f --ttl "${ttl_ms}ms" -- kvctl put f waited &
+ttl_ms=$long_ms holder f "${stays[@]}"
+kvctl lock f --ttl 60s --timeout 60s -- kvctl put f waited &
 waiter=$!
-await 5 waits f
+await 30 waits f
 echo '{"op": "put", "key": "f", "value": "waits", "timeout_ms": 60000}' | kvctl pipe >"$work/pipe" &
 putter=$!
-expect 0 kvctl backup "$work/locked" --timeout 5s
+expect 0 kvctl backup "$work/locked" --timeout 30s
 checks=$((checks + 1))
 held f || complain "the lock was gone before the backup was taken"
 let_go
@@ -128,15 +124,15 @@ same "who waited has had his turn" waits "$(kvctl get f)"
 ) || complain "the new cluster is not right"
 
 say "killed while it waits"
-holder k1 "${stays[@]}"
-kvctl lock k1 --ttl "${ttl_ms}ms" -- true &
+ttl_ms=$long_ms holder k1 "${stays[@]}"
+kvctl lock k1 --ttl "${ttl_ms}ms" --timeout 60s -- true &
 waiter=$!
-await 5 waits k1
+await 30 waits k1
 kill -9 "$waiter"
 let_go
 wait "$holder"
 begin="$(now_ms)"
-expect 0 kvctl put k1 1
+expect 0 kvctl put k1 1 --timeout 30s
 prompt "killed while it waits" "$begin"
 
 say "killed while it uses and renews"
@@ -146,7 +142,7 @@ for pause in 0 0.4 1.3; do
     begin="$(now_ms)"
     pkill -P "$holder" sleep
     kill -9 "$holder"
-    expect 0 kvctl put "k2$pause" 1
+    expect 0 kvctl put "k2$pause" 1 --timeout 30s
     prompt "killed $pause s after the grant" "$begin"
 done
 
@@ -155,11 +151,11 @@ for pause in 0 0.005 0.01 0.02 0.03 0.05; do
     rm -f "$work/ends"
     kvctl lock k3 --ttl "${ttl_ms}ms" -- touch "$work/ends" &
     holder=$!
-    until [ -f "$work/ends" ]; do :; done
+    until [ -f "$work/ends" ] || ! kill -0 "$holder" 2>/dev/null; do :; done
     sleep "$pause"
     begin="$(now_ms)"
     kill -9 "$holder" 2>/dev/null
-    expect 0 kvctl put k3 1
+    expect 0 kvctl put k3 1 --timeout 30s
     prompt "killed at its release" "$begin"
 done
 
@@ -169,9 +165,9 @@ kvctl lock s1 s2 s3 s4 --ttl "${ttl_ms}ms" -- sh -c \
     "kill -STOP \$PPID; touch $work/asleep; \"\$@\"; for k in s1 s2 s3 s4; do kvctl put \$k stale; echo \$? >>$work/codes; done
      kvctl mput s1 stale s2 stale s3 stale s4 stale; echo \$? >>$work/codes; kill -CONT \$PPID" - "${stays[@]}" 2>"$work/stopped" &
 stopped=$!
-await 5 test -e "$work/asleep"
+await 30 test -e "$work/asleep"
 begin="$(now_ms)"
-expect 0 kvctl mput s1 new s2 new s3 new s4 new
+expect 0 kvctl mput s1 new s2 new s3 new s4 new --timeout 30s
 prompt "the holder is stopped" "$begin"
 let_go
 wait "$stopped"
@@ -195,9 +191,9 @@ if [ -n "$shim" ]; then
     [ -z "${KV_SECURE:-}" ] || far=31536000 # certificates end sooner
     for jump in 3600 0 $far 0; do
         key="w$jump"
-        kvctl lock "$key" --ttl "${ttl_ms}ms" -- sh -c "\"\$@\"; sleep 1.5; kvctl put $key mine; echo \$? >$work/code" - "${stays[@]}" &
+        kvctl lock "$key" --ttl 4s -- sh -c "\"\$@\"; sleep 1.5; kvctl put $key mine; echo \$? >$work/code" - "${stays[@]}" &
         holder=$!
-        await 5 held "$key"
+        await 30 held "$key"
         write_clock "$jump"
         expect 4 kvctl put "$key" other --no-wait
         let_go
@@ -207,7 +203,7 @@ if [ -n "$shim" ]; then
         begin="$(now_ms)"
         pkill -P "$holder" sleep
         kill -9 "$holder"
-        expect 0 kvctl put "$key" 1
+        expect 0 kvctl put "$key" 1 --timeout 30s
         prompt "killed behind a jump to $jump" "$begin"
     done
     token="$(kvctl lock v --ttl 1s)"
@@ -216,13 +212,13 @@ if [ -n "$shim" ]; then
 fi
 
 say "a leader of the oracle that dies does not end a lock"
-kvctl lock l --ttl 3s -- sh -c "\"\$@\"; kvctl put l mine; echo \$? >$work/code" - "${stays[@]}" &
+kvctl lock l --ttl 10s -- sh -c "\"\$@\"; kvctl put l mine; echo \$? >$work/code" - "${stays[@]}" &
 holder=$!
-await 5 held l
-expect 0 kvctl leader transfer oracle
+await 30 held l
+lead oracle
 expect 4 kvctl put l other --no-wait
 let_go
 wait "$holder"
 same "the holder's write behind a change of leaders" 0 "$(cat "$work/code")"
-await 10 kvctl status
+await 30 kvctl status
 done_

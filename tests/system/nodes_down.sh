@@ -12,12 +12,12 @@ say "a node that is down holds up no command about another"
 expect 0 timeout 30 kvctl checkpoint 1 --timeout 1h
 expect 0 timeout 30 kvctl workers 1 2 --timeout 1h
 expect 0 timeout 30 kvctl partition list --timeout 1h
-expect 0 timeout 30 kvctl leader transfer 1 --timeout 1h
+await 60 timeout 10 kvctl leader transfer 1 --timeout 1h
 
 say "a command about all nodes acts on the living, and names the dead"
 expect 5 timeout 30 kvctl checkpoint --timeout 1h
 has "checkpoint" "node 3 does not answer; the other nodes wrote their checkpoints" "$err"
-expect 5 kvctl workers 0 --timeout 3s; has "workers" "node 3 does not answer" "$err"
+expect_soon 5 "node 3 does not answer" kvctl workers 0 --timeout 1s
 expect 5 kvctl checkpoint 9; has "a node that never was" "no such node" "$err"
 
 say "a watch says when its partition has lost its majority, and goes on when it is back"

@@ -18,7 +18,7 @@ say "beside the original it neither runs nor reaches it"
 start
 for node in 1 2 3; do cp "$KV_CLUSTER/node-$node/pid" "$copy/node-$node"; done
 expect 1 kvctl cluster start --dir "$copy"; has "who is in the way" "$KV_CLUSTER/node-" "$err"
-expect 9 kvctl cluster status --dir "$copy"; has "status" "another directory" "$out"
+expect_soon 9 "another directory" kvctl cluster status --dir "$copy"
 expect 2 kvctl put k lost --cluster "$copy"
 expect 0 kvctl cluster kill 3
 expect 1 kvctl cluster restart 3 --dir "$copy"

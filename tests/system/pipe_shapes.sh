@@ -80,8 +80,8 @@ feed() {
 feed | kvctl pipe >"$work/answers" 2>"$work/err" &
 load=$!
 group="$(kvctl where -q survivor)"
-await 10 test -s "$work/answers"
-leader="$(kvctl status -o json | jq ".groups[] | select(.group==$group) | .leader")"
+await 30 test -s "$work/answers"
+leader="$(leader_of "$group")"
 expect 0 kvctl cluster kill "$leader"
 code=0; wait "$load" || code=$?
 same "exit code of the pipe" 0 "$code"
@@ -91,7 +91,7 @@ expect 0 kvctl cluster restart "$leader"
 
 say "without a majority a write that was sent is in doubt: status in_doubt, exit code 6"
 group="$(kvctl where -q doubt)"
-leader="$(kvctl status -o json | jq ".groups[] | select(.group==$group) | .leader")"
+leader="$(leader_of "$group")"
 coproc talk { kvctl pipe; }
 pid="$talk_PID"
 echo '{"id":1,"op":"put","key":"doubt","value":"1"}' >&"${talk[1]}"
@@ -103,6 +103,6 @@ eval "exec ${talk[1]}>&-"
 code=0; wait "$pid" || code=$?
 same "exit code with an answer in doubt" 6 "$code"
 kvctl cluster resume 1 2 3 -q
-await 15 kvctl status
+await 30 kvctl status
 expect 0 kvctl get doubt; has "one of the two values" "$out" "1 2"
 done_

@@ -63,10 +63,9 @@ json '["move","ok",true,{"status":"ok","partition":2,"from":4,"moved":true}]' '[
 say "partition list and history"
 expect 0 kvctl partition list; has "the heads" "PARTITION  KEYS  PLACED  LEADER" "$out"
 same "a line for each partition" 5 "$(wc -l <<<"$out")"
-expect 0 kvctl partition list -o json
-json '[1,2,3,4]' '[.result[].partition]'
-same "every partition has a leader" 4 "$(jq '[.result[]|select(.leader >= 1 and .leader <= 3)]|length' <<<"$out")"
-same "keys in all" "$(kvctl scan | wc -l)" "$(jq '[.result[].keys]|add' <<<"$out")"
+list_is() { kvctl partition list -o json | jq -en "input.result | $1"; }
+await 30 list_is 'map(.partition) == [1,2,3,4] and all(.leader >= 1 and .leader <= 3)'
+await 30 list_is "map(.keys) | add == $(kvctl scan | wc -l)"
 expect 0 kvctl partition history --limit 1
 same "the last change" "$key move 4 2" "$(cut -f 1,2 <<<"$out" | tr '\t' ' ')"
 has "there are more" "older" "$err"
@@ -177,9 +176,9 @@ same "all are answered" 600 "$(jq -c 'select(.status=="ok")' "$work/answers" | w
 same "requests to the oracle" "$(jq .oracle_requests "$work/few")" "$(jq .oracle_requests "$work/many")"
 
 say "nothing is left behind"
-expect 0 kvctl status
+await 30 kvctl status
 kvctl scan --encoding hex | cut -f 1 >"$work/keys"
 expect 0 kvctl delete --encoding hex $(cat "$work/keys")
 same "no placed key" '[0,0,0,0]' "$(placed)"
-expect 0 kvctl partition list -o json; json '[0,0,0,0]' '[.result[].keys]'
+await 30 list_is 'map(.keys) == [0,0,0,0]'
 done_

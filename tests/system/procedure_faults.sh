@@ -52,7 +52,7 @@ expect 0 kvctl procedures mode '{good}' order # by now it has heard that it is w
 same "members made" 0 "$(grep -c 'adding a replica on this node' "$KV_CLUSTER/node-4/log")"
 cp -r "$KV_CLUSTER/procedures" "$work/late"
 expect 0 wait $removal
-await 60 kvctl leader transfer 1 --to 4
+lead 1 --to 4
 expect 0 call '{good}' count; same "at the new node" 2 "$out"
 same "no states differ" "" "$(grep -h ALARM "$KV_CLUSTER"/node-*/log | grep -v 'quarantined')"
 

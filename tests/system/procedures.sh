@@ -7,7 +7,7 @@ calls() {
     jq -Rc --arg tag "$1" --arg name "$2" '{op: "call", tag: $tag, procedure: $name, argument: .}' | kvctl pipe --timeout 60s |
         jq -r '.error // .status' | sort | uniq -c | xargs
 }
-ran() { kvctl status -o json | jq "[.nodes[].calls.$1] | max"; }
+ran() { status_of "[.nodes[].calls.$1] | max"; }
 has_run() { [ "$(ran calls)" -ge "$1" ]; }
 start --nodes 3 --partitions 2
 redis="$(awk '$1 == "redis" { print $2 }' "$work/out")" http="$(awk '$1 == "http" { print $2; exit }' "$work/out")"

@@ -6,7 +6,7 @@ rate() { tc qdisc replace dev lo root tbf rate "$1" burst 16k latency 50ms; }
 rate 1gbit || exit 77
 head -c 1000000 /dev/urandom >"$work/value"
 carried() { tc -s qdisc show dev lo | awk '$1 == "Sent" { print $2 }'; }
-terms() { kvctl status -o json | jq -c '[.groups[].term]'; }
+terms() { status_of '[.groups[].term]'; }
 
 # carries MEGABYTES COMMAND...: it succeeds, and the network carries so many, rounded down.
 carries() {
@@ -29,7 +29,7 @@ carries 1 get_whole
 rate 1mbit
 began="$(now_ms)"
 expect 6 kvctl put large "@$work/value" --timeout 1s
-same "ends soon behind its deadline" 1 $(($(now_ms) - began < 3000))
+same "ends soon behind its deadline" 1 $(($(now_ms) - began < 6000)) # the value would take 8 s
 rate 1gbit
 kvctl cluster destroy -q
 

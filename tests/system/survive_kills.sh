@@ -20,7 +20,7 @@ all_present() {
     jq -r 'select(.status == "ok" and .result == true) | .id' "$work/answers" | sort >"$work/acked"
     acked="$(wc -l <"$work/acked")"
     awk '{printf "{\"id\":\"%s\",\"op\":\"get\",\"key\":\"%s\"}\n", $1, $1}' "$work/acked" |
-        kvctl pipe >"$work/found" 2>"$work/err" || complain "reading back: $(cat "$work/err")"
+        kvctl pipe --timeout 60s >"$work/found" 2>"$work/err" || complain "reading back: $(cat "$work/err")"
     wrong="$(jq -r 'select(.status != "ok" or .result != "value of " + .id) | .id' "$work/found" | wc -l)"
     same "acknowledged puts that are lost or wrong, of $acked" 0 "$wrong"
     same "answers when reading back" "$acked" "$(wc -l <"$work/found")"
@@ -39,7 +39,7 @@ say "kill -9 of the node that leads partition 1, under load"
 load a | kvctl pipe >"$work/answers" 2>"$work/err" &
 pipe=$!
 await 30 answered 2000
-leader="$(kvctl status -o json | jq '.groups[] | select(.group == 1).leader')"
+leader="$(leader_of 1)"
 expect 0 kvctl cluster kill "$leader"
 wait "$pipe"
 all_present a

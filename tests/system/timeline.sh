@@ -33,20 +33,13 @@ serve() {
 }
 say_it() { timeline "$endpoints" 3 "$@"; }
 # agree: all replicas are there and have one state.
-agree() {
-    local one=false
-    for _ in $(seq 200); do
-        one="$(kvctl status -o json 2>/dev/null |
-            jq '[.groups[] | (.members | length == 3) and ([.members[].digest] | unique | length == 1)] | all')"
-        [ "$one" = true ] && break
-    done
-    same "all replicas have one state" true "$one"
-}
+agree() { await 60 status_is 'all(.groups[]; (.members | length == 3) and ([.members[].digest] | unique | length == 1))'; }
 
 say "three replicas of three partitions: one without workers, one with two, one that decides itself"
 serve 1 0
 serve 2 2
 serve 3
+await 60 kvctl status
 for reader in ada barbara charles donald; do expect 0 say_it follow $reader grace; done
 expect 0 say_it follow ada hedy
 expect 4 say_it post grace ada "not to all of them"
@@ -60,18 +53,18 @@ agree
 
 say "every leader in turn, with reads that workers compute"
 for node in 2 1 3; do
-    for group in 1 2 3; do kvctl leader transfer $group --to $node >/dev/null 2>&1; done
+    for group in 1 2 3; do lead $group --to $node; done
     for reader in ada barbara charles donald; do expect 0 say_it read $reader; done
 done
-same "each node has done jobs" true "$(kvctl workers -o json | jq '[.nodes[].jobs > 0] | all')"
-same "two workers are where they were asked for" 2 "$(kvctl workers -o json | jq '.nodes[] | select(.node == 2) | .workers')"
+same "each node has done jobs" true "$(kvctl workers -o json --timeout 30s | jq '[.nodes[].jobs > 0] | all')"
+same "two workers are where they were asked for" 2 "$(kvctl workers -o json --timeout 30s | jq '.nodes[] | select(.node == 2) | .workers')"
 
 say "a node is killed, commands go on, it comes back from its files"
 expect 0 kvctl checkpoint
 kill -9 "${pids[2]}"
 wait "${pids[2]}" 2>/dev/null
 expect 0 say_it post grace ada barbara charles donald "third"
-expect 0 kvctl workers 8 3
+expect 0 kvctl workers 8 3 --timeout 30s
 expect 0 say_it read barbara
 same "the timeline of barbara" $'grace: third\ngrace: second\ngrace: first' "$out"
 serve 2 64

@@ -4,8 +4,6 @@
 
 keys=8 adds=2400
 
-leader_of() { kvctl status -o json | jq -r ".groups[] | select(.group == $1) | .leader"; }
-
 # One addition after the other, some hundred in a second.
 additions() {
     local i
@@ -23,11 +21,12 @@ moves() {
     done
 }
 
-# Watchers of 100 changes each, one behind the other, until nothing comes any more.
+# Watchers of 100 changes each, one behind the other, until all have come.
 relay() {
     local from="$1" code=0
-    while [ "$code" = 0 ]; do
-        kvctl watch n: --from "$from" --count 100 --timeout 6s >>"$work/relay" 2>"$work/relay.err" || code=$?
+    touch "$work/relay"
+    while [ "$code" = 0 ] && [ "$(wc -l <"$work/relay")" -lt "$adds" ]; do
+        kvctl watch n: --from "$from" --count 100 --timeout 60s >>"$work/relay" 2>"$work/relay.err" || code=$?
         grep gap "$work/relay.err"
         from="$(sed -n 's/^kvctl: watch: ends; --from //p' "$work/relay.err")"
     done
@@ -45,7 +44,7 @@ for ((i = 0; i < keys; i++)); do expect 0 kvctl create "n:$i" 0; done
 expect 0 kvctl put other 1
 kvctl watch n: >"$work/watch" 2>"$work/watch.err" &
 watcher=$!
-await 5 grep -q begins "$work/watch.err"
+await 30 grep -q begins "$work/watch.err"
 begin="$(sed -n 's/^kvctl: watch: begins; --from //p' "$work/watch.err")"
 relay "$begin" >"$work/relay.gaps" &
 relay=$!
@@ -73,7 +72,7 @@ same "additions that were made" "$adds" "$(jq -r 'select(.status == "ok") | .id'
 
 say "each change was seen once, in order"
 all_seen() { [ "$(wc -l <"$work/watch")" -ge "$adds" ]; }
-await 10 all_seen
+await 30 all_seen
 wait "$relay"
 kill -TERM "$watcher"
 wait "$watcher"
@@ -93,16 +92,20 @@ end="$(sed -n 's/^kvctl: watch: ends; --from //p' "$work/watch.err")"
 expect 0 kvctl checkpoint
 expect 0 kvctl cluster stop
 start
-await 10 kvctl status
-expect 5 kvctl watch n: --from "$end" --timeout 2s
-has "nothing has changed" "nothing has changed" "$err"
+await 30 kvctl status
+expect_soon 5 "nothing has changed" kvctl watch n: --from "$end" --timeout 1s
 same "no gap where it had ended" "" "$(grep gap "$work/err")"
+# Partitions have no order among them: the one change that ends this watch must follow all gaps.
+kvctl watch n: --from "$begin" --count 1 --timeout 60s -o json >"$work/gaps" 2>/dev/null &
+has_gaps() { [ "$(grep -c '"gap"' "$work/gaps")" -ge 3 ]; }
+await 30 has_gaps
 expect 0 kvctl incr n:0
-expect 0 kvctl watch n: --from "$begin" --count 1 --timeout 15s -o json
+expect 0 wait $!
+out="$(cat "$work/gaps")"
 same "gaps in JSON, one for each partition" "1 2 3" "$(jq -r 'select(.event == "gap") | .group' <<<"$out" | sort | tr '\n' ' ' | sed 's/ $//')"
 same "a gap goes from where it began" "${begin//,/ }" "$(jq -r 'select(.event == "gap") | "\(.group):\(.index)"' <<<"$out" | sort | tr '\n' ' ' | sed 's/ $//')"
 same "what came behind it" "n:0" "$(jq -r 'select(.event == "put") | .key' <<<"$out")"
-expect 0 kvctl watch n: --from "$end" --count 1 --timeout 5s
+expect 0 kvctl watch n: --from "$end" --count 1 --timeout 30s
 has "the change that came meanwhile" "	n:0	" "$out"
 same "no gap for it" "" "$(grep gap "$work/err")"
 expect 2 kvctl watch --from 1-2
