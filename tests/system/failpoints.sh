@@ -7,6 +7,7 @@ source "$(dirname "$0")/lib.sh"
 
 rounds="${KV_FAILPOINT_ROUNDS:-kill@1 kill@7:lead}"
 lives_max="${KV_FAILPOINT_LIVES:-40}"
+patience=""
 
 # Small files of the log and frequent checkpoints, so that a load fills some and they are given up.
 export KVD_OPTIONS="--segment-mib 1 --checkpoint-mib 1"
@@ -30,7 +31,7 @@ load() {
         printf "{\"id\":\"i%d\",\"op\":\"incr\",\"key\":\"counter%d\",\"by\":1}\n", $1, $1 % 2
         if ($1 % 4 == 0) printf "{\"id\":\"f%d\",\"op\":\"put\",\"key\":\"filler%d\",\"value\":\"%s\"}\n", $1, $1, filler
     }' | kvctl pipe --timeout 60s >"$work/answers" 2>"$work/err"
-    kvctl checkpoint --timeout 500ms >/dev/null 2>&1 # ends where its node does
+    kvctl checkpoint --timeout "${patience:-500ms}" >/dev/null 2>&1 # ends where its node does
 }
 
 # verify LIFE LOADS: all was acknowledged, and is there; digests agree.
@@ -41,7 +42,7 @@ verify() {
     await 20 kvctl status # 9 while digests differ
     same "life $life: increments" "$((wanted * 60)) $((wanted * 60))" "$(kvctl get counter0) $(kvctl get counter1)"
     found="$(seq 1 120 | awk -v l="$life" '{printf "{\"id\":\"%s.%d\",\"op\":\"get\",\"key\":\"p%s:%d\"}\n", l, $1, l, $1}' |
-        kvctl pipe | jq -r 'select(.status == "ok" and .result == .id) | .id' | sort -u | wc -l)"
+        kvctl pipe --timeout 60s | jq -r 'select(.status == "ok" and .result == .id) | .id' | sort -u | wc -l)"
     same "life $life: acknowledged puts that are there" 120 "$found"
 }
 
@@ -74,10 +75,14 @@ start
 load 0
 verify 0 1
 lives=0
-for round in $rounds; do
-    say "under load: $round"
+unreached() { comm -23 <(sort <<<"$all") <(tr ' ' '\n' <<<"$reached" | sort -u); }
+# A life may end before a background job has passed its point, so such points get further lives.
+for round in $rounds again; do
     remaining="$all"
+    [ "$round" != again ] || round=kill@1 remaining="$(unreached)" patience=5s
+    say "under load: $round"
     for life in $(seq 1 "$lives_max"); do
+        [ -n "$remaining" ] || break
         node=$((lives % 3 + 1)) lives=$((lives + 1))
         before="$(taken)"
         KV_FAILPOINTS="$(spec "${round%:lead}" $remaining)" kvctl cluster restart "$node" >"$work/out" 2>&1
@@ -86,11 +91,12 @@ for round in $rounds; do
         kvctl cluster restart "$node" >"$work/out" 2>&1 || complain "node $node does not come back: $(cat "$work/out")"
         verify "$lives" $((lives + 1))
         now="$(comm -13 <(sort <<<"$before") <(taken | sort) | sort -u)"
-        [ -n "$now" ] || break
+        [ -n "$now" ] || [ -n "$patience" ] || break
+        [ -n "$now" ] || continue
         echo "  life $lives: node $node ended at $(echo $now)"
         remaining="$(comm -23 <(sort <<<"$remaining") <(echo "$now"))"
         reached="$reached $now"
     done
 done
-same "points that were never reached" "" "$(comm -23 <(sort <<<"$all") <(tr ' ' '\n' <<<"$reached" | sort -u) | xargs)"
+same "points that were never reached" "" "$(unreached | xargs)"
 done_
