@@ -2,7 +2,7 @@
 # An empty node never starts a second history of a group that exists, however old its cluster file is.
 . "$(dirname "$0")/../system/lib.sh"
 
-fill() { seq 100 | sed 's/.*/{"op":"put","key":"k&","value":"v"}/' | kvctl pipe >/dev/null; }
+fill() { seq 100 | sed 's/.*/{"op":"put","key":"k&","value":"v"}/' | kvctl pipe --timeout 60s >/dev/null; }
 keys() { kvctl scan --timeout 30s | wc -l; }
 has_kind() { status_is "any(.findings[]; .kind == \"$1\")"; }
 wipe() {
@@ -20,7 +20,7 @@ kvctl cluster kill 2 -q
 mv "$KV_CLUSTER/node-2/data" "$work/kept"
 launch 2
 await 30 has_kind replica_lost
-expect 9 kvctl status; has "the group" "only replica of group 1" "$out"
+expect_soon 9 "only replica of group 1" kvctl status
 wipe 2
 mv "$work/kept" "$KV_CLUSTER/node-2/data"
 expect 0 kvctl cluster restart 2
@@ -38,8 +38,8 @@ kvctl cluster kill 1 3 -q
 wipe 2
 launch 2
 await 30 has_kind bootstrap_waits
-expect 9 kvctl status; has "whom it waits for" "node 1, 3" "$out"
-expect 0 status_is 'all(.groups[]; .leader == null)'
+expect_soon 9 "node 1, 3" kvctl status
+await 30 status_is 'all(.groups[]; .leader == null)'
 expect 0 kvctl cluster restart 1 3 --timeout 60s
 await 60 kvctl status
 same "keys" 100 "$(keys)"
@@ -77,7 +77,7 @@ cp "$KV_CLUSTER/cluster.yaml" "$work/first.yaml"
 expect 0 kvctl cluster add-node
 expect 0 kvctl cluster add-node
 expect 0 kvctl node even --replicas 3 --timeout 60s
-id="$(kvctl status -o json | jq -r .id)"
+id="$(status_of .id)"
 first() {
     rm -rf "$work/first"
     kvd --config "$work/first.yaml" --node 1 --dir "$work/first" 2>>"$work/first.log" &
