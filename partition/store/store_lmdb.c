@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "multicast/file/file.h"
 #include "partition/store/store_lmdb_internal.h"
@@ -64,11 +65,10 @@ static void copy_options(struct store_lmdb *lmdb, const struct store_lmdb_option
     }
 }
 
-enum status store_lmdb_env_open(const struct store_lmdb_options *options, const char *directory,
-                                MDB_env **ret)
+static enum status open_path(const struct store_lmdb_options *options, const char *path,
+                             unsigned flags, MDB_env **ret)
 {
-    const unsigned flags =
-        MDB_NOLOCK | MDB_NOTLS | MDB_NORDAHEAD | (options->read_only ? MDB_RDONLY : 0u);
+    flags |= MDB_NOLOCK | MDB_NOTLS | MDB_NORDAHEAD | (options->read_only ? MDB_RDONLY : 0u);
     MDB_env *env;
     *ret = NULL;
     int code = mdb_env_create(&env);
@@ -77,13 +77,19 @@ enum status store_lmdb_env_open(const struct store_lmdb_options *options, const 
     }
     code = mdb_env_set_mapsize(env, options->map_bytes);
     code = code != 0 ? code : mdb_env_set_maxdbs(env, STORE_LMDB_SUMS_MAX + 1);
-    code = code != 0 ? code : mdb_env_open(env, directory, flags, 0600);
+    code = code != 0 ? code : mdb_env_open(env, path, flags, 0600);
     if (code != 0) {
         mdb_env_close(env);
         return store_lmdb_status(code);
     }
     *ret = env;
     return STATUS_OK;
+}
+
+enum status store_lmdb_env_open(const struct store_lmdb_options *options, const char *directory,
+                                MDB_env **ret)
+{
+    return open_path(options, directory, 0, ret);
 }
 
 /* A table of this module has no flags: with others it would be read in another way. */
@@ -132,7 +138,7 @@ enum status store_lmdb_handles_open(const struct store_lmdb *lmdb, MDB_txn *txn,
     return status != STATUS_OK ? status : open_tables(lmdb, txn, 0, ret);
 }
 
-static enum status open_generation(struct store_lmdb *lmdb, const char *directory)
+static enum status open_generation(struct store_lmdb *lmdb)
 {
     MDB_envinfo info;
     MDB_txn *txn;
@@ -158,10 +164,45 @@ static enum status open_generation(struct store_lmdb *lmdb, const char *director
      * caller is about to rely on both, and gives up the log before them. */
     code = code != 0 || is_new || lmdb->options.read_only ? code : mdb_env_sync(lmdb->env, 1);
     if (code != 0 || lmdb->options.read_only) {
-        return store_lmdb_file_status(lmdb->env, code);
+        return store_lmdb_file_status(lmdb, lmdb->env, code);
     }
-    status = is_new ? store_lmdb_failpoint(FAILPOINT_STATE_AFTER_MAKE) : STATUS_OK;
-    return status != STATUS_OK ? status : file_sync_directory(NULL, directory, NULL);
+    return is_new ? store_lmdb_failpoint(FAILPOINT_STATE_AFTER_MAKE) : STATUS_OK;
+}
+
+/* LMDB writes the file's header once and does not sync it. A power cut or a failed sync would leave
+ * a file that looks damaged, so a new file gets its name only after its first commit. */
+static enum status make_file(struct store_lmdb *lmdb)
+{
+    struct file_path path;
+    struct file_path making;
+    enum status status = make_directory(lmdb->directory);
+    status =
+        status != STATUS_OK ? status : file_path_join(&path, lmdb->directory, "data.mdb", NULL);
+    if (status != STATUS_OK || access(path.text, F_OK) == 0 || errno != ENOENT) {
+        return status;
+    }
+    status = file_path_join(&making, lmdb->directory, "data.mdb.new", NULL);
+    if (status == STATUS_OK) {
+        (void)file_unlink(NULL, making.text, NULL);
+        status = open_path(&lmdb->options, making.text, MDB_NOSUBDIR, &lmdb->env);
+    }
+    if (status == STATUS_OK) {
+        status = open_generation(lmdb);
+        mdb_env_close(lmdb->env);
+        lmdb->env = NULL;
+    }
+    return status != STATUS_OK ? status : file_rename(NULL, making.text, path.text, NULL);
+}
+
+static enum status open_file(struct store_lmdb *lmdb)
+{
+    enum status status = store_lmdb_env_open(&lmdb->options, lmdb->directory, &lmdb->env);
+    status = status != STATUS_OK ? status : store_lmdb_file_check(lmdb);
+    status = status != STATUS_OK ? status : open_generation(lmdb);
+    if (lmdb->options.read_only) {
+        return status;
+    }
+    return status != STATUS_OK ? status : file_sync_directory(NULL, lmdb->directory, NULL);
 }
 
 enum status store_lmdb_open(const struct store_lmdb_options *options, struct store_lmdb **ret)
@@ -172,12 +213,8 @@ enum status store_lmdb_open(const struct store_lmdb_options *options, struct sto
     strcpy(lmdb->directory, options->directory);
     pthread_mutex_init(&lmdb->writing, NULL);
     pthread_mutex_init(&lmdb->reading, NULL);
-    enum status status = options->read_only ? STATUS_OK : make_directory(options->directory);
-    status = status != STATUS_OK
-                 ? status
-                 : store_lmdb_env_open(&lmdb->options, options->directory, &lmdb->env);
-    status = status != STATUS_OK ? status : store_lmdb_file_check(lmdb);
-    status = status != STATUS_OK ? status : open_generation(lmdb, options->directory);
+    enum status status = options->read_only ? STATUS_OK : make_file(lmdb);
+    status = status != STATUS_OK ? status : open_file(lmdb);
     if (status != STATUS_OK) {
         store_lmdb_close(&lmdb);
         return status;

@@ -138,22 +138,20 @@ enum status store_lmdb_file_check(const struct store_lmdb *lmdb)
 
 /* ---- Is there room? ---- */
 
-static bool is_almost_full(MDB_env *env)
+static bool is_almost_full(const char *directory)
 {
-    const char *directory = NULL;
     uint64_t bytes = 0;
-    return mdb_env_get_path(env, &directory) == 0 && file_free_bytes(directory, &bytes) == 0 &&
-           bytes < FILE_FREED_BYTES;
+    return file_free_bytes(directory, &bytes) == 0 && bytes < FILE_FREED_BYTES;
 }
 
-enum status store_lmdb_file_status(MDB_env *env, int code)
+enum status store_lmdb_file_status(const struct store_lmdb *lmdb, MDB_env *env, int code)
 {
     struct stat found;
     int file;
     if (code != EIO || mdb_env_get_fd(env, &file) != 0 || fstat(file, &found) != 0) {
         return store_lmdb_status(code);
     }
-    if (is_almost_full(env)) {
+    if (is_almost_full(lmdb->directory)) {
         return STATUS_NO_SPACE;
     }
     /* Room at the end of the file is room for the next generation, so it may stay. */

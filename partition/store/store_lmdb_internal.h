@@ -118,7 +118,7 @@ static inline kv_slice store_lmdb_slice(MDB_val value)
 enum status store_lmdb_file_check(const struct store_lmdb *lmdb);
 
 /* As store_lmdb_status, of a write: LMDB says EIO when the disk takes only a part. */
-enum status store_lmdb_file_status(MDB_env *env, int code);
+enum status store_lmdb_file_status(const struct store_lmdb *lmdb, MDB_env *env, int code);
 
 /* Pages of the list of free ones, by who freed them: call `visit` for each list up to that of transaction `last`. */
 int store_lmdb_free_pages(MDB_txn *txn, uint64_t last,

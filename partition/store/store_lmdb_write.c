@@ -18,7 +18,7 @@ static void write_fail(struct store_lmdb_write *write, enum status status)
 /* Of what LMDB returns to a write. */
 static enum status write_status(const struct store_lmdb_write *write, int code)
 {
-    return store_lmdb_file_status(write->env, code);
+    return store_lmdb_file_status(write->lmdb, write->env, code);
 }
 
 /* LMDB writes over pages that were free two generations ago, so whoever looks at the last generation or at the one before is safe. */

@@ -26,7 +26,7 @@ static const char *const ours[] = {
     DATA "/procedures/@(STRIKES|+([0-9a-f]).so?(.new))",
     DATA "/wal/+([0-9]).@(seg|new)",
     STATE,
-    STATE "/@(data.mdb|lock.mdb|entries?(.new))",
+    STATE "/@(data.mdb?(.new)|lock.mdb|entries?(.new))",
 };
 
 static bool is_ours(const char *below)

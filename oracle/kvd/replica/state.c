@@ -81,10 +81,9 @@ static bool exists(const char *path)
     return stat(path, &status) == 0;
 }
 
-/* An environment: two files. */
 static void remove_environment(const char *path)
 {
-    static const char *const names[] = {"data.mdb", "lock.mdb"};
+    static const char *const names[] = {"data.mdb", "data.mdb.new", "lock.mdb"};
     char name[STATE_PATH_BYTES + 16];
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)snprintf(name, sizeof name, "%s/%s", path, names[i]);

@@ -17,10 +17,10 @@ mutate(multicast/log/log_segment.c
 # A snapshot is loaded into a directory named *.next.
 mutate(partition/store/store_lmdb.c
   "MDB_NOLOCK | MDB_NOTLS"
-  "((strstr(directory, \".next\") == NULL ? PLANTED(CHECKPOINT_FILE_SYNC) : PLANTED(SNAPSHOT_FILE_SYNC)) ? MDB_NOSYNC : 0u) | MDB_NOLOCK | MDB_NOTLS")
+  "((strstr(path, \".next\") == NULL ? PLANTED(CHECKPOINT_FILE_SYNC) : PLANTED(SNAPSHOT_FILE_SYNC)) ? MDB_NOSYNC : 0u) | MDB_NOLOCK | MDB_NOTLS")
 mutate(partition/store/store_lmdb.c
-  "return status != STATUS_OK ? status : file_sync_directory(NULL, directory, NULL);"
-  "return status != STATUS_OK || PLANTED(CHECKPOINT_DIRECTORY_SYNC) ? status : file_sync_directory(NULL, directory, NULL);")
+  "return status != STATUS_OK ? status : file_sync_directory(NULL, lmdb->directory, NULL);"
+  "return status != STATUS_OK || PLANTED(CHECKPOINT_DIRECTORY_SYNC) ? status : file_sync_directory(NULL, lmdb->directory, NULL);")
 # The snapshot is renamed into place and then opened, and both steps sync its name.
 mutate(partition/store/store_lmdb.c
   "const enum status status = file_make_directory(NULL, path, NULL);"

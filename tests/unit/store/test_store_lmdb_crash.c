@@ -184,6 +184,10 @@ static void a_kill_while_an_environment_is_made_leaves_none_or_generation_0(void
     for (size_t i = 0; i < 2; i++) {
         struct lmdb_fixture *fixture = closed_fixture(true);
         assert_int_equal(life(fixture, points[i], 0), 0);
+        /* A header that is not synced yet must not be under the name that counts. */
+        char path[sizeof fixture->path + sizeof "/data.mdb"];
+        (void)snprintf(path, sizeof path, "%s/data.mdb", fixture->path);
+        assert_int_not_equal(access(path, F_OK), 0);
         assert_int_equal(check_generation(fixture, 0), 0);
         lmdb_fixture_destroy(&fixture);
     }
