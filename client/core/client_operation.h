@@ -80,8 +80,8 @@ struct client_leg {
     uint64_t timeout_us;
     uint32_t pauses;
     uint32_t busy;
-    bool no_space; /* the last refusal said so */
-    bool slow;     /* its link was, when the time of this sending was up last */
+    bool no_space;       /* the last refusal said so */
+    uint16_t slow_looks; /* in a row that have found its link slow, since this sending */
     uint32_t
         unknown; /* sendings that were not ordered because its group does not know the session */
     uint32_t hops;

@@ -223,7 +223,7 @@ void client_send(struct client *client, struct client_operation *operation, stru
     leg->state = CLIENT_LEG_SENT;
     leg->target = node;
     leg->sent_at = client->now;
-    leg->slow = false;
+    leg->slow_looks = 0;
     leg->wake = kv_instant_add(client->now,
                                leg->timeout_us + kv_prng_below(&client->prng, leg->timeout_us / 4));
     client_book(operation, leg, node);
@@ -316,18 +316,20 @@ static void client_on_timeout(struct client *client, struct client_operation *op
     client_send(client, operation, leg);
 }
 
-/* Nothing is sent again while it, or its answer, is on the way. Behind that the node gets as long again for each member, for it has links, too. */
+/* Nothing is sent again while it, or its answer, is on the way. After that the node gets as long
+ * again for each member, for it has links, too. That time is counted in looks at the link, so that
+ * it leaves out how long the program did not call the library. */
 static bool client_maybe_wait_on(struct client *client, struct client_leg *leg)
 {
-    const uint64_t waited_us = client->now.us - leg->sent_at.us;
-    const uint64_t rest_us = waited_us * client->groups[leg->group.value].config.count;
-    const bool was_slow = leg->slow;
-    leg->slow =
-        client->slow != NULL && client->slow[leg->target.value] && waited_us < CLIENT_SLOW_US_MAX;
-    if (!leg->slow && !was_slow) {
+    const uint64_t rest_us = (leg->slow_looks + UINT64_C(1)) * CLIENT_TIMEOUT_US *
+                             client->groups[leg->group.value].config.count;
+    const bool slow = client->slow != NULL && client->slow[leg->target.value] &&
+                      client->now.us - leg->sent_at.us < CLIENT_SLOW_US_MAX;
+    if (!slow && leg->slow_looks == 0) {
         return false;
     }
-    leg->wake = kv_instant_add(client->now, leg->slow                      ? CLIENT_TIMEOUT_US
+    leg->slow_looks = slow ? (uint16_t)(leg->slow_looks + 1) : 0;
+    leg->wake = kv_instant_add(client->now, slow                           ? CLIENT_TIMEOUT_US
                                             : rest_us < CLIENT_SLOW_US_MAX ? rest_us
                                                                            : CLIENT_SLOW_US_MAX);
     client_wake_at(client, leg->wake);

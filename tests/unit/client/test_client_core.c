@@ -359,6 +359,20 @@ static void a_slow_leader_that_talks_keeps_its_place(void **state)
     assert_int_equal(bench_expect_send(bench).to.value, 1);
 }
 
+static void the_time_that_a_program_slept_does_not_count_as_that_of_a_slow_link(void **state)
+{
+    struct bench *bench = *state;
+    bench_begin(bench, 1);
+    assert_int_equal(bench_submit(bench, 1, WIRE_OP_GET, "lost", 600 * SECOND), STATUS_OK);
+    const kv_node_id node = bench_expect_send(bench).to;
+    bench->now = kv_instant_add(bench->now, 30 * SECOND);
+    bench->slow[node.value] = true;
+    bench_advance(bench, 0);
+    bench_expect_nothing(bench);
+    bench->slow[node.value] = false;
+    assert_int_equal(bench_next_request(bench, 2 * SECOND).op, WIRE_OP_GET);
+}
+
 static void a_busy_group_is_asked_again_after_growing_pauses(void **state)
 {
     struct bench *bench = *state;
@@ -684,6 +698,7 @@ int main(void)
         TEST(a_timeout_resends_the_same_id_to_the_next_member),
         TEST(a_node_that_says_nothing_is_skipped_until_it_is_heard),
         TEST(a_slow_leader_that_talks_keeps_its_place),
+        TEST(the_time_that_a_program_slept_does_not_count_as_that_of_a_slow_link),
         TEST(a_busy_group_is_asked_again_after_growing_pauses),
         TEST(a_stale_read_may_go_to_any_member),
         TEST(a_no_that_teaches_nothing_makes_it_ask_for_the_map),
