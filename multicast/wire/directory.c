@@ -58,9 +58,7 @@ void wire_directory_renew(struct wire_directory *directory)
     const bool rebalances = directory->wanted.rebalance == WIRE_REBALANCE_ON;
     memset(&directory->wanted, 0, sizeof directory->wanted);
     directory->wanted.rebalance = rebalances ? WIRE_REBALANCE_ON : WIRE_REBALANCE_OFF;
-    if (rebalances && directory->moves == 0) {
-        directory->moves = 1; /* makes it newer than the copies that come from a cluster file */
-    }
+    directory->moves += rebalances; /* makes it newer than the copies from a cluster file */
     directory->wanted.procedures = procedures;
     want_what_is(directory);
 }

@@ -359,6 +359,7 @@ void node_origin_on_message(struct node *node, const struct wire_frame_reader *f
 {
     struct node_origin_peer *peer = &node->origin.of[frame->from.value];
     const enum difference before = difference_of(node, peer);
+    const bool was_alike = is_alike(node, frame->from);
     if (node->settings.level_max == 0) {
         return;
     }
@@ -380,6 +381,10 @@ void node_origin_on_message(struct node *node, const struct wire_frame_reader *f
     decide(node);
     if (origin->asks) {
         tell(node, frame->from, false);
+    }
+    if (!was_alike && is_alike(node, frame->from)) {
+        /* An empty node needs the number of first partitions before it can load a snapshot. */
+        node_directory_tell(node, frame->from);
     }
 }
 

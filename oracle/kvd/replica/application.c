@@ -86,7 +86,7 @@ static bool changes_a_guess(struct application *application, const struct wire_r
     }
     struct wire_directory *next = kv_alloc(sizeof *next);
     const bool guessed = wire_directory_decode(application->command.values[0], next) == STATUS_OK &&
-                         next->wanted.version == 1 && next->moves == 0;
+                         next->wanted.version == 1 && next->moves < truth->moves;
     kv_free(next);
     return guessed;
 }
