@@ -40,7 +40,7 @@ static void alone_several(struct kv_machine *machine, struct wire_answer *ret)
         if (kv_is_false_home(machine, i, &tally->keys[i].hint)) {
             tally->verdict = WIRE_VERDICT_STALE;
             tally->keys[i].has_hint = true;
-        } else if (kv_presence_of(machine, command->keys[i], &state) == KV_ELSEWHERE) {
+        } else if (kv_presence_for_steps(machine, i, &state) == KV_ELSEWHERE) {
             tally->verdict = WIRE_VERDICT_STALE;
             tally->keys[i].has_hint = true;
             tally->keys[i].hint = kv_place_of(machine, command->keys[i]);

@@ -23,7 +23,7 @@ static struct kv_pending *branch_pending(struct kv_machine *machine, uint32_t i)
     if (!pending->known) {
         pending->known = true;
         pending->changed = false;
-        (void)kv_presence_of(machine, machine->command.keys[i], &pending->state);
+        (void)kv_presence_for_steps(machine, i, &pending->state);
     }
     return pending;
 }

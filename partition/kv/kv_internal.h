@@ -196,6 +196,10 @@ void kv_note_removed(struct kv_machine *machine, kv_slice key);
 enum kv_presence { KV_OWNED, KV_ABSENT, KV_ELSEWHERE };
 enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
                                 struct kv_state *ret);
+/* The same for key i of the command. An MPUT does not care what it replaces, so a key that cannot be
+ * elsewhere counts as absent without a search of the rows. */
+enum kv_presence kv_presence_for_steps(const struct kv_machine *machine, uint32_t i,
+                                       struct kv_state *ret);
 
 /* Where a key that is elsewhere probably is: stub, then memory, then home. */
 struct wire_place kv_place_of(const struct kv_machine *machine, kv_slice key);

@@ -67,6 +67,19 @@ enum kv_presence kv_presence_of(const struct kv_machine *machine, kv_slice key,
                : KV_ELSEWHERE;
 }
 
+enum kv_presence kv_presence_for_steps(const struct kv_machine *machine, uint32_t i,
+                                       struct kv_state *ret)
+{
+    const struct wire_command *command = &machine->command;
+    const bool overwrites = command->op == WIRE_OP_MPUT && command->policy == WIRE_POLICY_EXCHANGE;
+    if (overwrites && kv_group_equal(kv_home_of(machine, command->keys[i]), machine->group) &&
+        !kv_has_stub(machine, command->keys[i])) {
+        *ret = (struct kv_state){.present = false};
+        return KV_ABSENT;
+    }
+    return kv_presence_of(machine, command->keys[i], ret);
+}
+
 bool kv_is_hidden(const struct kv_machine *machine, kv_slice key)
 {
     const struct kv_bond bond = kv_bond_of(&machine->bonds, key);
