@@ -180,8 +180,11 @@ static void client_learn_groups(struct client *client, const struct wire_welcome
             continue;
         }
         /* A node that is not the leader may be behind in what it believes: what we know better
-         * stays. */
-        if (kv_node_equal(group->leader, KV_NODE_NONE) || client_is_silent(client, group->leader)) {
+         * stays. But a leader that we have not heard lately may be gone: commands on several
+         * groups never mark it as silent. */
+        const kv_instant heard = client->nodes[group->leader.value].heard;
+        if (kv_node_equal(group->leader, KV_NODE_NONE) || client_is_silent(client, group->leader) ||
+            kv_instant_reached(kv_instant_add(heard, CLIENT_TIMEOUT_US), client->now)) {
             group->leader = leader;
         }
     }

@@ -345,7 +345,8 @@ void client_note_response(struct client *client, const struct client_operation *
 }
 
 /* [multicast rule 43] Resending to a cluster that is merely busy adds to its load. So an ordered
- * attempt gets four response times, unless it concerns one group and that node has gone silent. */
+ * attempt gets four response times, unless its group has another leader by now, or it concerns one
+ * group and that node has gone silent. */
 static bool client_maybe_wait_for_load(struct client *client,
                                        const struct client_operation *operation,
                                        struct client_leg *leg)
@@ -354,9 +355,10 @@ static bool client_maybe_wait_for_load(struct client *client,
     const kv_instant heard = client->nodes[leg->target.value].heard;
     const kv_instant due =
         kv_instant_add(leg->sent_at, kv_round_trip_retry_us(client->response_times[several], 0));
-    const kv_instant silent = several ? KV_INSTANT_NEVER : kv_instant_add(heard, CLIENT_TIMEOUT_US);
-    const kv_instant wake = kv_instant_min(due, silent);
-    if (!client_is_ordered(operation) || kv_instant_reached(wake, client->now)) {
+    const kv_instant look = kv_instant_add(several ? client->now : heard, CLIENT_TIMEOUT_US);
+    const kv_instant wake = kv_instant_min(due, look);
+    const bool deposed = !kv_node_equal(client->groups[leg->group.value].leader, leg->target);
+    if (!client_is_ordered(operation) || deposed || kv_instant_reached(wake, client->now)) {
         return false;
     }
     leg->wake = wake;

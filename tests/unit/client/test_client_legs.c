@@ -537,11 +537,29 @@ static void a_busy_cluster_gets_each_request_once(void **state)
     assert_true(kv_message_id_equal(bench_next_request(bench, SECOND).id, sends[0].id));
 }
 
+/* No timeout of such a command blames a node, so only a cluster map can correct the client. */
+static void the_map_replaces_a_leader_that_has_not_been_heard_lately(void **state)
+{
+    struct bench *bench = *state;
+    struct bench_send sends[PARTITIONS];
+    (void)bench_begin_session(bench, PARTITIONS);
+    submit(bench, 1, WIRE_OP_MPUT, (uint64_t)SECOND, sends);
+    bench_refuse(bench, &sends[1], WIRE_OUTCOME_NOT_LEADER, 2);
+    const struct bench_send redirected = bench_expect_send(bench);
+    bench_answer(bench, &redirected, WIRE_VERDICT_OK);
+    bench_welcome(bench, PARTITIONS, KV_SESSION_OUTSTANDING_MAX); /* which names node 1 */
+    assert_int_equal(client_leader_of(bench->client, sends[1].group).value, 2);
+    bench_advance(bench, CLIENT_TIMEOUT_US);
+    bench_welcome(bench, PARTITIONS, KV_SESSION_OUTSTANDING_MAX);
+    assert_int_equal(client_leader_of(bench->client, sends[1].group).value, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_is_sent_again_while_its_link_is_slow_and_deadlines_hold),
         TEST(a_busy_cluster_gets_each_request_once),
+        TEST(the_map_replaces_a_leader_that_has_not_been_heard_lately),
         TEST(all_legs_carry_the_same_message),
         TEST(there_are_as_many_legs_as_groups),
         TEST(the_answer_of_any_leg_completes_the_operation_once),
