@@ -81,8 +81,8 @@ static const struct {
 } leads[] = {
     {"commit_old_term", 367},    {"leader_counts_unsynced", 169}, {"blank_acknowledges", 323},
     {"found_by_majority", 516},  {"admitted_uncommitted", 632},   {"former_life_counts", 862},
-    {"read_of_new_leader", 172}, {"no_not_recorded", 133},        {"cross_forecast_any_time", 306},
-    {"gather_same_id", 92},      {"calls_token_twice", 17},       {"calls_second_verdict", 290},
+    {"read_of_new_leader", 172}, {"no_not_recorded", 133},        {"cross_forecast_any_time", 986},
+    {"gather_same_id", 92},      {"hints_recorded", 84},          {"calls_second_verdict", 131},
 };
 
 /* Core mutants exist in the program that is linked with the broken cores only. */
