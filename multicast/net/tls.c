@@ -14,6 +14,9 @@
 #define SEAL_BYTES_MAX (4 * TLS_RECORD_BYTES)
 #define KEPT_BYTES_MAX TLS_RECORD_BYTES
 
+/* A SHA-1 or SHA-256 digest of a public key. */
+#define KEY_ID_BYTES 32
+
 struct tls {
     gnutls_session_t session;
     struct keys *keys;
@@ -223,17 +226,53 @@ const struct keys_who *tls_who(const struct tls *tls)
     return &tls->who;
 }
 
+/* How many different keys of authorities in the file have this name. */
+static unsigned count_namesakes(const struct keys *keys, gnutls_datum_t name)
+{
+    uint8_t ids[KEYS_CERTIFICATES_MAX][KEY_ID_BYTES] = {{0}};
+    unsigned count = 0;
+    for (unsigned i = 1; i < keys->count; i++) {
+        gnutls_datum_t subject;
+        if (gnutls_x509_crt_get_raw_dn(keys->certificates[i], &subject) != 0) {
+            continue;
+        }
+        (void)gnutls_x509_crt_get_key_id(keys->certificates[i], 0, ids[count],
+                                         &(size_t){KEY_ID_BYTES});
+        bool counts = subject.size == name.size && memcmp(subject.data, name.data, name.size) == 0;
+        for (unsigned earlier = 0; earlier < count; earlier++) {
+            counts = counts && memcmp(ids[earlier], ids[count], KEY_ID_BYTES) != 0;
+        }
+        count += counts;
+        gnutls_free(subject.data);
+    }
+    return count;
+}
+
+/* A peer lists only the names of the authorities that it trusts, and a new authority often has the
+ * name of the old one. So the name must be listed once for each key that has it. */
+static bool is_listed(const struct tls *tls, const struct keys *keys, gnutls_datum_t name)
+{
+    unsigned listed = 0;
+    for (size_t at = 0; at + name.size <= tls->asked.size; at++) {
+        listed += memcmp(tls->asked.data + at, name.data, name.size) == 0;
+    }
+    return listed > 0 && listed >= count_namesakes(keys, name);
+}
+
 bool tls_would_be_trusted(const struct tls *tls, const struct keys *keys)
 {
-    bool named = tls->asked.size == 0;
-    for (unsigned i = 0; i < keys->chain && !named; i++) {
+    /* The peer has accepted the present issuer. */
+    bool trusted = tls->asked.size == 0 ||
+                   (tls->keys->chain > 1 && keys->chain > 1 &&
+                    gnutls_x509_crt_equals(tls->keys->certificates[1], keys->certificates[1]) != 0);
+    for (unsigned i = 0; i < keys->chain && !trusted; i++) {
         gnutls_datum_t issuer;
         if (gnutls_x509_crt_get_raw_issuer_dn(keys->certificates[i], &issuer) == 0) {
-            named = memmem(tls->asked.data, tls->asked.size, issuer.data, issuer.size) != NULL;
+            trusted = is_listed(tls, keys, issuer);
             gnutls_free(issuer.data);
         }
     }
-    return named;
+    return trusted;
 }
 
 bool tls_would_trust(const struct tls *tls, const struct keys *keys)

@@ -13,7 +13,8 @@ sign() {
     openssl req -newkey ed25519 -nodes -keyout "$1.key" -subj "$3" -out request
     openssl ca -batch -notext -preserveDN -config ca.cnf -cert "$2.crt" -keyfile "$2.key" -in request -out "$1.crt" "${@:4}"
 } 2>>openssl.log
-root() { openssl req -x509 -newkey ed25519 -nodes -keyout "$1.key" -out "$1.crt" -subj "/CN=$1" -days "$2" 2>>openssl.log; }
+# A new authority often has the name of the old one.
+root() { openssl req -x509 -newkey ed25519 -nodes -keyout "$1.key" -out "$1.crt" -subj /CN=root -days "$2" 2>>openssl.log; }
 leaf() { sign "$1-$2" "$3" "/O=demo/OU=$1/CN=$2" -extensions leaf -days 365 "${@:4}"; }
 # give NAME FILE...
 give() { cat "${@:2}" >next.pem && mv next.pem "$keys/$1.pem"; }
@@ -56,6 +57,13 @@ await 20 grep -q "tls-cert.* expires within 2 days" gate.log
 await 20 grep -q "identity.* expires within 2 days" gate.log
 kill $gate
 wait $gate
+
+say "a renewed authority that is not valid yet does not hide the valid one"
+openssl req -new -key middle.key -subj /CN=middle -out request
+openssl ca -batch -notext -preserveDN -config ca.cnf -cert old.crt -keyfile old.key -in request \
+    -out future.crt -extensions signs -days 300 -startdate "$(date -u -d '10 days' +%Y%m%d%H%M%SZ)" 2>>openssl.log
+cat user-admin.key user-admin.crt future.crt middle.crt old.crt >renewed.pem
+expect 0 kvctl get a --identity renewed.pem
 
 say "a file of a foreign authority is not taken"
 leaf node 1 new
