@@ -217,9 +217,10 @@ static void on_transfer_request(struct node *node, const struct net_route *route
     struct node_member *member = node_member_of(node, group);
     struct wire_message reply = {.kind = WIRE_MESSAGE_TRANSFER_REPLY, .group = group};
     if (member != NULL) {
-        enum status status = node_step_raft(
-            node, member,
-            (struct raft_event){.kind = RAFT_EVENT_TRANSFER, .node = request->target});
+        const bool stays = kv_node_equal(request->target, node->self) &&
+                           raft_role(order_raft(member->order)) == RAFT_LEADER;
+        const struct raft_event event = {.kind = RAFT_EVENT_TRANSFER, .node = request->target};
+        const enum status status = stays ? STATUS_OK : node_step_raft(node, member, event);
         reply.as.transfer_reply.started = status == STATUS_OK;
         if (status == STATUS_OK) {
             char deed[NODE_DEED_BYTES];

@@ -113,7 +113,7 @@ leader_of() {
     until status_is ".groups[$1].leader // empty" 2>/dev/null || [ "$SECONDS" -ge "$end" ]; do sleep 0.05; done
 }
 
-# lead GROUP [--to NODE]: a leader abandons a transfer that takes a second, so it is asked again.
+# lead GROUP [--to NODE]: waits longer than one transfer does.
 lead() { await 60 kvctl leader transfer "$@"; }
 
 # kept_time WHAT MS BOUND: the product promises a duration. A stalled process makes one measurement

@@ -106,32 +106,47 @@ static uint32_t leader_of(kv_client *client, uint32_t group, uint64_t end_us)
     return leader;
 }
 
+/* A leader abandons a transfer that takes an election timeout, so it is asked again after that. */
+#define TRANSFER_AGAIN_US 1500000
+
+/* For telling a leader to stay. */
+#define TRANSFER_STAY_MS 200
+
+static bool has_moved(const struct kvctl_options *options, uint32_t before, uint32_t leader)
+{
+    return leader != 0 && (options->to != 0 ? leader == options->to : leader != before);
+}
+
 static enum kvctl_exit transfer(const struct kvctl_options *options, kv_client *client,
                                 uint32_t group)
 {
     const uint64_t timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT);
     const uint64_t end_us = kv_now_us() + timeout_ms * 1000;
     const uint32_t before = leader_of(client, group, end_us);
-    const uint64_t now_us = kv_now_us();
-    const uint64_t left_ms = now_us < end_us ? (end_us - now_us) / 1000 + 1 : 1;
     uint32_t leader = before;
-    if (before == 0 || before != options->to) {
-        const kv_status status = kv_transfer_leader(client, group, options->to, left_ms);
-        if (status != KV_OK) {
-            return kvctl_fail_status(options, client, status, "leader transfer");
+    if (before != 0 && before == options->to) {
+        /* That suspends balancing. Nodes before version 0.3 do not balance, and do not agree. */
+        (void)kv_transfer_leader(client, group, options->to, TRANSFER_STAY_MS);
+    }
+    for (uint64_t ask_us = 0; !has_moved(options, before, leader) && !kvctl_interrupted() &&
+                              (ask_us == 0 || kv_now_us() < end_us);) {
+        const uint64_t now_us = kv_now_us();
+        if (now_us >= ask_us && (ask_us == 0 || leader != 0)) {
+            const kv_status status = kv_transfer_leader(
+                client, group, options->to, now_us < end_us ? (end_us - now_us) / 1000 + 1 : 1);
+            if (status != KV_OK && ask_us == 0) {
+                return kvctl_fail_status(options, client, status, "leader transfer");
+            }
+            ask_us = kv_now_us() + TRANSFER_AGAIN_US;
         }
-        do {
-            kvctl_pause(TRANSFER_POLL_MS);
-            leader = leader_of(client, group, end_us);
-        } while ((leader == 0 || leader == before || (options->to != 0 && leader != options->to)) &&
-                 kv_now_us() < end_us && !kvctl_interrupted());
+        kvctl_pause(TRANSFER_POLL_MS);
+        leader = leader_of(client, group, end_us);
     }
     if (kvctl_interrupted()) {
         return kvctl_fail(options, KVCTL_EXIT_INTERRUPTED,
                           "leader transfer: interrupted; the transfer may still happen");
     }
-    if (leader == 0 || (options->to == 0 && leader == before) ||
-        (options->to != 0 && leader != options->to)) {
+    if (!has_moved(options, before, leader)) {
         return kvctl_fail(
             options, KVCTL_EXIT_UNAVAILABLE,
             "leader transfer: group %u has no new leader yet (current leader: node %u); check "

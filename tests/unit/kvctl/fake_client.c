@@ -789,7 +789,8 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
     (void)timeout_ms;
     fake.transfer_group = group;
     fake.transfer_node = node;
-    for (uint32_t i = 0; i < fake.member_count; i++) {
+    fake.transfers++;
+    for (uint32_t i = 0; i < fake.member_count && fake.transfers > fake.transfers_abandoned; i++) {
         if (fake.members[i].group == group) {
             fake.members[i].role = fake.members[i].node == node ? "leader" : "follower";
         }

@@ -38,7 +38,7 @@ struct fake {
     bool partitions_known; /* a partition that does not exist is refused when it is submitted */
     uint32_t change_count;
     kv_change changes[FAKE_CHANGES_MAX]; /* what watches see */
-    uint32_t transfer_group, transfer_node;
+    uint32_t transfer_group, transfer_node, transfers, transfers_abandoned;
     bool lock_ended;       /* of kvctl's own lock or session */
     const char *locked;    /* the key that somebody has locked; NULL: none */
     bool locked_shared;    /* for reading */

@@ -193,6 +193,10 @@ static void a_transfer_waits_until_the_other_node_leads(void **state)
     assert_int_equal(run("leader", "transfer", "oracle", "--to", "2").code, 0);
     assert_int_equal(fake.transfer_group, 0);
     assert_int_equal(run("leader", "transfer", "oracle", "--to", "2").code, 0);
+    assert_int_equal(fake.transfers, 3); /* also to the present leader: it suspends balancing */
+    fake.transfers_abandoned = fake.transfers + 1;
+    assert_int_equal(run("leader", "transfer", "1", "--to", "1", "--timeout", "60s").code, 0);
+    assert_int_equal(fake.transfers, 5);
     assert_int_equal(run("leader", "transfer", "x").code, 2);
     assert_int_equal(run("leader", "transfer", "64").code, 2);
     assert_int_equal(run("leader", "transfer").code, 2);
