@@ -71,7 +71,7 @@ bool node_sync_now(struct node *node)
     return check(node, status, &error);
 }
 
-/* Y1 */
+/* SY1 */
 static void note_begin(struct node *node)
 {
     node->sync.not_before = (kv_instant){0};
@@ -103,7 +103,7 @@ static kv_instant stuck_at(const struct node *node)
 void node_sync_collect(struct node *node)
 {
     struct file_error error;
-    const bool must_wait = kv_instant_reached(stuck_at(node), node->now) || /* Y4 */
+    const bool must_wait = kv_instant_reached(stuck_at(node), node->now) || /* SY4 */
                            node->stop_by.us != KV_INSTANT_NEVER.us;
     if (!node->sync.running || !log_sync_has_ended(node->log, must_wait)) {
         return;
@@ -112,7 +112,7 @@ void node_sync_collect(struct node *node)
     if (must_wait) {
         node->now = node->outbox.now = node_clock();
     }
-    if (check(node, log_status(node->log, &error), &error)) { /* Y3 */
+    if (check(node, log_status(node->log, &error), &error)) { /* SY3 */
         note_time(node, log_counters(node->log).last_sync_us);
         tell_cores(node);
         node_outbox_release(&node->outbox);

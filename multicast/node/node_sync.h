@@ -5,11 +5,11 @@
  * On a fast disk the node's thread syncs in each turn. On a slow one it only writes the batch, and
  * serves on while the log's thread syncs it.
  *
- * Invariants. Y1 The end of a sync makes durable, and lets leave, exactly what had been appended
- *                and held when it began.
- *             Y2 A checkpoint or a snapshot is written only when the whole log is durable.
- *             Y3 After a failed sync nothing that was held leaves.
- *             Y4 A node whose sync lasts half an election timeout stops sending heartbeats.
+ * Invariants. SY1 The end of a sync makes durable, and lets leave, exactly what had been appended
+ *                 and held when it began.
+ *             SY2 A checkpoint or a snapshot is written only when the whole log is durable.
+ *             SY3 After a failed sync nothing that was held leaves.
+ *             SY4 A node whose sync lasts half an election timeout stops sending heartbeats.
  * Threads.    The node's own. A failure is kept in node->failure. */
 #ifndef KV_NODE_NODE_SYNC_H
 #define KV_NODE_NODE_SYNC_H

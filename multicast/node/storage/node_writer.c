@@ -183,7 +183,7 @@ bool node_writer_is_checkpointing(const struct node *node)
 void node_writer_start(struct node *node, struct node_member *member, enum node_job job)
 {
     struct node_writer *writer = node->writer;
-    if ((job == NODE_JOB_WRITE || job == NODE_JOB_PREPARE) && !node_sync_now(node)) { /* Y2 */
+    if ((job == NODE_JOB_WRITE || job == NODE_JOB_PREPARE) && !node_sync_now(node)) { /* SY2 */
         return;
     }
     pthread_mutex_lock(&writer->mutex);

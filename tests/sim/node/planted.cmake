@@ -61,7 +61,7 @@ mutate(multicast/node/membership/node_peers.c
   "for (uint16_t id = 1; alone &&"
   "for (uint16_t id = 1; alone && !PLANTED(LONE_REPLICA_UNSEEN) &&")
 
-# node_sync.h, Y1 to Y3
+# node_sync.h, SY1 to SY3
 mutate(multicast/node/node_sync.c
   "member->durable = member->syncing;"
   "member->durable = PLANTED(SYNC_COVERS_LATER) ? member->appended : member->syncing;")
@@ -69,7 +69,7 @@ mutate(multicast/node/node_sync.c
   "node_outbox_release(&node->outbox);"
   "node_outbox_release(&node->outbox); if (PLANTED(SYNC_RELEASES_LATER)) { node_outbox_send(&node->outbox, true); }")
 mutate(multicast/node/node_sync.c
-  "if (check(node, log_status(node->log, &error), &error)) { /* Y3 */"
+  "if (check(node, log_status(node->log, &error), &error)) { /* SY3 */"
   "if (check(node, log_status(node->log, &error), &error) || PLANTED(FAILED_SYNC_RELEASES)) {")
 mutate(multicast/node/storage/node_writer.c
   "job == NODE_JOB_PREPARE) &&"
