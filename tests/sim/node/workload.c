@@ -8,6 +8,7 @@
 
 #include "multicast/base/assert.h"
 #include "partition/command/call.h"
+#include "partition/command/trim.h"
 #include "tests/sim/check_lives.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/record.h"
@@ -151,7 +152,13 @@ static void draw_large(struct request *request)
 
 static void draw_several(struct request *request)
 {
+    static char padded[ACCOUNTS][WIRE_TRIM_BYTES]; /* so that each group logs only its own */
     on_keys(request, os_one_in(2) ? KV_OP_MGET : KV_OP_MPUT);
+    for (uint32_t i = os_one_in(2) ? 0 : request->op.count; i < request->op.count; i++) {
+        memset(padded[i], '.', sizeof padded[i]);
+        memcpy(padded[i], request->texts[i].of, strlen(request->texts[i].of));
+        request->values[i] = kv_bytes_of(padded[i], sizeof padded[i]);
+    }
     request->op.policy = (kv_policy)os_between(KV_POLICY_DEFAULT, KV_POLICY_BORROW);
 }
 
