@@ -161,7 +161,7 @@ static enum wire_verdict order_message(struct together *together, kv_message_id 
         return WIRE_VERDICT_OK;
     }
     const struct reference_message said = {
-        id, destinations, message->timestamp, floor, wire_entry_body(message), NULL};
+        id, destinations, message->timestamp, floor, wire_entry_body(message), NULL, {0}};
     return reference_run(together->reference, &said, &together->answer) == REFERENCE_ANSWERED
                ? together->answer.verdict
                : WIRE_VERDICT_OK;

@@ -152,9 +152,13 @@ static void check_answers(struct together *together)
         if (message == NULL) {
             continue;
         }
-        const struct reference_message said = {
-            message->id,    message->destinations,    message->timestamp,
-            message->floor, wire_entry_body(message), NULL};
+        const struct reference_message said = {message->id,
+                                               message->destinations,
+                                               message->timestamp,
+                                               message->floor,
+                                               wire_entry_body(message),
+                                               NULL,
+                                               {0}};
         if (reference_run(replay, &said, &expected) == REFERENCE_ANSWERED) {
             check_answer(together, message->id, &expected);
         }
