@@ -323,7 +323,9 @@ static bool flush(struct node *node, bool synced)
             continue;
         }
         any = true;
-        (void)node_step_raft(node, member, (struct raft_event){.kind = RAFT_EVENT_FLUSH});
+        (void)node_step_raft(
+            node, member,
+            (struct raft_event){.kind = RAFT_EVENT_FLUSH, .paces = member->cut.paces});
         member->touched = false;
         if (!synced && syncs_first(member) && !node_sync_is_beside(node)) {
             node_put_out(node, member);

@@ -339,6 +339,7 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
         return STATUS_OK;
     case RAFT_EVENT_FLUSH:
         raft_log_sweep(&raft->log);
+        raft->paces = event->paces;
         raft_flush(raft);
         return STATUS_OK;
     case RAFT_EVENT_SNAPSHOT_SAVED:

@@ -122,6 +122,7 @@ struct raft_event {
     uint64_t offset;
     kv_node_id node;
     bool allowed;
+    bool paces; /* FLUSH: learners that are far behind get two entries for each new one */
     struct raft_link link;
     const struct wire_config *config;
     const struct raft_snapshot_point *point;
@@ -243,6 +244,8 @@ uint64_t raft_silence_us(const struct raft *raft,
                          kv_node_id node); /* of a voter, as its leader sees it; else 0 */
 bool raft_is_sending_snapshot(
     const struct raft *raft); /* a later SNAPSHOT_SAVED would make a member start anew */
+/* Leader: a learner that answers is still a whole APPEND or more behind, and needs the log. */
+bool raft_is_feeding_learner(const struct raft *raft);
 
 /* The entry at index, borrowed; NULL unless snapshot index < index <= last. */
 struct wire_entry *raft_entry(const struct raft *raft, kv_index index);

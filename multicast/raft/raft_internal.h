@@ -53,6 +53,9 @@ struct raft_peer {
     uint64_t round_first; /* answers of earlier rounds may be of a former life (R13) */
     kv_index catch_up;    /* learner: when this matches, it is as far as we were a beat ago */
     bool returns;         /* it was a voter when it was readmitted */
+    /* A paced learner gets its next APPEND when the log has reached this, or at that time. */
+    kv_index resume;
+    kv_instant resume_at;
     /* Ring: the last index of each append that has no answer yet. */
     uint32_t inflight_first, inflight_count;
     kv_index inflight[KV_APPEND_INFLIGHT_MAX];
@@ -150,6 +153,7 @@ struct raft {
     kv_index term_start; /* its NOOP; nothing is served before it is committed */
     uint64_t round;
     kv_index announced;         /* up to here the commit index does not wait for entries */
+    bool paces;                 /* as the last FLUSH said */
     uint64_t chunk_round;       /* numbers the pieces of snapshots sent */
     kv_node_id transfer_target; /* none: not handing over */
     kv_instant transfer_until;

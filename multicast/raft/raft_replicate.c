@@ -14,11 +14,16 @@
  * 4. A member whose link is full gets nothing but bare heartbeats, which may overtake what waits there. One whose link is slow is not
  *    silent, so nothing is sent to it twice.
  * 5. Rounds that follow each other closely go only to the quickest majority; a spare member gets one each news_us, and takes the place of
- *    whom it beats. So a member that stalls costs reads news_us, once. */
+ *    whom it beats. So a member that stalls costs reads news_us, once.
+ * 6. While the driver asks for it, a learner that is far behind gets two entries for each new one. Its backlog would otherwise take the
+ *    CPU, disk and link from the clients all at once. */
 #include "multicast/raft/raft_internal.h"
 
 /* How long bytes from the leader's node stand for the leader: the largest frame at 1 Mbit/s. They may be of another group. */
 #define RAFT_ARRIVING_US_MAX (64 * 1000 * 1000)
+
+/* The longest pause between two APPENDs to a paced learner: at least 20,000 entries a second. */
+#define RAFT_PACE_US_MAX 50000
 
 /* The entries of the last APPEND of one flush: followers that are equally far share one array. */
 struct raft_range {
@@ -119,18 +124,42 @@ static kv_instant raft_news_at(const struct raft *raft, const struct raft_peer *
     return kv_instant_add(peer->sent_at, raft->settings.news_us);
 }
 
+static bool raft_is_far_behind(const struct raft *raft, const struct raft_peer *peer)
+{
+    return !peer->voter && peer->progress == RAFT_PROGRESS_PIPELINE &&
+           peer->next.value + KV_APPEND_ENTRIES_MAX <= raft->log.last.value;
+}
+
+static bool raft_is_paused(const struct raft *raft, const struct raft_peer *peer)
+{
+    return raft->paces && raft_is_far_behind(raft, peer) &&
+           raft->log.last.value < peer->resume.value &&
+           !kv_instant_reached(peer->resume_at, raft->now);
+}
+
+bool raft_is_feeding_learner(const struct raft *raft)
+{
+    bool any = false;
+    for (uint32_t i = 0; i < raft->peer_count && raft->role == RAFT_LEADER; i++) {
+        any = any || raft_is_far_behind(raft, &raft->peers[i]);
+    }
+    return any;
+}
+
 /* Returns whether anything was sent. */
 static bool raft_flush_entries(struct raft *raft, struct raft_peer *peer, struct raft_range *last)
 {
     bool sent = false;
     bool pipeline = peer->progress == RAFT_PROGRESS_PIPELINE;
-    while (peer->next.value <= raft->log.last.value &&
+    while (peer->next.value <= raft->log.last.value && !raft_is_paused(raft, peer) &&
            (pipeline ? peer->inflight_count < KV_APPEND_INFLIGHT_MAX : !peer->probing)) {
         *last = raft_take_range(raft, peer->next, last);
         raft_send_append(raft, peer, (kv_index){peer->next.value - 1}, last->count, last->entries);
         sent = true;
         if (pipeline) {
             peer->next.value += last->count;
+            peer->resume.value = raft->log.last.value + last->count / 2;
+            peer->resume_at = kv_instant_add(raft->now, RAFT_PACE_US_MAX);
             uint32_t slot =
                 (peer->inflight_first + peer->inflight_count++) % KV_APPEND_INFLIGHT_MAX;
             peer->inflight[slot].value = peer->next.value - 1;

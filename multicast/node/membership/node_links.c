@@ -149,6 +149,9 @@ void node_links_turn(struct node *node)
         return;
     }
     links->look_at = kv_instant_add(node->now, LOOK_US);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node_checkpoint_look(node, &node->members[i]);
+    }
     if (file_has_changed(node->settings.config_path, &links->file_stamp)) {
         read_file(node);
     }

@@ -106,6 +106,35 @@ bool node_checkpoint_is_behind(const struct node *node, const struct node_member
            holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node);
 }
 
+/* ---- Learners ----
+ *
+ * A checkpoint drops the entries that a learner is catching up on, and it would need a snapshot.
+ * So a periodic one waits for it, within bounds; and pacing ends before the waiting does. */
+
+#define PACE_PERIODS_MAX 2
+#define WAIT_PERIODS_MAX 3
+
+/* New entries between two looks. With fewer, a learner disturbs few clients. */
+#define BUSY_ENTRIES 100
+
+void node_checkpoint_look(const struct node *node, struct node_member *member)
+{
+    struct node_cut *cut = &member->cut;
+    const kv_index last = raft_last(order_raft(member->order));
+    cut->paces = last.value >= cut->seen.value + BUSY_ENTRIES && !cut->wanted &&
+                 cut->log_bytes / PACE_PERIODS_MAX < node->settings.checkpoint_bytes &&
+                 !holds_much(node, member, ENTRIES_DUE_EIGHTHS);
+    cut->seen = last;
+}
+
+static bool waits_for_learner(const struct node *node, const struct node_member *member)
+{
+    return raft_is_feeding_learner(order_raft(member->order)) && !member->cut.wanted &&
+           !node->space.is_low &&
+           member->cut.log_bytes / WAIT_PERIODS_MAX < node->settings.checkpoint_bytes &&
+           !holds_much(node, member, ENTRIES_MAX_EIGHTHS);
+}
+
 /* ---- Beginning ---- */
 
 bool node_checkpoint_can_begin(const struct node_member *member)
@@ -164,7 +193,7 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
 void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 {
     struct node_cut *cut = &member->cut;
-    if (is_due(node, member)) {
+    if (is_due(node, member) && !waits_for_learner(node, member)) {
         const bool hurries = cut->wanted || node->space.is_low ||
                              holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
                              cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;

@@ -26,7 +26,9 @@ struct node_cut {
     enum status failed;               /* why; STATUS_OK: it did not */
     kv_instant scrub_at;              /* when it is read through next */
     bool shrinks;                     /* the disk is to get back what the last one does not need */
-    uint64_t count;                   /* written since the node was opened */
+    bool paces;     /* learners catch up slowly: the replica is busy, and may keep its log */
+    kv_index seen;  /* the last entry at the last look */
+    uint64_t count; /* written since the node was opened */
 };
 
 /* The mark of a checkpoint: bytes that hold the point and what order_save gave. */
@@ -44,6 +46,9 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member);
 
 /* Begin one, if it is due and the writer is free. */
 void node_checkpoint_begin_due(struct node *node, struct node_member *member);
+
+/* Every 100 ms: decide whether learners are paced. */
+void node_checkpoint_look(const struct node *node, struct node_member *member);
 
 /* Whether new writes have to wait for the running checkpoint, to bound memory. */
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);

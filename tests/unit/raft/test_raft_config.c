@@ -200,6 +200,44 @@ static void a_learner_without_the_configuration_in_force_is_made_no_voter(void *
     cluster_close(&cluster);
 }
 
+static void propose_and_settle(uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        assert_int_equal(cluster_propose(&cluster, 1, i), STATUS_OK);
+    }
+    cluster_settle(&cluster);
+}
+
+static bool has_all(uint32_t node)
+{
+    return raft_last(cluster_raft(&cluster, node)).value ==
+           raft_last(cluster_raft(&cluster, 1)).value;
+}
+
+static void a_paced_learner_waits_for_new_entries_or_for_time(void **state)
+{
+    (void)state;
+    enum { UNPACED, BY_ENTRIES, BY_TIME, WAYS };
+    for (int way = UNPACED; way < WAYS; way++) {
+        const struct wire_config learner = cluster_config(1, 1);
+        open_led(1, 2);
+        cluster.options.paces = way != UNPACED;
+        propose_and_settle(3500);
+        assert_int_equal(cluster_change(&cluster, 1, &learner), STATUS_OK);
+        cluster_run(&cluster, 2 * CLUSTER_HEARTBEAT_US);
+        assert_int_equal(has_all(2), way == UNPACED);
+        assert_int_equal(raft_is_feeding_learner(cluster_raft(&cluster, 1)), way != UNPACED);
+        if (way == BY_ENTRIES) {
+            propose_and_settle(KV_APPEND_ENTRIES_MAX / 2);
+        } else {
+            cluster_run(&cluster, CLUSTER_ELECTION_US);
+        }
+        assert_true(has_all(2));
+        assert_false(raft_is_feeding_learner(cluster_raft(&cluster, 1)));
+        cluster_close(&cluster);
+    }
+}
+
 static void learners_do_not_count_for_commit_votes_or_contact(void **state)
 {
     (void)state;
@@ -328,6 +366,7 @@ int main(void)
         cmocka_unit_test(a_change_that_is_truncated_is_taken_back),
         cmocka_unit_test(a_new_member_gets_the_whole_log_and_then_counts),
         cmocka_unit_test(a_learner_without_the_configuration_in_force_is_made_no_voter),
+        cmocka_unit_test(a_paced_learner_waits_for_new_entries_or_for_time),
         cmocka_unit_test(learners_do_not_count_for_commit_votes_or_contact),
         cmocka_unit_test(fewer_voters_commit_what_was_waiting),
         cmocka_unit_test(a_leader_that_is_removed_leads_until_that_is_committed_and_hands_over),
