@@ -1,6 +1,6 @@
 kv_core(kv_node_witness membership/node_witness.c LIBS kv_wire)
 kv_library(kv_node
-  node.c node_base.c node_crew.c node_effects.c node_meter.c node_observer.c node_outbox.c node_port.c node_problems.c node_reads.c
+  node.c node_base.c node_crew.c node_effects.c node_meter.c node_observer.c node_outbox.c node_pace.c node_port.c node_problems.c node_reads.c
   node_requests.c node_status.c node_sync.c node_turn.c node_waiters.c node_watch.c
   auth/node_audit.c auth/node_leases.c auth/node_door.c auth/node_guard.c auth/node_users.c
   membership/node_balance.c membership/node_compare.c membership/node_directory.c membership/node_doubt.c membership/node_identity.c
@@ -20,6 +20,7 @@ kv_test(unit node_crew ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_crew.c
   ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node)
 kv_test(unit node_memory ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_memory.c
   ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node Threads::Threads)
+kv_test(unit node_pace ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_pace.c LIBS kv_node)
 kv_test(unit node_reads ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_reads.c
   ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node)
 kv_test(unit node_watch ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_watch.c

@@ -187,6 +187,18 @@ static bool is_readable(int fd)
     return fd >= 0 && poll(&poll_fd, 1, 0) > 0;
 }
 
+/* After a turn that left no work. The turn may have synced, so this also reads the clock. */
+static void keep_pace(struct node *node)
+{
+    const kv_instant until = node_pace_pause(&node->pace, node->now);
+    node->now = node_clock();
+    if (!kv_instant_reached(until, node->now)) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = (long)(until.us - node->now.us) * 1000},
+                        NULL);
+        node->now = node_clock();
+    }
+}
+
 /* The stop request ends a sleep, and is looked at every so many busy turns: a system call saved in each. */
 #define STOP_LOOK_TURNS 64
 
@@ -210,7 +222,7 @@ enum status node_run(struct node *node, struct node_error *error)
         const int stop_fd = stopping ? -1 : node->settings.stop_fd;
         bool stop = false;
         if (!busy) {
-            node->now = node_clock(); /* the turn may have synced */
+            keep_pace(node);
             kv_instant deadline = node_deadline(node);
             uint64_t sleep = deadline.us > node->now.us ? deadline.us - node->now.us : 0;
             stop = node_crew_sleep(node, stopping, sleep < SLEEP_US_MAX ? sleep : SLEEP_US_MAX) &&

@@ -20,6 +20,7 @@
 #include "multicast/node/membership/node_links.h"
 #include "multicast/node/membership/node_origin.h"
 #include "multicast/node/node_outbox.h"
+#include "multicast/node/node_pace.h"
 #include "multicast/node/membership/node_peers.h"
 #include "multicast/node/storage/node_records.h"
 #include "multicast/node/storage/node_retention.h"
@@ -137,7 +138,8 @@ struct node {
     struct kv_buffer record;
     kv_instant now;
     kv_instant started;
-    kv_instant stop_by;         /* KV_INSTANT_NEVER until told to stop */
+    kv_instant stop_by; /* KV_INSTANT_NEVER until told to stop */
+    struct node_pace pace;
     kv_instant balance_at;      /* when leaders are looked at next */
     kv_instant compare_at;      /* when digests are told next */
     struct kv_buffer piece;     /* of an image */

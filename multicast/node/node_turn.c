@@ -246,10 +246,13 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
     }
     bool heard = reader->from.value != 0 && is_known(node, reader->from) &&
                  node_peers_on_frame(node, reader);
+    bool reads = false;
     struct wire_message message;
     while ((status = wire_frame_next(reader, &message)) == STATUS_OK) {
         if (reader->from.value == 0) {
             if (node_guard_message(node, route, &message)) {
+                reads = reads || (message.kind == WIRE_MESSAGE_REQUEST &&
+                                  message.as.request.mode == WIRE_REQUEST_READ);
                 node_on_client(node, route, &message);
             }
         } else if (node_space_takes_message(node, &message)) {
@@ -259,6 +262,9 @@ static void on_frame(struct node *node, struct net_route *route, kv_slice bytes)
                     node_peers_on_frame(node, reader); /* it may be the one that was waited for */
             }
         }
+    }
+    if (reads) {
+        node_pace_on_reads(&node->pace, route);
     }
     if (status != STATUS_END) {
         node->frames_dropped++;

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_pace: keeps read rounds large when many connections send one read each.
+ *
+ * A node that wakes up for every read confirms its leadership for one or two at a time. While it
+ * is crowded, it therefore pauses between its turns, without waiting for input. This only delays:
+ * a read still waits for a round that began after it, and no guarantee depends on a clock. Pure. */
+#ifndef KV_NODE_NODE_PACE_H
+#define KV_NODE_NODE_PACE_H
+
+#include "multicast/net/net.h"
+
+/* Crowded: in the last window about so many connections have sent at least so many frames. */
+#define NODE_PACE_WINDOW_US   10000
+#define NODE_PACE_CONNECTIONS 16
+#define NODE_PACE_FRAMES      128
+
+/* From one turn's start to the next. A read takes two turns, so each connection adds about what
+ * its read costs the node, and the pause does not become the limit of throughput. */
+#define NODE_PACE_CONNECTION_US 4
+#define NODE_PACE_TURN_US_MAX   200
+
+struct node_pace {
+    kv_instant window_ends;
+    uint64_t connections; /* a bit for each, by its hash */
+    uint32_t frames;
+    uint32_t turn_us; /* 0: not crowded */
+};
+
+/* A frame with linearizable reads has come. */
+void node_pace_on_reads(struct node_pace *pace, const struct net_route *route);
+
+/* After a turn that left no work: until when the node does not look at its input. */
+kv_instant node_pace_pause(struct node_pace *pace, kv_instant turn_began);
+
+#endif
