@@ -47,15 +47,13 @@ struct raft_peer {
     kv_instant sent_at;
     kv_instant heard_at; /* last answer in this term, or when we began to lead or to know it */
     /* Readmission of a member whose disk was emptied (raft_readmit.c). */
-    wire_tag tag; /* of the life that was readmitted in this term; 0: none was */
-    kv_index
-        admit_index; /* of the configuration that makes it a learner; committed: it may learn */
+    wire_tag tag;         /* of the life that was readmitted in this term; 0: none was */
+    kv_index admit_index; /* of the configuration that makes it a learner, once committed */
     uint64_t round_first; /* answers of earlier rounds may be of a former life (R13) */
     kv_index catch_up;    /* learner: when this matches, it is as far as we were a beat ago */
     bool returns;         /* it was a voter when it was readmitted */
-    /* A paced learner gets its next APPEND when the log has reached this, or at that time. */
-    kv_index resume;
-    kv_instant resume_at;
+    kv_index resume;      /* paced learner: its next APPEND leaves when the log has reached this, */
+    kv_instant resume_at; /* or at this time */
     /* Ring: the last index of each append that has no answer yet. */
     uint32_t inflight_first, inflight_count;
     kv_index inflight[KV_APPEND_INFLIGHT_MAX];
@@ -157,8 +155,7 @@ struct raft {
     uint64_t chunk_round;       /* numbers the pieces of snapshots sent */
     kv_node_id transfer_target; /* none: not handing over */
     kv_instant transfer_until;
-    kv_instant
-        walk_at; /* the next look at its members: a busy leader has no heartbeats, nor has one that is alone */
+    kv_instant walk_at; /* next look at its members: a busy or lone leader has no heartbeats */
 
     bool transfer_told;              /* TIMEOUT_NOW was sent since the last heartbeat */
     struct raft_read_waiting *reads; /* ring */

@@ -18,7 +18,7 @@ wanted="$(content)"
 say "a packed row of 123 bytes takes less than 200"
 expect 0 kvctl compact -o json
 same "a row for the node" '[1]' "$(jq -c '.result | map(.node)' <<<"$out")"
-expect 0 is_below 1 $((keys / 2 * 200 / 1024))
+expect 0 is_below 1 $((keys * 200 / 2 / 1024))
 same "content" "$wanted" "$(content)"
 expect 2 kvctl compact 2
 expect 2 kvctl compact all
