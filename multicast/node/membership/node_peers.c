@@ -233,16 +233,16 @@ static void on_foreign(struct node *node, kv_node_id from, kv_epoch theirs)
 static void note_stamp(struct node *node, const struct wire_frame_reader *frame)
 {
     struct node_peers *peers = &node->peers;
-    struct node_seen *seen = &peers->witness.peers[frame->from.value];
-    /* Starts are named by the wall clock, which may be behind on the machine with a new disk. */
-    const bool new_disk = seen->tag.value != peers->of[frame->from.value].tag.value;
-    if (frame->stamp.start > seen->stamp.start || (frame->stamp.start != 0 && new_disk)) {
-        *seen = (struct node_seen){peers->of[frame->from.value].tag, frame->stamp};
-        (void)node_peers_sync(node);
-    } else if (frame->stamp.start == seen->stamp.start && frame->stamp.start != 0 &&
-               frame->stamp.synced > seen->stamp.synced) {
-        seen->stamp = frame->stamp;
+    const struct node_seen heard = {peers->of[frame->from.value].tag, frame->stamp};
+    switch (node_witness_note(&peers->witness, frame->from, heard)) {
+    case NODE_NOTED_NOTHING:
+        break;
+    case NODE_NOTED_PROGRESS:
         peers->changed = true;
+        break;
+    case NODE_NOTED_START:
+        (void)node_peers_sync(node);
+        break;
     }
 }
 

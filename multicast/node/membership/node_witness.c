@@ -129,6 +129,26 @@ uint64_t node_witness_start(struct node_witness *witness, uint64_t at_least)
     return start;
 }
 
+enum node_noted node_witness_note(struct node_witness *witness, kv_node_id peer,
+                                  struct node_seen heard)
+{
+    struct node_seen *seen = &witness->peers[peer.value];
+    /* Starts are named by the wall clock, which may be behind on the machine with a new disk. A frame
+     * of the known start is a late one of the old disk. */
+    const bool new_disk =
+        seen->tag.value != heard.tag.value && seen->stamp.start != heard.stamp.start;
+    if (heard.stamp.start > seen->stamp.start || (heard.stamp.start != 0 && new_disk)) {
+        *seen = heard;
+        return NODE_NOTED_START;
+    }
+    if (heard.stamp.start == seen->stamp.start && heard.stamp.start != 0 &&
+        heard.stamp.synced > seen->stamp.synced) {
+        seen->stamp = heard.stamp;
+        return NODE_NOTED_PROGRESS;
+    }
+    return NODE_NOTED_NOTHING;
+}
+
 static uint32_t earlier_starts(const struct node_witness *witness)
 {
     return witness->start_count - (witness->started ? 1 : 0);

@@ -44,6 +44,13 @@ void node_witness_save(const struct node_witness *witness, struct kv_buffer *ret
  * a stamp has it. */
 uint64_t node_witness_start(struct node_witness *witness, uint64_t at_least);
 
+enum node_noted { NODE_NOTED_NOTHING, NODE_NOTED_PROGRESS, NODE_NOTED_START };
+
+/* A frame of a peer has this stamp. The tag is that of the peer's last greeting. A new start has to
+ * be saved durably. */
+enum node_noted node_witness_note(struct node_witness *witness, kv_node_id peer,
+                                  struct node_seen heard);
+
 enum node_copy {
     NODE_COPY_CURRENT, /* as far as this peer knows */
     NODE_COPY_OLDER,   /* the directory lacks what the peer has seen */

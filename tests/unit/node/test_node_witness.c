@@ -58,11 +58,29 @@ static void a_damaged_file_accuses_nobody(void **state)
     kv_buffer_close(&saved);
 }
 
+static void a_late_frame_of_an_old_disk_is_not_held_against_the_new_one(void **state)
+{
+    static struct node_witness witness;
+    const kv_node_id peer = {2};
+    const wire_tag old_disk = {7};
+    const wire_tag new_disk = {8};
+    (void)state;
+    (void)node_witness_note(&witness, peer, (struct node_seen){old_disk, {100, 500}});
+    (void)node_witness_note(&witness, peer, (struct node_seen){new_disk, {0, 0}});
+    (void)node_witness_note(&witness, peer, (struct node_seen){new_disk, {100, 510}});
+    assert_int_equal(witness.peers[peer.value].tag.value, old_disk.value);
+    /* The new machine's clock is behind. */
+    (void)node_witness_note(&witness, peer, (struct node_seen){new_disk, {90, 1}});
+    assert_int_equal(witness.peers[peer.value].tag.value, new_disk.value);
+    assert_int_equal(witness.peers[peer.value].stamp.start, 90);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_directory_is_older_iff_it_lacks_what_was_seen),
         cmocka_unit_test(a_damaged_file_accuses_nobody),
+        cmocka_unit_test(a_late_frame_of_an_old_disk_is_not_held_against_the_new_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
