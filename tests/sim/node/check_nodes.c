@@ -46,20 +46,32 @@ static void skip_restored(struct check_raft *check, const struct raft *raft)
     }
 }
 
+static bool is_judged(const struct host *host)
+{
+    return !world.mistaken && (!host->suspect || host->open->level.in_force.epoch.value != 0);
+}
+
+static void observe_raft(const struct node *node, const struct node_member *member)
+{
+    struct check_raft *check = &groups[member->group.value].raft;
+    check->group = member->group;
+    skip_restored(check, order_raft(member->order));
+    check_raft_observe(check, &os.result->report, node->self, order_raft(member->order));
+}
+
 void check_nodes_turned(const struct host *host)
 {
     const struct node *node = host->open;
     struct sim_report *report = &os.result->report;
-    if (world.mistaken || (host->suspect && node->level.in_force.epoch.value == 0)) {
+    if (!is_judged(host)) {
         return;
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
         const uint64_t position = order_delivered(member->order);
         struct group *group = &groups[member->group.value];
-        group->raft.group = group->digest.group = member->group;
-        skip_restored(&group->raft, order_raft(member->order));
-        check_raft_observe(&group->raft, report, node->self, order_raft(member->order));
+        group->digest.group = member->group;
+        observe_raft(node, member);
         if (position == group->sampled[host->node] || member->touched ||
             member->effects.delivery_count > 0) {
             continue;
@@ -128,6 +140,10 @@ static void check_promise(const struct host *host, kv_group_id group, kv_term te
 
 void check_nodes_on_checkpoint(const struct host *host, kv_group_id group, kv_index index)
 {
+    /* The checkpoint may outlive this iteration, and with it entries that nobody has seen yet. */
+    if (is_judged(host)) {
+        observe_raft(host->open, node_member_of(host->open, group));
+    }
     check_promise(host, group, (kv_term){0}, index);
 }
 
