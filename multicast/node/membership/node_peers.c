@@ -305,6 +305,10 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
         node_witness_forget_starts(&peers->witness);
         node_doubt_directory(node, frame->from, copy == NODE_COPY_USED);
     }
+    const uint64_t renamed = first ? node_witness_rename(&peers->witness, seen) : 0;
+    if (renamed != 0) {
+        node->outbox.stamp.start = node_peers_sync(node) ? renamed : 0;
+    }
     node->outbox.stamped[frame->from.value] = true;
     note_stamp(node, frame);
     node_level_learn(node, (struct wire_level){frame->version, frame->epoch});

@@ -177,6 +177,16 @@ enum node_copy node_witness_judge(const struct node_witness *witness, struct nod
     return seen.stamp.start < witness->starts[earlier - 1].start ? NODE_COPY_USED : NODE_COPY_OLDER;
 }
 
+uint64_t node_witness_rename(struct node_witness *witness, struct node_seen seen)
+{
+    if (!witness->started || earlier_starts(witness) > 0 ||
+        seen.stamp.start <= witness->starts[0].start) {
+        return 0;
+    }
+    witness->starts[0].start = seen.stamp.start + 1;
+    return witness->starts[0].start;
+}
+
 void node_witness_forget_starts(struct node_witness *witness)
 {
     drop_starts(witness, earlier_starts(witness));

@@ -60,6 +60,11 @@ enum node_copy {
 /* Compare the directory with what a peer has seen of this node. */
 enum node_copy node_witness_judge(const struct node_witness *witness, struct node_seen seen);
 
+/* A peer remembers a start that this directory has forgotten, and named above the present one by a
+ * clock that was ahead. It would ignore the present start, and accuse the next. So the present one
+ * gets a higher name, which is returned and must be saved as above; 0: that is not needed. */
+uint64_t node_witness_rename(struct node_witness *witness, struct node_seen seen);
+
 /* An older copy has been dealt with: peers that come later with the same story are not listened to. */
 void node_witness_forget_starts(struct node_witness *witness);
 

@@ -75,12 +75,33 @@ static void a_late_frame_of_an_old_disk_is_not_held_against_the_new_one(void **s
     assert_int_equal(witness.peers[peer.value].stamp.start, 90);
 }
 
+static void a_forgotten_start_of_a_faster_clock_does_not_accuse_the_next_one(void **state)
+{
+    static struct node_witness witness;
+    static struct node_witness peer;
+    const kv_node_id self = {2};
+    struct kv_buffer saved = {0};
+    (void)state;
+    (void)node_witness_note(&peer, self, (struct node_seen){TAG, {100, 10}});
+    node_witness_init(&witness, TAG, 20, kv_slice_of("", 0));
+    assert_int_equal(node_witness_start(&witness, 50), 50);
+    assert_int_equal(node_witness_judge(&witness, peer.peers[self.value]), NODE_COPY_CURRENT);
+    const uint64_t start = node_witness_rename(&witness, peer.peers[self.value]);
+    (void)node_witness_note(&peer, self, (struct node_seen){TAG, {start, 25}});
+    node_witness_save(&witness, &saved);
+    node_witness_init(&witness, TAG, 30, kv_buffer_slice(&saved));
+    assert_int_equal(node_witness_judge(&witness, peer.peers[self.value]), NODE_COPY_CURRENT);
+    assert_int_equal(judge(&witness, 50, 22), NODE_COPY_CURRENT); /* who knew only the first name */
+    kv_buffer_close(&saved);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_directory_is_older_iff_it_lacks_what_was_seen),
         cmocka_unit_test(a_damaged_file_accuses_nobody),
         cmocka_unit_test(a_late_frame_of_an_old_disk_is_not_held_against_the_new_one),
+        cmocka_unit_test(a_forgotten_start_of_a_faster_clock_does_not_accuse_the_next_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
