@@ -78,10 +78,11 @@ bank: everything ## BANK_SECONDS=600 of transfers while keys move and nodes die;
 	@KV_BIN=$(BUILD)/bin KV_BANK_SECONDS=30 bash tests/system/elastic_bank.sh
 	@for bank in procedure service; do KV_BIN=$(abspath $(BUILD))/bin KV_BANK_SECONDS=120 bash tests/system/$${bank}_bank.sh || exit 1; done
 
-bench: everything ## gets, puts and YCSB-A on 3 nodes, interleaved with version 0.1 and a bare program
-	@bash tests/compat/build_released.sh 0.1 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
+bench: everything ## gets, puts and wide commands on 3 nodes, interleaved with version 0.2 and a bare program
+	@bash tests/compat/build_released.sh 0.2 $(BUILD)/released "-O2 -g" || [ $$? = 77 ]
 	@bench/scripts/run.sh $(BUILD)/bin
 	@bench/scripts/cross.sh $(BUILD)/bin
+	@bench/scripts/partitions.sh $(BUILD)/bin
 
 calls: everything ## benchmark procedures in each mode, in isolation and on 3 nodes
 	@bench/scripts/calls.sh $(BUILD)/bin
