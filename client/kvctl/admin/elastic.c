@@ -79,11 +79,12 @@ enum kvctl_exit kvctl_elastic_wait(struct kvctl_elastic *elastic, const char *fo
     (void)fputs(terminal ? "\r\033[K" : "", stderr);
     if (kvctl_interrupted() || (options->timeout_ms != 0 &&
                                 kv_now_us() - elastic->began_us >= options->timeout_ms * 1000)) {
+        /* Once its change is complete, another 'partition add' adds more, for good. */
+        const bool adds = elastic->command->detail == KVCTL_ELASTIC_PARTITION_ADD;
         return kvctl_fail(
             options, kvctl_interrupted() ? KVCTL_EXIT_INTERRUPTED : KVCTL_EXIT_IN_DOUBT,
-            "%s: %s; the cluster continues the change in the background; run the same command "
-            "to keep waiting",
-            elastic->command->name, line);
+            "%s: %s; the cluster continues the change in the background; run %s to keep waiting",
+            elastic->command->name, line, adds ? "'kvctl partition even'" : "the same command");
     }
     return KVCTL_EXIT_OK;
 }

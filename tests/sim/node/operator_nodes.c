@@ -207,7 +207,11 @@ bool operator_add_partition(void)
     if (hosts_map()->wanted.group_count > PARTITIONS_MAX) {
         return false;
     }
-    operator_insist("partition add");
+    struct os_process *kvctl = operator_kvctl("partition add --timeout 10s");
+    if (os_join(kvctl) != 0) {
+        const bool begun = strstr((const char *)kvctl->output.data, "partition even") != NULL;
+        operator_insist(begun ? "partition even" : "partition add");
+    }
     if (os_one_in(2)) {
         (void)operator_retire_partition();
     }
