@@ -176,7 +176,10 @@ static void on_node(struct node *node, const struct wire_message *message, bool 
         if (node->reader.epoch.value != 0 && node_origin_is_open(node)) {
             node_level_learn(node, (struct wire_level){node->reader.version, node->reader.epoch});
         }
-        if (is_of_this_epoch(node, &node->reader)) {
+        /* Nodes of one restore have a map in common before they have a cluster id. */
+        const bool of_restore =
+            heard && node->level.in_force.epoch.value == 0 && node->origin.restore.backup != 0;
+        if (is_of_this_epoch(node, &node->reader) || of_restore) {
             node_directory_on_news(node, message->from, &message->as.news);
         }
     } else if (!heard && !is_known(node, message->from)) {

@@ -34,4 +34,19 @@ expect 0 kvctl cluster destroy
 expect 0 env KV_IDENTITY="$work/keys/user-admin.pem" kvctl restore "$work/a.kvb" --nodes 1
 has "the note" "unset KV_IDENTITY" "$err"
 expect 0 kvctl get a
+expect 0 kvctl cluster destroy
+
+say "a node that was left out of a restore with an added partition gets its data from the others"
+KV_SECURE='' start --nodes 4 --partitions 2
+kvctl cluster kill 1 2 3 4 -q
+rm -r "$KV_CLUSTER"/node-*/data
+sed -i '/^groups:/,$d' "$KV_CLUSTER/cluster.yaml"
+printf 'groups:\n  - {id: 0, members: [1, 2, 3]}\n  - {id: 1, members: [1, 2, 3]}\n  - {id: 2, members: [4]}\n' >>"$KV_CLUSTER/cluster.yaml"
+for node in 2 3 4; do
+    expect 0 kvd restore --config "$KV_CLUSTER/cluster.yaml" --node $node --dir "$KV_CLUSTER/node-$node/data" "$work/a.kvb"
+done
+kvctl cluster restart 1 2 3 -q --timeout 1ms 2>/dev/null # without node 4 the cluster gets no id
+await 60 grep "group 1: installed a snapshot" "$KV_CLUSTER/node-1/log"
+expect 0 kvctl cluster restart 4 --timeout 60s
+expect 0 kvctl get a --timeout 30s
 done_
