@@ -83,7 +83,7 @@ static size_t sync_count;
 
 static double measure_log(struct log *log, const uint8_t *data, size_t size)
 {
-    const struct log_record record = {LOG_RECORD_ENTRY, {1}, kv_slice_of(data, size)};
+    const struct log_record record = {LOG_RECORD_ENTRY, {1}, kv_slice_of(data, size), 0};
     double first = now();
     double before = first;
     for (int i = 0; i < BATCHES; i++) {
