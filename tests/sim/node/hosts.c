@@ -95,12 +95,35 @@ static void on_send(kv_slice frame)
     }
 }
 
+/* For each node: its highest incarnation, and whether a later one was ever named lower. That takes
+ * a new disk, a clock that went back, and no peer who remembers; an absent one may then accuse it. */
+static struct {
+    uint64_t highest;
+    bool went_back;
+} incarnations[KV_NODES_MAX + 1];
+
+OS_WRAP(node_witness_start, uint64_t, (struct node_witness * witness, uint64_t at_least),
+        (witness, at_least))
+{
+    const uint64_t start = __real_node_witness_start(witness, at_least);
+    const uint16_t node = own_host()->node;
+    if (start > incarnations[node].highest) {
+        incarnations[node].highest = start;
+    } else {
+        incarnations[node].went_back = true;
+    }
+    return start;
+}
+
 /* Crashes and full disks never damage data, so they are no reason for an alarm. */
 static void on_line(struct os_process *process, const char *line)
 {
     const struct host *host = process->owner;
     if (strstr(line, "procedures skip") != NULL) {
         os_finish(); /* two kills during one batch of calls look like a procedure that crashes */
+    }
+    if (strstr(line, "is an old copy") != NULL && incarnations[host->node].went_back) {
+        os_finish();
     }
     if (strstr(line, "ALARM") != NULL && !world.mistaken && !host->suspect) {
         os_fail("alarm", "%s: %s", process->name, line);
@@ -343,5 +366,6 @@ const struct wire_directory *hosts_map(void)
 void hosts_forget_cluster(void)
 {
     memset(&newest_map, 0, sizeof newest_map);
+    memset(incarnations, 0, sizeof incarnations);
     check_nodes_forget();
 }
