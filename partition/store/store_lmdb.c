@@ -138,6 +138,25 @@ enum status store_lmdb_handles_open(const struct store_lmdb *lmdb, MDB_txn *txn,
     return status != STATUS_OK ? status : open_tables(lmdb, txn, 0, ret);
 }
 
+/* After a failed sync the cache may show a commit that no later sync covers, unless it is written
+ * again. That can only be LMDB's two first pages: the others were synced before those were written.
+ * A disk that refuses the write leaves things as they were. */
+static void write_first_pages_again(const struct store_lmdb *lmdb)
+{
+    MDB_stat stat;
+    int file = -1;
+    size_t size = 0;
+    if (mdb_env_stat(lmdb->env, &stat) != 0 || mdb_env_get_fd(lmdb->env, &file) != 0) {
+        return;
+    }
+    const size_t most = (size_t)2 * stat.ms_psize;
+    uint8_t *pages = kv_alloc(most);
+    if (file_read(NULL, file, lmdb->directory, pages, most, 0, &size, NULL) == STATUS_OK) {
+        (void)file_write(NULL, file, lmdb->directory, pages, size, 0, NULL);
+    }
+    kv_free(pages);
+}
+
 static enum status open_generation(struct store_lmdb *lmdb)
 {
     MDB_envinfo info;
@@ -162,7 +181,10 @@ static enum status open_generation(struct store_lmdb *lmdb)
     code = mdb_txn_commit(txn); /* of a reader, too: it keeps the handles of the tables */
     /* A killed process may have left its last commit, or the file's name, in the cache alone. The
      * caller is about to rely on both, and gives up the log before them. */
-    code = code != 0 || is_new || lmdb->options.read_only ? code : mdb_env_sync(lmdb->env, 1);
+    if (code == 0 && !is_new && !lmdb->options.read_only) {
+        write_first_pages_again(lmdb);
+        code = mdb_env_sync(lmdb->env, 1);
+    }
     if (code != 0 || lmdb->options.read_only) {
         return store_lmdb_file_status(lmdb, lmdb->env, code);
     }
