@@ -63,12 +63,14 @@ static void cut_power(struct host *host)
     }
 }
 
-/* The first finds what the second has left unsynced. */
+/* The second finds what the first has left unsynced, also if a sync of the new start fails. */
 static void kill_then_cut(struct host *host)
 {
     if (lie_in_wait(host)) {
         host_kill(host);
+        host->machine->disk->fails_in = os_one_in(4) ? (uint32_t)os_between(1, 16) : 0;
         os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
+        host->machine->disk->fails_in = 0;
         cut_power(host);
     }
 }

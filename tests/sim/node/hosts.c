@@ -346,10 +346,12 @@ uint32_t hosts_count(void)
 
 bool hosts_are_up(void)
 {
+    const struct wire_wanted *wanted = &hosts_map()->wanted;
     bool all = true;
     EACH_HOST(host)
     {
-        all = all && (!host->wanted || host->open != NULL);
+        const bool removed = wanted->nodes[host->node].state == WIRE_NODE_OUT; /* it may refuse */
+        all = all && (!host->wanted || host->open != NULL || removed);
     }
     return all;
 }
