@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # What changing a cluster costs those who use it: throughput meanwhile, against the seconds before and after in the same run.
-# usage: elastic.sh [BIN]      CASES="changes shops chirper" KEYS=200000 (of 100 bytes; half of them move) CLIENTS=64 PLAN_SECONDS=40
+# usage: elastic.sh [BIN]      CASES="changes replacement shops chirper" KEYS=200000 (of 100 bytes; half of them move) CLIENTS=64 PLAN_SECONDS=40
 set -euo pipefail
 PATH="$(realpath "${1:-build/bin}"):$PATH"
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")" calm=8 clients="${CLIENTS:-64}"
@@ -27,11 +27,19 @@ meanwhile() {
 replace() { kvctl cluster add-node "$@" && kvctl node remove 1 "$@"; }
 shrink() { kvctl partition retire 4 "$@" && kvctl partition retire 3 "$@"; }
 
-changes() {
+begin() {
     kvctl cluster start --nodes 3 --partitions 2 >/dev/null
     "${load[@]}" -c 256 --load-only >/dev/null
+}
+
+changes() {
+    begin
     meanwhile "2 partitions become 4" kvctl partition add 2 --yes
     meanwhile "and 2 again" shrink
+}
+
+replacement() {
+    begin
     meanwhile "a node is replaced" replace
 }
 
@@ -50,7 +58,7 @@ planned() {
 shops() { planned sale shops; }
 chirper() { planned post chirper --scatter; }
 
-for case in ${CASES:-changes shops chirper}; do
+for case in ${CASES:-changes replacement shops chirper}; do
     "$case"
     kvctl cluster destroy -q
 done
