@@ -13,14 +13,10 @@ void node_pace_on_reads(struct node_pace *pace, const struct net_route *route)
 kv_instant node_pace_pause(struct node_pace *pace, kv_instant turn_began)
 {
     if (kv_instant_reached(pace->window_ends, turn_began)) {
-        const uint32_t connections = (uint32_t)__builtin_popcountll(pace->connections);
-        const uint32_t turn_us = connections * NODE_PACE_CONNECTION_US;
-        const bool crowded =
-            pace->frames >= NODE_PACE_FRAMES && connections >= NODE_PACE_CONNECTIONS;
-        *pace = (struct node_pace){.window_ends = kv_instant_add(turn_began, NODE_PACE_WINDOW_US)};
-        if (crowded) {
-            pace->turn_us = turn_us < NODE_PACE_TURN_US_MAX ? turn_us : NODE_PACE_TURN_US_MAX;
-        }
+        const bool crowded = pace->frames >= NODE_PACE_FRAMES &&
+                             __builtin_popcountll(pace->connections) >= NODE_PACE_BITS;
+        *pace = (struct node_pace){.window_ends = kv_instant_add(turn_began, NODE_PACE_WINDOW_US),
+                                   .turn_us = crowded ? NODE_PACE_TURN_US : 0};
     }
     return kv_instant_add(turn_began, pace->turn_us);
 }

@@ -9,15 +9,14 @@
 
 #include "multicast/net/net.h"
 
-/* Crowded: in the last window about so many connections have sent at least so many frames. */
-#define NODE_PACE_WINDOW_US   10000
-#define NODE_PACE_CONNECTIONS 16
-#define NODE_PACE_FRAMES      128
+/* Crowded: in the last window at least so many frames have come, from connections that set so many
+ * of the 64 bits. That takes about 120; with 64 connections the pause costs more than it saves. */
+#define NODE_PACE_WINDOW_US 10000
+#define NODE_PACE_BITS      54
+#define NODE_PACE_FRAMES    128
 
-/* From one turn's start to the next. A read takes two turns, so each connection adds about what
- * its read costs the node, and the pause does not become the limit of throughput. */
-#define NODE_PACE_CONNECTION_US 4
-#define NODE_PACE_TURN_US_MAX   200
+/* From one turn's start to the next. */
+#define NODE_PACE_TURN_US 200
 
 struct node_pace {
     kv_instant window_ends;

@@ -23,7 +23,7 @@ static uint32_t turns_for(struct node_pace *pace, kv_instant *now, uint32_t conn
                            &(struct net_route){.size = 1, .bytes = {(uint8_t)(i % connections)}});
         if (kv_instant_reached(paused_until, *now)) {
             paused_until = node_pace_pause(pace, *now);
-            assert_in_range(paused_until.us - now->us, 0, NODE_PACE_TURN_US_MAX);
+            assert_in_range(paused_until.us - now->us, 0, NODE_PACE_TURN_US);
             turns++;
         }
     }
@@ -36,9 +36,8 @@ static void only_a_crowd_is_paced(void **state)
     struct node_pace pace = {0};
     kv_instant now = {1};
     assert_int_equal(turns_for(&pace, &now, 1, 20), READS);
-    assert_int_equal(turns_for(&pace, &now, 15, 20), READS);
-    assert_int_equal(turns_for(&pace, &now, 64, 100), READS);
-    assert_in_range(turns_for(&pace, &now, 64, 20), 1, READS / 5);
+    assert_int_equal(turns_for(&pace, &now, 64, 20), READS);
+    assert_int_equal(turns_for(&pace, &now, 256, 100), READS);
     assert_in_range(turns_for(&pace, &now, 256, 20), 1, READS / 5);
     (void)turns_for(&pace, &now, 1, 20); /* the crowd leaves */
     assert_int_equal(turns_for(&pace, &now, 1, 20), READS);
