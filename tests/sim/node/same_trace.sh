@@ -10,7 +10,7 @@ for seed in 1 2 3; do
         { echo "seed $seed changes when it is traced"; exit 1; }
 done
 
-found="$("$KV_BIN/kvsim-node-planted" --planted log_directory_sync --seeds 10 --first 1 || true)"
+found="$("$KV_BIN/kvsim-node-planted" --planted ack_before_sync --seeds 10 --first 1 || true)"
 violation="$(grep -m 1 VIOLATION <<<"$found")"
 replay="$(sed -n 's/^ *replay: //p' <<<"$found" | sed -n 1p)"
 grep -qxF "$violation" <<<"$(eval "$replay" || true)" || { echo "'$replay' does not reproduce: $violation"; exit 1; }
