@@ -226,6 +226,12 @@ void faults_set(enum faults_mode mode)
     if (faults.mode != mode) {
         os_say("faults %s", words[mode]);
         faults.mode = mode;
+        EACH_HOST(host)
+        {
+            if (mode == FAULTS_CALM) {
+                host->machine->disk->fails_in = 0; /* that of kill_then_cut, which sleeps on */
+            }
+        }
         os_wake(&faults, os.now);
     }
 }
