@@ -75,6 +75,28 @@ export KV_CLIENT_KEY=shop.key
 expect 0 ask get a
 same "the value" 6 "$out"
 
+say "an answered write survives the rollback of a counter file by one step"
+state="$(home_of b)/counter/state"
+halt c kvd
+coproc writer { exec kvctl --timeout 60s pipe; }
+write() { echo "{\"op\":\"put\",\"key\":\"w\",\"value\":\"$1\"}" >&"${writer[1]}"; read -r said <&"${writer[0]}"; has "the put" '"ok"' "$said"; }
+write old
+cp "$state" older
+write new
+for victim in "a kvd" "b kvd" "b kvcounter"; do halt "${victim% *}" "${victim#* }"; done
+# shellcheck disable=SC2154 # coproc sets it
+kill -KILL "$writer_PID"
+cp "$state" newer
+cp older "$state"
+mv "$(home_of a)/kvd.sh" kvd.sh
+service deploy 2>/dev/null
+# A slow machine may have ordered the put twice. Then the copy is two steps old, and is refused.
+if grep -q "an old copy" "$(home_of b)/kvd.log"; then halt b kvcounter; cp newer "$state"; service deploy 2>/dev/null; fi
+expect 0 ask get w
+same "the value" new "$out"
+mv kvd.sh "$(home_of a)/kvd.sh"
+deploy
+
 say "a counter whose file is older, damaged or missing never signs again; its member is renewed"
 state="$(home_of c)/counter/state"
 cp "$state" older

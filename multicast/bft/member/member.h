@@ -54,7 +54,7 @@ struct member_settings {
     void (*report)(const char *line, void *unused); /* for the operator's log */
 };
 
-/* Serve until told to stop (OK). END: its state was wrong and is set aside; run it again with a new application [rule 13].
+/* Serve until told to stop (OK). END: it has set a wrong state aside, or brought its counter up to date; run it again with a new application [rules 13, 15].
  * NETWORK: address or counter cannot be had. FOREIGN: the counter is not the one that the log knows [rule 16]. UNSAFE: the key file.
  * Else statuses of log.h. */
 KV_MUST_CHECK enum status member_run(const struct member_settings *settings,

@@ -98,7 +98,16 @@ static enum status replay(struct member *member)
         }
         note_record(member, (struct segment){record.segment, tag});
     }
-    return status == STATUS_END ? STATUS_OK : status;
+    if (status != STATUS_END) {
+        return status;
+    }
+    const struct counter_request unfinished = sealed_unfinished(member->core);
+    return unfinished.kind == SEAL_NONE ? STATUS_OK
+           : member_sign(member, unfinished, &(struct seal){0})
+               ? file_fail(member->error, STATUS_END,
+                           "the trusted counter lacked the last request in the log, after a crash "
+                           "or a rollback of its file; repeated that request")
+               : member->failure;
 }
 
 enum status member_recover(struct member *member, const struct counter_view *counter)

@@ -52,6 +52,9 @@ bool sealed_ask(struct sealed *sealed, enum seal_kind kind, struct seal_mark mar
 {
     KV_ASSERT(sealed->effects.request.kind == SEAL_NONE);
     sealed->effects.request = (struct counter_request){kind, mark};
+    if (kind == SEAL_PROMISE ? mark.term > sealed->counter.promised : !seal_is_note(kind)) {
+        sealed_write_request(sealed); /* [rule 15] it changes the counter's state */
+    }
     return true;
 }
 

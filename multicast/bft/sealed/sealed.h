@@ -97,6 +97,10 @@ void sealed_destroy(struct sealed **sealed);
  * been further than it says [rule 16]. */
 KV_MUST_CHECK enum status sealed_replay(struct sealed *sealed, kv_slice record, uint64_t *ret_tag);
 
+/* [rule 15] After the replay: the last logged request, if the counter's state lacks it; else one of
+ * kind NONE. The driver sends it to the counter, discards this core, and replays into a new one. */
+struct counter_request sealed_unfinished(const struct sealed *sealed);
+
 const struct sealed_effects *sealed_step(struct sealed *sealed, const struct sealed_event *event);
 
 /* When the next FLUSH is due. */

@@ -48,6 +48,7 @@ struct sealed {
     uint32_t idle_terms; /* since the last commit */
 
     struct counter_view counter;
+    struct counter_request unfinished;    /* sealed_unfinished */
     struct sealed_evidence evidence;      /* for the counter's last */
     struct sealed_evidence next_evidence; /* for what it is being asked */
     struct sealed_term term;
@@ -103,6 +104,7 @@ void sealed_drop_log(struct sealed *sealed, uint64_t up_to);
 /* sealed_records.c */
 void sealed_write_chain(struct sealed *sealed, struct seal_mark mark);
 void sealed_write_proof(struct sealed *sealed);
+void sealed_write_request(struct sealed *sealed);
 void sealed_write_evidence(struct sealed *sealed, struct sealed_evidence *evidence);
 void sealed_write_link(struct sealed *sealed, struct sealed_certificate *link);
 

@@ -2,12 +2,12 @@
 /* sealed_records: what a member writes, and how it goes on from that. The own disk is believed; its checksums are the driver's. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
-enum record_kind { RECORD_BLOCK, RECORD_PROOF, RECORD_EVIDENCE, RECORD_LINK };
+enum record_kind { RECORD_BLOCK, RECORD_PROOF, RECORD_EVIDENCE, RECORD_LINK, RECORD_REQUEST };
 
 static size_t begin_record(struct kv_buffer *records, uint32_t kind, uint64_t tag)
 {
     const size_t begun = sealed_item_begin(records, tag);
-    coder_u32(CODER_TO(records), &kind, RECORD_LINK);
+    coder_u32(CODER_TO(records), &kind, RECORD_REQUEST);
     coder_u64(CODER_TO(records), &tag);
     return begun;
 }
@@ -48,6 +48,15 @@ void sealed_write_link(struct sealed *sealed, struct sealed_certificate *link)
     struct kv_buffer *records = &sealed->effects.records;
     const size_t begun = begin_record(records, RECORD_LINK, link->at.index);
     sealed_code_certificate(CODER_TO(records), link);
+    sealed_item_end(records, begun);
+}
+
+void sealed_write_request(struct sealed *sealed)
+{
+    struct kv_buffer *records = &sealed->effects.records;
+    const size_t begun = begin_record(records, RECORD_REQUEST, 0);
+    counter_code_view(CODER_TO(records), &sealed->counter);
+    counter_code_request(CODER_TO(records), &sealed->effects.request);
     sealed_item_end(records, begun);
 }
 
@@ -103,6 +112,24 @@ static bool replay_evidence(struct sealed *sealed, struct coder *coder)
     return !is_further(&then, &sealed->counter);
 }
 
+/* [rules 15, 16] A counter that is still in the state before a logged request has either never
+ * received it, or has been rolled back by one step. False: it is older than that. */
+static bool replay_request(struct sealed *sealed, struct coder *coder)
+{
+    struct counter_view before;
+    struct counter_request request;
+    counter_code_view(coder, &before);
+    counter_code_request(coder, &request);
+    sealed->unfinished =
+        is_further(&sealed->counter, &before) ? (struct counter_request){0} : request;
+    return !coder_is_done(coder) || !is_further(&before, &sealed->counter);
+}
+
+struct counter_request sealed_unfinished(const struct sealed *sealed)
+{
+    return sealed->unfinished;
+}
+
 static void replay_link(struct sealed *sealed, struct coder *coder)
 {
     struct sealed_certificate link = {0};
@@ -116,7 +143,7 @@ enum status sealed_replay(struct sealed *sealed, kv_slice record, uint64_t *ret_
 {
     struct coder coder = {.rest = record};
     uint32_t kind;
-    coder_u32(&coder, &kind, RECORD_LINK);
+    coder_u32(&coder, &kind, RECORD_REQUEST);
     coder_u64(&coder, ret_tag);
     switch ((enum record_kind)kind) {
     case RECORD_BLOCK:
@@ -132,6 +159,11 @@ enum status sealed_replay(struct sealed *sealed, kv_slice record, uint64_t *ret_
         break;
     case RECORD_LINK:
         replay_link(sealed, &coder);
+        break;
+    case RECORD_REQUEST:
+        if (!replay_request(sealed, &coder)) {
+            return STATUS_FOREIGN;
+        }
         break;
     }
     kv_buffer_clear(&sealed->effects.records); /* they are those that are being read */

@@ -15,18 +15,76 @@ static void load(struct actor *actor)
     actor->frozen = 0;
 }
 
-void actor_start(struct world *world, struct actor *actor)
+static bool replay(struct world *world, struct actor *actor)
 {
     kv_slice records = kv_buffer_slice(&actor->records);
     struct sealed_item item;
+    bool good = true;
+    sealed_destroy(&actor->core);
     actor->core = sealed_new(&world->settings, &actor->first, &actor->counter.view,
                              actor->saved.at.index > 0 ? &actor->saved : NULL, world->now);
     load(actor);
     while (sealed_next_item(&records, &item)) {
-        require(world,
-                sealed_replay(actor->core, item.bytes, &item.tag) == STATUS_OK || actor->lies,
-                "a member refuses its own disk");
+        good = sealed_replay(actor->core, item.bytes, &item.tag) == STATUS_OK && good;
     }
+    return good;
+}
+
+static bool sign(struct world *world, struct actor *actor, const struct counter_request *request,
+                 struct seal *ret)
+{
+    const struct counter_view before = actor->counter.view;
+    if (!counter_sign(&actor->counter, world->settings.trust.crypto, request, ret)) {
+        require(world, actor->lies, "a counter refuses an honest member");
+        return false;
+    }
+    if (before.promised != actor->counter.view.promised ||
+        !SEAL_SAME(before.last.mark, actor->counter.view.last.mark)) {
+        actor->copies[1] = actor->copies[0];
+        actor->copies[0] = before;
+    }
+    world_note(world, actor, ret);
+    return true;
+}
+
+/* [rule 15] False: the member refuses to start. */
+static bool recover(struct world *world, struct actor *actor)
+{
+    if (!replay(world, actor)) {
+        return false;
+    }
+    const struct counter_request unfinished = sealed_unfinished(actor->core);
+    return unfinished.kind == SEAL_NONE ||
+           (sign(world, actor, &unfinished, &(struct seal){0}) && replay(world, actor));
+}
+
+/* [rule 16] With an old copy of its counter a member must either refuse to start, or end up with
+ * all that the counter had signed. Then the true state is put back, and the run goes on. */
+static void try_old_counter(struct world *world, struct actor *actor)
+{
+    const struct counter_view truth = actor->counter.view, old = actor->copies[draw(world, 2)];
+    if (!SEAL_SAME(old.key, truth.key)) {
+        return;
+    }
+    actor->counter.view = old;
+    if (replay(world, actor)) {
+        const struct counter_request unfinished = sealed_unfinished(actor->core);
+        (void)counter_sign(&actor->counter, world->settings.trust.crypto, &unfinished,
+                           &(struct seal){0});
+        require(world,
+                actor->counter.view.promised == truth.promised &&
+                    SEAL_SAME(actor->counter.view.last.mark, truth.last.mark),
+                "a member starts with a counter that has forgotten what it signed");
+    }
+    actor->counter.view = truth;
+}
+
+void actor_start(struct world *world, struct actor *actor)
+{
+    if (!actor->lies && chance(world, 200)) {
+        try_old_counter(world, actor);
+    }
+    require(world, recover(world, actor) || actor->lies, "a member refuses its own disk");
 }
 
 static bool dies(struct world *world, struct actor *actor)
@@ -68,12 +126,10 @@ static bool step_and_sign(struct world *world, struct actor *actor, struct seale
         return false;
     }
     actor->synced = actor->records.size;
-    if (!counter_sign(&actor->counter, world->settings.trust.crypto, &request, &seal)) {
-        require(world, actor->lies, "a counter refuses an honest member");
+    if (!sign(world, actor, &request, &seal)) {
         actor_crash(world, actor);
         return false;
     }
-    world_note(world, actor, &seal);
     if (dies(world, actor)) {
         return false;
     }

@@ -4,7 +4,7 @@
  * We check: all that a quorum has sealed is on one chain, and honest members commit nothing else; nothing stands behind a CONFIG in its
  *   era; no false state is taken over, no false answer believed, no honest member accused; and when the network is whole and the liars
  *   fall silent, one more request gets to every honest member.
- * We break: messages are lost, doubled, reordered, damaged and replayed; links are cut one way; members die between any two writes;
+ * We break: messages are lost, doubled, reordered, damaged and replayed; links are cut one way; members die between any two writes; counter files are rolled back;
  *   liars know everything and sign what their counters allow, or anything where a machine lies; the attacker moves on with the eras. */
 #ifndef KV_SEALED_WORLD_H
 #define KV_SEALED_WORLD_H
@@ -28,6 +28,7 @@ struct actor {
     bool lies, retired;
     uint32_t deaf; /* to these actors */
     struct counter counter;
+    struct counter_view copies[2]; /* of the counter: one and two changes ago */
     /* Its disk. */
     struct sealed_list first;
     struct kv_buffer records;
