@@ -45,6 +45,15 @@ static void read_name(gnutls_x509_crt_t certificate, const char *oid, char ret[K
     kv_text_tame(ret);
 }
 
+static void read_uri(gnutls_x509_crt_t certificate, char ret[KEYS_URI_BYTES])
+{
+    size_t size = KEYS_URI_BYTES - 1;
+    if (gnutls_x509_crt_get_subject_alt_name(certificate, 0, ret, &size, NULL) != GNUTLS_SAN_URI ||
+        strlen(ret) != size) {
+        ret[0] = '\0';
+    }
+}
+
 static uint64_t made_us_of(gnutls_x509_crt_t certificate, int64_t begins_s)
 {
     uint8_t serial[KEYS_SERIAL_BYTES];
@@ -73,6 +82,7 @@ struct keys_who keys_who_of(gnutls_x509_crt_t certificate)
     read_name(certificate, GNUTLS_OID_X520_ORGANIZATION_NAME, who.cluster);
     read_name(certificate, GNUTLS_OID_X520_ORGANIZATIONAL_UNIT_NAME, unit);
     read_name(certificate, GNUTLS_OID_X520_COMMON_NAME, who.name);
+    read_uri(certificate, who.uri);
     const unsigned long id = strtoul(who.name, &end, 10);
     if (who.cluster[0] == '\0' || who.name[0] == '\0') {
         return who;

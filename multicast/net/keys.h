@@ -16,6 +16,9 @@
 /* Of a cluster or a user, with the final NUL: what X.509 allows for O and CN. */
 #define KEYS_NAME_BYTES 65
 
+/* Of a URI in a certificate, with the final NUL: enough for a 32-byte key in hex and a prefix. */
+#define KEYS_URI_BYTES 96
+
 /* Where key files lie, beside a cluster file, and the one that programs take there. */
 #define KEYS_DIRECTORY  "keys"
 #define KEYS_ADMIN_FILE KEYS_DIRECTORY "/user-admin.pem"
@@ -28,6 +31,7 @@ struct keys_who {
     kv_node_id node; /* NODE */
     char cluster[KEYS_NAME_BYTES];
     char name[KEYS_NAME_BYTES];
+    char uri[KEYS_URI_BYTES]; /* its first subjectAltName, if that is a URI; else "" */
     uint64_t made_us;
     int64_t begins_s, ends_s; /* between them its whole chain is valid */
     bool ends_with_authority; /* so a new certificate of the same authority lasts no longer */
@@ -69,7 +73,7 @@ int64_t keys_order_pem(struct kv_buffer *certificates, kv_slice key);
 bool keys_path_of_id(uint64_t id, char *ret, size_t size);
 
 /* keys_make.c: write a key file with mode 0600, whole or not at all; its key is new. An authority never replaces a file (STATUS_EXISTS).
- * Of `who`, kind, name and the times count; a certificate ends no later than its authority. */
+ * Of `who`, kind, name, URI and the times count; a certificate ends no later than its authority. */
 KV_MUST_CHECK enum status keys_make_authority(const char *path, const char *cluster,
                                               struct keys_error *error);
 KV_MUST_CHECK enum status keys_make(const char *path, const char *authority_path,

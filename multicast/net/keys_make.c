@@ -53,6 +53,9 @@ static bool describe(gnutls_x509_crt_t certificate, const struct keys_who *who)
            set_name(certificate, GNUTLS_OID_X520_ORGANIZATION_NAME, who->cluster) &&
            set_name(certificate, GNUTLS_OID_X520_ORGANIZATIONAL_UNIT_NAME, units[who->kind]) &&
            set_name(certificate, GNUTLS_OID_X520_COMMON_NAME, who->name) &&
+           (who->uri[0] == '\0' || gnutls_x509_crt_set_subject_alt_name(
+                                       certificate, GNUTLS_SAN_URI, who->uri,
+                                       (unsigned)strlen(who->uri), GNUTLS_FSAN_SET) == 0) &&
            gnutls_x509_crt_set_basic_constraints(certificate, signs, -1) == 0 &&
            gnutls_x509_crt_set_key_usage(certificate, signs ? GNUTLS_KEY_KEY_CERT_SIGN
                                                             : GNUTLS_KEY_DIGITAL_SIGNATURE) == 0;
