@@ -71,9 +71,9 @@ static void on_first_turn(const struct monitor *monitor, struct node *node)
     if (monitor->released) {
         node_release_level(node);
     }
-    if (monitor->address[0] != '\0') {
+    if (monitor->http.address[0] != '\0') {
         monitor_log(NODE_INFO, "status page and metrics",
-                    json_pack("{ss+}", "url", "http://", monitor->address));
+                    json_pack("{ss+}", "url", "http://", monitor->http.address));
     }
     tell_service_manager();
 }
@@ -180,8 +180,8 @@ static void notes(const struct node_observer *self, struct kv_buffer *ret)
 {
     const struct monitor *monitor = (const struct monitor *)self;
     node_note(ret, "version=%s", monitor->settings.version);
-    if (monitor->address[0] != '\0') {
-        node_note(ret, "monitor=http://%s", monitor->address);
+    if (monitor->http.address[0] != '\0') {
+        node_note(ret, "monitor=http://%s", monitor->http.address);
     }
 }
 
@@ -253,7 +253,7 @@ enum status monitor_new(const struct monitor_settings *settings, struct monitor 
     pthread_mutex_init(&monitor->snapshot_lock, NULL);
     pthread_mutex_init(&monitor->page.lock, NULL);
     json_object_seed(0); /* before there are threads */
-    enum status status = monitor_http_open(monitor, error);
+    enum status status = monitor_listen(monitor, error);
     if (status != STATUS_OK && settings->address == NULL) { /* nobody has asked for it */
         monitor_log(NODE_WARN, error->text, NULL);
         status = STATUS_OK;
@@ -282,7 +282,7 @@ void monitor_destroy(struct monitor **monitor)
 {
     if (*monitor != NULL) {
         monitor_on_closed(*monitor);
-        monitor_http_close(*monitor);
+        monitor_http_close(&(*monitor)->http);
         monitor_page_close(&(*monitor)->page);
         pthread_mutex_destroy(&(*monitor)->snapshot_lock);
         pthread_mutex_destroy(&(*monitor)->page.lock);

@@ -1,56 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* monitor_http: the door. Each connection has a thread, so a page that waits for a dead node does not hold up a probe. */
+/* monitor_http: see the header. */
+#include "oracle/kvd/monitor/monitor_http.h"
+
 #include <errno.h>
 #include <microhttpd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "oracle/kvd/monitor/monitor_internal.h"
-
 /* Scrapers, probes and a few browsers; well within the descriptors that the node's links leave free. More are closed at once. */
 #define CONNECTIONS_MAX 24
 
 /* Of a connection on which nothing moves. */
-#define IDLE_S          5
+#define IDLE_S 5
 
-#define ADDRESS_DEFAULT "127.0.0.1:0"
-#define SCHEME          "tcp://"
+#define SCHEME "tcp://"
 
-static const char index_html[] =
-#include "index.html.inc"
-    ;
-static const char page_css[] =
-#include "page.css.inc"
-    ;
-static const char page_js[] =
-#include "page.js.inc"
-    ;
-
-static const struct {
-    const char *path, *type, *text;
-} files[] = {
-    {"/", "text/html; charset=utf-8", index_html},
-    {"/page.css", "text/css; charset=utf-8", page_css},
-    {"/page.js", "text/javascript; charset=utf-8", page_js},
-};
-
-struct reply {
-    FILE *body;
-    unsigned code;
-    const char *type;
-};
-
-static void say(struct reply *reply, unsigned code, const char *text)
+void monitor_say(struct monitor_reply *reply, unsigned code, const char *text)
 {
     reply->code = code;
     fprintf(reply->body, "%s\n", text);
 }
 
-static void say_health(struct reply *reply, const char *why_not)
+void monitor_say_health(struct monitor_reply *reply, const char *why_not)
 {
-    say(reply, why_not == NULL ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
-        why_not == NULL ? "ok" : why_not);
+    monitor_say(reply, why_not == NULL ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+                why_not == NULL ? "ok" : why_not);
 }
 
 static bool parse(const char *address, const char *suffix, struct names_endpoint *ret)
@@ -71,38 +46,9 @@ static bool is_local_host(const char *host)
              (names_numeric(&endpoint, &addresses) && names_is_loopback(&addresses.at[0]))));
 }
 
-static void get(struct monitor *monitor, const char *path, struct reply *reply)
-{
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
-        if (strcmp(path, files[i].path) == 0) {
-            reply->type = files[i].type;
-            fputs(files[i].text, reply->body);
-            return;
-        }
-    }
-    struct monitor_snapshot snapshot;
-    monitor_snapshot(monitor, &snapshot);
-    if (strcmp(path, "/metrics") == 0) {
-        reply->type = "text/plain; version=0.0.4; charset=utf-8";
-        monitor_write_metrics(monitor, &snapshot, reply->body);
-    } else if (strcmp(path, "/livez") == 0) {
-        say_health(reply, monitor_why_dead(&snapshot));
-    } else if (strcmp(path, "/readyz") == 0) {
-        say_health(reply, monitor_why_unready(&snapshot));
-    } else if (strcmp(path, "/status.json") != 0) {
-        say(reply, MHD_HTTP_NOT_FOUND,
-            "not found; the paths are /, /status.json, /metrics, /livez and /readyz");
-    } else if (snapshot.at.us != 0 && monitor_write_view(monitor, &snapshot.facts, reply->body)) {
-        reply->type = "application/json";
-    } else {
-        say(reply, MHD_HTTP_SERVICE_UNAVAILABLE,
-            "this node is starting or not responding; try another node");
-    }
-}
-
 /* Takes the body. */
-static enum MHD_Result send_reply(struct MHD_Connection *connection, const struct reply *reply,
-                                  char *body, size_t size)
+static enum MHD_Result send_reply(struct MHD_Connection *connection,
+                                  const struct monitor_reply *reply, char *body, size_t size)
 {
     struct MHD_Response *response =
         MHD_create_response_from_buffer(size, body, MHD_RESPMEM_MUST_COPY);
@@ -130,20 +76,22 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
     (void)upload;
     (void)request;
     *upload_size = 0;
-    struct monitor *monitor = context;
+    struct monitor_http *http = context;
     char *body = NULL;
     size_t size = 0;
-    struct reply reply = {open_memstream(&body, &size), MHD_HTTP_OK, "text/plain; charset=utf-8"};
+    struct monitor_reply reply = {open_memstream(&body, &size), MHD_HTTP_OK,
+                                  "text/plain; charset=utf-8"};
     if (reply.body == NULL) {
         return MHD_NO;
     }
-    if (monitor->loopback &&
+    if (http->loopback &&
         !is_local_host(MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Host"))) {
-        say(&reply, MHD_HTTP_FORBIDDEN, "the Host header must be localhost or a loopback address");
+        monitor_say(&reply, MHD_HTTP_FORBIDDEN,
+                    "the Host header must be localhost or a loopback address");
     } else if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
-        say(&reply, MHD_HTTP_METHOD_NOT_ALLOWED, "this server is read-only");
+        monitor_say(&reply, MHD_HTTP_METHOD_NOT_ALLOWED, "this server is read-only");
     } else {
-        get(monitor, path, &reply);
+        http->get(http->context, path, &reply);
     }
     if (fclose(reply.body) != 0) {
         free(body);
@@ -153,7 +101,7 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
 }
 
 /* Returns why not, or NULL. */
-static const char *serve(struct monitor *monitor, const union names_address *address)
+static const char *serve(struct monitor_http *http, const union names_address *address)
 {
     struct names_endpoint bound;
     char text[NAMES_ENDPOINT_BYTES];
@@ -168,46 +116,39 @@ static const char *serve(struct monitor *monitor, const union names_address *add
         close(fd);
         return why;
     }
-    monitor->loopback = names_is_loopback(address);
-    monitor->daemon = MHD_start_daemon(
+    http->loopback = names_is_loopback(address);
+    http->daemon = MHD_start_daemon(
         MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC, 0, NULL, NULL,
-        request_cb, monitor, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
+        request_cb, http, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
         (unsigned)CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S, MHD_OPTION_END);
-    if (monitor->daemon == NULL) {
+    if (http->daemon == NULL) {
         return "cannot create a thread";
     }
     names_format(&bound, text);
-    snprintf(monitor->address, sizeof monitor->address, "%s", text + strlen(SCHEME));
+    snprintf(http->address, sizeof http->address, "%s", text + strlen(SCHEME));
     return NULL;
 }
 
-enum status monitor_http_open(struct monitor *monitor, struct node_error *error)
+enum status monitor_http_open(struct monitor_http *http, const char *address, const char **ret_why)
 {
-    const char *address =
-        monitor->settings.address == NULL ? ADDRESS_DEFAULT : monitor->settings.address;
     struct names_endpoint endpoint;
     struct names_addresses addresses = {0};
-    if (strcmp(address, "off") == 0) {
-        return STATUS_OK;
-    }
     if (!parse(address, "", &endpoint)) {
-        snprintf(error->text, sizeof error->text, "--monitor takes HOST:PORT or off, not '%s'",
-                 address);
+        *ret_why = "expected HOST:PORT";
         return STATUS_INVALID;
     }
-    const char *why = names_to_bind(&endpoint, &addresses);
-    for (uint32_t i = 0; i < addresses.count && monitor->daemon == NULL; i++) {
-        why = serve(monitor, &addresses.at[i]);
+    *ret_why = names_to_bind(&endpoint, &addresses);
+    for (uint32_t i = 0; i < addresses.count && http->daemon == NULL; i++) {
+        *ret_why = serve(http, &addresses.at[i]);
     }
-    if (why != NULL) {
-        snprintf(error->text, sizeof error->text, "--monitor %s: %s", address, why);
-    }
-    return why == NULL ? STATUS_OK : STATUS_NETWORK;
+    return *ret_why == NULL ? STATUS_OK : STATUS_NETWORK;
 }
 
-void monitor_http_close(struct monitor *monitor)
+void monitor_http_close(struct monitor_http *http)
 {
-    if (monitor->daemon != NULL) {
-        MHD_stop_daemon(monitor->daemon);
+    if (http->daemon != NULL) {
+        MHD_stop_daemon(http->daemon);
     }
+    http->daemon = NULL;
+    http->address[0] = '\0';
 }

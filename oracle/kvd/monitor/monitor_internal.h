@@ -8,6 +8,7 @@
 #include "client/survey/latency.h"
 #include "client/survey/survey.h"
 #include "oracle/kvd/monitor/monitor.h"
+#include "oracle/kvd/monitor/monitor_http.h"
 #include "oracle/kvd/monitor/monitor_log.h"
 #include "partition/command/command.h"
 
@@ -37,10 +38,8 @@ struct monitor {
 
     /* Fixed before the first connection. */
     struct monitor_settings settings;
-    uint64_t started_us;                /* Unix */
-    char address[NAMES_ENDPOINT_BYTES]; /* HOST:PORT; "": no HTTP */
-    bool loopback;
-    struct MHD_Daemon *daemon;
+    uint64_t started_us; /* Unix */
+    struct monitor_http http;
 
     /* Written by the node's thread, read by all. */
     struct monitor_kind {
@@ -83,9 +82,8 @@ bool monitor_shows_counts(const struct monitor *monitor, const struct node_facts
 /* Group, command and times, as a new object; not the key. */
 json_t *monitor_slow_json(const struct monitor_slow *slow);
 
-/* monitor_http.c; statuses of monitor_new. */
-enum status monitor_http_open(struct monitor *monitor, struct node_error *error);
-void monitor_http_close(struct monitor *monitor);
+/* monitor_paths.c; statuses of monitor_new. */
+enum status monitor_listen(struct monitor *monitor, struct node_error *error);
 
 /* monitor_metrics.c */
 void monitor_write_metrics(const struct monitor *monitor, const struct monitor_snapshot *snapshot,

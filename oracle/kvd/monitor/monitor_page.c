@@ -58,7 +58,7 @@ bool monitor_write_view(struct monitor *monitor, const struct node_facts *facts,
         refresh(monitor, facts);
     }
     /* Names of keys are for those who could as well ask the store: anybody on the machine of an open cluster. */
-    if (!monitor->loopback || facts->security != NODE_SECURITY_NONE ||
+    if (!monitor->http.loopback || facts->security != NODE_SECURITY_NONE ||
         !json_is_true(json_object_get(page->view, "open"))) {
         hide(page->view, "locks", "key");
         hide(page->view, "slow", "key");

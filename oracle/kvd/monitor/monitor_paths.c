@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* monitor_paths: what a node serves over HTTP. */
+#include <microhttpd.h>
+#include <string.h>
+
+#include "oracle/kvd/monitor/monitor_internal.h"
+
+#define ADDRESS_DEFAULT "127.0.0.1:0"
+
+static const char index_html[] =
+#include "index.html.inc"
+    ;
+static const char page_css[] =
+#include "page.css.inc"
+    ;
+static const char page_js[] =
+#include "page.js.inc"
+    ;
+
+static const struct {
+    const char *path, *type, *text;
+} files[] = {
+    {"/", "text/html; charset=utf-8", index_html},
+    {"/page.css", "text/css; charset=utf-8", page_css},
+    {"/page.js", "text/javascript; charset=utf-8", page_js},
+};
+
+static void get(void *context, const char *path, struct monitor_reply *reply)
+{
+    struct monitor *monitor = context;
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        if (strcmp(path, files[i].path) == 0) {
+            reply->type = files[i].type;
+            fputs(files[i].text, reply->body);
+            return;
+        }
+    }
+    struct monitor_snapshot snapshot;
+    monitor_snapshot(monitor, &snapshot);
+    if (strcmp(path, "/metrics") == 0) {
+        reply->type = MONITOR_METRICS_TYPE;
+        monitor_write_metrics(monitor, &snapshot, reply->body);
+    } else if (strcmp(path, "/livez") == 0) {
+        monitor_say_health(reply, monitor_why_dead(&snapshot));
+    } else if (strcmp(path, "/readyz") == 0) {
+        monitor_say_health(reply, monitor_why_unready(&snapshot));
+    } else if (strcmp(path, "/status.json") != 0) {
+        monitor_say(reply, MHD_HTTP_NOT_FOUND,
+                    "not found; the paths are /, /status.json, /metrics, /livez and /readyz");
+    } else if (snapshot.at.us != 0 && monitor_write_view(monitor, &snapshot.facts, reply->body)) {
+        reply->type = "application/json";
+    } else {
+        monitor_say(reply, MHD_HTTP_SERVICE_UNAVAILABLE,
+                    "this node is starting or not responding; try another node");
+    }
+}
+
+enum status monitor_listen(struct monitor *monitor, struct node_error *error)
+{
+    const char *address =
+        monitor->settings.address == NULL ? ADDRESS_DEFAULT : monitor->settings.address;
+    const char *why = NULL;
+    monitor->http = (struct monitor_http){.get = get, .context = monitor};
+    const enum status status =
+        strcmp(address, "off") == 0 ? STATUS_OK : monitor_http_open(&monitor->http, address, &why);
+    if (status == STATUS_INVALID) {
+        snprintf(error->text, sizeof error->text, "--monitor takes HOST:PORT or off, not '%s'",
+                 address);
+    } else if (status != STATUS_OK) {
+        snprintf(error->text, sizeof error->text, "--monitor %s: %s", address, why);
+    }
+    return status;
+}
