@@ -44,7 +44,10 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim --seeds $(SEEDS) --first $$(date +%s) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 
-.PHONY: sim-sealed services
+.PHONY: sim-sealed services service-pace
+service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
+	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh
+
 sim-sealed: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
 	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed $$kind $$(date +%s)000000 100000 || exit 1; done
 

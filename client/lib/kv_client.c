@@ -450,6 +450,7 @@ static void kv_turn_work(kv_client *client, void *unused)
                 &(struct client_event){.kind = CLIENT_EVENT_TIME, .now = now, .slow = slow});
     }
     kv_keys_turn(client, now);
+    kv_sealed_on_turn(client);
     kv_flush(client);
 }
 
@@ -463,8 +464,9 @@ void kv_turn(kv_client *client)
 /* When the next turn is due if nothing arrives. */
 static kv_instant kv_deadline(const kv_client *client)
 {
-    return kv_instant_min(kv_instant_min(client_deadline(client->core), client->discovery.due),
-                          (kv_instant){kv_locks_deadline(client)});
+    return kv_instant_min(
+        kv_instant_min(client_deadline(client->core), client->discovery.due),
+        kv_instant_min((kv_instant){kv_locks_deadline(client)}, kv_sealed_deadline(client)));
 }
 
 static void kv_wait_work(kv_client *client, void *until)

@@ -24,6 +24,19 @@
 #define ALONE_US_MAX  1000000
 #define SPREAD_US_MAX 4000000
 
+/* [rule 25] A packet without an answer after so long is copied to the other members, which then see
+ * how slow the leader is. One copy in that time is enough for that. Large packets are slow anyway. */
+#define COPY_US        50000
+#define COPY_BYTES_MAX (2 * PACKET_BYTES_WANTED)
+#define KEPT_BYTES_MAX (1024 * 1024)
+
+/* Precedes each packet that is kept for that. */
+struct kept {
+    uint64_t due_us;
+    kv_message_id id; /* of its first request */
+    size_t size;
+};
+
 /* A request in flight. One that has lost its place to another is only sent more often. */
 struct flight {
     kv_message_id id;
@@ -40,6 +53,10 @@ struct kv_sealed {
     bool refuses; /* it is being told of an operation that is not served */
     uint32_t call_count;
     struct kv_buffer calls, bytes, frame;
+    kv_message_id first; /* of the packet that is being gathered */
+    struct kv_buffer kept;
+    size_t kept_at;   /* of the oldest one */
+    uint64_t copy_us; /* no copy before then */
     uint32_t next_slot, target;
     uint64_t timeouts; /* of the core, at the last packet */
     uint64_t shunned_until_us[SLOTS_MAX];
@@ -90,6 +107,7 @@ void kv_sealed_close(struct kv_sealed **sealed)
         kv_buffer_close(&(*sealed)->calls);
         kv_buffer_close(&(*sealed)->bytes);
         kv_buffer_close(&(*sealed)->frame);
+        kv_buffer_close(&(*sealed)->kept);
         explicit_bzero(&(*sealed)->secret, sizeof(seal_secret));
         kv_free(*sealed);
         *sealed = NULL;
@@ -107,6 +125,23 @@ static bool is_reached(const kv_client *client, uint32_t slot)
            net_client_why(client->net, slot)[0] == '\0';
 }
 
+/* To the target; or, if `to_all`, to everybody else, because the target has it or there is none. */
+static void transmit(kv_client *client, kv_slice packet, bool to_all)
+{
+    struct kv_sealed *sealed = client->sealed;
+    kv_buffer_clear(&sealed->frame);
+    sealed_encode(&(struct sealed_message){.kind = SEALED_REQUEST,
+                                           .request = {.to_all = to_all, .packet = packet}},
+                  &sealed->frame);
+    client->active = true;
+    for (uint32_t slot = 0; slot < SLOTS_MAX && kv_keys_may_send(client); slot++) {
+        if (to_all ? is_reached(client, slot) && slot != sealed->target : slot == sealed->target) {
+            client->frames_out +=
+                net_client_send(client->net, slot, kv_buffer_slice(&sealed->frame)) == STATUS_OK;
+        }
+    }
+}
+
 static void send_packet(kv_client *client)
 {
     struct kv_sealed *sealed = client->sealed;
@@ -122,27 +157,59 @@ static void send_packet(kv_client *client)
     sealed->packet.signature = sealed->belief.trust.crypto->sign(
         &sealed->secret, sealed_packet_digest(&sealed->belief.trust, &sealed->packet));
     kv_buffer_clear(&sealed->bytes);
-    kv_buffer_clear(&sealed->frame);
     sealed_code_packet(CODER_TO(&sealed->bytes), &sealed->packet);
-    sealed_encode(&(struct sealed_message){.kind = SEALED_REQUEST,
-                                           .request = {.to_all = to_all,
-                                                       .packet = kv_buffer_slice(&sealed->bytes)}},
-                  &sealed->frame);
     kv_buffer_clear(&sealed->calls);
     sealed->call_count = 0;
     client->frames_finished++;
-    client->active = true;
-    for (uint32_t slot = 0; slot < SLOTS_MAX && kv_keys_may_send(client); slot++) {
-        if (to_all ? is_reached(client, slot) : slot == sealed->target) {
-            client->frames_out +=
-                net_client_send(client->net, slot, kv_buffer_slice(&sealed->frame)) == STATUS_OK;
-        }
+    transmit(client, kv_buffer_slice(&sealed->bytes), to_all);
+    if (!to_all && sealed->bytes.size <= COPY_BYTES_MAX && sealed->kept.size < KEPT_BYTES_MAX) {
+        const struct kept kept = {kv_now_us() + COPY_US, sealed->first, sealed->bytes.size};
+        kv_buffer_append(&sealed->kept, &kept, sizeof kept);
+        kv_buffer_append(&sealed->kept, sealed->bytes.data, sealed->bytes.size);
     }
 }
 
 static struct flight *flight_of(struct kv_sealed *sealed, kv_message_id id)
 {
     return &sealed->flights[kv_session_is_none(id.session)][id.sequence % CLIENT_OUTSTANDING_MAX];
+}
+
+static void copy_slow_packets(kv_client *client)
+{
+    struct kv_sealed *sealed = client->sealed;
+    struct kv_buffer *all = &sealed->kept;
+    for (struct kept kept; sealed->kept_at < all->size;
+         sealed->kept_at += sizeof kept + kept.size) {
+        memcpy(&kept, all->data + sealed->kept_at, sizeof kept);
+        const struct flight *flight = flight_of(sealed, kept.id);
+        if (flight->first_us == 0 || !kv_message_id_equal(flight->id, kept.id)) {
+            continue;
+        }
+        const uint64_t now_us = kv_now_us();
+        if (now_us < kept.due_us) {
+            break;
+        }
+        if (now_us >= sealed->copy_us) {
+            sealed->copy_us = now_us + COPY_US;
+            transmit(client, kv_slice_of(all->data + sealed->kept_at + sizeof kept, kept.size),
+                     /* to_all */ true);
+        }
+    }
+    if (sealed->kept_at > all->size / 2) {
+        all->size -= sealed->kept_at;
+        memmove(all->data, all->data + sealed->kept_at, all->size);
+        sealed->kept_at = 0;
+    }
+}
+
+kv_instant kv_sealed_deadline(const kv_client *client)
+{
+    const struct kv_sealed *sealed = client->sealed;
+    struct kept kept = {.due_us = KV_INSTANT_NEVER.us};
+    if (sealed != NULL && sealed->kept_at < sealed->kept.size) {
+        memcpy(&kept, sealed->kept.data + sealed->kept_at, sizeof kept);
+    }
+    return (kv_instant){kept.due_us};
 }
 
 /* False: it is too early for another copy. */
@@ -187,6 +254,7 @@ void kv_sealed_send(kv_client *client, const struct wire_message *message)
     if (!take_off(client, request->id)) {
         return;
     }
+    sealed->first = sealed->call_count == 0 ? request->id : sealed->first;
     sealed_code_call(CODER_TO(&sealed->calls),
                      &(struct sealed_call){request->id, request->floor,
                                            request->mode != WIRE_REQUEST_ORDERED, request->body});
@@ -242,6 +310,13 @@ void kv_sealed_flush(kv_client *client)
     }
     if (client->sealed->call_count > 0 && !client->spent) {
         send_packet(client);
+    }
+}
+
+void kv_sealed_on_turn(kv_client *client)
+{
+    if (client->sealed != NULL && !client->spent) {
+        copy_slow_packets(client);
     }
 }
 

@@ -12,8 +12,8 @@
 #include "multicast/wire/message.h"
 
 #define KV_SEALED_UNSUPPORTED                                                                      \
-    "a BFT service supports reads and writes only: no locks, ttl, lease sessions, watches, "       \
-    "moves, users, backups or procedures"
+    "a BFT service supports no locks, watches, moves or users; ttl, lease sessions and "           \
+    "procedures need replicas of version 0.3, and a client that has connected since their upgrade"
 
 struct kv_sealed;
 
@@ -24,6 +24,11 @@ void kv_sealed_close(struct kv_sealed **sealed);
 /* Take a HELLO or REQUEST of the core; send what was taken. */
 void kv_sealed_send(kv_client *client, const struct wire_message *message);
 void kv_sealed_flush(kv_client *client);
+
+/* Copy slow packets to the other members, after a turn's frames were read; and when that is due
+ * next. Both take any client. */
+void kv_sealed_on_turn(kv_client *client);
+kv_instant kv_sealed_deadline(const kv_client *client);
 
 void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame);
 

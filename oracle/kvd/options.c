@@ -214,6 +214,7 @@ static void print_help(FILE *to)
           "       kvd --join HOST:PORT --node N --dir DIR  run a node added with 'kvctl node add'\n"
           "       kvd --dev [--listen HOST:PORT]           run a single-process cluster\n"
           "       kvd member DIR HOST:PORT SOCKET [KEY]    run a BFT replica for 'kvctl service'\n"
+          "       kvd member --load FILE                   test whether a procedure file loads\n"
           "       kvd check DIR                            verify the files of a stopped node\n"
           "       kvd restore --config FILE --node N --dir DIR BACKUP\n"
           "                                                restore one node of a new cluster\n"

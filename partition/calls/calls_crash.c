@@ -73,7 +73,8 @@ static void report(const char *cause)
         text_of(" crashed this node with "),
         text_of(cause),
         text_of(". Restart the node. After a second crash the batch is quarantined: fix the "
-                "procedure, then run 'kvctl procedures skip' with the tag."),
+                "procedure, then run 'kvctl procedures skip' with the tag, or for a BFT service "
+                "'kvctl service skip'."),
     };
     write_line(parts, sizeof parts / sizeof parts[0]);
 }

@@ -60,7 +60,7 @@ static bool has_hash(const char *path, uint64_t hash)
     return has;
 }
 
-static const kv_procedure *load(const char *path, struct file_error *error)
+const kv_procedure *calls_modules_load(const char *path, struct file_error *error)
 {
     void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL | BIND_OWN_FIRST);
     const kv_procedure *procedures = library == NULL ? NULL : dlsym(library, "kv_procedures_1");
@@ -100,7 +100,7 @@ const kv_procedure *calls_modules_find_named(struct calls_modules *modules, uint
     const kv_procedure *procedures =
         module != NULL ? module->procedures
         : path_of(modules, hash, &path, NULL) == STATUS_OK && has_hash(path.text, hash)
-            ? load(path.text, NULL)
+            ? calls_modules_load(path.text, NULL)
             : NULL;
     if (module == NULL && procedures != NULL) {
         module = kv_alloc(sizeof *module);
@@ -142,7 +142,8 @@ static enum status keep_copy(const struct calls_modules *modules, kv_slice bytes
         status = status == STATUS_OK ? file_replace(NULL, path.text, bytes, text) : status;
     }
     calls_suspect = (struct calls_suspect){.file = file->name};
-    const kv_procedure *procedure = status == STATUS_OK ? load(path.text, text) : NULL;
+    const kv_procedure *procedure =
+        status == STATUS_OK ? calls_modules_load(path.text, text) : NULL;
     calls_suspect.file = NULL;
     if (procedure == NULL && is_new) {
         (void)file_unlink(NULL, path.text, NULL);

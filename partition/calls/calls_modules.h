@@ -40,6 +40,10 @@ struct calls_modules {
     struct calls_files files;
 };
 
+/* Load one file for the life of the process, and return its procedures. NULL: `error`, which may be
+ * NULL, says why not. */
+const kv_procedure *calls_modules_load(const char *path, struct file_error *error);
+
 void calls_modules_open(struct calls_modules *modules, const char *data_directory);
 void calls_modules_close(struct calls_modules *modules);
 

@@ -17,4 +17,4 @@ endfunction()
 kv_script(compat abbreviations abbreviations.sh)
 
 kv_compat(0.1 data programs upgrade secure recycled tags)
-kv_compat(0.2 data_0.2 upgrade_0.2)
+kv_compat(0.2 data_0.2 service_0.2 upgrade_0.2)

@@ -7,10 +7,10 @@ set -euo pipefail
 version="$1" directory="$2" flags="${3:--O0}"
 case "$version" in
     0.1) commit=f6f075228515d70d116d5738944180775741dc8d targets=(kvd kvctl kvbench) ;;
-    0.2) commit=b6bc14507df6be787cb5966cf779f41f73314c81 targets=(kvd kvctl kvbench kvgate kv_static) ;;
+    0.2) commit=b6bc14507df6be787cb5966cf779f41f73314c81 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
     *) echo "unknown version '$version': the released ones are 0.1 and 0.2" >&2; exit 2 ;;
 esac
-[ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags" ] && exit 0
+[ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags ${targets[*]}" ] && exit 0
 
 root="$(dirname "$0")/../.."
 if ! git -C "$root" cat-file -e "$commit^{commit}"; then
@@ -26,4 +26,4 @@ cd "$directory"
 cmake -S released -B . -G Ninja -DCMAKE_BUILD_TYPE=Release -DKV_TESTS=OFF \
     -DCMAKE_C_FLAGS_RELEASE="$flags -DNDEBUG -w" >/dev/null
 cmake --build . --target "${targets[@]}" >build.log || { cat build.log; exit 1; }
-echo "$commit $flags" >built
+echo "$commit $flags ${targets[*]}" >built

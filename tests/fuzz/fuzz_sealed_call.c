@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whatever command a client signs, a sealed store answers it at once and leaves nothing waiting [rule 1]. */
+/* Whatever command a client signs, a sealed store answers it within its entry and leaves nothing waiting [rule 1]. */
 #include "multicast/base/assert.h"
 #include "oracle/kvd/bft/sealed_store_internal.h"
 
@@ -19,6 +19,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct sealed_answer opened, answer;
     struct kv_buffer body = {0};
     sealed_store_begin(store, 1, 1, 1);
+    store->mark.shared.policy.serial = 1;
+    store->mark.shared.suspended = true; /* so that calls need no files */
+    sealed_store_configure(store);
     wire_command_begin(&store->command, WIRE_OP_SESSION_OPEN);
     wire_command_encode(&store->command, &body);
     (void)sealed_store_execute(store, (seal_digest){{0}},
@@ -28,7 +31,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         call.id.session.registered = opened.timestamp;
         call.body = kv_slice_of(data, size);
         const enum status status = sealed_store_execute(store, (seal_digest){{0}}, &call, &answer);
-        KV_ASSERT(status == STATUS_OK && engine_runs(store->engine) == 0);
+        const enum sealed_hold hold = sealed_store_finish(store, call.body, &(enum status){0});
+        KV_ASSERT(status == STATUS_OK && hold == SEALED_HOLD_NONE &&
+                  engine_runs(store->engine) == 0);
+        store->mark.shared.clock.ticks++;
+        sealed_store_tick(store);
     }
     kv_buffer_clear(&body);
     engine_save(store->engine, &body);

@@ -1,4 +1,6 @@
 kv_test(unit counter test_counter.c LIBS kv_support kv_counter_process)
+kv_test(unit frost test_frost.c LIBS kv_counter_process PkgConfig::JANSSON)
+kv_test(unit sealed_pace test_sealed_pace.c LIBS kv_sealed)
 kv_test(unit sealed_store test_sealed_store.c LIBS kv_sealed_store)
 
 kv_fuzzer(counter ../fuzz/fuzz_counter.c LIBS kv_support kv_counter_process)
@@ -6,11 +8,12 @@ kv_fuzzer(sealed ../fuzz/fuzz_sealed.c LIBS kv_sealed kv_counter_sodium)
 kv_fuzzer(sealed_call ../fuzz/fuzz_sealed_call.c LIBS kv_sealed_store)
 
 kv_program(witness witness.c LIBS kv_sim kv_client)
-kv_program(kvd-liar kvd_liar.c LIBS kv_sealed_store -Wl,--wrap=link_send,--wrap=engine_read,--wrap=store_put)
+kv_program(kvd-liar kvd_liar.c LIBS kv_sealed_store -Wl,--wrap=link_send,--wrap=engine_read,--wrap=store_put
+  -Wl,--wrap=member_maybe_propose,--wrap=member_maybe_vote,--wrap=sealed_vote_pack,--wrap=sealed_store_plan)
 
 # SCRIPT or SCRIPT.ARGUMENT. Services have TLS.
-set(quick clients liars.machine liars.process life.crash life.process)
-set(long life.machine images interrupted.crash interrupted.process kills units lists procedures)
+set(quick clients features.process liars.machine liars.process life.crash life.process operator)
+set(long certificates.crash certificates.process crashes features.machine life.machine images interrupted.crash interrupted.process kills units lists procedures)
 foreach(test ${quick} ${long})
   string(REPLACE . ";" words ${test})
   list(POP_FRONT words script)

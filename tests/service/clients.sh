@@ -27,6 +27,9 @@ s/127.0.0.1:7402/10.0.0.256/|b: '10.0.0.256' is not an address
 s/127.0.0.1:7402/10.0.0.2/|b: other machines cannot reach a loopback
 s/name: b/name: a/|two places called a
 s/name: b/name: "b;c"/|'b;c' is not a valid name
+1i mode: verify|write order, declared, turns or auto
+1i delay: 2s|write a time from 1ms to 1s
+s/name: b/name: b, monitor: 9400/|'monitor' takes HOST:PORT
 1i partitions: 2|kind process has no 'partitions'
 d|is empty
 END
@@ -44,7 +47,7 @@ expect 0 ask create c 3
 expect 0 ask delete b
 expect 0 ask scan
 same "the rows" "a 6 c 3" "$(xargs <<<"$out")"
-for refused in "put t 1 --ttl 1s" "lock a -- true" "watch" "status" "backup file"; do
+for refused in "lock a -- true" "watch" "status"; do
     # shellcheck disable=SC2086 # words are wanted
     ask $refused 2>err && complain "$refused is served"
     has "$refused" "a BFT service supports" "$(cat err)"

@@ -3,11 +3,14 @@
  *
  *   lie-answers   reads find nothing, and its counter seals that      lie-logs     each other member gets other entries
  *   lie-replies   answers are changed behind their seals              lie-silence  nothing leaves
- *   lie-state     writes are stored with another value                lie-images   its first image is given under each new certificate */
+ *   lie-state     writes are stored with another value                lie-images   its first image is given under each new certificate
+ *   lie-slow      as leader it delays each packet by 300 ms           lie-shares   its parts of threshold signatures are wrong
+ *   lie-time      it votes for ticks at once, a year ahead            lie-plans    as leader it proposes the mode `verify` */
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
+#include "multicast/bft/member/member_internal.h"
 #include "multicast/net/link.h"
 #include "oracle/kvd/bft/sealed_store_internal.h"
 
@@ -18,9 +21,57 @@ kv_slice __wrap_engine_read(struct engine *engine, kv_slice bytes);
 void __real_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
 void __wrap_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
 
+void __real_member_maybe_propose(struct member *member);
+void __wrap_member_maybe_propose(struct member *member);
+void __real_member_maybe_vote(struct member *member);
+void __wrap_member_maybe_vote(struct member *member);
+seal_digest __real_sealed_vote_pack(struct sealed_vote vote);
+seal_digest __wrap_sealed_vote_pack(struct sealed_vote vote);
+void __real_sealed_store_plan(void *state, struct kv_buffer *ret);
+void __wrap_sealed_store_plan(void *state, struct kv_buffer *ret);
+
 static bool lies(const char *how)
 {
     return access(how, F_OK) == 0;
+}
+
+/* Packets that have not waited long enough are hidden from the honest code. */
+void __wrap_member_maybe_propose(struct member *member)
+{
+    struct member_requests young = TAILQ_HEAD_INITIALIZER(young);
+    struct member_request *last;
+    while (lies("lie-slow") && (last = TAILQ_LAST(&member->requests, member_requests)) != NULL &&
+           member->now.us - last->came.us < 300000) {
+        TAILQ_REMOVE(&member->requests, last, link);
+        TAILQ_INSERT_HEAD(&young, last, link);
+    }
+    __real_member_maybe_propose(member);
+    TAILQ_CONCAT(&member->requests, &young, link);
+}
+
+void __wrap_member_maybe_vote(struct member *member)
+{
+    __real_member_maybe_vote(member);
+    if (member->vote_at.us != KV_INSTANT_NEVER.us && lies("lie-time")) {
+        member->vote_at = kv_instant_min(member->vote_at, kv_instant_add(member->now, 20000));
+    }
+}
+
+seal_digest __wrap_sealed_vote_pack(struct sealed_vote vote)
+{
+    vote.unix_us += lies("lie-time") ? UINT64_C(365) * 86400 * 1000000 : 0;
+    return __real_sealed_vote_pack(vote);
+}
+
+void __wrap_sealed_store_plan(void *state, struct kv_buffer *ret)
+{
+    if (lies("lie-plans")) {
+        wire_plan_encode(
+            &(struct wire_plan){.mode = TURNS_VERIFY, .width = 8, .count = 1, .spares_all = true},
+            ret);
+    } else {
+        __real_sealed_store_plan(state, ret);
+    }
 }
 
 kv_slice __wrap_engine_read(struct engine *engine, kv_slice bytes)
@@ -66,6 +117,8 @@ bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
         change(&message.reply.answers, 1, &copy);
     } else if (message.kind == SEALED_ENTRIES && lies("lie-logs")) {
         change(&message.entries.blocks.at[0].body, slot % 2, &copy);
+    } else if (message.kind == SEALED_SHARE && lies("lie-shares")) {
+        message.share.answer.part.bytes[0] ^= 1;
     } else if (message.kind == SEALED_PIECE && lies("lie-images")) {
         kv_buffer_append(&first_image, message.piece.bytes.data,
                          first_image.size == 0 ? message.piece.bytes.size : 0);
@@ -91,6 +144,12 @@ static void report(const char *line, void *unused)
 int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
-    return argc >= 5 && sealed_store_run(&(struct member_settings){
-                            argv[2], argv[3], argv[4], argv[5], -1, report}) != STATUS_OK;
+    if (argc == 4) { /* member --load FILE */
+        const char *why = sealed_store_try_module(argv[3]);
+        puts(why != NULL ? why : "ok");
+        return why != NULL;
+    }
+    return argc >= 5 &&
+           sealed_store_run(&(struct member_settings){argv[2], argv[3], argv[4], argv[5], -1,
+                                                      report, NULL, NULL}) != STATUS_OK;
 }

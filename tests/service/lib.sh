@@ -7,6 +7,8 @@ if [ -z "${KV_OWN_NETWORK:-}" ]; then
     KV_OWN_NETWORK=1 exec unshare -rnmpf --mount-proc --kill-child bash "$0" "$@"
 fi
 . "$(dirname "$0")/../system/lib.sh"
+# shellcheck disable=SC2034 # some tests use it
+root="$(realpath "$(dirname "$0")/../..")"
 cd "$work" || exit 1
 export KV_CLUSTER="$work/vault.kvs"
 unset KV_CLIENT_KEY
@@ -40,12 +42,12 @@ end_service() {
 }
 trap end_service EXIT
 
-# describe KIND PLACES [LINE...]
+# describe KIND PLACES [LINE...]: with $monitored set, the places serve metrics.
 describe() {
     {
         printf '%s\n' "service: vault" "kind: $1" "faults: 1" "units: none" "${@:3}" "places:"
         for ((i = 0; i < $2; i++)); do
-            echo "  - {name: ${places[i]}, address: 10.0.0.$((i + 1)), dir: $work/at, run: sh $work/go ${places[i]}}"
+            echo "  - {name: ${places[i]}, address: 10.0.0.$((i + 1)), dir: $work/at, run: sh $work/go ${places[i]}${monitored:+, monitor: \"10.0.0.$((i + 1)):9400\"}}"
         done
     } >vault.new
     mv vault.new vault.yaml
@@ -62,6 +64,13 @@ ask() { kvctl --timeout 60s "$@"; }
 home_of() { echo at/vault/"$1"/member-*; }
 # halt PLACE PROGRAM
 halt() { kill -KILL "$(cat "$(home_of "$1")/$2.pid")"; flock "$(home_of "$1")/$2.lock" true; }
+
+# probe NUMBER PATH, figure NUMBER METRIC: of the first replica of the place with that number, from 1.
+probe() { curl -fsS --noproxy '*' --max-time 60 "http://10.0.0.$1:9400/$2"; }
+figure() { probe "$1" metrics | sed -n "s/^kv_bft_$2 //p"; }
+figure_is() { test "$(figure "$1" "$2")" "${@:3}"; }
+# is_receipt NAME
+is_receipt() { openssl pkeyutl -verify -pubin -inkey vault.pem -rawin -in "$1.txt" -sigfile "$1.sig"; }
 
 tend() { kvctl service tend vault.yaml --interval 100ms "$@" >>tend.log 2>&1 & tender=$!; }
 end_tend() { kill -KILL "$tender"; wait "$tender" 2>/dev/null; tender=""; }

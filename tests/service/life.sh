@@ -20,9 +20,14 @@ describe "$kind" $((count + 1))
 deploy
 expect 0 ask put kept "for ever"
 
-say "status warns of a certificate that expires soon"
-expect 0 kvctl keygen node 1 --days 5 --cluster vault.service
-has "warning" "the certificate of a expires within 5 days" "$(service status 2>&1)"
+say "status warns of a certificate that expires soon, and deploy reissues it"
+expect 0 kvctl keygen node 1 --days 50 --cluster vault.service
+has "warning" "the certificate of a expires within 50 days" "$(service status 2>&1)"
+expect 0 kvctl keygen user admin --days 5 --cluster vault.service
+expect_soon 9 "the certificate of the admin has at most 30 days left" service status
+deploy
+expect 0 cmp vault.service/keys/node-1.pem "$(home_of a)/data/key.pem"
+await 120 service status
 
 say "links are closed to a client without a certificate"
 mkdir stranger && cp vault.kvs stranger/
@@ -65,5 +70,5 @@ expect 4 service deploy
 has "the reason" "which cannot be changed" "$err"
 expect 2 service destroy
 expect 0 service destroy --yes
-same "what is left" "vault.yaml" "$(ls at; ls -d vault.*)"
+same "what is left" "vault.yaml" "$(ls at; find vault.* ! -name vault.pem)"
 done_

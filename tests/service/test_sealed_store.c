@@ -10,6 +10,7 @@
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/member/member_internal.h"
 #include "oracle/kvd/bft/sealed_store_internal.h"
+#include "partition/bft/bft_image.h"
 
 static const seal_digest ann = {{1}}, bob = {{2}};
 static struct wire_command command;
@@ -85,7 +86,7 @@ static bool registers(const seal_secret *admitted, const seal_secret *named,
     for (size_t size = 0; size <= entry.size; size++) { /* also cut off anywhere */
         member_execute(&member, &(struct sealed_entry){.block.body = {entry.data, size}});
     }
-    const bool registered = ((struct sealed_store *)member.application.state)->owners.size > 0;
+    const bool registered = ((struct sealed_store *)member.application.state)->mark.owners.size > 0;
     sealed_store_destroy(member.application);
     sealed_destroy(&member.core);
     kv_buffer_close(&body);
@@ -115,10 +116,19 @@ static enum status offer(struct member_application giver, struct member_applicat
     giver.ops->sweep(giver.state);
     assert_int_equal(giver.ops->dump(giver.state, "image", &bytes), STATUS_OK);
     assert_true(bytes <= ret->bytes);
+    struct kv_buffer image = {0};
+    assert_int_equal(file_load(NULL, "image", bytes, &image, NULL), STATUS_OK);
+    const bool is_backup = bft_image_open(kv_buffer_slice(&image), wanted, &(struct bft_image){0});
+    for (size_t size = 0; size < image.size; size++) { /* also cut off anywhere */
+        assert_false(bft_image_open(kv_slice_of(image.data, size), wanted, &(struct bft_image){0}));
+    }
+    kv_buffer_close(&image);
     assert_int_equal(
         taker.ops->prepare(taker.state, "image", kv_slice_of_text("another one"), *wanted),
         STATUS_CORRUPT);
-    return taker.ops->prepare(taker.state, "image", certificate, *wanted);
+    const enum status status = taker.ops->prepare(taker.state, "image", certificate, *wanted);
+    assert_int_equal(is_backup, status == STATUS_OK); /* a client judges as a replica does */
+    return status;
 }
 
 static void an_image_counts_only_with_the_certified_rows(void **unused)
@@ -152,11 +162,146 @@ static void an_image_counts_only_with_the_certified_rows(void **unused)
     file_remove_tree(directory);
 }
 
+static void configure(struct member_application store)
+{
+    store.ops->shared(store.state)->policy.serial++;
+    store.ops->configure(store.state);
+}
+
+static void tick(struct member_application store, uint32_t count)
+{
+    for (; count > 0; count--) {
+        store.ops->shared(store.state)->clock.ticks++;
+        store.ops->tick(store.state);
+        assert_int_equal(store.ops->finish(store.state, (kv_slice){0}, &(enum status){0}),
+                         SEALED_HOLD_NONE);
+    }
+}
+
+/* Executes `command` for ann. If it is answered, its verdict is in `answer`. */
+static struct sealed_answer submit(struct member_application store, kv_timestamp session,
+                                   uint64_t sequence)
+{
+    struct kv_buffer body = {0};
+    struct sealed_answer said = {.id = {{session}, sequence, 0}};
+    wire_command_encode(&command, &body);
+    assert_int_equal(
+        store.ops->execute(store.state, ann,
+                           &(struct sealed_call){.id = said.id, .body = kv_buffer_slice(&body)},
+                           &said),
+        STATUS_OK);
+    assert_true(said.outcome != SEALED_ANSWERED ||
+                wire_answer_decode(said.body, &answer) == STATUS_OK);
+    kv_buffer_close(&body);
+    return said;
+}
+
+static void begin_put(uint32_t ttl_ms, kv_timestamp lease)
+{
+    wire_command_begin(&command, WIRE_OP_PUT);
+    command.keys[command.key_count++] = command.values[command.value_count++] =
+        kv_slice_of_text("key");
+    command.ttl_ms = ttl_ms;
+    command.session = lease;
+}
+
+static bool has_key(struct member_application store)
+{
+    return store_count(((struct sealed_store *)store.state)->tables[0].rows) > 0;
+}
+
+static void a_key_expires_never_early_and_what_was_refused_stays_so(void **unused)
+{
+    const struct member_application store = sealed_store_new();
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    const kv_timestamp before = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    begin_put(1, (kv_timestamp){0});
+    assert_int_equal(submit(store, before, 1).outcome, SEALED_UNSUPPORTED);
+    configure(store);
+    assert_int_equal(submit(store, before, 1).outcome, SEALED_UNSUPPORTED);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 8);
+    for (uint32_t ttl_ms = 1; ttl_ms < 1000; ttl_ms += 133) {
+        uint32_t ticks = 0;
+        begin_put(ttl_ms, (kv_timestamp){0});
+        assert_int_equal(submit(store, session, ttl_ms).outcome, SEALED_ANSWERED);
+        for (; has_key(store); ticks++) {
+            assert_true(store.ops->needs_time(store.state) && ticks < 5);
+            tick(store, 1);
+        }
+        /* The first tick may come at once. */
+        assert_in_range((ticks - 1) * SEALED_TICK_US, ttl_ms * 1000,
+                        ttl_ms * 1000 + SEALED_TICK_US - 1);
+        assert_false(store.ops->needs_time(store.state));
+    }
+    sealed_store_destroy(store);
+}
+
+static void a_replayed_renewal_does_not_extend_a_lease(void **unused)
+{
+    const struct member_application store = sealed_store_new();
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    configure(store);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    wire_command_begin(&command, WIRE_OP_SESSION_BEGIN);
+    command.ttl_ms = 1;
+    const kv_timestamp lease = submit(store, session, 1).timestamp;
+    assert_int_equal(submit(store, session, 1).timestamp.clock.value, lease.clock.value);
+    begin_put(0, lease);
+    (void)submit(store, session, 2);
+    tick(store, 25); /* the shortest lease, but for the first tick */
+    wire_command_begin(&command, WIRE_OP_KEEPALIVE);
+    command.token = lease;
+    for (uint32_t i = 0; i <= 25; i++) {
+        (void)submit(store, session, 3);
+        assert_true(answer.verdict == WIRE_VERDICT_OK && has_key(store));
+        tick(store, 1);
+    }
+    assert_false(has_key(store));
+    (void)submit(store, session, 4);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_LOCK_LOST);
+    begin_put(0, lease);
+    (void)submit(store, session, 5);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_SESSION_ENDED);
+    sealed_store_destroy(store);
+}
+
+static void a_missing_procedure_file_decides_no_answer(void **unused)
+{
+    const struct member_application store = sealed_store_new();
+    struct sealed_shared *shared = store.ops->shared(store.state);
+    enum status status = STATUS_OK;
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    shared->policy.module_count = 1;
+    configure(store);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    wire_command_begin_call(&command, kv_slice_of_text("{t}"),
+                            (struct wire_call){.procedure = kv_slice_of_text("p")}, 0);
+    struct sealed_answer said = submit(store, session, 1);
+    assert_int_equal(store.ops->finish(store.state, (kv_slice){0}, &status), SEALED_HOLD_LACKING);
+    assert_true(store.ops->collect(store.state, ann, &said));
+    shared->suspended = true;
+    while (store.ops->finish(store.state, (kv_slice){0}, &status) !=
+           SEALED_HOLD_NONE) { /* it looks again soon */
+    }
+    assert_false(store.ops->collect(store.state, bob, &said));
+    assert_int_equal(said.outcome, SEALED_NO_ROOM);
+    assert_false(store.ops->collect(store.state, ann, &said));
+    assert_int_equal(wire_answer_decode(said.body, &answer), STATUS_OK);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_FAILED);
+    sealed_store_destroy(store);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_session_is_its_owners_and_runs_each_command_once),
         cmocka_unit_test(only_what_an_admitted_client_has_signed_has_an_effect),
+        cmocka_unit_test(a_key_expires_never_early_and_what_was_refused_stays_so),
+        cmocka_unit_test(a_replayed_renewal_does_not_extend_a_lease),
+        cmocka_unit_test(a_missing_procedure_file_decides_no_answer),
         cmocka_unit_test(an_image_counts_only_with_the_certified_rows)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

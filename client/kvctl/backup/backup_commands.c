@@ -8,6 +8,7 @@
 #include "client/kvctl/backup/backup_commands.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/kvctl/local/local_commands.h"
+#include "client/kvctl/service/service_backup.h"
 #include "partition/backup/backup_chain.h"
 
 static enum kvctl_exit run_backup(const struct kvctl_command *command,
@@ -18,7 +19,16 @@ static enum kvctl_exit run_backup(const struct kvctl_command *command,
     struct kvctl_parent parent = {.path = options->since};
     struct backup_part parts[KV_GROUPS_MAX];
     struct backup_error error;
-    if (kvctl_given(options, KVCTL_OPTION_EVERY) || kvctl_given(options, KVCTL_OPTION_KEEP)) {
+    const bool series =
+        kvctl_given(options, KVCTL_OPTION_EVERY) || kvctl_given(options, KVCTL_OPTION_KEEP);
+    if (service_is_named(options)) {
+        return series || parent.path != NULL
+                   ? kvctl_fail(options, KVCTL_EXIT_USAGE,
+                                "backup: a BFT service has only single, full backups; leave out "
+                                "--since, --every and --keep")
+                   : service_backup_by_card(options, path);
+    }
+    if (series) {
         return parent.path == NULL && !to_stdout
                    ? kvctl_backup_series(options, path)
                    : kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -33,6 +43,18 @@ static enum kvctl_exit run_backup(const struct kvctl_command *command,
         return kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup: --since %s", error.text);
     }
     return kvctl_backup_once(options, path, &parent);
+}
+
+/* Of a BFT service, as far as the head of an ordinary backup can describe it. */
+static bool check_signed(const char *path, struct backup_head *ret, struct backup_error *error)
+{
+    struct service_backup backup;
+    const char *why = service_backup_open(path, &backup);
+    *ret = (struct backup_head){.partitions = 1, .created_us = backup.created_us};
+    memcpy(ret->cluster, backup.name, sizeof backup.name);
+    snprintf(error->text, sizeof error->text, "%s: %s", path, why != NULL ? why : "");
+    service_backup_close(&backup);
+    return why == NULL;
 }
 
 static enum kvctl_exit run_backup_check(const struct kvctl_command *command,
@@ -51,7 +73,9 @@ static enum kvctl_exit run_backup_check(const struct kvctl_command *command,
         struct backup_head head;
         struct backup_part parts[KV_GROUPS_MAX];
         struct backup_error error;
-        if (backup_file_check(path, NULL, &head, parts, &error) != STATUS_OK) {
+        if (service_is_backup(path)
+                ? !check_signed(path, &head, &error)
+                : backup_file_check(path, NULL, &head, parts, &error) != STATUS_OK) {
             code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "backup check: %s", error.text);
             continue;
         }
@@ -80,7 +104,8 @@ static const struct kvctl_command commands[] = {
      "The backup holds all groups at one point in the order of commands. It is written as "
      "FILE.partial and renamed when complete. Progress goes to stderr. Commands may pause for "
      "up to two seconds. Exit code 5 if a group's snapshot could not be taken or read in time; "
-     "try again. --timeout (30s) applies to each answer from a node.\n"
+     "try again. --timeout (30s) applies to each answer from a node. For a BFT service, this is "
+     "'service backup'.\n"
      "\n"
      "  kvctl backup monday.kvb\n"
      "  kvctl backup - | gzip >monday.kvb.gz\n"

@@ -16,6 +16,7 @@
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/cli/progress.h"
 #include "client/kvctl/cli/target.h"
+#include "client/kvctl/service/service_backup.h"
 #include "partition/backup/backup_chain.h"
 
 /* Bytes that are copied from a pipe at once. */
@@ -127,6 +128,45 @@ static enum kvctl_exit check_file(struct kvctl_cluster *cluster, const char *pip
     return KVCTL_EXIT_OK;
 }
 
+/* The backup of a BFT service is loaded by ordinary writes, into a cluster that starts empty. */
+static enum kvctl_exit load_signed(struct kvctl_cluster *cluster)
+{
+    const struct kvctl_options *options = cluster->options;
+    struct kvctl_target target;
+    kv_client *client = NULL;
+    enum kvctl_exit code = kvctl_target_of_path(options, cluster->local.directory, &target);
+    code = code == KVCTL_EXIT_OK ? kvctl_connect(options, &target, &client) : code;
+    const char *why = code == KVCTL_EXIT_OK
+                          ? service_backup_load(cluster->load_context, &client,
+                                                kvctl_timeout_ms(options, SERVICE_START_MS))
+                          : NULL;
+    code = why == NULL ? code
+                       : kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
+                                    "restore: loading the backup has failed: %s", why);
+    kv_client_close(&client);
+    kvctl_target_close(&target);
+    return code;
+}
+
+static enum kvctl_exit check_signed(struct kvctl_cluster *cluster, const char *pipe,
+                                    struct service_backup *ret)
+{
+    const char *why = service_backup_open(cluster->backup, ret);
+    if (why != NULL) {
+        return kvctl_fail(cluster->options, KVCTL_EXIT_FAILURE, "restore: %s: %s",
+                          pipe != NULL ? pipe : cluster->backup, why);
+    }
+    kvctl_note(cluster->options,
+               "note: the backup is signed by the service with the key %s; compare that with its "
+               "client file",
+               seal_text_of(ret->key.bytes).text);
+    cluster->head.partitions = 1;
+    memcpy(cluster->head.cluster, ret->name, sizeof ret->name);
+    cluster->load = load_signed;
+    cluster->load_context = ret;
+    return KVCTL_EXIT_OK;
+}
+
 /* Nothing is in the directory but what kvctl itself has just put there. */
 static enum kvctl_exit check_directory(struct kvctl_cluster *cluster)
 {
@@ -183,7 +223,11 @@ enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
         find_source(options, kvctl_arguments_of(command, options).words[0], &source);
     char *absolute = realpath(source.path.text, NULL); /* kvd has other directories */
     cluster->backup = absolute == NULL ? source.path.text : absolute;
-    code = code == KVCTL_EXIT_OK ? check_file(cluster, source.pipe) : code;
+    struct service_backup of_service = {0};
+    if (code == KVCTL_EXIT_OK) {
+        code = service_is_backup(cluster->backup) ? check_signed(cluster, source.pipe, &of_service)
+                                                  : check_file(cluster, source.pipe);
+    }
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_open(cluster, false) : code;
     code = code == KVCTL_EXIT_OK ? check_directory(cluster) : code;
     code = code == KVCTL_EXIT_OK ? kvctl_cluster_start(cluster) : code;
@@ -197,6 +241,7 @@ enum kvctl_exit kvctl_run_restore(const struct kvctl_command *command,
         code = kvctl_partitions_resize(command, options, cluster->local.directory);
     }
     free(absolute);
+    service_backup_close(&of_service);
     kvctl_cluster_close(cluster);
     return kvctl_flush(options, code);
 }

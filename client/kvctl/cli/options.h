@@ -58,8 +58,8 @@
     X(KEEP, "keep", 0, "N", NUMBER(keep, UINT32_MAX),                                              \
       "keep only the last N backups and those that they depend on")                                \
     X(SINCE, "since", 0, "FILE", TEXT(since), "write only what changed since this backup")         \
-    X(FROM, "from", 0, "GROUP:INDEX,...", TEXT(from),                                              \
-      "resume a watch from these positions; default: now")                                         \
+    X(FROM, "from", 0, "GROUP:INDEX,...|FILE", TEXT(from),                                         \
+      "resume a watch from these positions (default: now), or deploy from this backup")            \
     X(COUNT, "count", 0, "N", NUMBER(count, UINT32_MAX),                                           \
       "exit after N events (watch) or refreshes (top)")                                            \
     X(POLICY, "policy", 0, "NAME", PARSED(kvctl_policy_parse, policy, "exchange, move or borrow"), \

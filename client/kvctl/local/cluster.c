@@ -288,7 +288,7 @@ static enum kvctl_exit start_once(struct kvctl_cluster *cluster, enum kvctl_wait
     if (code == KVCTL_EXIT_OK && cluster->created && cluster->file.security == NODE_SECURITY_KEYS) {
         code = kvctl_keygen_missing(options, cluster->local.directory, &cluster->file, NULL);
     }
-    if (code == KVCTL_EXIT_OK && cluster->backup != NULL) {
+    if (code == KVCTL_EXIT_OK && cluster->backup != NULL && cluster->load == NULL) {
         code = kvctl_cluster_fill(cluster);
     }
     if (cluster->created) { /* its nodes need not wait for an existing cluster to reach them */
@@ -343,6 +343,10 @@ enum kvctl_exit kvctl_cluster_start(struct kvctl_cluster *cluster)
             break;
         }
         undo(cluster);
+    }
+    if (code == KVCTL_EXIT_OK && cluster->load != NULL) {
+        code = kvctl_cluster_fail_wait(cluster, wait, place);
+        code = code == KVCTL_EXIT_OK ? cluster->load(cluster) : code;
     }
     if (started && code != KVCTL_EXIT_OK && cluster->backup != NULL) {
         undo(cluster); /* a part of a backup is nothing to start with */

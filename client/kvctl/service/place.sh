@@ -39,6 +39,13 @@ enter() {
     flock -w 60 9 || fail "another command is still running in $root"
 }
 
+# check_name HOST
+check_name() {
+    found=$(getent ahosts "$1" 2>/dev/null | cut -d ' ' -f 1)
+    [ -z "$found" ] || echo "$found" | grep -qv '^127\.\|^::1$' ||
+        fail "on that host $1 resolves to $(echo "$found" | head -n 1), which other hosts cannot reach; correct its /etc/hosts, or write an IP address"
+}
+
 open_directory() { (umask 022 && mkdir -p "$@"); }
 
 # put FILE <BASE64
@@ -73,6 +80,22 @@ try_programs() {
 
 # member ID
 member() { enter; open_directory "member-$1"; cd "member-$1"; mkdir -p data; }
+
+# running_member ID: the same for one that has to be there.
+running_member() {
+    [ -f "$root/member-$1/kvd.sh" ] || fail "$root/member-$1 is missing; replace this replica with 'kvctl service renew'"
+    member "$1"
+}
+
+# hand PATH: the file `given` moves into data/ or counter/, and gets the owner of that directory.
+# It is written outside of them, because a compromised program could plant links there.
+hand() { chown --reference="${1%/*}" given; mv -T given "$1"; sync "${1%/*}"; }
+
+# Whether the replica's kvd can load the file `given`.
+try_module() {
+    said=$("$(cut -d ' ' -f 2 kvd.sh)" member --load ./given 2>&1 | tail -n 1)
+    [ "$said" = ok ] || { rm given; fail "kvd cannot load the procedure file: $said"; }
+}
 
 # make_counter DIGEST: prints its key.
 make_counter() {
@@ -115,6 +138,7 @@ StandardOutput=append:$PWD/$1.log
 Restart=on-failure
 RestartSec=2
 RestartPreventExitStatus=65 78
+LimitNOFILE=65536
 UMask=0077
 NoNewPrivileges=yes
 ProtectSystem=strict
@@ -133,6 +157,8 @@ UNIT
 runs() { if [ -f "$1.unit" ]; then systemctl is-active --quiet "$(unit_of "$1")"; else ! flock -n "$1.lock" true; fi; }
 
 start() {
+    # A kvd that has lost its counter would exit at its next signature.
+    [ ! -f kvcounter.sh ] || runs kvcounter || ! runs kvd || stop
     for program in kvcounter kvd; do
         if [ ! -f $program.sh ] || runs $program; then
             continue
@@ -157,6 +183,13 @@ stop() {
     done
 }
 
+# Programs append to their logs, so one can be emptied while it is open.
+rotate() {
+    for log in *.log; do
+        [ -z "$(find "$log" -size +16M 2>/dev/null)" ] || { cp "$log" "$log.1"; : >"$log"; }
+    done
+}
+
 # [rule 21, D4]
 retire() {
     stop
@@ -172,8 +205,7 @@ each() { enter; for directory in member-*; do [ ! -d "$directory" ] || { cd "$di
 
 # check ID: fails with the last words of a program that has ended.
 check() {
-    [ -f "$root/member-$1/kvd.sh" ] || fail "$root/member-$1 is missing; replace this replica with 'kvctl service renew'"
-    member "$1"
+    running_member "$1"
     for program in kvcounter kvd; do
         [ ! -f $program.sh ] || runs $program || fail "$program exited: $(tail -n 1 $program.log)"
     done

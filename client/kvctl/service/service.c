@@ -146,6 +146,27 @@ uint32_t service_serving(const struct service *service)
     return count;
 }
 
+bool service_find_card(struct service *service, struct service_card *ret,
+                       struct file_path *ret_path)
+{
+    const struct kv_endpoints_options given = {service->options->endpoints,
+                                               service->options->cluster};
+    struct kv_endpoints endpoints = {0};
+    struct kv_endpoints_error error;
+    if (kv_endpoints_find(&given, &endpoints, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_USAGE, "%s", error.text);
+    }
+    const bool sealed = service_is_card(endpoints.list) &&
+                        service_card_read(endpoints.list, ret) == NULL && ret->sealed;
+    if (ret_path != NULL) {
+        snprintf(ret_path->text, sizeof ret_path->text, "%s", endpoints.list);
+    }
+    kv_endpoints_close(&endpoints);
+    return sealed || service_fail(service, KVCTL_EXIT_USAGE,
+                                  "only services of kind process or machine sign their answers; "
+                                  "give --cluster NAME.kvs");
+}
+
 bool service_connect(struct service *service, kv_client **ret)
 {
     const struct file_path card = service_path(service, SERVICE_OWN_CARD);

@@ -12,6 +12,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/lib/service_card.h"
 #include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/bft/sealed/sealed_message.h"
 #include "multicast/file/file.h"
 
 #define SERVICE_PLACES_MAX (SERVICE_ADDRESSES_MAX / 2)
@@ -25,8 +26,16 @@
     "has not caught up; check that both of its ports are reachable from here and from the "        \
     "other hosts"
 
+#define SERVICE_STALLED                                                                            \
+    "has stopped at procedure calls that crashed it twice; fix the procedure and run 'kvctl "      \
+    "service "                                                                                     \
+    "skip', or renew it if the other replicas serve"
+
 /* [D6] Node ids are given once; a third of them is not spent on age. */
 #define SERVICE_RENEWED_ID_MAX (KV_NODES_MAX * 2 / 3)
+
+/* How long replicas have to come up, unless --timeout says otherwise. */
+#define SERVICE_START_MS 60000
 
 /* In NAME.service: the operator is a client before anybody else is. */
 #define SERVICE_OWN_CARD "own.kvs"
@@ -37,6 +46,7 @@ extern const char *const service_kind_names[];
 struct service_place {
     char name[SEALED_NAME_BYTES];
     char addresses[2][SEALED_ADDRESS_BYTES]; /* two ports: a new member learns beside the old one */
+    char monitors[2][SEALED_ADDRESS_BYTES];  /* for the member at each of those; may be "" */
     char zone[SEALED_ADDRESS_BYTES];
     char run[SERVICE_TEXT_BYTES], directory[SERVICE_TEXT_BYTES]; /* may be "" */
 };
@@ -48,6 +58,7 @@ struct service_seat {
     uint32_t id; /* names its directory; a later member has a higher one */
     uint64_t born_s, term, lag;
     bool answers, serves, lies;
+    struct sealed_standing standing; /* as it has signed it; of version 0: it has not */
 };
 
 struct service_view {
@@ -55,6 +66,10 @@ struct service_view {
     uint32_t era;   /* the highest id that has been a member */
     uint32_t count;
     struct service_seat seats[SEALED_MEMBERS_MAX];
+    /* Of the Byzantine kinds: the entry that was confirmed; and what f+1 members state as of then. */
+    uint64_t index;
+    bool agreed, suspended;
+    struct sealed_policy policy;
     /* Of kind crash: a node is still handing over; all nodes that are not out. */
     bool changing;
     uint32_t kept_count;
@@ -74,7 +89,8 @@ struct service {
     uint32_t faults, count, partitions;
     uint64_t renew_ms, away_ms; /* 0: never */
     bool secure, units;
-    struct file_path procedures; /* or "" */
+    struct file_path procedures;      /* or "" */
+    uint32_t delay_ms, mode, threads; /* as in struct sealed_policy */
     uint32_t client_count, place_count;
     seal_key clients[SEALED_CLIENTS_MAX];
     struct service_place places[SERVICE_PLACES_MAX]; /* those of the founders first */
@@ -98,6 +114,8 @@ struct service_way {
     bool (*change)(struct service *service, uint32_t seat, struct service_seat *next);
     /* What is due beside members, on a confirmed view in which all serve or not. */
     bool (*keep)(struct service *service);
+    /* Whether any replica answers; quick if none does. */
+    bool (*runs)(struct service *service);
 };
 extern const struct service_way service_crash_way, service_sealed_way;
 
@@ -130,9 +148,14 @@ struct service_seat service_seat_at(const struct service_place *place, uint32_t 
 uint32_t service_serving(const struct service *service);
 bool service_connect(struct service *service, kv_client **ret);
 
+/* The client file that the options name, if it is of a Byzantine kind. `ret_path` may be NULL. */
+bool service_find_card(struct service *service, struct service_card *ret,
+                       struct file_path *ret_path);
+
 /* service_place.c. A script is lines that call the functions of place.sh; running it frees it, and so does a failure. */
 void service_say(struct kv_buffer *script, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+void service_put(struct kv_buffer *script, const char *path, kv_slice bytes);
 bool service_put_file(struct service *service, struct kv_buffer *script, const char *path,
                       const char *from);
 /* `ret`, which may be NULL, gets its last line. */
@@ -141,11 +164,42 @@ bool service_run(struct service *service, const struct service_place *place,
 bool service_do(struct service *service, const struct service_place *place, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 bool service_install(struct service *service, const struct service_place *place);
-/* Add a certificate for this node to a script, if links have keys. */
-bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node);
+
+/* service_certificates.c [D7]. Without TLS these do nothing. */
+/* Create the CA unless there is one, and the admin's certificate. */
+bool service_make_authority(struct service *service);
+/* Add a new certificate for this node to a script. `member` is NULL for kind crash. */
+bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node,
+                     const struct sealed_member *member);
+/* Reissue what expires soon: the admin's certificate; those of the replicas in the view. */
+bool service_refresh_admin(struct service *service);
+bool service_refresh_replicas(struct service *service);
+/* Warn of those that expire soon; false if one is about to. */
+bool service_check_certificates(struct service *service);
+
+/* service_settings.c, for the Byzantine kinds, on a confirmed view. */
+/* Look until the view has the settings in force, or shows that there are none. */
+bool service_await_policy(struct service *service);
+/* Put the file's settings in force, if all replicas support settings. */
+bool service_configure(struct service *service);
+/* Give these the next serial number, and order them. The view is then a later one. */
+bool service_order_policy(struct service *service, struct sealed_policy policy);
+/* Give each replica what it lacks: its monitor address, procedure files, and share of the receipt key. */
+bool service_equip(struct service *service);
+/* Add the first two of those to the script that starts a replica. */
+bool service_stock(struct service *service, struct kv_buffer *script,
+                   const struct service_seat *seat);
+/* Whether the file's clients are in force. */
+bool service_has_clients(const struct service *service);
+
+/* service_threshold.c: add member i's share to a script; write NAME.pem. */
+void service_deal(struct service *service, struct kv_buffer *script, uint32_t i);
+bool service_publish_receipt_key(struct service *service);
 
 /* service_change.c */
 bool service_deploy(struct service *service);
+/* Look until the view is confirmed and the member with this id serves; 0: all do. */
+bool service_await(struct service *service, uint32_t id, uint64_t until_us);
 /* [rule 21] Retire former members, where that can be done. */
 void service_tidy(struct service *service);
 /* The first one that fits and can be reached; NULL is a failure. */
@@ -154,7 +208,9 @@ const struct service_place *service_find_spare(struct service *service,
 /* [D3] A new member at this place takes a seat of the view, which is confirmed. */
 bool service_change(struct service *service, uint32_t seat, const struct service_place *place);
 
-/* Commands: service_tell.c, service_tend.c, service_receipt.c. */
+/* Commands. */
+bool service_skip(struct service *service);
+bool service_sign_receipt(struct service *service, const char *word, const char *prefix);
 bool service_get_receipt(struct service *service, const char *word);
 bool service_verify(struct service *service, const char *path);
 bool service_plan(struct service *service);

@@ -8,14 +8,9 @@
 #include <unistd.h>
 
 #include "client/kvctl/local/cluster_file.h"
-#include "client/kvctl/local/security.h"
-#include "client/kvctl/service/service.h"
+#include "client/kvctl/service/service_backup.h"
 
-/* How long members have to come up, unless --timeout says otherwise. */
-#define START_MS 60000
-
-/* Look until the view is confirmed and the member with this id serves; 0: all do. */
-static bool service_await(struct service *service, uint32_t id, uint64_t until_us)
+bool service_await(struct service *service, uint32_t id, uint64_t until_us)
 {
     for (;;) {
         const bool confirmed = service->way->look(service);
@@ -26,6 +21,10 @@ static bool service_await(struct service *service, uint32_t id, uint64_t until_u
                 continue;
             }
             late = late == NULL || !seat->answers ? seat : late;
+            if (seat->standing.hold == SEALED_HOLD_CRASHED) {
+                return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s %s", seat->name,
+                                    SERVICE_STALLED);
+            }
             if (seat->place != NULL && !seat->answers &&
                 !service_do(service, seat->place, "check %u", seat->id)) {
                 return false;
@@ -33,6 +32,9 @@ static bool service_await(struct service *service, uint32_t id, uint64_t until_u
         }
         if (confirmed && late == NULL) {
             return true;
+        }
+        if (late != NULL && late->standing.hold == SEALED_HOLD_LACKING && !service_equip(service)) {
+            return false;
         }
         if (!service_wait(
                 service, until_us, late != NULL ? late->name : service->name,
@@ -100,7 +102,7 @@ static bool write_card(struct service *service, const char *path)
 static bool write_cluster(struct service *service)
 {
     struct node_config *config = kv_alloc_zero(1, sizeof *config);
-    char error[SERVICE_TEXT_BYTES] = "its keys could not be created";
+    char error[SERVICE_TEXT_BYTES] = "";
     memcpy(config->name, service->name, sizeof service->name);
     config->security = service->secure ? NODE_SECURITY_KEYS : NODE_SECURITY_NONE;
     config->partitions = service->partitions;
@@ -112,15 +114,12 @@ static bool write_cluster(struct service *service)
                  service->places[i].addresses[0]);
     }
     kvctl_cluster_file_place(config, service->count);
-    file_remove_tree(service_path(service, "keys").text);
     const bool good =
         kvctl_cluster_file_write(config, /* write_groups */ true,
-                                 service_path(service, KVCTL_FILE_NAME).text, error,
-                                 sizeof error) &&
-        (!service->secure ||
-         kvctl_keygen_missing(service->options, service->home.text, config, NULL) == KVCTL_EXIT_OK);
+                                 service_path(service, KVCTL_FILE_NAME).text, error, sizeof error);
     kv_free(config);
-    return good || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error);
+    return good ? service_make_authority(service)
+                : service_fail(service, KVCTL_EXIT_FAILURE, "%s", error);
 }
 
 /* [D1] A put and a get as a client, before there is any other. */
@@ -132,8 +131,9 @@ static bool try_it(struct service *service)
     setenv("KV_CLIENT_KEY", service_path(service, "service.key").text, 1);
     bool good = service_connect(service, &client);
     for (size_t i = 0; good && i < sizeof codes / sizeof *codes; i++) {
-        const kv_op op = {
-            .code = codes[i], .key = key, .deadline_us = service_deadline(service, START_MS)};
+        const kv_op op = {.code = codes[i],
+                          .key = key,
+                          .deadline_us = service_deadline(service, SERVICE_START_MS)};
         kv_result *result = NULL;
         const kv_status status = kvctl_execute(&client, &op, &result);
         kv_result_free(result);
@@ -141,6 +141,21 @@ static bool try_it(struct service *service)
                service_fail(service, KVCTL_EXIT_UNAVAILABLE, "the test command failed: %s",
                             client != NULL ? kv_client_error(client) : kv_status_text(status));
     }
+    kv_client_close(&client);
+    return good;
+}
+
+/* [rule 36] */
+static bool load(struct service *service, const struct service_backup *backup)
+{
+    kv_client *client = NULL;
+    if (!service_connect(service, &client)) {
+        return false;
+    }
+    const char *why =
+        service_backup_load(backup, &client, kvctl_timeout_ms(service->options, SERVICE_START_MS));
+    const bool good = why == NULL || service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                                                  "loading the backup has failed: %s", why);
     kv_client_close(&client);
     return good;
 }
@@ -159,9 +174,26 @@ static bool prepare_home(struct service *service)
     return why == NULL || service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", key.text, why);
 }
 
-static bool found(struct service *service)
+/* A service that is to hold a backup must never be published without it. */
+static bool check_restore(struct service *service, const struct service_backup *backup)
 {
-    if (!prepare_home(service)) {
+    if (backup == NULL) {
+        return service_written_s(service, "restoring") == 0 ||
+               service_fail(
+                   service, KVCTL_EXIT_CONDITION,
+                   "'deploy --from' was interrupted; run it again, or remove %s to start empty",
+                   service_path(service, "restoring").text);
+    }
+    return SEAL_SAME(backup->key, service->secret.key)
+               ? service_fail(service, KVCTL_EXIT_CONDITION,
+                              "a restored service needs new keys; move %s away", service->home.text)
+               : service_write(service, "restoring", kv_slice_of_text("\n"));
+}
+
+/* `backup` may be NULL. */
+static bool found(struct service *service, const struct service_backup *backup)
+{
+    if (!prepare_home(service) || !check_restore(service, backup)) {
         return false;
     }
     for (uint32_t i = 0; i < service->count; i++) {
@@ -183,7 +215,9 @@ static bool found(struct service *service)
         good = service_install(service, &service->places[i]);
     }
     if (!good || !service->way->found(service) ||
-        !service_await(service, 0, service_deadline(service, START_MS)) || !try_it(service)) {
+        !service_await(service, 0, service_deadline(service, SERVICE_START_MS)) ||
+        !service->way->keep(service) || !try_it(service) ||
+        (backup != NULL && !load(service, backup))) {
         return service_fail(service, service->code, "%s; fix that, and deploy again",
                             service->error);
     }
@@ -197,23 +231,9 @@ static bool found(struct service *service)
     return true;
 }
 
-static bool resume(struct service *service)
+/* What the file says of a running replica, and only a new one would follow. */
+static bool check_places(struct service *service)
 {
-    if (!service_open(service) ||
-        !write_card(service, service_path(service, SERVICE_OWN_CARD).text)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < service->place_count; i++) {
-        if (!service_do(service, &service->places[i], "each start")) {
-            kvctl_note(service->options, "warning: %s", service->error);
-        }
-    }
-    if (!service_await(service, 0, service_deadline(service, START_MS))) {
-        if (service->view.confirmed) {
-            (void)service->way->keep(service); /* a list must not end because a member is away */
-        }
-        return false;
-    }
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_seat *seat = &service->view.seats[i];
         if (seat->place == NULL) {
@@ -223,9 +243,51 @@ static bool resume(struct service *service)
                 "service replace' has moved the replica",
                 seat->name);
         }
+        if (strcmp(seat->address, seat->place->addresses[0]) != 0 &&
+            strcmp(seat->address, seat->place->addresses[1]) != 0) {
+            return service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "%s still serves at %s; 'kvctl service renew' moves it to the address in the file",
+                seat->name, seat->address);
+        }
+    }
+    return true;
+}
+
+static bool resume(struct service *service)
+{
+    if (!service_open(service) || !service_refresh_admin(service) ||
+        !write_card(service, service_path(service, SERVICE_OWN_CARD).text)) {
+        return false;
+    }
+    if (service->options->kvd != NULL) {
+        kvctl_note(service->options,
+                   "note: existing replicas keep their kvd until 'kvctl service renew'");
+    }
+    for (uint32_t i = 0; i < service->place_count; i++) {
+        if (!service_do(service, &service->places[i], "each rotate; each start")) {
+            kvctl_note(service->options, "warning: %s", service->error);
+        }
+    }
+    if (service->secure) {
+        (void)service->way->look(service);
+        (void)service_refresh_replicas(service); /* what has failed is tried again below */
+    }
+    if (!service_await(service, 0, service_deadline(service, SERVICE_START_MS))) {
+        const enum kvctl_exit code = service->code;
+        char first[sizeof service->error];
+        memcpy(first, service->error, sizeof first);
+        /* A list must not expire because a member is down. */
+        if (service->view.confirmed && !service->way->keep(service)) {
+            kvctl_note(service->options, "warning: %s", service->error);
+        }
+        return service_fail(service, code, "%s", first);
+    }
+    if (!check_places(service)) {
+        return false;
     }
     service_tidy(service);
-    return service->way->keep(service);
+    return service->way->keep(service) && service_refresh_replicas(service);
 }
 
 static bool is_founded(const struct service *service)
@@ -235,7 +297,42 @@ static bool is_founded(const struct service *service)
             service_written_s(service, "promise") != 0);
 }
 
-bool service_deploy(struct service *service)
+/* [rule 36] The old service's key is in the client file of --cluster, or else in that beside the file. */
+static bool open_backup(struct service *service, const char *path, struct service_backup *ret)
+{
+    const char *trusted =
+        service->options->cluster != NULL ? service->options->cluster : service->card.text;
+    struct service_card card;
+    const char *why = service_backup_open(path, ret);
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s: %s", path, why);
+    }
+    if (is_founded(service)) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "%s is already deployed, and --from needs a new service; use another name, or "
+            "keep a copy of %s and destroy it first",
+            service->name, service->card.text);
+    }
+    why = service_card_read(trusted, &card);
+    if (why != NULL) {
+        return service_fail(
+            service, KVCTL_EXIT_USAGE,
+            "%s: %s; give the old service's client file with --cluster, to verify the backup",
+            trusted, why);
+    }
+    if (!SEAL_SAME(card.key, ret->key)) {
+        return service_fail(service, KVCTL_EXIT_CONDITION, "%s is not signed by the service of %s",
+                            path, trusted);
+    }
+    if (ret->image.module_count > 0 && service->procedures.text[0] == '\0') {
+        kvctl_warn(service->options, "the old service had procedures, which a backup does not "
+                                     "hold; add 'procedures:' to the file");
+    }
+    return true;
+}
+
+static bool deploy(struct service *service, const struct service_backup *backup)
 {
     const char *zone = service_crowded_zone(service);
     if (!is_founded(service) && zone != NULL &&
@@ -252,8 +349,23 @@ bool service_deploy(struct service *service)
         return false;
     }
     (void)unlink(service_path(service, "stopped").text);
-    return (is_founded(service) ? resume(service) : found(service)) &&
+    if (backup != NULL && is_founded(service)) {
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "another command has deployed %s meanwhile", service->name);
+    }
+    return (is_founded(service) ? resume(service) : found(service, backup)) &&
            write_card(service, service->card.text);
+}
+
+bool service_deploy(struct service *service)
+{
+    const char *from = service->options->from;
+    struct service_backup backup = {0};
+    const bool good = from == NULL
+                          ? deploy(service, NULL)
+                          : open_backup(service, from, &backup) && deploy(service, &backup);
+    service_backup_close(&backup);
+    return good;
 }
 
 /* [D2] Whether its zone has room, or would be no fuller than that of the seat is now. */
@@ -334,12 +446,16 @@ bool service_change(struct service *service, uint32_t seat, const struct service
     if (!service_install(service, place) ||
         !write_card(service, service_path(service, SERVICE_OWN_CARD).text) ||
         !write_card(service, service->card.text) || !service->way->change(service, seat, &next) ||
-        !service_await(service, next.id, service_deadline(service, START_MS))) {
+        !service_await(service, next.id, service_deadline(service, SERVICE_START_MS))) {
         return false;
     }
     kvctl_note(service->options, "%s: a new replica is serving at %s", next.name, next.address);
     if (service_serving(service) >= service->count - service->faults) {
         service_tidy(service);
+    }
+    /* Receipts need the new epoch's shares at once. The caller's `keep` reports a failure. */
+    if (service->view.policy.serial > 0) {
+        (void)service_equip(service);
     }
     return true;
 }

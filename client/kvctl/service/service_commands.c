@@ -4,7 +4,7 @@
 
 #include <unistd.h>
 
-#include "client/kvctl/service/service.h"
+#include "client/kvctl/service/service_backup.h"
 
 /* Looks until the others serve: one may be a moment behind the last change, or choosing a leader. */
 #define LOOKS_MAX     10
@@ -70,9 +70,6 @@ static bool everywhere(struct service *service, const char *what)
 {
     const struct file_path key = service_path(service, "service.key");
     bool good = true;
-    if (!service_lock(service)) {
-        return false;
-    }
     const char *why = service_secret_read(key.text, &service->secret);
     if (why != NULL) {
         return service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", key.text, why);
@@ -89,6 +86,18 @@ static bool everywhere(struct service *service, const char *what)
                        service->error);
 }
 
+/* A script finds nothing to stop if the file's 'dir' or 'run' has changed, or its place is gone. */
+static bool stop(struct service *service)
+{
+    return service_lock(service) && everywhere(service, "each stop") &&
+           (service_written_s(service, "founding") != 0 || !service->way->runs(service) ||
+            service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "a replica of %s still answers; the file must have its place, with the 'run' and "
+                "'dir' that it was deployed with",
+                service->name));
+}
+
 static bool destroy(struct service *service)
 {
     if (!kvctl_given(service->options, KVCTL_OPTION_YES)) {
@@ -96,12 +105,17 @@ static bool destroy(struct service *service)
                             "this removes all data and keys of %s on all hosts; confirm with --yes",
                             service->name);
     }
-    if (!everywhere(service, "destroy")) {
+    if (!stop(service) || !everywhere(service, "destroy")) {
         return false;
     }
     (void)unlink(service->card.text);
     file_remove_tree(service->home.text);
-    return done(service, "destroyed");
+    const char *left = access(service->home.text, F_OK) == 0   ? service->home.text
+                       : access(service->card.text, F_OK) == 0 ? service->card.text
+                                                               : NULL;
+    return left == NULL ? done(service, "destroyed")
+                        : service_fail(service, KVCTL_EXIT_FAILURE,
+                                       "the replicas are gone, but %s cannot be removed", left);
 }
 
 static bool keygen(struct service *service, const char *path)
@@ -117,6 +131,11 @@ static bool keygen(struct service *service, const char *path)
     printf(service->options->output == KVCTL_OUTPUT_JSON ? "{\"public\":\"%s\"}\n" : "%s\n",
            seal_text_of(secret.key.bytes).text);
     return true;
+}
+
+static bool open_locked(struct service *service)
+{
+    return service_lock(service) && service_open(service);
 }
 
 static bool act(struct service *service, enum kvctl_service_act what,
@@ -136,22 +155,31 @@ static bool act(struct service *service, enum kvctl_service_act what,
         return service_read(service, path) && service_status(service);
     case KVCTL_SERVICE_REPLACE:
     case KVCTL_SERVICE_RENEW:
-        return service_read(service, path) && service_lock(service) && service_open(service) &&
+        return service_read(service, path) && open_locked(service) &&
+               service_refresh_admin(service) &&
                (arguments.count == 1
                     ? renew_all(service)
                     : change(service, arguments.words[1], what == KVCTL_SERVICE_REPLACE)) &&
+               (service->kind == SERVICE_CRASH || service->way->keep(service)) &&
                done(service, "serving");
     case KVCTL_SERVICE_TEND:
         return service_read(service, path) && service_tend(service);
     case KVCTL_SERVICE_STOP:
-        return service_read(service, path) && everywhere(service, "each stop") &&
-               done(service, "stopped");
+        return service_read(service, path) && stop(service) && done(service, "stopped");
     case KVCTL_SERVICE_DESTROY:
         return service_read(service, path) && destroy(service);
     case KVCTL_SERVICE_KEYGEN:
         return keygen(service, path);
     case KVCTL_SERVICE_VERIFY:
         return service_verify(service, path);
+    case KVCTL_SERVICE_BACKUP:
+        return service_read(service, path) && open_locked(service) &&
+               service_backup_write(service, arguments.words[1]);
+    case KVCTL_SERVICE_SKIP:
+        return service_read(service, path) && open_locked(service) && service_skip(service) &&
+               done(service, "serving");
+    case KVCTL_SERVICE_RECEIPT:
+        return service_sign_receipt(service, arguments.words[0], arguments.words[1]);
     }
     return false;
 }
@@ -187,7 +215,8 @@ static const struct kvctl_command commands[] = {
     {"service plan", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_PLAN, kvctl_run_service,
      "show where replicas would run, and which faults the service tolerates",
      "Changes nothing. Other settings: renew, away, security, units, clients, partitions, "
-     "procedures; per place (host): zone, dir. See docs/services.md.\n"
+     "procedures, mode, threads, delay; per place (host): zone, dir, monitor. See "
+     "docs/services.md.\n"
      "\n"
      "  service: vault\n"
      "  kind: process      # the fault model: crash, process or machine\n"
@@ -198,13 +227,16 @@ static const struct kvctl_command commands[] = {
      "    - {name: rome, address: 10.0.0.3, run: ssh root@10.0.0.3}\n"
      "\n"
      "  kvctl service plan vault.yaml\n"},
-    {"service deploy", "FILE", 1, 1, KVCTL_SET(WITH_CHANGE), KVCTL_SERVICE_DEPLOY,
-     kvctl_run_service, "create a service, or start its missing parts",
+    {"service deploy", "FILE", 1, 1, KVCTL_SET(WITH_CHANGE, KVCTL_WITH(FROM), KVCTL_WITH(CLUSTER)),
+     KVCTL_SERVICE_DEPLOY, kvctl_run_service, "create a service, or start its missing parts",
      "Safe to repeat after any failure. Beside FILE, it writes NAME.kvs for clients and the "
-     "service's keys in NAME.service. Replicas have --timeout (60s) to start.\n"
+     "service's keys in NAME.service. Replicas have --timeout (60s) to start. With --from, a new "
+     "service is loaded from the backup of a BFT service, which is verified with the old client "
+     "file: that of --cluster, or else NAME.kvs.\n"
      "\n"
      "  kvctl service deploy vault.yaml\n"
-     "  kvctl --cluster vault.kvs put a 1\n"},
+     "  kvctl --cluster vault.kvs put a 1\n"
+     "  kvctl service deploy vault2.yaml --from monday.kvb --cluster vault.kvs\n"},
     {"service status", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STATUS, kvctl_run_service,
      "show the state of a service's replicas",
      "Exit code 9 if the service currently tolerates fewer faults than configured.\n"
@@ -227,6 +259,20 @@ static const struct kvctl_command commands[] = {
      "replica.\n"
      "\n"
      "  kvctl service tend vault.yaml --unit >/etc/systemd/system/tend-vault.service\n"},
+    {"service backup", "FILE BACKUP", 2, 2, KVCTL_SET(KVCTL_WITH(TIMEOUT)), KVCTL_SERVICE_BACKUP,
+     kvctl_run_service, "write a verified backup of a BFT service",
+     "The data is checked against the signatures of the replicas, and the file is signed with the "
+     "service's key. 'service deploy --from' and 'restore' read it.\n"
+     "\n"
+     "  kvctl service backup vault.yaml monday.kvb\n"},
+    {"service skip", "FILE", 1, 1, KVCTL_SET(KVCTL_WITH(TIMEOUT), KVCTL_WITH(ANYWAY)),
+     KVCTL_SERVICE_SKIP, kvctl_run_service,
+     "resume a BFT service that a crashing procedure has stopped",
+     "Fix the procedure file first. The calls since the crash fail, and the file's procedures are "
+     "put in force. All replicas must have stopped at the same entry; with --anyway a quorum is "
+     "enough, which may undo an answered call.\n"
+     "\n"
+     "  kvctl service skip vault.yaml\n"},
     {"service stop", "FILE", 1, 1, KVCTL_SET(0), KVCTL_SERVICE_STOP, kvctl_run_service,
      "stop all replicas of a service",
      "The data is kept; 'deploy' starts them again.\n"
@@ -241,6 +287,14 @@ static const struct kvctl_command commands[] = {
      "An existing FILE is kept.\n"
      "\n"
      "  kvctl service keygen shop.key\n"},
+    {"service receipt", "KEY NAME", 2, 2, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)),
+     KVCTL_SERVICE_RECEIPT, kvctl_run_service,
+     "read a key, and get a receipt with one Ed25519 signature",
+     "Writes NAME.txt, which has the SHA-256 of key and value, and its signature NAME.sig. The "
+     "public key is in the .pem file beside the client file, and survives all renewals.\n"
+     "\n"
+     "  kvctl --cluster vault.kvs service receipt a proof\n"
+     "  openssl pkeyutl -verify -pubin -inkey vault.pem -rawin -in proof.txt -sigfile proof.sig\n"},
     {"service verify", "RECEIPT", 1, 1,
      KVCTL_SET(KVCTL_WITH(ENDPOINTS), KVCTL_WITH(CLUSTER), KVCTL_WITH(ENCODING)),
      KVCTL_SERVICE_VERIFY, kvctl_run_service, "verify a receipt from 'get --receipt'",

@@ -16,7 +16,10 @@ enum kvctl_service_act {
     KVCTL_SERVICE_STOP,
     KVCTL_SERVICE_DESTROY,
     KVCTL_SERVICE_KEYGEN,
-    KVCTL_SERVICE_VERIFY
+    KVCTL_SERVICE_VERIFY,
+    KVCTL_SERVICE_BACKUP,
+    KVCTL_SERVICE_SKIP,
+    KVCTL_SERVICE_RECEIPT
 };
 
 extern const struct kvctl_command_group kvctl_service_commands;

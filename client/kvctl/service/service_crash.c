@@ -162,7 +162,7 @@ static bool start(struct service *service, const struct service_seat *seat, cons
     service_say(&script, "member %u\nstop", seat->id);
     if (!service_put_file(service, &script, "data/" KVCTL_FILE_NAME,
                           service_path(service, KVCTL_FILE_NAME).text) ||
-        !service_certify(service, &script, seat->id)) {
+        !service_certify(service, &script, seat->id, NULL)) {
         return false;
     }
     service_say(&script, "command_of %s kvd --node %u --dir data/store --%s '%s' --security %s \\",
@@ -282,4 +282,16 @@ static bool keep(struct service *service)
     return cluster != NULL && close_cluster(cluster, !any || want(service, cluster));
 }
 
-const struct service_way service_crash_way = {found, look, change, keep};
+static bool runs(struct service *service)
+{
+    kv_client *client = NULL;
+    kv_cluster_status *status = NULL;
+    const bool answers = service_connect(service, &client) &&
+                         kv_cluster_status_get(client, STATUS_MS, &status) == KV_OK &&
+                         strcmp(kv_cluster_status_name(status), service->name) == 0;
+    kv_cluster_status_free(status);
+    kv_client_close(&client);
+    return answers;
+}
+
+const struct service_way service_crash_way = {found, look, change, keep, runs};

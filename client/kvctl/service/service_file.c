@@ -153,6 +153,37 @@ static bool read_address(struct reader *reader, const yaml_node_t *node,
     return true;
 }
 
+static bool read_monitor(struct reader *reader, const yaml_node_t *node,
+                         struct service_place *place)
+{
+    char text[SEALED_ADDRESS_BYTES - 1] = "", endpoint[NAMES_ENDPOINT_BYTES];
+    struct names_endpoint parsed;
+    if (node == NULL || !read_text(reader, node, text, sizeof text)) {
+        return node == NULL;
+    }
+    if (reader->service->kind == SERVICE_CRASH) {
+        return WRONG(reader, node, "kind crash has no '%s'", "monitor");
+    }
+    snprintf(endpoint, sizeof endpoint, "tcp://%s", text);
+    if (text[strspn(text, LETTERS ".:[]")] != '\0' || !names_parse(endpoint, &parsed) ||
+        parsed.port == 0 || parsed.port == UINT16_MAX) {
+        return WRONG(reader, node, "%s: 'monitor' takes HOST:PORT, not '%s'", place->name, text);
+    }
+    for (uint32_t i = 0; i < 2; i++, parsed.port++) {
+        names_format(&parsed, endpoint);
+        snprintf(place->monitors[i], SEALED_ADDRESS_BYTES, "%.*s", SEALED_ADDRESS_BYTES - 1,
+                 endpoint + strlen("tcp://"));
+        if (strcmp(place->monitors[i], place->addresses[0]) == 0 ||
+            strcmp(place->monitors[i], place->addresses[1]) == 0) {
+            return WRONG(
+                reader, node,
+                "%s: 'address' and 'monitor' both need %s: each uses its port and the next one",
+                place->name, place->monitors[i]);
+        }
+    }
+    return true;
+}
+
 const struct service_place *service_place_named(const struct service *service, const char *name)
 {
     for (uint32_t i = 0; i < service->place_count; i++) {
@@ -165,13 +196,14 @@ const struct service_place *service_place_named(const struct service *service, c
 
 static bool read_place(struct reader *reader, const yaml_node_t *node)
 {
-    enum { NAME, ADDRESS, ZONE, RUN, DIRECTORY, KEYS };
-    static const char *const keys[] = {"name", "address", "zone", "run", "dir", NULL};
+    enum { NAME, ADDRESS, ZONE, RUN, DIRECTORY, MONITOR, KEYS };
+    static const char *const keys[] = {"name", "address", "zone", "run", "dir", "monitor", NULL};
     struct service_place *place = &reader->service->places[reader->service->place_count];
     const yaml_node_t *values[KEYS] = {0};
     if (!read_map(reader, node, keys, ZONE, values) ||
         !read_name(reader, values[NAME], place->name) ||
         !read_address(reader, values[ADDRESS], place) ||
+        !read_monitor(reader, values[MONITOR], place) ||
         !read_text(reader, values[ZONE], place->zone, sizeof place->zone) ||
         !read_text(reader, values[RUN], place->run, sizeof place->run) ||
         !read_text(reader, values[DIRECTORY], place->directory, sizeof place->directory)) {
@@ -227,59 +259,86 @@ static bool check_promise(struct reader *reader, const yaml_node_t *faults)
                  what[service->kind], service->faults == 1 ? "" : "s", service->count);
 }
 
+/* The keys of a file: the required ones, those of all kinds, of kind crash, of the Byzantine kinds. */
+enum key {
+    KEY_NAME,
+    KEY_KIND,
+    KEY_FAULTS,
+    KEY_PLACES,
+    KEY_RENEW,
+    KEY_AWAY,
+    KEY_SECURITY,
+    KEY_UNITS,
+    KEY_PROCEDURES,
+    KEY_PARTITIONS,
+    KEY_CLIENTS,
+    KEY_DELAY,
+    KEY_MODE,
+    KEY_THREADS,
+    KEY_COUNT
+};
+
+static bool read_settings(struct reader *reader, const yaml_node_t *const *values)
+{
+    static const char *const modes[] = {"order", "declared", "turns", "auto", NULL};
+    struct service *service = reader->service;
+    const yaml_node_t *delay = values[KEY_DELAY];
+    uint64_t delay_ms = SEALED_DELAY_MS_DEFAULT;
+    if (delay != NULL &&
+        (!kvctl_ttl_parse(config_yaml_text(delay), &delay_ms) || delay_ms > SEALED_DELAY_MS_MAX)) {
+        return WRONG(reader, delay, "write a time from 1ms to 1s, not '%s'",
+                     config_yaml_text(delay));
+    }
+    service->delay_ms = (uint32_t)delay_ms;
+    service->mode = SEALED_MODE_AUTO;
+    return read_list(reader, values[KEY_CLIENTS], SEALED_CLIENTS_MAX, read_client) &&
+           read_word(reader, values[KEY_MODE], modes, "order, declared, turns or auto",
+                     &service->mode) &&
+           read_number(reader, values[KEY_THREADS], 1, SEALED_THREADS_MAX, &service->threads);
+}
+
 static bool read_service(struct reader *reader, const yaml_node_t *root)
 {
-    enum {
-        NAME,
-        KIND,
-        FAULTS,
-        PLACES,
-        RENEW,
-        AWAY,
-        SECURITY,
-        UNITS,
-        CLIENTS,
-        PARTITIONS,
-        PROCEDURES,
-        KEYS
-    };
-    static const char *const keys[] = {"service", "kind",       "faults",     "places",
-                                       "renew",   "away",       "security",   "units",
-                                       "clients", "partitions", "procedures", NULL};
+    static const char *const keys[] = {"service", "kind",     "faults", "places",     "renew",
+                                       "away",    "security", "units",  "procedures", "partitions",
+                                       "clients", "delay",    "mode",   "threads",    NULL};
     struct service *service = reader->service;
-    const yaml_node_t *values[KEYS] = {0};
+    const yaml_node_t *values[KEY_COUNT] = {0};
     uint32_t kind = 0, secure = 0, units = 1;
     service->partitions = 1;
     service->away_ms = AWAY_MS_DEFAULT;
-    if (!read_map(reader, root, keys, RENEW, values) ||
-        !read_name(reader, values[NAME], service->name) ||
-        !read_word(reader, values[KIND], service_kind_names, "crash, process or machine", &kind) ||
-        !read_number(reader, values[FAULTS], kind != SERVICE_CRASH, SEALED_MEMBERS_MAX / 2,
-                     &service->faults) ||
-        !read_list(reader, values[PLACES],
-                   kind == SERVICE_CRASH ? KV_ENDPOINTS_MAX / 2 : SERVICE_PLACES_MAX, read_place) ||
-        !read_time(reader, values[RENEW], &service->renew_ms) ||
-        !read_time(reader, values[AWAY], &service->away_ms) ||
-        !read_word(reader, values[SECURITY], (const char *[]){"none", "keys", NULL}, "keys or none",
-                   &secure) ||
-        !read_word(reader, values[UNITS], (const char *[]){"none", "auto", NULL}, "auto or none",
-                   &units) ||
-        !read_list(reader, values[CLIENTS], SEALED_CLIENTS_MAX, read_client) ||
-        !read_number(reader, values[PARTITIONS], 1, KV_GROUPS_MAX - 1, &service->partitions) ||
-        !read_text(reader, values[PROCEDURES], service->procedures.text, SERVICE_TEXT_BYTES)) {
+    if (!read_map(reader, root, keys, KEY_RENEW, values) ||
+        !read_name(reader, values[KEY_NAME], service->name) ||
+        !read_word(reader, values[KEY_KIND], service_kind_names, "crash, process or machine",
+                   &kind)) {
         return false;
     }
-    for (uint32_t i = CLIENTS; i < KEYS; i++) {
-        if (values[i] != NULL && (i == CLIENTS) == (kind == SERVICE_CRASH)) {
+    service->kind = (enum service_kind)kind;
+    if (!read_number(reader, values[KEY_FAULTS], kind != SERVICE_CRASH, SEALED_MEMBERS_MAX / 2,
+                     &service->faults) ||
+        !read_list(reader, values[KEY_PLACES],
+                   kind == SERVICE_CRASH ? KV_ENDPOINTS_MAX / 2 : SERVICE_PLACES_MAX, read_place) ||
+        !read_time(reader, values[KEY_RENEW], &service->renew_ms) ||
+        !read_time(reader, values[KEY_AWAY], &service->away_ms) ||
+        !read_word(reader, values[KEY_SECURITY], (const char *[]){"none", "keys", NULL},
+                   "keys or none", &secure) ||
+        !read_word(reader, values[KEY_UNITS], (const char *[]){"none", "auto", NULL},
+                   "auto or none", &units) ||
+        !read_settings(reader, values) ||
+        !read_number(reader, values[KEY_PARTITIONS], 1, KV_GROUPS_MAX - 1, &service->partitions) ||
+        !read_text(reader, values[KEY_PROCEDURES], service->procedures.text, SERVICE_TEXT_BYTES)) {
+        return false;
+    }
+    for (uint32_t i = KEY_PARTITIONS; i < KEY_COUNT; i++) {
+        if (values[i] != NULL && (i >= KEY_CLIENTS) == (kind == SERVICE_CRASH)) {
             return WRONG(reader, values[i], "kind %s has no '%s'", service_kind_names[kind],
                          keys[i]);
         }
     }
-    service->kind = (enum service_kind)kind;
     service->way = kind == SERVICE_CRASH ? &service_crash_way : &service_sealed_way;
-    service->secure = values[SECURITY] != NULL ? secure != 0 : reader->afar;
+    service->secure = values[KEY_SECURITY] != NULL ? secure != 0 : reader->afar;
     service->units = units != 0;
-    return values[FAULTS] != NULL && check_promise(reader, values[FAULTS]);
+    return values[KEY_FAULTS] != NULL && check_promise(reader, values[KEY_FAULTS]);
 }
 
 static uint32_t founders_in(const struct service *service, uint32_t count, const char *zone)

@@ -12,7 +12,7 @@
 
 #include "client/kvctl/local/process.h"
 #include "client/kvctl/service/service.h"
-#include "multicast/net/keys.h"
+#include "multicast/net/names.h"
 
 /* A script may wait a minute for another one, and its bytes may travel at 1 Mbit/s. */
 #define SCRIPT_US          120000000
@@ -21,7 +21,6 @@
 
 /* Of a program, with sanitizers and symbols. */
 #define PROGRAM_BYTES_MAX ((size_t)256 * 1024 * 1024)
-#define CERTIFICATE_DAYS  730
 
 static const uint8_t functions[] = {
 #include "place.inc"
@@ -54,7 +53,7 @@ static void quote(struct kv_buffer *script, const char *before, const char *text
     kv_buffer_append(script, "'", 1);
 }
 
-static void service_put(struct kv_buffer *script, const char *path, kv_slice bytes)
+void service_put(struct kv_buffer *script, const char *path, kv_slice bytes)
 {
     quote(script, "put ", path);
     service_say(script, " <<'.'");
@@ -251,30 +250,37 @@ static bool install(struct service *service, const struct service_place *place,
     return service_run(service, place, &script, NULL);
 }
 
+static struct names_endpoint endpoint_of(const struct service_place *place)
+{
+    struct names_endpoint endpoint = {.port = 0};
+    char text[NAMES_ENDPOINT_BYTES];
+    snprintf(text, sizeof text, "tcp://%s", place->addresses[0]);
+    (void)names_parse(text, &endpoint); /* the file's reader has checked it */
+    return endpoint;
+}
+
+/* Debian maps a machine's own name to 127.0.1.1. That works only if all replicas are on this one. */
+static bool check_name(struct service *service, const struct service_place *place)
+{
+    const struct names_endpoint own = endpoint_of(place);
+    struct names_addresses addresses;
+    for (uint32_t i = 0; i < service->place_count && !names_numeric(&own, &addresses); i++) {
+        const struct names_endpoint other = endpoint_of(&service->places[i]);
+        if (names_to_bind(&other, &addresses) == NULL && !names_is_loopback(&addresses.at[0])) {
+            return service_do(service, place, "check_name '%s'", own.host);
+        }
+    }
+    return true;
+}
+
 /* [D4] Those that are there are compared each time: a member that was taken over may have changed them. */
 bool service_install(struct service *service, const struct service_place *place)
 {
     struct kv_buffer comparisons = {0};
-    bool good = for_programs(service, &comparisons, compare_file);
+    bool good = check_name(service, place) && for_programs(service, &comparisons, compare_file);
     service->programs = sum_of(&comparisons);
     good = good && (install(service, place, kv_buffer_slice(&comparisons), /* sends */ false) ||
                     install(service, place, kv_buffer_slice(&comparisons), /* sends */ true));
     kv_buffer_close(&comparisons);
     return good;
-}
-
-bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node)
-{
-    const struct file_path path = service_path(service, KEYS_DIRECTORY "/node-%u.pem", node);
-    char name[KEYS_NAME_BYTES];
-    struct keys_error error;
-    snprintf(name, sizeof name, "%u", node);
-    const struct keys_who who = keys_who_new(KEYS_NODE, name, CERTIFICATE_DAYS);
-    if (service->secure &&
-        keys_make(path.text, service_path(service, KEYS_DIRECTORY "/authority.pem").text, &who,
-                  &error) != STATUS_OK) {
-        kv_buffer_close(script);
-        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
-    }
-    return !service->secure || service_put_file(service, script, "data/key.pem", path.text);
 }

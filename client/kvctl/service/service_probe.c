@@ -4,7 +4,7 @@
 
 #include <sodium.h>
 
-#include "partition/command/command.h"
+#include "partition/bft/bft_fact.h"
 
 #define RESEND_US 200000
 
@@ -73,27 +73,34 @@ void service_probe_send(struct service_probe *probe, const struct sealed_message
     kv_buffer_close(&frame);
 }
 
+void service_probe_send_to(struct service_probe *probe, const char *address,
+                           const struct sealed_message *message)
+{
+    const uint32_t slot = slot_of(probe, kv_slice_of_text(address));
+    struct kv_buffer frame = {0};
+    sealed_encode(message, &frame);
+    if (slot < probe->count) {
+        (void)!net_client_send(probe->net, slot, kv_buffer_slice(&frame));
+    }
+    kv_buffer_close(&frame);
+}
+
+bool service_probe_is_from(const struct service_probe *probe, const char *address)
+{
+    return probe->slot == slot_of(probe, kv_slice_of_text(address));
+}
+
 bool service_probe_hear(struct service_probe *probe, uint64_t until_us)
 {
-    uint32_t slot;
     for (uint64_t now_us = kv_now_us(); now_us < until_us && !kvctl_interrupted();
          now_us = kv_now_us()) {
-        if (net_client_receive(probe->net, &slot, &probe->frame) != STATUS_OK) {
+        if (net_client_receive(probe->net, &probe->slot, &probe->frame) != STATUS_OK) {
             net_client_wait(probe->net, until_us - now_us);
         } else if (sealed_decode(probe->frame, &probe->heard)) {
             return true;
         }
     }
     return false;
-}
-
-void service_encode_get(kv_slice key, struct kv_buffer *ret)
-{
-    struct wire_command *command = kv_alloc(sizeof *command);
-    wire_command_begin(command, WIRE_OP_GET);
-    command->keys[command->key_count++] = key;
-    wire_command_encode(command, ret);
-    kv_free(command);
 }
 
 static bool is_answer(struct service_probe *probe, seal_digest self)
@@ -118,7 +125,7 @@ bool service_probe_get(struct service_probe *probe, const seal_secret *secret, k
     const struct sealed_trust *trust = &probe->belief.trust;
     struct kv_buffer body = {0}, calls = {0}, bytes = {0};
     bool answered = false;
-    service_encode_get(key, &body);
+    bft_encode_get(key, &body);
     sealed_code_call(CODER_TO(&calls),
                      &(struct sealed_call){.reads = true, .body = kv_buffer_slice(&body)});
     struct sealed_packet packet = {.key = secret->key, .calls = kv_buffer_slice(&calls)};

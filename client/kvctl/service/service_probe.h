@@ -17,6 +17,7 @@ struct service_probe {
     const char *doubt; /* of the last answer that was not believed, or NULL */
     struct sealed_message heard;
     kv_slice frame; /* of that */
+    uint32_t slot;  /* that it came from */
 };
 
 /* `identity`: a key file, or NULL. Close it whatever comes of this. */
@@ -33,14 +34,28 @@ bool service_probe_misses(const struct service_probe *probe, const char *address
 /* To all. */
 void service_probe_send(struct service_probe *probe, const struct sealed_message *message);
 
+/* To one address; and whether the last message came from there. */
+void service_probe_send_to(struct service_probe *probe, const char *address,
+                           const struct sealed_message *message);
+bool service_probe_is_from(const struct service_probe *probe, const char *address);
+
 /* False: nothing until then, by kv_now_us. */
 bool service_probe_hear(struct service_probe *probe, uint64_t until_us);
-
-/* Append the body of a GET. */
-void service_encode_get(kv_slice key, struct kv_buffer *ret);
 
 /* Read a key; true: the confirmed REPLY is what was heard last. */
 bool service_probe_get(struct service_probe *probe, const seal_secret *secret, kv_slice key,
                        uint64_t until_us);
+
+/* service_sealed.c: a probe as the operator, to all known addresses; on failure it is closed.
+ * And a confirmed read with it. */
+bool service_probe_as_operator(struct service *service, struct service_probe *probe);
+bool service_probe_confirm(struct service *service, struct service_probe *probe);
+
+/* service_receipt.c: read the key in `word` as a client of the service that the options name.
+ * The caller closes probe and key in any case. */
+bool service_probe_as_client(struct service *service, struct service_probe *probe, const char *word,
+                             struct kv_buffer *ret_key);
+struct bft_fact;
+void service_print_fact(const struct kvctl_options *options, const struct bft_fact *fact);
 
 #endif

@@ -53,7 +53,7 @@ static void meet_members(struct service_probe *probe)
     }
 }
 
-static bool open_probe(struct service *service, struct service_probe *probe)
+bool service_probe_as_operator(struct service *service, struct service_probe *probe)
 {
     const struct file_path admin = service_path(service, KEYS_ADMIN_FILE);
     if (!service_probe_open(service, probe, service->secret.key,
@@ -67,7 +67,7 @@ static bool open_probe(struct service *service, struct service_probe *probe)
     return true;
 }
 
-static bool read_key(struct service *service, struct service_probe *probe)
+bool service_probe_confirm(struct service *service, struct service_probe *probe)
 {
     return service_probe_get(probe, &service->secret, kv_slice_of_text("kvctl service"),
                              kv_now_us() + ANSWER_US);
@@ -89,10 +89,46 @@ static void take_report(struct service *service, const struct sealed_report *rep
         sealed_is_sealed(&trust, &service->list, &report->seal, SEAL_REPORT)) {
         seat->term = (uint32_t)report->term;
         seat->lag = index > report->executed ? index - report->executed : 0;
-        seat->serves = service->view.confirmed && seat->lag <= LAG_MAX;
+        seat->serves = service->view.confirmed && seat->lag <= LAG_MAX &&
+                       seat->standing.hold <= SEALED_HOLD_RUNNING;
         accused[i] = report->accused;
         service->list_ends_s =
             report->list.ends_s < service->list_ends_s ? report->list.ends_s : service->list_ends_s;
+    }
+}
+
+static void take_standing(struct service *service, const struct sealed_standing *standing)
+{
+    const struct sealed_trust trust = {seal_sodium(), service->secret.key};
+    const struct seal_mark mark = sealed_standing_mark(trust.crypto, service->list.era, standing);
+    const uint32_t i = sealed_list_find(&service->list, &standing->key);
+    if (standing->seal.member == i && SEAL_SAME(mark, standing->seal.mark) &&
+        sealed_is_sealed(&trust, &service->list, &standing->seal, SEAL_REPORT)) {
+        service->view.seats[i].standing = *standing;
+    }
+}
+
+static bool is_fresh(const struct service_view *view, uint32_t i)
+{
+    return view->seats[i].standing.version > 0 && view->seats[i].standing.executed >= view->index;
+}
+
+/* [rule 22] One of f+1 members that state the same settings is correct. */
+static void find_policy(struct service_view *view, uint32_t faults)
+{
+    for (uint32_t i = 0; view->confirmed && i < view->count; i++) {
+        const struct sealed_standing *own = &view->seats[i].standing;
+        uint32_t alike = 0;
+        for (uint32_t k = 0; k < view->count; k++) {
+            const struct sealed_standing *other = &view->seats[k].standing;
+            alike += is_fresh(view, k) && SEAL_SAME(own->policy, other->policy) &&
+                     own->suspended == other->suspended;
+        }
+        if (alike > faults) {
+            view->agreed = true;
+            view->policy = own->policy;
+            view->suspended = own->suspended;
+        }
     }
 }
 
@@ -101,8 +137,10 @@ static bool all_have_reported(const struct service *service, const struct servic
 {
     bool all = true;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        all = all && (service->view.seats[i].serves ||
-                      service_probe_misses(probe, service->view.seats[i].address));
+        const struct service_seat *seat = &service->view.seats[i];
+        all = all &&
+              ((seat->serves && (seat->standing.version == 0 || is_fresh(&service->view, i))) ||
+               service_probe_misses(probe, seat->address));
     }
     return all;
 }
@@ -115,11 +153,17 @@ static void ask_members(struct service *service, struct service_probe *probe, ui
     for (uint64_t glance_us = GLANCE_US;
          glance_us < REPORTS_US && !all_have_reported(service, probe); glance_us *= 2) {
         const uint64_t until_us = kv_now_us() + glance_us;
+        /* The QUERY goes first, so a REPORT without a STANDING is from release 0.2. */
+        service_probe_send(probe,
+                           &(struct sealed_message){.kind = SEALED_QUERY, .nonce = ask.nonce});
         service_probe_send(probe, &ask);
         while (!all_have_reported(service, probe) && service_probe_hear(probe, until_us)) {
             if (probe->heard.kind == SEALED_REPORT &&
                 SEAL_SAME(ask.nonce, probe->heard.report.nonce)) {
                 take_report(service, &probe->heard.report, index, accused);
+            } else if (probe->heard.kind == SEALED_STANDING &&
+                       SEAL_SAME(ask.nonce, probe->heard.standing.nonce)) {
+                take_standing(service, &probe->heard.standing);
             }
         }
     }
@@ -128,8 +172,9 @@ static void ask_members(struct service *service, struct service_probe *probe, ui
         for (uint32_t k = 0; k < service->view.count; k++) {
             accusers += accused[k] >> i & 1;
         }
-        service->view.seats[i].lies = accusers > service->faults;
+        service->view.seats[i].lies = accusers > service->list.faults;
     }
+    find_policy(&service->view, service->list.faults);
 }
 
 static bool look(struct service *service)
@@ -137,11 +182,11 @@ static bool look(struct service *service)
     struct service_view *view = &service->view;
     struct service_probe probe;
     *view = (struct service_view){0};
-    if (!open_probe(service, &probe)) {
+    if (!service_probe_as_operator(service, &probe)) {
         return false;
     }
     const uint32_t known = probe.belief.list.era;
-    view->confirmed = read_key(service, &probe);
+    view->confirmed = service_probe_confirm(service, &probe);
     service->list = probe.belief.list;
     service->list_ends_s = service->list.ends_s;
     view->era = service->list.era;
@@ -155,7 +200,8 @@ static bool look(struct service *service)
         memcpy(view->seats[i].address, member->address, sizeof member->address);
     }
     meet_members(&probe);
-    ask_members(service, &probe, view->confirmed ? probe.heard.reply.seals.seals[0].mark.index : 0);
+    view->index = view->confirmed ? probe.heard.reply.seals.seals[0].mark.index : 0;
+    ask_members(service, &probe, view->index);
     service_probe_close(&probe);
     return (view->confirmed ||
             service_fail(service, KVCTL_EXIT_UNAVAILABLE,
@@ -182,18 +228,23 @@ static bool make_counter(struct service *service, const struct service_seat *sea
                          seat->name, key));
 }
 
-static bool start(struct service *service, const struct service_seat *seat, uint32_t number)
+static bool start(struct service *service, const struct service_seat *seat, uint32_t number,
+                  const struct sealed_member *member)
 {
     const char *programs = service->programs.text;
     struct kv_buffer script = {0};
     service_say(&script, "member %u\nstop", seat->id);
     if (!service_put_file(service, &script, "data/list", service_path(service, "list").text) ||
-        !service_certify(service, &script, number + 1)) {
+        !service_certify(service, &script, number + 1, member)) {
         return false;
     }
     service_say(&script, "command_of %s kvcounter run counter/state counter/socket", programs);
-    service_say(&script, "command_of %s kvd member data '%s' counter/socket %s\nstart", programs,
+    service_say(&script, "command_of %s kvd member data '%s' counter/socket %s", programs,
                 seat->address, service->secure ? "data/key.pem" : "");
+    if (!service_stock(service, &script, seat)) {
+        return false;
+    }
+    service_say(&script, "start");
     return service_run(service, seat->place, &script, NULL);
 }
 
@@ -223,22 +274,33 @@ static bool found(struct service *service)
     good = good && save_list(service);
     for (uint32_t i = 0; good && i < service->count; i++) {
         const struct service_seat seat = service_seat_at(&service->places[i], 0, 1);
-        good = start(service, &seat, i);
+        good = start(service, &seat, i, &service->list.members[i]);
     }
     return good;
 }
 
-static bool has_learnt(struct service *service, struct service_probe *probe, seal_key key)
+/* *ret_version: as it states it; 0 for release 0.2. */
+static bool has_learnt(struct service *service, struct service_probe *probe, seal_key key,
+                       uint32_t *ret_version)
 {
     const struct sealed_report *report = &probe->heard.report;
-    if (!read_key(service, probe)) {
+    if (!service_probe_confirm(service, probe)) {
         return false;
     }
     const uint64_t index = probe->heard.reply.seals.seals[0].mark.index,
                    until_us = kv_now_us() + REPORTS_US;
-    service_probe_send(probe, &(struct sealed_message){.kind = SEALED_ASK});
+    uint32_t version = 0;
+    seal_digest nonce; /* a learner also answers each request with a REPORT */
+    randombytes_buf(&nonce, sizeof nonce);
+    service_probe_send(probe, &(struct sealed_message){.kind = SEALED_QUERY, .nonce = nonce});
+    service_probe_send(probe, &(struct sealed_message){.kind = SEALED_ASK, .nonce = nonce});
     while (service_probe_hear(probe, until_us)) {
-        if (probe->heard.kind == SEALED_REPORT && SEAL_SAME(report->key, key)) {
+        if (probe->heard.kind == SEALED_STANDING && SEAL_SAME(probe->heard.standing.key, key)) {
+            version = probe->heard.standing.version;
+        }
+        if (probe->heard.kind == SEALED_REPORT && SEAL_SAME(report->key, key) &&
+            SEAL_SAME(report->nonce, nonce)) {
+            *ret_version = version;
             return report->ready && report->executed > 0 && report->executed + LAG_MAX >= index;
         }
     }
@@ -253,17 +315,29 @@ static bool order(struct service *service, struct service_probe *probe, struct s
     sign(service, list);
     do {
         service_probe_send(probe, &(struct sealed_message){.kind = SEALED_LIST, .list = *list});
-    } while ((!read_key(service, probe) || now->era < list->era) &&
+    } while ((!service_probe_confirm(service, probe) || now->era < list->era) &&
              service_wait(service, until_us, service->name,
                           "has not reached its next configuration epoch"));
     bool same = now->era >= list->era;
     for (uint32_t i = 0; same && i < list->count; i++) {
-        same = SEAL_SAME(now->members[i].key, list->members[i].key) ||
+        same = (SEAL_SAME(now->members[i].key, list->members[i].key) &&
+                SEAL_SAME(now->clients, list->clients)) ||
                service_fail(service, KVCTL_EXIT_CONDITION,
                             "another change came first (epoch %u); see 'kvctl service status'",
                             now->era);
     }
     return same;
+}
+
+/* [rule 22] */
+static bool check_version(struct service *service, uint32_t version)
+{
+    return version > 0 || service->view.policy.serial == 0 ||
+           service_fail(
+               service, KVCTL_EXIT_CONDITION,
+               "the new replica is of version 0.2, which cannot read the data of %s any more; "
+               "use a newer kvd",
+               service->name);
 }
 
 static bool change(struct service *service, uint32_t seat, struct service_seat *next)
@@ -272,40 +346,106 @@ static bool change(struct service *service, uint32_t seat, struct service_seat *
     struct sealed_list list = next_list(service);
     struct service_probe probe;
     list.members[list.count] = list.members[seat];
-    if (!make_counter(service, next, &list.members[seat]) || !start(service, next, seat) ||
-        !open_probe(service, &probe)) {
+    if (!service_await_policy(service) || !make_counter(service, next, &list.members[seat]) ||
+        !start(service, next, seat, &list.members[seat]) ||
+        !service_probe_as_operator(service, &probe)) {
         return false;
     }
     bool good = true;
-    while (good && !has_learnt(service, &probe, list.members[seat].key)) {
+    uint32_t version = SEALED_VERSION;
+    while (good && !has_learnt(service, &probe, list.members[seat].key, &version)) {
         good = (!service_probe_misses(&probe, next->address) ||
                 service_do(service, next->place, "check %u", next->id)) &&
-               service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT);
+               service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT) &&
+               check_version(service, version);
     }
-    good = good && order(service, &probe, &list);
+    good = good && check_version(service, version) && order(service, &probe, &list);
     service_probe_close(&probe);
     return good;
 }
 
+bool service_has_clients(const struct service *service)
+{
+    return SEAL_SAME(service->clients, service->list.clients);
+}
+
+static bool is_list_young(const struct service *service)
+{
+    return service->list.ends_s == 0 ||
+           service->list_ends_s > (uint64_t)time(NULL) + (LIST_DAYS - 1) * DAY_S;
+}
+
+/* [rule 21] The first member that is neither in the current epoch nor known to be Byzantine. */
+static const struct service_seat *find_absent(const struct service *service)
+{
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        if (!service->view.seats[i].serves && !service->view.seats[i].lies) {
+            return &service->view.seats[i];
+        }
+    }
+    return NULL;
+}
+
+static bool keep_list(struct service *service)
+{
+    const bool changes = !service_has_clients(service) && find_absent(service) == NULL;
+    if (changes || !is_list_young(service)) {
+        struct sealed_list list = changes ? next_list(service) : service->list;
+        struct service_probe probe;
+        if (!service_probe_as_operator(service, &probe)) {
+            return false;
+        }
+        const bool ordered = order(service, &probe, &list);
+        service_probe_close(&probe);
+        if (!ordered || !look(service)) { /* which also remembers the new list */
+            return false;
+        }
+    }
+    const struct service_seat *absent = find_absent(service);
+    if (!service_has_clients(service)) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "'clients:' was not applied, because %s is not serving; start or replace it",
+            absent != NULL ? absent->name : "a replica");
+    }
+    return is_list_young(service) || service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                                                  "a replica has not taken the membership list "
+                                                  "with its new expiry; run the command again");
+}
+
+/* Each part is tried, whatever has become of those before it. */
 static bool keep(struct service *service)
 {
-    struct sealed_list list = next_list(service);
-    struct service_probe probe;
-    const bool other_clients = !SEAL_SAME(list.clients, service->list.clients) &&
-                               service_serving(service) == service->count;
-    if (!other_clients && (list.ends_s == 0 ||
-                           service->list_ends_s > (uint64_t)time(NULL) + (LIST_DAYS - 1) * DAY_S)) {
-        return true;
-    }
-    if (!open_probe(service, &probe)) {
-        return false;
-    }
-    const bool good = order(service, &probe, other_clients ? &list : &service->list);
-    service_probe_close(&probe);
-    if (good) {
-        (void)look(service); /* so that the new list is remembered */
-    }
-    return good;
+    bool good = keep_list(service);
+    good = service->view.confirmed && service_configure(service) && good;
+    return service->view.confirmed && service_equip(service) && good;
 }
 
-const struct service_way service_sealed_way = {found, look, change, keep};
+static bool runs(struct service *service)
+{
+    struct service_probe probe;
+    bool answers = false, reached = true;
+    if (!service_probe_as_operator(service, &probe)) {
+        return false;
+    }
+    for (uint64_t glance_us = GLANCE_US; glance_us < REPORTS_US && reached && !answers;
+         glance_us *= 2) {
+        const uint64_t until_us = kv_now_us() + glance_us;
+        service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_ASK});
+        while (!answers && service_probe_hear(&probe, until_us)) {
+            answers =
+                probe.heard.kind == SEALED_REPORT &&
+                sealed_list_is_signed(&probe.belief.trust, &probe.heard.report.list) &&
+                sealed_list_find(&probe.belief.list, &probe.heard.report.key) != SEALED_NOBODY;
+        }
+        reached = false;
+        for (uint32_t i = 0; i < probe.belief.list.count; i++) {
+            reached =
+                reached || !service_probe_misses(&probe, probe.belief.list.members[i].address);
+        }
+    }
+    service_probe_close(&probe);
+    return answers;
+}
+
+const struct service_way service_sealed_way = {found, look, change, keep, runs};

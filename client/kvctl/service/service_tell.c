@@ -3,9 +3,6 @@
 #include <time.h>
 
 #include "client/kvctl/service/service.h"
-#include "multicast/net/keys.h"
-
-#define DAY_S 86400
 
 struct span {
     char text[32];
@@ -61,10 +58,7 @@ static void tell_promise(const struct service *service, struct kv_buffer *text)
                     "last ran.");
         break;
     }
-    service_say(
-        text,
-        "Every replica can read all data. Locks, ttl, watches, backups and procedures are not "
-        "available.");
+    service_say(text, "Every replica can read all data. Locks and watches are not available.");
     service_say(text, service->client_count == 0
                           ? "Anyone who can connect may write, including a Byzantine replica; "
                             "restrict that with 'clients:'."
@@ -167,36 +161,6 @@ static void print_table(const struct service *service, uint64_t tended_s)
     kvctl_table_print(&table, stdout);
 }
 
-/* `name`: of the copy that was kept when the certificate was made. */
-static void warn_of_expiry(const struct service *service, const char *name, const char *whose,
-                           const char *remedy)
-{
-    const struct file_path path = service_path(service, KEYS_DIRECTORY "/%s.pem", name);
-    struct keys *keys = NULL;
-    struct keys_error error;
-    const enum status status = keys_load(path.text, &keys, &error);
-    const int64_t days =
-        status == STATUS_OK ? (keys_who(keys)->ends_s - time(NULL) + DAY_S - 1) / DAY_S : 0;
-    if (status == STATUS_OK && days <= KEYS_WARN_DAYS) {
-        kvctl_warn(service->options, "the certificate of %s expires within %d days; run '%s'",
-                   whose, (int)days, remedy);
-    } else if (status == STATUS_INVALID) {
-        kvctl_warn(service->options, "%s", error.text);
-    }
-    keys_drop(&keys);
-}
-
-static void warn_of_certificates(const struct service *service)
-{
-    warn_of_expiry(service, "user-admin", "the admin", "kvctl keygen user admin");
-    for (uint32_t i = 0; i < service->view.count; i++) {
-        char name[sizeof "node-4294967295"];
-        snprintf(name, sizeof name, "node-%u",
-                 service->kind == SERVICE_CRASH ? service->view.seats[i].id : i + 1);
-        warn_of_expiry(service, name, service->view.seats[i].name, "kvctl service renew");
-    }
-}
-
 bool service_status(struct service *service)
 {
     if (!service_open(service)) {
@@ -206,8 +170,21 @@ bool service_status(struct service *service)
     (service->options->output == KVCTL_OUTPUT_JSON ? print_json : print_table)(
         service, service_written_s(service, "tended"));
     fflush(stdout);
-    if (service->secure) {
-        warn_of_certificates(service);
+    char why[sizeof service->error];
+    memcpy(why, service->error, sizeof why);
+    const bool certified = service_check_certificates(service);
+    if (confirmed && service->kind != SERVICE_CRASH && !service_has_clients(service)) {
+        kvctl_warn(service->options,
+                   "'clients:' in the file is not in force; run 'kvctl service deploy'");
+    }
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *seat = &service->view.seats[i];
+        if (seat->standing.hold > SEALED_HOLD_RUNNING) {
+            return service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s %s", seat->name,
+                                seat->standing.hold == SEALED_HOLD_CRASHED
+                                    ? SERVICE_STALLED
+                                    : "lacks a procedure file; 'kvctl service deploy' copies it");
+        }
     }
     for (uint32_t i = 0; confirmed && i < service->view.count; i++) {
         const struct service_seat *seat = &service->view.seats[i];
@@ -226,5 +203,5 @@ bool service_status(struct service *service)
                             "its membership list has expired; sign it again with 'kvctl service "
                             "deploy'");
     }
-    return confirmed || service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s", service->error);
+    return confirmed ? certified : service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s", why);
 }

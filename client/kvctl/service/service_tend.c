@@ -18,14 +18,16 @@ struct memory {
     struct {
         uint32_t id;
         uint64_t served_us;
+        uint32_t tries; /* to replace it */
     } seats[SEALED_MEMBERS_MAX];
     uint32_t tidied; /* in this era */
-    uint64_t tidy_us;
+    uint64_t tidy_us, rotate_us;
     uint32_t rest;
     char said[SERVICE_TEXT_BYTES];
 };
 
-static void start_missing(struct service *service)
+/* Logs are rotated on all hosts now and then, whatever the state of the service. */
+static void start_missing(struct service *service, bool rotates)
 {
     for (const struct service_place *place = service->places;
          place < service->places + service->place_count; place++) {
@@ -34,8 +36,8 @@ static void start_missing(struct service *service)
             missing = missing ||
                       (service->view.seats[i].place == place && !service->view.seats[i].answers);
         }
-        if (missing) {
-            (void)service_do(service, place, "each start");
+        if (missing || rotates) {
+            (void)service_do(service, place, missing ? "each rotate; each start" : "each rotate");
         }
     }
 }
@@ -51,22 +53,27 @@ static bool replace(struct service *service, uint32_t i, const char *why)
            service_change(service, i, spare != NULL ? spare : seat->place);
 }
 
-/* [D3] Liars first, then who is away, then the oldest. */
-static bool mend(struct service *service, const struct memory *memory)
+/* [D3] Liars first, then who is away, then the oldest. One that cannot be replaced waits for the others. */
+static bool mend(struct service *service, struct memory *memory)
 {
     const struct service_view *view = &service->view;
-    uint32_t oldest = 0;
+    uint32_t oldest = 0, failed = SEALED_NOBODY, least = UINT32_MAX;
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->seats[i].lies) {
-            return replace(service, i, "has signed a false statement");
+        const bool lies = view->seats[i].lies;
+        const bool away = !view->seats[i].serves && service->away_ms > 0 &&
+                          kv_now_us() - memory->seats[i].served_us >= service->away_ms * 1000;
+        const uint32_t rank = 2 * memory->seats[i].tries + !lies;
+        if ((lies || away) && rank < least) {
+            failed = i;
+            least = rank;
         }
         oldest = view->seats[i].id < view->seats[oldest].id ? i : oldest;
     }
-    for (uint32_t i = 0; i < view->count && service->away_ms > 0; i++) {
-        if (!view->seats[i].serves &&
-            kv_now_us() - memory->seats[i].served_us >= service->away_ms * 1000) {
-            return replace(service, i, "has been down for too long");
-        }
+    if (failed != SEALED_NOBODY) {
+        memory->seats[failed].tries++;
+        return replace(service, failed,
+                       view->seats[failed].lies ? "has signed a false statement"
+                                                : "has been down for too long");
     }
     const struct service_seat *seat = &view->seats[oldest];
     if (service->renew_ms == 0 || seat->born_s + service->renew_ms / 1000 > (uint64_t)time(NULL) ||
@@ -89,15 +96,26 @@ static bool tend_once(struct service *service, struct memory *memory)
         return service_fail(service, KVCTL_EXIT_CONDITION,
                             "%s was stopped; 'kvctl service deploy' starts it", service->name);
     }
-    const bool confirmed = service->way->look(service);
+    const bool admitted = service_refresh_admin(service);
+    const bool confirmed = admitted && service->way->look(service);
     for (uint32_t i = 0; i < view->count; i++) {
-        if (!confirmed || view->seats[i].serves || view->seats[i].id != memory->seats[i].id) {
+        const bool same = view->seats[i].id == memory->seats[i].id;
+        if (!confirmed || view->seats[i].serves || !same) {
             memory->seats[i].id = view->seats[i].id;
             memory->seats[i].served_us = kv_now_us();
+            memory->seats[i].tries = view->seats[i].lies && same ? memory->seats[i].tries : 0;
         }
     }
-    start_missing(service);
-    if (!service_write(service, "tended", kv_slice_of_text("\n")) || !confirmed) {
+    const bool rotates = kv_now_us() >= memory->rotate_us;
+    memory->rotate_us = rotates ? kv_now_us() + TIDY_US : memory->rotate_us;
+    start_missing(service, rotates);
+    /* An expired service gives no answer, so this comes first. */
+    const bool certified = admitted && service_refresh_replicas(service);
+    if (!service_write(service, "tended", kv_slice_of_text("\n")) || !confirmed ||
+        !view->confirmed) {
+        if (view->count > 0 && service->kind != SERVICE_CRASH) {
+            (void)service_equip(service); /* all replicas may lack a procedure file */
+        }
         return false;
     }
     if (service_serving(service) == view->count && !view->changing &&
@@ -108,13 +126,13 @@ static bool tend_once(struct service *service, struct memory *memory)
     }
     if (memory->rest > 0) {
         memory->rest--;
-        return true;
+        return certified;
     }
     const bool mended = mend(service, memory);
     memory->rest = mended ? 0 : REST_ROUNDS;
     /* A node that has failed to join is kept for the next try: ids are few. */
     return (mended || service->kind != SERVICE_CRASH) && view->confirmed &&
-           service->way->keep(service) && mended;
+           service->way->keep(service) && mended && certified;
 }
 
 static void print_word(const char *word)
@@ -127,6 +145,18 @@ static void print_word(const char *word)
                *at, *at);
     }
     putchar('"');
+}
+
+static void print_options(const struct kvctl_options *options)
+{
+    char kvd[PATH_MAX];
+    if (options->kvd != NULL) {
+        fputs(" --kvd ", stdout);
+        print_word(realpath(options->kvd, kvd) != NULL ? kvd : options->kvd);
+    }
+    printf(options->interval_ms != 0 ? " --interval %" PRIu64 "ms" : "", options->interval_ms);
+    printf(options->timeout_ms != 0 ? " --timeout %" PRIu64 "ms" : "", options->timeout_ms);
+    fputs(kvctl_given(options, KVCTL_OPTION_ANYWAY) ? " --anyway" : "", stdout);
 }
 
 static bool print_unit(struct service *service)
@@ -147,7 +177,9 @@ static bool print_unit(struct service *service)
     print_word(self);
     fputs(" service tend ", stdout);
     print_word(service->file.text);
+    print_options(service->options);
     puts("\n"
+         "LimitNOFILE=65536\n"
          "Restart=always\n"
          "RestartSec=5\n"
          "# Replicas that it starts on this machine outlive it.\n"

@@ -1,10 +1,10 @@
 kv_core(kv_counter coder.c counter.c LIBS kv_base)
-kv_library(kv_counter_sodium counter_sodium.c LIBS kv_counter PkgConfig::SODIUM)
+kv_library(kv_counter_sodium counter_sodium.c frost.c LIBS kv_counter PkgConfig::SODIUM)
 if(NOT KV_PROGRAMS)
   return()
 endif()
 
-kv_library(kv_counter_process counter_file.c counter_socket.c LIBS kv_counter_sodium kv_file)
+kv_library(kv_counter_process counter_file.c counter_share.c counter_socket.c LIBS kv_counter_sodium kv_file)
 kv_program(kvcounter main.c LIBS kv_counter_process)
 target_compile_definitions(kvcounter PRIVATE KVCOUNTER_VERSION="${PROJECT_VERSION}")
 install(TARGETS kvcounter RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -46,7 +46,14 @@ enum seal_purpose {
     SEAL_OF_REPORT,
     SEAL_OF_STATE,
     SEAL_OF_ROW,
-    SEAL_OF_FILE
+    SEAL_OF_FILE,
+    SEAL_OF_POLICY,
+    SEAL_OF_STANDING,
+    SEAL_OF_VOTE,
+    SEAL_OF_MODULE,
+    SEAL_OF_BACKUP,
+    SEAL_OF_DEALING,
+    SEAL_OF_COEFFICIENT
 };
 
 /* Pure functions, for any thread: libsodium's (counter_sodium.h), or the simulator's cheap ones. */

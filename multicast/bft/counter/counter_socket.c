@@ -13,6 +13,9 @@
 /* A counter that takes longer has a disk that hangs: its member ends, and says so. */
 #define PATIENCE_S 60
 
+/* In place of the kind of an attestation. */
+#define VOUCH 100
+
 static bool attach(int fd, const struct sockaddr_un *address, bool listens)
 {
     const struct timeval patience = {.tv_sec = PATIENCE_S};
@@ -50,19 +53,53 @@ int counter_socket_open(const char *path, bool listens)
     return attached ? fd : -1;
 }
 
+/* Frees the question. The reader is empty if the counter is gone. */
+static struct coder exchange(int fd, struct kv_buffer *question,
+                             uint8_t answer[COUNTER_RECORD_BYTES_MAX])
+{
+    ssize_t size = TEMP_FAILURE_RETRY(send(fd, question->data, question->size, MSG_NOSIGNAL));
+    kv_buffer_close(question);
+    if (size > 0) {
+        size = TEMP_FAILURE_RETRY(recv(fd, answer, COUNTER_RECORD_BYTES_MAX, 0));
+    }
+    return (struct coder){.rest = {answer, size > 0 ? (size_t)size : 0}};
+}
+
 bool counter_socket_ask(int fd, struct counter_request request, struct counter_view *ret_view,
                         struct seal *ret)
 {
     struct kv_buffer question = {0};
     uint8_t answer[COUNTER_RECORD_BYTES_MAX];
     counter_code_request(CODER_TO(&question), &request);
-    ssize_t size = TEMP_FAILURE_RETRY(send(fd, question.data, question.size, MSG_NOSIGNAL));
-    kv_buffer_close(&question);
-    if (size > 0) {
-        size = TEMP_FAILURE_RETRY(recv(fd, answer, sizeof answer, 0));
-    }
-    struct coder coder = {.rest = {answer, size > 0 ? (size_t)size : 0}};
+    struct coder coder = exchange(fd, &question, answer);
     counter_code_view(&coder, ret_view);
     seal_code(&coder, ret);
+    return coder_is_done(&coder);
+}
+
+static void code_vouch(struct coder *coder, struct frost_round *round, kv_slice *message)
+{
+    uint32_t kind = VOUCH;
+    coder_u32(coder, &kind, VOUCH);
+    coder_require(coder, kind == VOUCH);
+    frost_code_round(coder, round);
+    coder_slice(coder, message, FROST_MESSAGE_BYTES_MAX);
+}
+
+bool counter_socket_vouch(int fd, struct frost_round round, kv_slice message,
+                          struct frost_answer *ret)
+{
+    struct kv_buffer question = {0};
+    uint8_t answer[COUNTER_RECORD_BYTES_MAX];
+    code_vouch(CODER_TO(&question), &round, &message);
+    struct coder coder = exchange(fd, &question, answer);
+    frost_code_answer(&coder, ret);
+    return coder_is_done(&coder);
+}
+
+bool counter_socket_is_vouch(kv_slice record, struct frost_round *ret_round, kv_slice *ret_message)
+{
+    struct coder coder = {.rest = record};
+    code_vouch(&coder, ret_round, ret_message);
     return coder_is_done(&coder);
 }

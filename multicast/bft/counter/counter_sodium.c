@@ -3,8 +3,12 @@
 #include "multicast/bft/counter/counter_sodium.h"
 
 #include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "multicast/base/assert.h"
+
+#define URI_SCHEME "kv-replica:"
 
 _Static_assert(sizeof(seal_secret) == crypto_sign_SECRETKEYBYTES,
                "libsodium's form: seed, then key");
@@ -72,4 +76,19 @@ bool seal_secret_parse(kv_slice text, seal_secret *ret)
     seal_key seed, key;
     return seal_key_parse(text, &seed) &&
            crypto_sign_seed_keypair(key.bytes, (uint8_t *)ret, seed.bytes) == 0;
+}
+
+void seal_uri_format(uint32_t era, const seal_key *key, char ret[SEAL_URI_BYTES])
+{
+    snprintf(ret, SEAL_URI_BYTES, URI_SCHEME "%u:%s", era, seal_text_of(key->bytes).text);
+}
+
+bool seal_uri_parse(const char *uri, uint32_t *ret_era, seal_key *ret_key)
+{
+    char *end = NULL;
+    if (strncmp(uri, URI_SCHEME, strlen(URI_SCHEME)) != 0) {
+        return false;
+    }
+    *ret_era = (uint32_t)strtoul(uri + strlen(URI_SCHEME), &end, 10);
+    return *end == ':' && seal_key_parse(kv_slice_of_text(end + 1), ret_key);
 }

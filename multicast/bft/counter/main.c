@@ -3,13 +3,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "multicast/base/clock.h"
 #include "multicast/bft/counter/counter_file.h"
+#include "multicast/bft/counter/counter_share.h"
 #include "multicast/bft/counter/counter_socket.h"
 #include "multicast/bft/counter/counter_sodium.h"
 
@@ -42,17 +45,36 @@ static enum status init(const char *path, seal_key service, struct file_error *e
     return STATUS_OK;
 }
 
+static enum status answer_one(struct counter_file *file, struct counter_shares *shares,
+                              kv_slice question, struct kv_buffer *ret, struct file_error *error)
+{
+    struct frost_round round;
+    kv_slice message;
+    enum status status = STATUS_OK;
+    if (counter_socket_is_vouch(question, &round, &message)) {
+        struct frost_answer answer =
+            counter_shares_answer(shares, &round, message, kv_monotonic_us());
+        frost_code_answer(CODER_TO(ret), &answer);
+    } else {
+        status = counter_file_serve(file, question, ret, error);
+    }
+    counter_shares_follow(shares, seal_era(file->counter.view.promised), kv_monotonic_us());
+    return status;
+}
+
 static enum status serve(struct counter_file *file, int fd, struct file_error *error)
 {
     uint8_t question[COUNTER_RECORD_BYTES_MAX];
     struct kv_buffer answer = {0};
     enum status status = STATUS_OK;
     ssize_t size;
+    struct counter_shares shares = {.path = file->path};
     while (status == STATUS_OK && (size = recv(fd, question, sizeof question, 0)) > 0) {
         kv_buffer_clear(&answer);
-        status = counter_file_serve(file, kv_slice_of(question, (size_t)size), &answer, error);
+        status = answer_one(file, &shares, kv_slice_of(question, (size_t)size), &answer, error);
         (void)send(fd, answer.data, answer.size, MSG_NOSIGNAL);
     }
+    explicit_bzero(&shares, sizeof shares);
     kv_buffer_close(&answer);
     close(fd);
     return status;
@@ -84,6 +106,10 @@ int main(int argc, char **argv)
     seal_key service;
     enum status status;
     (void)prctl(PR_SET_DUMPABLE, 0); /* the key is for no core file and no debugger */
+    if (failpoint_arm(getenv("KV_FAILPOINTS"), (char[FAILPOINT_ERROR_BYTES]){0}) != STATUS_OK) {
+        fputs("kvcounter: KV_FAILPOINTS is not valid; kvd --failpoints lists the points\n", stderr);
+        return EXIT_USAGE;
+    }
     if (argc == 4 && strcmp(argv[1], "init") == 0 &&
         seal_key_parse(kv_slice_of_text(argv[3]), &service)) {
         status = init(argv[2], service, &error);

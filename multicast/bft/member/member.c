@@ -22,13 +22,14 @@ static kv_instant now(void)
     return (kv_instant){kv_monotonic_us()};
 }
 
-void member_say(const struct member *member, const char *format, ...)
+void member_say(struct member *member, const char *format, ...)
 {
     char line[2 * FILE_ERROR_BYTES];
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(line, sizeof line, format, arguments);
     va_end(arguments);
+    member->figures.alarms_total += strncmp(line, "ALARM", strlen("ALARM")) == 0;
     member->settings->report(line, NULL);
 }
 
@@ -84,6 +85,23 @@ static struct counter_request carry_out(struct member *member, struct sealed_eve
     return effects->request;
 }
 
+/* [rule 4] */
+static bool sync_and_sign(struct member *member, struct counter_request request, struct seal *ret)
+{
+    const kv_instant began = now();
+    if (!member_check(member, log_sync(member->log, member->error))) {
+        return false;
+    }
+    const kv_instant synced = now();
+    const bool good = member_sign(member, request, ret);
+    const kv_instant ended = now();
+    sealed_pace_note_sync(&member->pace, ended, ended.us - synced.us);
+    member->rest_us += ended.us - began.us;
+    member->figures.syncs_total++;
+    member->figures.sync_microseconds_total += ended.us - began.us;
+    return good;
+}
+
 bool member_step(struct member *member, struct sealed_event event)
 {
     struct seal seal;
@@ -91,9 +109,7 @@ bool member_step(struct member *member, struct sealed_event event)
         return false;
     }
     const struct counter_request request = carry_out(member, event);
-    /* [rule 4] */
-    if (request.kind == SEAL_NONE || !member_check(member, log_sync(member->log, member->error)) ||
-        !member_sign(member, request, &seal)) {
+    if (request.kind == SEAL_NONE || !sync_and_sign(member, request, &seal)) {
         return false;
     }
     (void)carry_out(member, (struct sealed_event){.kind = SEALED_EVENT_SIGNED, .seal = &seal});
@@ -105,16 +121,20 @@ static bool turn(struct member *member)
 {
     member->now = now();
     bool more = member_receive(member);
-    member_disk_turn(member);
+    if (member->open.hold != SEALED_HOLD_RUNNING) {
+        member_disk_turn(member);
+    }
     do { /* answers first: behind the end of their era they cannot be sealed any more */
         more = member_deliver(member) || more;
     } while (
         member_step(member, (struct sealed_event){.kind = SEALED_EVENT_FLUSH,
                                                   .waiting_since = member_waiting_since(member)}));
+    member_maybe_vote(member);
     member_maybe_propose(member);
     member_pass_requests(member);
     member_expire_answers(member, member->now);
     member_image_turn(member);
+    member_watch_turn(member);
     return more;
 }
 
@@ -124,11 +144,14 @@ static void serve(struct member *member)
     member_follow_era(member);
     for (bool stop = false; !stop && member->failure == STATUS_OK;) {
         const bool more = turn(member);
-        const bool looks = member->job != MEMBER_JOB_NONE || member->request_count > 0;
+        const bool looks = member->job != MEMBER_JOB_NONE || member->request_count > 0 ||
+                           member->open.hold != SEALED_HOLD_NONE;
         const kv_instant at = now();
-        const kv_instant until = kv_instant_min(
-            sealed_deadline(member->core), looks ? kv_instant_add(at, LOOK_US) : KV_INSTANT_NEVER);
+        const kv_instant until =
+            kv_instant_min(kv_instant_min(sealed_deadline(member->core), member->vote_at),
+                           looks ? kv_instant_add(at, LOOK_US) : KV_INSTANT_NEVER);
         stop = link_set_wait(member->links, more || until.us < at.us ? 0 : until.us - at.us);
+        member->rest_us += member->open.hold == SEALED_HOLD_NONE ? now().us - at.us : 0;
     }
 }
 
@@ -158,12 +181,14 @@ static enum status meet_counter(struct member *member, struct counter_view *ret)
 static void destroy(struct member *member)
 {
     node_workers_destroy(&member->writer);
+    TAILQ_CONCAT(&member->requests, &member->parked, link);
     for (struct member_request *request = TAILQ_FIRST(&member->requests), *next; request != NULL;
          request = next) {
         next = TAILQ_NEXT(request, link);
         kv_free(request);
     }
     member_expire_answers(member, KV_INSTANT_NEVER);
+    member_drop_open(member);
     link_set_destroy(&member->links);
     log_close(&member->log);
     sealed_destroy(&member->core);
@@ -187,6 +212,9 @@ enum status member_run(const struct member_settings *settings,
     member->now = now();
     member->writer = node_workers_new(1);
     TAILQ_INIT(&member->requests);
+    TAILQ_INIT(&member->parked);
+    member->vote_at = KV_INSTANT_NEVER;
+    member->monitor = "";
     if (member_check(member, meet_counter(member, &counter)) &&
         member_check(member, member_listen(member)) &&
         member_check(member, member_recover(member, &counter))) {

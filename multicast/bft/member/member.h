@@ -12,15 +12,70 @@
 #include "multicast/bft/sealed/sealed.h"
 #include "multicast/bft/sealed/sealed_packet.h"
 
+/* X(name, "type", "meaning") What a replica shows of itself. */
+#define MEMBER_FIGURE_MAP(X)                                                                       \
+    X(epoch, "gauge", "The configuration epoch.")                                                  \
+    X(voter, "gauge", "1 if this replica is a member of that epoch, 0 if it is a learner.")        \
+    X(leader, "gauge", "1 if this replica leads the current term.")                                \
+    X(leader_changes_total, "counter", "Terms that this replica has entered within an epoch.")     \
+    X(peers_unreachable, "gauge", "Other members that have not answered for 3 s.")                 \
+    X(commit_index, "gauge", "The highest entry known to be committed.")                           \
+    X(executed_index, "gauge", "The last executed entry.")                                         \
+    X(certified_index, "gauge", "The entry of the last certified checkpoint.")                     \
+    X(log_bytes, "gauge", "Committed entries held in memory.")                                     \
+    X(queued_packets, "gauge", "Packets that wait for execution.")                                 \
+    X(queued_bytes, "gauge", "The size of those packets.")                                         \
+    X(late_packets_total, "counter", "Forwarded packets that the leader delayed too long.")        \
+    X(syncs_total, "counter", "Syncs of the log and then the trusted counter.")                    \
+    X(sync_microseconds_total, "counter", "The time that those syncs took.")                       \
+    X(accused_replicas, "gauge", "Members that this replica has seen sign a false statement.")     \
+    X(alarms_total, "counter", "ALARM lines in this replica's log.")                               \
+    X(stalled, "gauge", "1 if a crashing or missing procedure stops execution.")                   \
+    X(settings_serial, "gauge", "The serial number of the settings; 0 before the first.")          \
+    X(ticks_total, "counter", "Ticks of the replicated clock.")                                    \
+    X(calls_total, "counter", "Procedure calls that were run.")                                    \
+    X(parallel_batches_total, "counter", "Batches of calls that ran on several threads.")          \
+    X(batch_threads_max, "gauge", "The most threads that one batch has used.")                     \
+    X(certificate_expiry_timestamp_seconds, "gauge",                                               \
+      "When its certificate expires; 0 without TLS.")                                              \
+    X(membership_expiry_timestamp_seconds, "gauge", "When the membership list expires; 0: never.")
+
+struct member_figures {
+    const char *unready; /* a fixed text; NULL: it is ready */
+#define X(name, type, meaning) uint64_t name;
+    MEMBER_FIGURE_MAP(X)
+#undef X
+};
+
 /* Answers and states are a function of the calls alone, byte by byte. CORRUPT from any slot but `prepare`: the own state is damaged. */
 struct member_application_ops {
     /* Go on from the checkpoint in `directory`; append the certificate that was written with it, nothing if there is none. */
     enum status (*open)(void *state, const char *directory, struct kv_buffer *ret_certificate);
     /* [rule 1] An entry begins. Its leader claims `clock`; the operator has signed that it is `earliest` at least. Microseconds since 1970. */
     void (*begin)(void *state, uint64_t index, uint64_t clock, uint64_t earliest);
-    /* Set outcome, timestamp and body of *ret, valid until the next call. The call is signed by `client`, and may be anything. */
+    /* Set outcome, timestamp and body of *ret, valid until the next call. The call is signed by `client`, and may be anything.
+     * NO_ROOM: it has no result yet, and `collect` may have one later. */
     enum status (*execute)(void *state, seal_digest client, const struct sealed_call *call,
                            struct sealed_answer *ret);
+    /* [rule 31] The entry has no more packets: run its procedure calls by the leader's plan, which
+     * may be anything. Call it again until it returns NONE. While it is RUNNING, use no other slot
+     * of this thread but `shared`, `plan`, `count` and `vouch`. */
+    enum sealed_hold (*finish)(void *state, kv_slice plan, enum status *ret_status);
+    /* As `execute`, for the call ret->id if it has a recorded result. True: it is still waiting. */
+    bool (*collect)(void *state, seal_digest client, struct sealed_answer *ret);
+    /* Append the plan that this replica would propose; nothing if there are no procedures. */
+    void (*plan)(void *state, struct kv_buffer *ret);
+    /* The part of the replicated state that the driver changes; the address is constant. */
+    struct sealed_shared *(*shared)(void *state);
+    /* New settings are in force; the clock has ticked; whether anything waits for ticks. */
+    void (*configure)(void *state);
+    void (*tick)(void *state);
+    bool (*needs_time)(void *state);
+    /* Fill in the figures about calls. */
+    void (*count)(void *state, struct member_figures *ret);
+    /* [rule 40] Append the text of a receipt; false: the reply proves no value of this key. */
+    bool (*vouch)(struct sealed_belief *belief, const struct sealed_vouch *asked,
+                  struct kv_buffer *ret);
     /* Keep the state of now while it goes on changing, until it is written or given up. */
     struct sealed_state (*freeze)(void *state);
     enum status (*thaw)(void *state, bool written);
@@ -52,6 +107,9 @@ struct member_settings {
     const char *key_path; /* of a node (keys.h): links speak TLS only. NULL: plain */
     int stop_fd;          /* readable when it is to end */
     void (*report)(const char *line, void *unused); /* for the operator's log */
+    /* Called every 200 ms; may be NULL. Returns the address that serves the figures, or "". */
+    const char *(*publish)(const struct member_figures *figures, void *context);
+    void *context;
 };
 
 /* Serve until told to stop (OK). END: it has set a wrong state aside, or brought its counter up to date; run it again with a new application [rules 13, 15].

@@ -230,6 +230,8 @@ static void on_prepared(struct member *member)
         member->saved = member->taken.certificate;
         member->executed = member->saved.at.index;
         member->executed_list = member->saved.list;
+        member->cut = SEALED_CUT_NONE;
+        member_drop_open(member);
         member_say(member, "installed the snapshot at index %" PRIu64 " from %s", member->executed,
                    place);
         retire(member, &member->saved);
@@ -307,25 +309,39 @@ void member_disk_turn(struct member *member)
     maybe_write(member);
 }
 
+/* False: others wait for a checkpoint of this very state, and the writer is busy. */
+static bool maybe_freeze(struct member *member)
+{
+    const bool writes = member->job != MEMBER_JOB_NONE;
+    if (member->cut == SEALED_CUT_NEEDED && writes) {
+        return false;
+    }
+    if (member->cut != SEALED_CUT_NONE && !writes && thaw(member, /* written */ false)) {
+        member->frozen = member->executed;
+        member->frozen_state = member->application.ops->freeze(member->application.state);
+        (void)member_step(member, (struct sealed_event){.kind = SEALED_EVENT_STATE,
+                                                        .index = member->frozen,
+                                                        .state = member->frozen_state});
+    }
+    member->cut = SEALED_CUT_NONE;
+    return true;
+}
+
 bool member_deliver(struct member *member)
 {
-    uint32_t count = 0;
-    for (; count < TURN_ENTRIES_MAX; count++) {
+    const uint64_t before = member->executed;
+    if (member->open.hold != SEALED_HOLD_NONE) {
+        member_finish(member);
+    }
+    while (member->failure == STATUS_OK && member->open.hold == SEALED_HOLD_NONE &&
+           maybe_freeze(member) && member->executed - before < TURN_ENTRIES_MAX) {
         const struct sealed_entry *entry = sealed_entry_at(member->core, member->executed + 1);
         maybe_write(member);
-        const bool writes = member->job != MEMBER_JOB_NONE;
-        if (member->failure != STATUS_OK || entry == NULL ||
-            (entry->cut == SEALED_CUT_NEEDED && writes)) {
+        if (member->failure != STATUS_OK || entry == NULL) {
             break;
         }
+        member->cut = entry->cut;
         member_execute(member, entry);
-        if (entry->cut != SEALED_CUT_NONE && !writes && thaw(member, /* written */ false)) {
-            member->frozen = member->executed;
-            member->frozen_state = member->application.ops->freeze(member->application.state);
-            (void)member_step(member, (struct sealed_event){.kind = SEALED_EVENT_STATE,
-                                                            .index = member->frozen,
-                                                            .state = member->frozen_state});
-        }
     }
-    return count > 0;
+    return member->executed > before;
 }

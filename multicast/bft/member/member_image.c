@@ -45,13 +45,21 @@ void member_on_image(struct member *member, const struct sealed_message *message
     const struct sealed_piece *asked = &message->piece;
     struct member_image *image = &member->given;
     const struct seal_mark has = image->certificate.at;
+    /* A new replica has only the procedure files of the current settings. */
+    const uint64_t least =
+        asked->total > member->configured_at ? asked->total : member->configured_at;
+    if (!member_may_copy(member, link_find(member->links, member->sender))) {
+        return;
+    }
     image->busy_until = kv_instant_add(member->now, 2 * PIECE_US);
     if (has.index > 0 &&
-        (asked->index == 0 ? has.term == member->saved.at.term : asked->index == has.index)) {
+        (asked->index == 0 ? has.term == member->saved.at.term && has.index >= least
+                           : asked->index == has.index)) {
         if (asked->offset < image->total) {
             give(member, asked->offset);
         }
-    } else if (asked->index == 0 && member->saved.at.index > 0 && member->job == MEMBER_JOB_NONE) {
+    } else if (asked->index == 0 && member->saved.at.index > 0 && member->saved.at.index >= least &&
+               member->job == MEMBER_JOB_NONE) {
         member_drop_image(image);
         member_start_job(member, MEMBER_JOB_DUMP);
     }

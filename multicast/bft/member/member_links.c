@@ -2,7 +2,9 @@
 /* member_links: whom a member talks to, and what it tells the operator: LIST and ASK. Answers go back on the link of their question. */
 #include <errno.h>
 
+#include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/member/member_internal.h"
+#include "multicast/file/file_stamp.h"
 
 /* Frames of a turn: their signatures take 20 ms at most. */
 #define TURN_FRAMES_MAX 256
@@ -17,16 +19,42 @@ static bool endpoint_of(const char *address, struct names_endpoint *ret)
     return names_parse(text, ret) && ret->port != 0;
 }
 
-static enum status secure(struct member *member)
+/* Whether a certificate names a replica. */
+static bool names_replica(const struct keys_who *who, uint32_t *ret_era, seal_key *ret_key)
 {
+    return who->kind == KEYS_NODE && seal_uri_parse(who->uri, ret_era, ret_key);
+}
+
+enum status member_secure(struct member *member, struct file_error *error)
+{
+    const char *path = member->settings->key_path;
     struct keys *keys = NULL;
-    struct keys_error error;
-    if (keys_load(member->settings->key_path, &keys, &error) != STATUS_OK) {
-        return file_fail(member->error, STATUS_UNSAFE, "%s", error.text);
+    struct keys_error failure;
+    seal_key key;
+    member->named = member->named || path == NULL;
+    if (path == NULL || (!file_has_changed(path, &member->key_stamp) &&
+                         member->figures.certificate_expiry_timestamp_seconds != 0)) {
+        return STATUS_OK;
     }
+    if (keys_load(path, &keys, &failure) != STATUS_OK) {
+        return file_fail(error, STATUS_UNSAFE, "%s", failure.text);
+    }
+    member->named =
+        names_replica(keys_who(keys), &(uint32_t){0}, &key) && SEAL_SAME(key, member->key);
+    member->figures.certificate_expiry_timestamp_seconds = (uint64_t)keys_who(keys)->ends_s;
     link_set_secure(member->links, keys, /* closed */ true);
     keys_drop(&keys);
     return STATUS_OK;
+}
+
+bool member_may_copy(const struct member *member, const struct link *link)
+{
+    const struct keys_who *who = link_who(link);
+    uint32_t era;
+    seal_key key;
+    return member->settings->key_path == NULL || !member_has_settings(member) ||
+           (who->kind == KEYS_USER && strcmp(who->name, "admin") == 0) ||
+           (names_replica(who, &era, &key) && sealed_list_may_read(&member->list, &key, era));
 }
 
 enum status member_listen(struct member *member)
@@ -47,7 +75,7 @@ enum status member_listen(struct member *member)
         return file_fail(member->error, STATUS_NETWORK, "cannot listen on %s: %s",
                          member->settings->address, why != NULL ? why : strerror(errno));
     }
-    return member->settings->key_path == NULL ? STATUS_OK : secure(member);
+    return member_secure(member, member->error);
 }
 
 enum status member_read_list(struct member *member, const char *name, struct sealed_list *ret,
@@ -94,6 +122,7 @@ static void enter_era(struct member *member, const struct sealed_status *status)
                 ? link_connect(member->links, &endpoint, i)
                 : NULL;
         member->accused &= ~(1U << i);
+        member->heard[i] = (kv_instant){0};
     }
     member->list = *status->list;
     if (member_read_list(member, RENEWED_FILE, &renewed, NULL) == STATUS_OK &&
@@ -113,7 +142,10 @@ void member_follow_era(struct member *member)
         enter_era(member, &status);
     }
     if (status.term != member->term && status.serves) {
+        member->figures.leader_changes_total += seal_era(member->term) == seal_era(status.term);
         member->term = status.term;
+        member->term_began = member->now;
+        sealed_pace_on_term(&member->pace, member->now, member->list.faults);
         member_say(member, "term %u: the leader is %s", (uint32_t)status.term,
                    member->list.members[sealed_leader_of(&member->list, status.term)].place);
         TAILQ_FOREACH(request, &member->requests, link)
@@ -125,16 +157,26 @@ void member_follow_era(struct member *member)
                   "the same index twice, or a state that differs from the certified state");
 }
 
+/* [rule 24] Users get replies; what else holds data is for replicas and the operator. */
+static void send_on(const struct member *member, struct link *link, enum net_lane lane,
+                    kv_slice frame)
+{
+    if (!sealed_frame_has_data(frame) || member_may_copy(member, link) ||
+        (link_who(link)->kind == KEYS_USER && sealed_frame_kind(frame) == SEALED_REPLY)) {
+        (void)link_send(link, lane, frame);
+    }
+}
+
 void member_send_frame(struct member *member, uint64_t to, kv_slice frame)
 {
     struct link *back = to == SEALED_TO_SENDER ? link_find(member->links, member->sender) : NULL;
     if (back != NULL) {
-        (void)link_send(back, NET_BULK, frame);
+        send_on(member, back, NET_BULK, frame);
     }
     for (uint32_t i = 0; i <= member->list.count; i++) {
         if (member->peers[i] != NULL &&
             (i == to || (to == SEALED_TO_ALL && i < member->list.count))) {
-            (void)link_send(member->peers[i], NET_PROMPT, frame);
+            send_on(member, member->peers[i], NET_PROMPT, frame);
         }
     }
 }
@@ -218,7 +260,11 @@ bool member_receive(struct member *member)
     for (; count < TURN_FRAMES_MAX && member->failure == STATUS_OK &&
            (link = link_set_receive(member->links, &frame)) != NULL;
          count++) {
+        uint32_t slot;
         member->sender = link_id(link);
+        if (link_is_made(link, &slot)) {
+            member->heard[slot] = member->now;
+        }
         if (sealed_decode(frame, &message)) {
             on_message(member, &message);
         }

@@ -11,6 +11,14 @@
 /* A packet is passed on again after this time; to all, when it has waited twice as long. */
 #define PASS_US (SEALED_PATIENCE_US / 4)
 
+/* [rule 25] A packet that the leader is said to have too is forwarded after this time. By then a
+ * prompt leader has ordered it, and is spared the copy. */
+#define COPY_PASS_US 20000
+
+/* [rule 32] Parked packets only speed up answers: clients resend a waiting call within this time. */
+#define PARKED_US        3000000
+#define PARKED_BYTES_MAX (1024 * 1024)
+
 /* While an entry is under way the next one gathers packets, since each costs four syncs; on slow links not for longer than this. */
 #define GATHER_US 10000
 
@@ -48,43 +56,152 @@ static bool is_held(struct member *member, kv_slice packet, uint64_t route)
     return false;
 }
 
+static struct member_request *new_request(const struct member *member, kv_slice packet,
+                                          uint64_t route)
+{
+    struct member_request *request = kv_alloc(sizeof *request + packet.size);
+    *request = (struct member_request){.route = route, .came = member->now, .size = packet.size};
+    memcpy(request->bytes, packet.data, packet.size);
+    return request;
+}
+
+/* False: it is there already, or there is no room. */
+static bool may_hold(struct member *member, kv_slice packet, uint64_t route)
+{
+    return !is_held(member, packet, route) && member->request_count < REQUESTS_MAX &&
+           member->request_bytes <= REQUEST_BYTES_MAX &&
+           sealed_status(member->core).log_bytes <= 2 * MEMBER_LOG_BYTES;
+}
+
+static void hold(struct member *member, kv_slice packet, uint64_t route, uint64_t pass_after_us)
+{
+    struct member_request *request = new_request(member, packet, route);
+    request->pass_at = kv_instant_add(member->now, pass_after_us);
+    TAILQ_INSERT_TAIL(&member->requests, request, link);
+    member->request_count++;
+    member->request_bytes += packet.size;
+}
+
+void member_hold(struct member *member, kv_slice packet, uint64_t route, uint64_t pass_after_us)
+{
+    if (may_hold(member, packet, route)) {
+        hold(member, packet, route, pass_after_us);
+    }
+}
+
 void member_on_request(struct member *member, const struct sealed_message *message)
 {
-    const struct sealed_status status = sealed_status(member->core);
     const kv_slice bytes = message->request.packet;
     const uint64_t route = message->request.passed ? 0 : member->sender;
+    const bool serves = sealed_status(member->core).serves;
     struct coder coder = {.rest = bytes};
     struct sealed_packet packet;
     sealed_code_packet(&coder, &packet);
-    if (!coder_is_done(&coder) || is_held(member, bytes, route) ||
-        member->request_count == REQUESTS_MAX || member->request_bytes > REQUEST_BYTES_MAX ||
-        status.log_bytes > 2 * MEMBER_LOG_BYTES) {
+    if (!coder_is_done(&coder) || !may_hold(member, bytes, route)) {
         return;
     }
-    if (!status.serves || !sealed_list_admits(&member->trust, &member->list, &packet.key) ||
-        !member_is_signed(member, &packet)) {
+    if (packet.calls.size == 0) {
+        if (serves && sealed_voter(&member->trust, &member->list, &packet.key, packet.instance,
+                                   &packet.signature) != SEALED_NOBODY) {
+            hold(member, bytes, /* route */ 0, PASS_US);
+        }
+    } else if (!serves || !sealed_list_admits(&member->trust, &member->list, &packet.key) ||
+               !member_is_signed(member, &packet)) {
         member_send_report(member,
                            (seal_digest){{0}}); /* its list tells the client what is wrong */
-        return;
+    } else {
+        hold(member, bytes, route,
+             !message->request.to_all                    ? 0
+             : route != 0 && member_has_settings(member) ? COPY_PASS_US
+                                                         : PASS_US);
     }
-    struct member_request *request = kv_alloc(sizeof *request + bytes.size);
-    *request = (struct member_request){
-        .route = route,
-        .came = member->now,
-        .pass_at = kv_instant_add(member->now, message->request.to_all ? PASS_US : 0),
-        .size = bytes.size};
-    memcpy(request->bytes, bytes.data, bytes.size);
-    TAILQ_INSERT_TAIL(&member->requests, request, link);
-    member->request_count++;
-    member->request_bytes += bytes.size;
 }
 
-kv_instant member_waiting_since(const struct member *member)
+void member_park(struct member *member, const struct member_request *request, seal_digest client)
 {
-    const struct member_request *oldest = TAILQ_FIRST(&member->requests);
-    return kv_instant_min(oldest != NULL ? oldest->came : KV_INSTANT_NEVER,
-                          member->next.era > member->list.era ? member->next_came
-                                                              : KV_INSTANT_NEVER);
+    if (member->parked_bytes < PARKED_BYTES_MAX) {
+        struct member_request *parked = new_request(member, bytes_of(request), request->route);
+        parked->client = client;
+        member->parked_bytes += parked->size;
+        TAILQ_INSERT_TAIL(&member->parked, parked, link);
+    }
+}
+
+static uint32_t count_waiting(const struct member *member, const struct member_request *request)
+{
+    struct sealed_packet packet;
+    uint32_t waiting = 0;
+    sealed_code_packet(&(struct coder){.rest = bytes_of(request)}, &packet);
+    for (struct coder coder = {.rest = packet.calls}; coder_has_more(&coder);) {
+        struct sealed_call call;
+        sealed_code_call(&coder, &call);
+        waiting += member->application.ops->collect(member->application.state, request->client,
+                                                    &(struct sealed_answer){.id = call.id});
+    }
+    return waiting;
+}
+
+void member_wake_parked(struct member *member)
+{
+    for (struct member_request *request = TAILQ_FIRST(&member->parked), *next; request != NULL;
+         request = next) {
+        const uint32_t waiting = count_waiting(member, request);
+        const bool ended = waiting < request->waiting;
+        next = TAILQ_NEXT(request, link);
+        request->waiting = waiting;
+        if (ended) {
+            member_hold(member, bytes_of(request), request->route, 0);
+        }
+        if (ended || waiting == 0 || member->now.us - request->came.us > PARKED_US) {
+            TAILQ_REMOVE(&member->parked, request, link);
+            member->parked_bytes -= request->size;
+            kv_free(request);
+        }
+    }
+}
+
+/* Whether an entry that is committed but not executed has this packet. */
+static bool is_committed(const struct member *member, const struct member_request *request)
+{
+    const struct sealed_entry *entry;
+    for (uint64_t index = member->executed + 2;
+         (entry = sealed_entry_at(member->core, index)) != NULL; index++) {
+        struct coder coder;
+        kv_slice packet;
+        const bool has_packets =
+            member_read_entry(member, entry->block.body, &coder, &(uint64_t){0}, &packet);
+        for (uint32_t i = 0; has_packets && i < SEALED_PACKETS_MAX && coder_has_more(&coder); i++) {
+            coder_slice(&coder, &packet, SEALED_PACKET_BYTES_MAX);
+            if (kv_slice_equal(packet, bytes_of(request))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static bool has_policy(const struct member *member)
+{
+    return member->policy.serial > member_shared(member)->policy.serial;
+}
+
+kv_instant member_waiting_since(struct member *member)
+{
+    const bool held = member->open.hold != SEALED_HOLD_NONE;
+    struct member_request *oldest = TAILQ_FIRST(&member->requests);
+    if (sealed_pace_is_slow(&member->pace)) {
+        return (kv_instant){0}; /* [rule 27] */
+    }
+    /* [rule 31] The leader is not to blame for slow procedures. */
+    while (oldest != NULL && (oldest->committed || (held && is_committed(member, oldest)))) {
+        oldest->committed = true;
+        oldest = TAILQ_NEXT(oldest, link);
+    }
+    member->policy_came = held ? member->now : member->policy_came;
+    return kv_instant_min(
+        kv_instant_min(oldest != NULL ? oldest->came : KV_INSTANT_NEVER,
+                       has_policy(member) ? member->policy_came : KV_INSTANT_NEVER),
+        member->next.era > member->list.era ? member->next_came : KV_INSTANT_NEVER);
 }
 
 void member_pass_requests(struct member *member)
@@ -97,11 +214,15 @@ void member_pass_requests(struct member *member)
         next = TAILQ_NEXT(request, link);
         if (!status.serves) {
             member_drop_request(member, request);
-        } else if (kv_instant_reached(request->pass_at, member->now)) {
+        } else if (!request->committed && kv_instant_reached(request->pass_at, member->now)) {
             /* Only who has it from the client tells all, or members would hand it around for ever. */
             const uint32_t to =
                 request->route != 0 && waited_us >= 2 * PASS_US ? SEALED_TO_ALL : leader;
             request->pass_at = kv_instant_add(member->now, PASS_US + waited_us);
+            if (leader != status.self && request->forwarded.began.us < member->term_began.us) {
+                request->forwarded =
+                    (struct member_stopwatch){{kv_monotonic_us()}, member->rest_us};
+            }
             if (to != status.self) {
                 member_send(
                     member, to,
@@ -113,11 +234,18 @@ void member_pass_requests(struct member *member)
     }
 }
 
-/* An entry of packets: its kind, the leader's clock, each packet as a slice. */
+/* An entry of packets: its kind, the leader's clock, perhaps its plan, each packet as a slice. */
 static void gather(struct member *member, struct member_request *request, struct kv_buffer *ret)
 {
-    kv_buffer_append(ret, &(uint8_t){SEALED_ENTRY_PACKETS}, 1);
+    struct kv_buffer plan = {0};
+    member->application.ops->plan(member->application.state, &plan);
+    kv_buffer_append(ret, &(uint8_t){plan.size > 0 ? SEALED_ENTRY_PLANNED : SEALED_ENTRY_PACKETS},
+                     1);
     coder_u64(CODER_TO(ret), &(uint64_t){kv_unix_us()});
+    if (plan.size > 0) {
+        coder_slice(CODER_TO(ret), &(kv_slice){plan.data, plan.size}, UINT8_MAX);
+    }
+    kv_buffer_close(&plan);
     for (uint32_t count = 0; request != NULL && count < SEALED_PACKETS_MAX &&
                              (count == 0 || ret->size + request->size <= SEALED_BYTES_WANTED);
          count++) {
@@ -141,6 +269,10 @@ void member_maybe_propose(struct member *member)
     if (member->next.era > member->list.era) {
         kv_buffer_append(&body, &(uint8_t){SEALED_ENTRY_CONFIG}, 1);
         sealed_code_list(CODER_TO(&body), &member->next);
+    } else if (has_policy(member) && member->policy_proposed != member->term) {
+        kv_buffer_append(&body, &(uint8_t){SEALED_ENTRY_POLICY}, 1);
+        sealed_code_policy(CODER_TO(&body), &member->policy);
+        member->policy_proposed = member->term;
     } else if (first != NULL &&
                member->now.us - first->came.us >= GATHER_US * sealed_status(member->core).ahead) {
         gather(member, first, &body);

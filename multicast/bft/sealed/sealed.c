@@ -234,5 +234,6 @@ struct sealed_status sealed_status(const struct sealed *sealed)
                                   .accused = sealed->era.accused,
                                   .blank = sealed->era.blank,
                                   .serves = sealed_serves(sealed),
+                                  .started = sealed_has_started(sealed),
                                   .wants_image = sealed_is_stalled(sealed)};
 }

@@ -25,9 +25,6 @@ struct sealed;
 #define SEALED_CUT_ENTRIES 4096
 #define SEALED_CUT_BYTES   (UINT64_C(32) * 1024 * 1024)
 
-/* The first byte of an entry; behind that of a CONFIG stands a list. */
-enum { SEALED_ENTRY_PACKETS = 1, SEALED_ENTRY_CONFIG = 2 };
-
 struct sealed_settings {
     struct sealed_trust trust;
     uint32_t window;      /* 1..SEALED_WINDOW_MAX; the same at all members */
@@ -37,7 +34,7 @@ struct sealed_settings {
 enum sealed_cut {
     SEALED_CUT_NONE,
     SEALED_CUT_WANTED, /* a member that is still writing may leave it out */
-    SEALED_CUT_NEEDED  /* first or last of an era: others wait for it */
+    SEALED_CUT_NEEDED  /* first or last of an era, or settings: others wait for it */
 };
 
 struct sealed_entry {
@@ -115,6 +112,7 @@ struct sealed_status {
     uint32_t accused;   /* a bit for each member that has signed what no honest one does */
     bool blank;         /* it has no state of this era */
     bool serves;        /* it is a member, and its counter is in this era */
+    bool started;       /* its term has a leader that has started it */
     bool wants_image;
 };
 struct sealed_status sealed_status(const struct sealed *sealed);

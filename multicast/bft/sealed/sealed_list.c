@@ -101,6 +101,11 @@ bool sealed_list_admits(const struct sealed_trust *trust, const struct sealed_li
     return admits;
 }
 
+bool sealed_list_may_read(const struct sealed_list *list, const seal_key *key, uint32_t era)
+{
+    return era > list->era || sealed_list_find(list, key) != SEALED_NOBODY;
+}
+
 bool sealed_is_sealed(const struct sealed_trust *trust, const struct sealed_list *list,
                       const struct seal *seal, enum seal_kind kind)
 {

@@ -86,6 +86,9 @@ uint32_t sealed_list_find(const struct sealed_list *list, const seal_key *key);
 bool sealed_list_admits(const struct sealed_trust *trust, const struct sealed_list *list,
                         const seal_key *key);
 
+/* [rule 24] Whether the replica with this counter key, which joins with `era`, may be sent data. */
+bool sealed_list_may_read(const struct sealed_list *list, const seal_key *key, uint32_t era);
+
 /* Whether the member that it names has signed it, in the era of the list. Where ACCEPT is asked for, LEAD and APPEND do, too [rule 5]. */
 bool sealed_is_sealed(const struct sealed_trust *trust, const struct sealed_list *list,
                       const struct seal *seal, enum seal_kind kind);

@@ -137,6 +137,40 @@ static void sealed_code_report(struct coder *coder, struct sealed_report *report
     seal_code(coder, &report->seal);
 }
 
+static void code_stated(struct coder *coder, struct sealed_standing *standing)
+{
+    sealed_code_nonce(coder, &standing->nonce);
+    coder_raw(coder, &standing->key, sizeof standing->key);
+    coder_u32(coder, &standing->version, UINT32_MAX);
+    coder_u32(coder, &standing->hold, SEALED_HOLD_CRASHED);
+    coder_u64(coder, &standing->executed);
+    coder_bool(coder, &standing->suspended);
+    coder_bool(coder, &standing->dealt);
+    coder_word(coder, standing->monitor, sizeof standing->monitor);
+    sealed_code_policy(coder, &standing->policy);
+}
+
+static void sealed_code_standing(struct coder *coder, struct sealed_standing *standing)
+{
+    code_stated(coder, standing);
+    seal_code(coder, &standing->seal);
+}
+
+static void sealed_code_vouch(struct coder *coder, struct sealed_vouch *vouch)
+{
+    sealed_code_nonce(coder, &vouch->nonce);
+    coder_slice(coder, &vouch->key, KV_KEY_BYTES_MAX);
+    coder_slice(coder, &vouch->reply, 2 * KV_VALUE_BYTES_MAX);
+    frost_code_round(coder, &vouch->round);
+}
+
+static void sealed_code_share(struct coder *coder, struct sealed_share *share)
+{
+    sealed_code_nonce(coder, &share->nonce);
+    coder_raw(coder, &share->dealing, sizeof share->dealing);
+    frost_code_answer(coder, &share->answer);
+}
+
 static bool code_fields(struct coder *coder, struct sealed_message *message)
 {
     switch (message->kind) {
@@ -167,6 +201,18 @@ bool sealed_decode(kv_slice frame, struct sealed_message *ret)
     memset(ret, 0, sizeof *ret);
     ret->kind = (enum sealed_kind)kind;
     return magic == MAGIC && code_fields(&coder, ret) && coder_is_done(&coder);
+}
+
+enum sealed_kind sealed_frame_kind(kv_slice frame)
+{
+    return (enum sealed_kind)frame.data[sizeof(uint32_t)];
+}
+
+bool sealed_frame_has_data(kv_slice frame)
+{
+    const enum sealed_kind kind = sealed_frame_kind(frame);
+    return kind == SEALED_ENTRIES || kind == SEALED_GIVE || kind == SEALED_PIECE ||
+           kind == SEALED_REQUEST || kind == SEALED_REPLY;
 }
 
 /* Frees the bytes. */
@@ -204,4 +250,37 @@ struct seal_mark sealed_report_mark(const struct seal_crypto *crypto,
     struct kv_buffer bytes = {0};
     code_reported(CODER_TO(&bytes), (struct sealed_report *)report);
     return (struct seal_mark){report->term, 0, digest_of(crypto, SEAL_OF_REPORT, &bytes)};
+}
+
+struct seal_mark sealed_standing_mark(const struct seal_crypto *crypto, uint32_t era,
+                                      const struct sealed_standing *standing)
+{
+    struct kv_buffer bytes = {0};
+    code_stated(CODER_TO(&bytes), (struct sealed_standing *)standing);
+    return (struct seal_mark){seal_first_term(era), 0, digest_of(crypto, SEAL_OF_STANDING, &bytes)};
+}
+
+seal_digest sealed_dealing_digest(const struct seal_crypto *crypto,
+                                  const struct sealed_dealing *dealing)
+{
+    return crypto->hash(SEAL_OF_DEALING,
+                        kv_slice_of(dealing, offsetof(struct sealed_dealing, signature)),
+                        (kv_slice){0});
+}
+
+bool sealed_dealing_is_for(const struct sealed_trust *trust, const struct sealed_dealing *dealing,
+                           const struct sealed_list *list)
+{
+    const seal_digest digest = sealed_list_digest(trust->crypto, list);
+    return SEAL_SAME(digest, dealing->list) &&
+           trust->crypto->verify(&trust->service, sealed_dealing_digest(trust->crypto, dealing),
+                                 &dealing->signature);
+}
+
+bool sealed_certifies(const struct sealed_trust *trust, const struct sealed_list *list,
+                      const struct sealed_certificate *certificate, uint64_t after)
+{
+    return certificate->at.index > after &&
+           sealed_is_quorum(trust, list, &certificate->checks, SEAL_CHECK,
+                            sealed_check_mark(trust->crypto, certificate), list->faults + 1);
 }

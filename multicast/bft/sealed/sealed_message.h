@@ -7,7 +7,8 @@
 #define KV_SEALED_SEALED_MESSAGE_H
 
 #include "multicast/base/limits.h"
-#include "multicast/bft/sealed/sealed_list.h"
+#include "multicast/bft/counter/frost.h"
+#include "multicast/bft/sealed/sealed_policy.h"
 
 /* [rule 2] Entries ahead of the commit. */
 #define SEALED_WINDOW_MAX 64
@@ -24,7 +25,7 @@
 #define SEALED_DEPTH_MAX   8
 #define SEALED_PACKETS_MAX (1U << SEALED_DEPTH_MAX)
 
-/* X(NAME, name, number, form) Those of the log, then those of its driver. */
+/* X(NAME, name, number, form) Those of the log, then those of its driver. Release 0.2 knows the numbers up to 122, and drops others. */
 #define SEALED_LOG_MESSAGES(X)                                                                     \
     X(ENTRIES, entries, 105, entries)                                                              \
     X(ACCEPTED, accepted, 106, seal)                                                               \
@@ -42,10 +43,15 @@
     X(LIST, list, 117, list)                                                                       \
     X(ASK, ask, 118, nonce)                                                                        \
     X(IMAGE, image, 119, piece)                                                                    \
-    X(PIECE, piece, 120, piece)
+    X(PIECE, piece, 120, piece)                                                                    \
+    X(POLICY, policy, 123, policy)                                                                 \
+    X(QUERY, query, 124, nonce)                                                                    \
+    X(VOUCH, vouch, 125, vouch)
 #define SEALED_CLIENT_MESSAGES(X)                                                                  \
     X(REPLY, reply, 121, reply)                                                                    \
-    X(REPORT, report, 122, report)
+    X(REPORT, report, 122, report)                                                                 \
+    X(STANDING, standing, 126, standing)                                                           \
+    X(SHARE, share, 127, share)
 #define SEALED_MESSAGES(X)                                                                         \
     SEALED_LOG_MESSAGES(X) SEALED_DRIVER_MESSAGES(X) SEALED_CLIENT_MESSAGES(X)
 #define SEALED_CASE(NAME, name, number, form) case SEALED_##NAME:
@@ -124,7 +130,7 @@ struct sealed_request {
     kv_slice packet; /* sealed_packet.h */
 };
 
-/* IMAGE asks by index (0: the newest) and offset; PIECE has the rest, too. */
+/* IMAGE asks by index and offset. Index 0 means a recent one whose index is at least `total`. PIECE has the rest, too. */
 struct sealed_piece {
     uint64_t index, offset, total;
     kv_slice certificate, bytes;
@@ -152,6 +158,49 @@ struct sealed_report {
     struct seal seal; /* none if it is no member, or the nonce is zero */
 };
 
+/* Why a replica does not execute its next entry. */
+enum sealed_hold {
+    SEALED_HOLD_NONE,
+    SEALED_HOLD_RUNNING, /* the entry's procedure calls are running */
+    SEALED_HOLD_LACKING, /* a procedure file is missing */
+    SEALED_HOLD_CRASHED  /* [rule 33] those calls have ended the process twice */
+};
+
+/* [rule 22] What a REPORT has no room for, because released clients parse that strictly. */
+struct sealed_standing {
+    seal_digest nonce; /* of the QUERY */
+    seal_key key;
+    uint32_t version; /* SEALED_VERSION; one less if its certificate does not name it [rule 24] */
+    uint32_t hold;    /* enum sealed_hold */
+    uint64_t executed;
+    bool suspended;
+    bool dealt;                         /* it has its share of the receipt key */
+    char monitor[SEALED_ADDRESS_BYTES]; /* where it serves HTTP, or "" */
+    struct sealed_policy policy;
+    struct seal seal; /* none if it is no member */
+};
+
+/* [rule 37] The public side of the shares of one membership list; signed with the service key. */
+struct sealed_dealing {
+    seal_digest list;
+    seal_key group;
+    seal_key keys[SEALED_MEMBERS_MAX];
+    seal_signature signature;
+};
+
+/* [rule 40] A client asks for a commitment, with an empty round, or for a part of a signature. */
+struct sealed_vouch {
+    seal_digest nonce;
+    kv_slice key, reply; /* the key that was read, and the frame of the REPLY */
+    struct frost_round round;
+};
+
+struct sealed_share {
+    seal_digest nonce;
+    struct sealed_dealing dealing;
+    struct frost_answer answer;
+};
+
 struct sealed_message {
     enum sealed_kind kind;
     union {
@@ -168,12 +217,30 @@ struct sealed_message {
         struct sealed_piece piece;
         struct sealed_reply reply;
         struct sealed_report report;
+        struct sealed_policy policy;
+        struct sealed_standing standing;
+        struct sealed_vouch vouch;
+        struct sealed_share share;
     };
 };
 
 /* Append its frame; read one, false: it is none. */
 void sealed_encode(const struct sealed_message *message, struct kv_buffer *ret);
 bool sealed_decode(kv_slice frame, struct sealed_message *ret);
+
+/* Of a frame of sealed_encode: its kind, and whether it can hold keys or values [rule 24]. */
+enum sealed_kind sealed_frame_kind(kv_slice frame);
+bool sealed_frame_has_data(kv_slice frame);
+
+/* What the signature of a dealing is of; and whether it is the operator's, for this list. */
+seal_digest sealed_dealing_digest(const struct seal_crypto *crypto,
+                                  const struct sealed_dealing *dealing);
+bool sealed_dealing_is_for(const struct sealed_trust *trust, const struct sealed_dealing *dealing,
+                           const struct sealed_list *list);
+
+/* [rule 35] Whether f+1 members of the list have certified a checkpoint after this index. */
+bool sealed_certifies(const struct sealed_trust *trust, const struct sealed_list *list,
+                      const struct sealed_certificate *certificate, uint64_t after);
 
 /* Forms that are on disk, too. */
 void sealed_code_block(struct coder *coder, struct sealed_block *block);
@@ -187,5 +254,7 @@ struct seal_mark sealed_choice_mark(const struct seal_crypto *crypto,
                                     const struct sealed_choice *choice);
 struct seal_mark sealed_report_mark(const struct seal_crypto *crypto,
                                     const struct sealed_report *report);
+struct seal_mark sealed_standing_mark(const struct seal_crypto *crypto, uint32_t era,
+                                      const struct sealed_standing *standing);
 
 #endif

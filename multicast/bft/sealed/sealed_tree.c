@@ -214,7 +214,9 @@ void sealed_sweep(struct sealed *sealed, bool thorough)
 /* [rule 12] A new member believes only checkpoints of the era whose list it was given, so there is one from its first entry on. */
 static enum sealed_cut cut_at(struct sealed *sealed, const struct sealed_entry *entry)
 {
-    const bool needed = entry->ends_era || entry->block.index == sealed->era.begin.index + 1;
+    struct sealed_policy policy; /* [rule 23] */
+    const bool needed = entry->ends_era || entry->block.index == sealed->era.begin.index + 1 ||
+                        sealed_policy_of(&sealed->settings.trust, entry->block.body, &policy);
     sealed->uncut_entries++;
     sealed->uncut_bytes += entry->block.body.size;
     if (!needed && sealed->uncut_entries < sealed->settings.cut_entries &&

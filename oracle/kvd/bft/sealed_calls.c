@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sealed_calls: what a call of a client does to a sealed store [rule 1 of docs/protocol/sealed.md].
  *
- * A liar may have put anything into the log. Only commands that are answered at once and need no clock get to the engine. */
+ * A liar may have put anything into the log. No command that would wait in a queue of the engine gets to it. */
 #include <endian.h>
 #include <stdlib.h>
 
 #include "oracle/kvd/bft/sealed_store_internal.h"
+#include "partition/kv/kv_direct.h"
 
 /* With larger steps a lying leader could use up all timestamps. */
 #define CLOCK_STEP_US_MAX 1000000
@@ -13,14 +14,14 @@
 /* All that is served is there at this feature level. */
 #define LEVEL WIRE_LEVEL_ENDS
 
-static void deliver(struct sealed_store *store, const struct sealed_call *call)
+void sealed_deliver(struct sealed_store *store, const struct sealed_call *call)
 {
     struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_CMD, call->body);
     entry->id = call->id;
     entry->floor = call->floor;
     entry->index.value = store->index;
     entry->destinations = kv_group_set_of(SEALED_PARTITION);
-    entry->timestamp = (kv_timestamp){{++store->clock}, SEALED_PARTITION};
+    entry->timestamp = (kv_timestamp){{++store->mark.clock}, SEALED_PARTITION};
     engine_step(store->engine,
                 &(struct engine_event){
                     .kind = ENGINE_EVENT_DELIVER, .entry = entry, .timestamp = entry->timestamp},
@@ -28,18 +29,38 @@ static void deliver(struct sealed_store *store, const struct sealed_call *call)
     wire_entry_drop(&entry);
 }
 
+void sealed_deliver_own(struct sealed_store *store)
+{
+    struct kv_buffer body = {0};
+    wire_command_encode(&store->command, &body);
+    sealed_deliver(store, &(struct sealed_call){
+                              .id = {.sequence = store->mark.clock, .attempt = KV_ATTEMPT_OWN},
+                              .body = kv_buffer_slice(&body)});
+    kv_buffer_close(&body);
+}
+
+void sealed_store_configure(void *state)
+{
+    struct sealed_store *store = state;
+    if (store->mark.configured == 0) {
+        store->mark.configured = ++store->mark.clock;
+        kv_direct_enable_tags(&store->machine);
+    }
+}
+
 void sealed_store_begin(void *state, uint64_t index, uint64_t clock, uint64_t earliest)
 {
     struct sealed_store *store = state;
-    const uint64_t least = earliest > store->clock ? earliest : store->clock;
-    store->clock = clock < least                       ? least
-                   : clock - least < CLOCK_STEP_US_MAX ? clock
-                                                       : least + CLOCK_STEP_US_MAX;
+    const uint64_t least = earliest > store->mark.clock ? earliest : store->mark.clock;
+    store->mark.clock = clock < least                       ? least
+                        : clock - least < CLOCK_STEP_US_MAX ? clock
+                                                            : least + CLOCK_STEP_US_MAX;
     store->index = index;
     if (engine_level(store->engine).number < LEVEL) {
         struct kv_buffer body = {0};
         wire_level_encode((struct wire_level){LEVEL, {1}}, &body);
-        deliver(store, &(struct sealed_call){.id = wire_level_id((kv_clock){store->clock}),
+        sealed_deliver(store,
+                       &(struct sealed_call){.id = wire_level_id((kv_clock){store->mark.clock}),
                                              .body = kv_buffer_slice(&body)});
         kv_buffer_close(&body);
     }
@@ -58,32 +79,33 @@ static int compare_sessions(const void *a, const void *b)
     return memcmp(a, b, sizeof(uint64_t));
 }
 
-static struct sealed_owner *find_session(struct sealed_store *store, kv_session_id id,
-                                         seal_digest client)
+static struct bft_owner *find_session(struct sealed_store *store, kv_session_id id,
+                                      seal_digest client)
 {
     const uint64_t session = htobe64(id.registered.clock.value);
-    struct sealed_owner *owner =
-        store->owners.size == 0
+    struct bft_owner *owner =
+        store->mark.owners.size == 0
             ? NULL
-            : bsearch(&session, store->owners.data, store->owners.size / sizeof *owner,
+            : bsearch(&session, store->mark.owners.data, store->mark.owners.size / sizeof *owner,
                       sizeof *owner, compare_sessions);
     return owner != NULL && id.registered.group.value == 0 && SEAL_SAME(owner->client, client)
                ? owner
                : NULL;
 }
 
-static void close_session(struct sealed_store *store, struct sealed_owner *owner)
+static void close_session(struct sealed_store *store, struct bft_owner *owner)
 {
-    store->owners.size -= sizeof *owner;
-    memmove(owner, owner + 1, store->owners.size - (size_t)((uint8_t *)owner - store->owners.data));
+    store->mark.owners.size -= sizeof *owner;
+    memmove(owner, owner + 1,
+            store->mark.owners.size - (size_t)((uint8_t *)owner - store->mark.owners.data));
 }
 
 /* The same one for a registration that comes again. */
 static kv_timestamp open_session(struct sealed_store *store, uint64_t nonce, seal_digest client)
 {
-    const struct sealed_owner owner = {htobe64(++store->clock), htobe64(nonce), client};
-    struct sealed_owner *all = (void *)store->owners.data;
-    const size_t count = store->owners.size / sizeof owner;
+    const struct bft_owner owner = {htobe64(++store->mark.clock), htobe64(nonce), client};
+    struct bft_owner *all = (void *)store->mark.owners.data;
+    const size_t count = store->mark.owners.size / sizeof owner;
     for (size_t i = 0; i < count; i++) {
         if (all[i].nonce == owner.nonce && SEAL_SAME(all[i].client, client)) {
             return (kv_timestamp){.clock = {be64toh(all[i].session)}};
@@ -92,17 +114,34 @@ static kv_timestamp open_session(struct sealed_store *store, uint64_t nonce, sea
     if (count == KV_SESSIONS_MAX) {
         close_session(store, all);
     }
-    kv_buffer_append(&store->owners, &owner, sizeof owner);
-    return (kv_timestamp){.clock = {store->clock}};
+    kv_buffer_append(&store->mark.owners, &owner, sizeof owner);
+    return (kv_timestamp){.clock = {store->mark.clock}};
 }
 
-static bool is_served(const struct wire_command *command)
+static bool is_about_lease(const struct wire_command *command)
 {
+    return command->op == WIRE_OP_SESSION_BEGIN ||
+           ((command->op == WIRE_OP_KEEPALIVE || command->op == WIRE_OP_UNLOCK) &&
+            command->number == 0);
+}
+
+/* [rule 22] What a session was once refused it is always refused, or a liar could replay a command
+ * that its client takes for never executed. So only sessions after the first settings get more. */
+static bool is_served(const struct sealed_store *store, const struct sealed_call *call)
+{
+    const struct wire_command *command = &store->command;
+    const uint64_t configured = store->mark.configured;
+    const bool more =
+        configured != 0 && !call->reads && call->id.session.registered.clock.value > configured;
     const uint32_t steps = wire_command_step_count(command);
-    bool served = wire_op_has(command->op, WIRE_TRAIT_BFT) && !command->exec &&
-                  command->policy == WIRE_POLICY_EXCHANGE && command->ttl_ms == 0 &&
-                  command->home_count == 0 && !wire_command_has_token(command) &&
-                  !wire_command_has_session(command);
+    if (is_about_lease(command)) {
+        return more;
+    }
+    bool served =
+        (wire_op_has(command->op, WIRE_TRAIT_BFT) || (more && command->op == WIRE_OP_CALL)) &&
+        !command->exec && command->policy == WIRE_POLICY_EXCHANGE && command->home_count == 0 &&
+        !wire_command_has_token(command) &&
+        (more || (command->ttl_ms == 0 && !wire_command_has_session(command)));
     for (uint32_t i = 0; i < steps; i++) {
         served = served && command->steps[i].kind != WIRE_STEP_END &&
                  command->steps[i].kind != WIRE_STEP_LAST;
@@ -110,24 +149,86 @@ static bool is_served(const struct wire_command *command)
     return served;
 }
 
-static void execute_in_session(struct sealed_store *store, struct sealed_owner *owner,
+/* Take the engine's reply, if there is one. A procedure call has none until it has ended. */
+static void deliver_call(struct sealed_store *store, const struct sealed_call *call,
+                         struct sealed_answer *ret)
+{
+    sealed_deliver(store, call);
+    if (store->effects.reply_count > 0) {
+        ret->body = store->effects.replies[0].answer;
+        ret->timestamp = store->effects.replies[0].timestamp;
+    } else if (store->command.op == WIRE_OP_CALL) {
+        ret->outcome = SEALED_NO_ROOM;
+    } else {
+        ret->body = verdict(store, WIRE_VERDICT_REFUSED);
+    }
+}
+
+/* [rule 30] The engine only records that the command was executed, and only those that succeeded. */
+static void execute_lease(struct sealed_store *store, const struct sealed_call *call,
+                          struct sealed_answer *ret)
+{
+    struct engine_reply record;
+    const enum engine_admission admission =
+        engine_admit(store->engine, call->id, call->floor, &record);
+    /* BUSY is about the last command that the engine has opened, which differs after a restart. */
+    const bool fresh = admission == ENGINE_ADMIT || admission == ENGINE_BUSY;
+    const enum wire_verdict said = admission == ENGINE_RECORDED ? WIRE_VERDICT_OK
+                                   : fresh                      ? sealed_execute_lease(store, call)
+                                   : admission == ENGINE_SESSION_UNKNOWN
+                                       ? WIRE_VERDICT_SESSION_UNKNOWN
+                                       : WIRE_VERDICT_REFUSED;
+    if (said == WIRE_VERDICT_DEFERRED) {
+        ret->outcome = SEALED_NO_ROOM;
+        return;
+    }
+    ret->timestamp = admission == ENGINE_RECORDED
+                         ? record.timestamp
+                         : (kv_timestamp){{store->mark.clock}, SEALED_PARTITION};
+    ret->body = verdict(store, said);
+}
+
+/* The engine allows for 100 ms between two ticks, so a wait is lengthened by the rest. */
+static void execute_procedure_call(struct sealed_store *store, struct sealed_call call,
+                                   struct sealed_answer *ret)
+{
+    struct wire_command *command = &store->command;
+    struct kv_buffer body = {0};
+    if (engine_admit(store->engine, call.id, call.floor, &(struct engine_reply){0}) ==
+        ENGINE_BUSY) {
+        ret->outcome = SEALED_NO_ROOM;
+        return;
+    }
+    if (command->number > 0) {
+        const int64_t wait_ms = command->number + (SEALED_TICK_US - ENGINE_TIME_US) / 1000;
+        command->number = wait_ms < WIRE_CALL_WAIT_MS_MAX ? wait_ms : WIRE_CALL_WAIT_MS_MAX;
+        wire_command_encode(command, &body);
+        call.body = kv_buffer_slice(&body);
+    }
+    deliver_call(store, &call, ret);
+    kv_buffer_close(&body);
+}
+
+static void execute_in_session(struct sealed_store *store, struct bft_owner *owner,
                                const struct sealed_call *call, struct sealed_answer *ret)
 {
+    const bool lease = is_about_lease(&store->command);
     if (owner == NULL) {
         ret->body = verdict(store, WIRE_VERDICT_SESSION_UNKNOWN);
     } else if (store->command.op == WIRE_OP_SESSION_CLOSE) {
         close_session(store, owner);
         ret->body = verdict(store, WIRE_VERDICT_OK);
     } else if (call->floor >= call->id.sequence ||
-               !engine_fits(store->engine, call->body, call->id,
-                            kv_group_set_of(SEALED_PARTITION))) {
+               (lease ? call->id.attempt >= KV_ATTEMPT_MAX
+                      : !engine_fits(store->engine, call->body, call->id,
+                                     kv_group_set_of(SEALED_PARTITION)))) {
         ret->body = verdict(store, WIRE_VERDICT_UNSUPPORTED);
+    } else if (lease) {
+        execute_lease(store, call, ret);
+    } else if (store->command.op == WIRE_OP_CALL) {
+        execute_procedure_call(store, *call, ret);
     } else {
-        deliver(store, call);
-        const bool replied = store->effects.reply_count > 0;
-        ret->body =
-            replied ? store->effects.replies[0].answer : verdict(store, WIRE_VERDICT_REFUSED);
-        ret->timestamp = replied ? store->effects.replies[0].timestamp : ret->timestamp;
+        deliver_call(store, call, ret);
     }
 }
 
@@ -136,9 +237,8 @@ enum status sealed_store_execute(void *state, seal_digest client, const struct s
 {
     struct sealed_store *store = state;
     ret->outcome = SEALED_ANSWERED;
-    ret->timestamp = (kv_timestamp){{store->clock}, SEALED_PARTITION};
-    if (wire_command_decode(call->body, &store->command) != STATUS_OK ||
-        !is_served(&store->command)) {
+    ret->timestamp = (kv_timestamp){{store->mark.clock}, SEALED_PARTITION};
+    if (wire_command_decode(call->body, &store->command) != STATUS_OK || !is_served(store, call)) {
         ret->outcome = SEALED_UNSUPPORTED;
     } else if (call->reads) {
         ret->body = engine_read(store->engine, call->body);
@@ -149,4 +249,21 @@ enum status sealed_store_execute(void *state, seal_digest client, const struct s
         execute_in_session(store, find_session(store, call->id.session, client), call, ret);
     }
     return engine_status(store->engine);
+}
+
+bool sealed_store_collect(void *state, seal_digest client, struct sealed_answer *ret)
+{
+    struct sealed_store *store = state;
+    struct engine_reply record;
+    if (find_session(store, ret->id.session, client) == NULL) {
+        return false;
+    }
+    const enum engine_admission admission =
+        engine_admit(store->engine, ret->id, /* floor */ 0, &record);
+    if (admission == ENGINE_RECORDED) {
+        ret->outcome = SEALED_ANSWERED;
+        ret->timestamp = record.timestamp;
+        ret->body = record.answer;
+    }
+    return admission == ENGINE_RUNNING;
 }

@@ -1,68 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sealed_store: digests, checkpoints and images of a sealed store.
  *
- * The mark of a checkpoint (state.h) has clock, owners, the sum of the rows, and behind them the certificate. An image is that of
+ * The mark of a checkpoint (state.h) is that of bft_mark.h, followed by the certificate. An image is that of
  * state_image.h, followed by its checksum. */
 #include <endian.h>
-#include <sodium.h>
 #include <stdio.h>
 
-#include "multicast/bft/counter/counter_sodium.h"
+#include "oracle/kvd/bft/sealed_monitor.h"
 #include "oracle/kvd/replica/application.h"
 #include "oracle/kvd/bft/sealed_store_internal.h"
+#include "partition/bft/bft_fact.h"
 #include "partition/kv/kv_machine.h"
-
-/* What an image has beside keys and values, for each row; and once, for names and the certificate, at most. */
-#define IMAGE_ROW_BYTES       16
-#define IMAGE_FIXED_BYTES_MAX (64 * 1024)
 
 /* Times that a process begins anew: if its state comes out wrong so often, the fault is the program's or the machine's. */
 #define LIVES_MAX 4
 
 static void count_row(void *context, const struct kv_map_row *row, bool comes)
 {
-    static const uint8_t nonce[crypto_stream_chacha20_NONCEBYTES];
     const struct sealed_table *table = context;
-    struct sealed_sum *sum = table->sum;
-    struct {
-        uint64_t numbers[4];
-        uint8_t key[KV_KEY_BYTES_MAX];
-    } front = {.numbers = {htole64(table->number), htole64(row->version.clock.value),
-                           htole64(row->version.group.value), htole64(row->key.size)}};
-    uint16_t lanes[SEALED_SUM_LANES];
-    memcpy(front.key, row->key.data, row->key.size);
-    const seal_digest digest = seal_sodium()->hash(
-        SEAL_OF_ROW, kv_slice_of(&front, sizeof front.numbers + row->key.size), row->value);
-    const uint64_t sign = comes ? 1 : UINT64_MAX;
-    crypto_stream_chacha20((uint8_t *)lanes, sizeof lanes, nonce, digest.bytes);
-    for (uint32_t i = 0; i < SEALED_SUM_LANES; i++) {
-        sum->lanes[i] =
-            htole16((uint16_t)(le16toh(sum->lanes[i]) + (uint32_t)sign * le16toh(lanes[i])));
-    }
-    sum->bytes += sign * (IMAGE_ROW_BYTES + row->key.size + row->value.size);
-}
-
-static void code_mark(struct coder *coder, struct sealed_store *store)
-{
-    kv_slice owners = kv_buffer_slice(&store->owners);
-    coder_u64(coder, &store->clock);
-    coder_slice(coder, &owners, KV_SESSIONS_MAX * sizeof(struct sealed_owner));
-    coder_raw(coder, store->sum.lanes, sizeof store->sum.lanes);
-    coder_u64(coder, &store->sum.bytes);
-    if (coder->out == NULL) {
-        kv_buffer_clear(&store->owners);
-        kv_buffer_append(&store->owners, owners.data, owners.size);
-    }
+    bft_count_row(table->sum, table->number, row, comes);
 }
 
 static struct sealed_state state_of(struct sealed_store *store, struct kv_buffer *ret_mark)
 {
     struct kv_buffer head = {0};
-    code_mark(CODER_TO(ret_mark), store);
+    bft_code_mark(CODER_TO(ret_mark), &store->mark);
     engine_save_head(store->engine, &head);
-    const struct sealed_state state = {
-        seal_sodium()->hash(SEAL_OF_STATE, kv_buffer_slice(ret_mark), kv_buffer_slice(&head)),
-        IMAGE_FIXED_BYTES_MAX + ret_mark->size + head.size + store->sum.bytes};
+    const struct sealed_state state =
+        bft_state_of(kv_buffer_slice(ret_mark), kv_buffer_slice(&head), &store->mark.sum);
     kv_buffer_close(&head);
     return state;
 }
@@ -73,7 +38,7 @@ static enum status take_mark(struct sealed_store *store, enum status status, str
 {
     struct coder coder = {.rest = kv_buffer_slice(mark)};
     if (status == STATUS_OK && mark->size > 0) {
-        code_mark(&coder, store);
+        bft_code_mark(&coder, &store->mark);
     }
     if (ret_certificate != NULL) {
         kv_buffer_append(ret_certificate, coder.rest.data, coder.rest.size);
@@ -162,7 +127,7 @@ static enum status find_source(struct state_image_source *source)
 /* [rule 12] The rows are summed up again: taking them all away has to leave nothing. */
 static bool has_state(struct sealed_store *store, struct sealed_state wanted)
 {
-    static const struct sealed_sum nothing;
+    static const struct bft_sum nothing;
     struct kv_buffer mark = {0};
     const struct sealed_state found = state_of(store, &mark);
     struct store_cursor cursor;
@@ -174,7 +139,7 @@ static bool has_state(struct sealed_store *store, struct sealed_state wanted)
             count_row(&store->tables[i], &row, /* comes */ false);
         }
     }
-    return SEAL_SAME(found, wanted) && SEAL_SAME(store->sum, nothing) &&
+    return SEAL_SAME(found, wanted) && SEAL_SAME(store->mark.sum, nothing) &&
            engine_status(store->engine) == STATUS_OK;
 }
 
@@ -203,11 +168,36 @@ static enum status on_prepare(void *state, const char *path, kv_slice certificat
     return right ? STATUS_OK : STATUS_CORRUPT;
 }
 
+static struct sealed_shared *on_shared(void *state)
+{
+    return &((struct sealed_store *)state)->mark.shared;
+}
+
+static bool on_vouch(struct sealed_belief *belief, const struct sealed_vouch *asked,
+                     struct kv_buffer *ret)
+{
+    struct bft_fact fact;
+    const bool proven = bft_fact_of(belief, asked->key, asked->reply, &fact) == NULL;
+    if (proven) {
+        bft_fact_text(&belief->trust.service, &fact, ret);
+    }
+    return proven;
+}
+
 struct member_application sealed_store_new(void)
 {
     static const struct member_application_ops ops = {.open = on_open,
                                                       .begin = sealed_store_begin,
                                                       .execute = sealed_store_execute,
+                                                      .finish = sealed_store_finish,
+                                                      .collect = sealed_store_collect,
+                                                      .plan = sealed_store_plan,
+                                                      .shared = on_shared,
+                                                      .configure = sealed_store_configure,
+                                                      .tick = sealed_store_tick,
+                                                      .needs_time = sealed_store_needs_time,
+                                                      .count = sealed_store_count,
+                                                      .vouch = on_vouch,
                                                       .freeze = on_freeze,
                                                       .thaw = on_thaw,
                                                       .adopt = on_adopt,
@@ -218,6 +208,8 @@ struct member_application sealed_store_new(void)
     struct sealed_store *store = kv_alloc_zero(1, sizeof *store);
     const struct machine machine = kv_machine_new(SEALED_PARTITION, 1);
     struct machine_store stores[MACHINE_STORES_MAX];
+    sealed_batches_init(&store->batches);
+    store->machine = machine;
     store->engine = engine_new(SEALED_PARTITION, machine, 0);
     store->checkpoints = state_new(&(struct state_settings){.group = SEALED_PARTITION,
                                                             .node = {1},
@@ -225,7 +217,7 @@ struct member_application sealed_store_new(void)
                                    store->engine, machine);
     store->table_count = machine.ops->stores(machine.state, stores);
     for (uint32_t i = 0; i < store->table_count; i++) {
-        store->tables[i] = (struct sealed_table){&store->sum, (uint8_t)i, stores[i].store};
+        store->tables[i] = (struct sealed_table){&store->mark.sum, (uint8_t)i, stores[i].store};
         store_observe(stores[i].store, count_row, &store->tables[i]);
     }
     return (struct member_application){&ops, store};
@@ -234,25 +226,33 @@ struct member_application sealed_store_new(void)
 void sealed_store_destroy(struct member_application application)
 {
     struct sealed_store *store = application.state;
+    sealed_batches_close(store);
     engine_destroy(&store->engine); /* its stores stand on what is closed next */
     state_close(&store->checkpoints);
     engine_effects_close(&store->effects);
-    kv_buffer_close(&store->owners);
+    bft_mark_close(&store->mark);
     kv_buffer_close(&store->answer_bytes);
     kv_free(store);
 }
 
 enum status sealed_store_run(const struct member_settings *settings)
 {
+    struct sealed_monitor *monitor = sealed_monitor_new(settings);
+    struct member_settings monitored = *settings;
     enum status status = STATUS_END;
+    monitored.publish = sealed_monitor_publish;
+    monitored.context = monitor;
     for (uint32_t lives = 0; status == STATUS_END && lives < LIVES_MAX; lives++) {
         const struct member_application application = sealed_store_new();
         struct file_error error = {""};
-        status = member_run(settings, application, &error);
+        ((struct sealed_store *)application.state)->report = settings->report;
+        status = member_run(&monitored, application, &error);
+        sealed_monitor_on_closed(monitor, strncmp(error.text, "ALARM", strlen("ALARM")) == 0);
         sealed_store_destroy(application);
         if (status != STATUS_OK) {
             settings->report(error.text, NULL);
         }
     }
+    sealed_monitor_destroy(&monitor);
     return status == STATUS_END ? STATUS_CORRUPT : status;
 }

@@ -9,7 +9,10 @@
 struct member_application sealed_store_new(void);
 void sealed_store_destroy(struct member_application application);
 
-/* member_run with such a store, again whenever it has set its state aside. A failure has been reported. */
+/* Load a procedure file into this process. NULL, or why that failed, valid until the next call. */
+const char *sealed_store_try_module(const char *path);
+
+/* member_run with such a store and a monitor, again whenever it asks for that. A failure has been reported. */
 enum status sealed_store_run(const struct member_settings *settings);
 
 #endif

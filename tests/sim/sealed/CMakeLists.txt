@@ -1,4 +1,4 @@
-kv_program(kvsim-sealed actor.c liar.c main.c world.c LIBS kv_sealed PkgConfig::XXHASH)
+kv_program(kvsim-sealed actor.c liar.c main.c shared.c world.c LIBS kv_sealed PkgConfig::XXHASH)
 foreach(kind process machine)
   add_test(NAME sim.sealed.${kind} COMMAND kvsim-sealed ${kind} 1 400)
   set_tests_properties(sim.sealed.${kind} PROPERTIES LABELS sim TIMEOUT 600)

@@ -95,6 +95,25 @@ static bool dies(struct world *world, struct actor *actor)
     return actor->core == NULL;
 }
 
+/* [rule 24] */
+static void post(struct world *world, const struct actor *from, const struct actor *to,
+                 kv_slice frame)
+{
+    const struct sealed_list *list = sealed_status(from->core).list;
+    const bool data = sealed_frame_has_data(frame);
+    if (data && !sealed_list_may_read(list, &to->counter.view.key, to->joins)) {
+        return;
+    }
+    bool replaced = false;
+    for (uint32_t era = 2; era <= list->era && era <= WORLD_CHANGES_MAX + 1; era++) {
+        replaced = replaced || actor_of(world, &world->lists[era], list->count) == to;
+    }
+    const enum sealed_kind kind = sealed_frame_kind(frame);
+    require(world, from->lies || !replaced || (kind != SEALED_GIVE && kind != SEALED_ENTRIES),
+            "a replaced member is sent entries");
+    world_post(world, from, to, frame);
+}
+
 static struct counter_request step(struct world *world, struct actor *actor,
                                    struct sealed_event event, const struct actor *sender)
 {
@@ -105,12 +124,12 @@ static struct counter_request step(struct world *world, struct actor *actor,
     kv_buffer_append(&actor->records, effects->records.data, effects->records.size);
     while (sealed_next_item(&sends, &item)) {
         const struct sealed_list *list = sealed_status(actor->core).list;
-        if (item.tag == SEALED_TO_SENDER) {
-            world_post(world, actor, sender, item.bytes);
+        if (item.tag == SEALED_TO_SENDER && sender != NULL) {
+            post(world, actor, sender, item.bytes);
         }
         for (uint32_t i = 0; i < list->count + (list->era > 1); i++) {
             if (item.tag == i || (item.tag == SEALED_TO_ALL && i < list->count)) {
-                world_post(world, actor, actor_of(world, list, i), item.bytes);
+                post(world, actor, actor_of(world, list, i), item.bytes);
             }
         }
     }
@@ -189,6 +208,9 @@ static void execute(struct world *world, struct actor *actor)
         require(world, actor->lies || (made > 0 && world_extends(world, world->chosen, made)),
                 "an entry is committed that no quorum has sealed");
         actor->state.digest = entry->head;
+        if (!actor->lies) {
+            shared_execute(world, entry);
+        }
         if (entry->block.body.data[0] == SEALED_ENTRY_PACKETS) {
             actor->state.bytes |= UINT64_C(1) << entry->block.body.data[1];
         }
@@ -215,10 +237,18 @@ static bool maybe_propose(struct world *world, struct actor *actor)
     const uint8_t request[] = {SEALED_ENTRY_PACKETS,
                                (uint8_t)(63 - __builtin_clzll(actor->waiting | 1)),
                                (uint8_t)draw(world, 256)};
-    const kv_slice body = changes ? kv_buffer_slice(&world->config) : SEAL_BYTES(request);
+    struct kv_buffer bytes = {0};
+    if (!changes &&
+        !(chance(world, 40) && shared_append_policy(world, /* forged */ false, &bytes))) {
+        kv_buffer_append(&bytes, request, sizeof request);
+        shared_append_votes(world, &bytes);
+    }
+    const kv_slice body = kv_buffer_slice(changes ? &world->config : &bytes);
     (void)world_make(world, actor->counter.view.last.mark, body);
-    return step_and_sign(world, actor,
-                         (struct sealed_event){.kind = SEALED_EVENT_PROPOSE, .body = body});
+    const bool lives = step_and_sign(
+        world, actor, (struct sealed_event){.kind = SEALED_EVENT_PROPOSE, .body = body});
+    kv_buffer_close(&bytes);
+    return lives;
 }
 
 void actor_turn(struct world *world, struct actor *actor)

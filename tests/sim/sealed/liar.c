@@ -132,7 +132,7 @@ static void fill_blocks(struct world *world, struct seal_mark mark, struct seale
     }
 }
 
-/* Junk, the operator's CONFIG, an old one, or one of the liar's making. Returns its digest. */
+/* Junk; or the operator's CONFIG or settings, old ones, or some of the liar's making. Returns its digest. */
 static seal_digest invent(const struct liar *liar, struct seal_mark parent)
 {
     struct world *world = liar->world;
@@ -144,7 +144,7 @@ static seal_digest invent(const struct liar *liar, struct seal_mark parent)
         list.era += list.era <= WORLD_CHANGES_MAX && chance(world, 500);
         kv_buffer_append(&body, &(uint8_t){SEALED_ENTRY_CONFIG}, 1);
         sealed_code_list(CODER_TO(&body), &list);
-    } else {
+    } else if (!chance(world, 100) || !shared_append_policy(world, chance(world, 500), &body)) {
         const uint8_t junk[] = {0, (uint8_t)draw(world, 4)};
         kv_buffer_append(&body, junk, sizeof junk);
     }
@@ -262,6 +262,12 @@ static void lie_of_state(const struct liar *liar)
     message.certificate.checks = collect(
         liar, SEAL_CHECK, sealed_check_mark(world->settings.trust.crypto, &message.certificate),
         liar->list->faults + 1);
+    const struct sealed_list *current = &world->lists[world->era];
+    const struct sealed_certificate *saved = &liar->actor->saved;
+    require(world, !sealed_certifies(&world->settings.trust, current, &message.certificate, 0),
+            "a false state passes for a backup");
+    require(world, !sealed_certifies(&world->settings.trust, current, saved, saved->at.index),
+            "a backup lacks what was confirmed before it");
     tell(liar, &message);
     struct actor *victim = &world->actors[draw(world, world->actor_count)];
     actor_offer(world, victim, chance(world, 500) ? &message.certificate : &liar->actor->saved);
@@ -316,6 +322,9 @@ void liar_act(struct world *world, struct actor *actor)
     const uint32_t self = sealed_list_find(liar.list, &actor->counter.view.key);
     if (self == SEALED_NOBODY) {
         return;
+    }
+    if (chance(world, 100)) {
+        shared_lie(world, actor);
     }
     if (self != sealed_leader_of(liar.list, term) || chance(world, 400)) {
         lies[draw(world, sizeof lies / sizeof *lies)](&liar);

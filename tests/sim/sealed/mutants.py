@@ -1,6 +1,6 @@
 """Takes each rule of docs/protocol/sealed.md out of a copy of the code, and expects the simulator to find harm.
 
-usage: mutants.py COMPILER DIRECTORY [WORD]     only the bugs with WORD in their names
+usage: mutants.py COMPILER DIRECTORY [PATTERN]     only the bugs whose names match
 A passage that is no longer there is an error: adapt it here. Rules 4 and 21 bind driver and operator, so they are taken out of the simulator's.
 """
 import re
@@ -53,6 +53,19 @@ BUGS = [
     ("19: links are not kept", "process", "sealed_fetch.c", "sealed_link_of(sealed, fetch->era)", "NULL"),
     ("19: seals of other eras count", "machine", "sealed_list.c", "seal_era(term) == list->era", "true"),
     ("21: a CONFIG does not wait for all", "process", "world.c", "behind > 0", "behind > next->faults"),
+    ("22: settings need no signature", "process", "sealed_policy.c", "&& sealed_policy_is_signed(trust, ret)", ""),
+    ("22: old settings count", "process", "sealed_policy.c", "policy.serial <= shared->policy.serial", "false"),
+    ("23: settings without a checkpoint", "process", "sealed_tree.c", "sealed_policy_of(&sealed->settings.trust, entry->block.body, &policy)", "false"),
+    ("24: a replaced replica gets data", "process", "sealed_list.c", "era > list->era ||", "true ||"),
+    ("24: fetched entries are no data", "process", "sealed_message.c", "|| kind == SEALED_GIVE", ""),
+    ("28: f votes make a tick", "process", "sealed_policy.c", "< sealed_witnesses_of(list)", "< list->faults"),
+    ("28: votes for other ticks count", "process", "sealed_policy.c", "vote.ticks == clock->ticks", "true"),
+    ("28: votes stay after their tick", "process", "sealed_policy.c", "clock->voters = 0;", ""),
+    ("28: votes need no signature", "process", "sealed_policy.c", "sealed_is_sealed(trust, list, &seal, SEAL_REPORT)", "true"),
+    ("29: f readings set the time", "process", "sealed_policy.c", "reached > list->faults", "reached >= list->faults"),
+    ("29: readings outlive their epoch", "process", "sealed_policy.c", "clock->era != list->era", "false"),
+    ("35: f CHECKs certify a backup", "process", "sealed_message.c", "list->faults + 1", "list->faults"),
+    ("35: an old checkpoint is a backup", "process", "sealed_message.c", "certificate->at.index > after", "true"),
     ("C1: f signatures for an answer", "process", "sealed_packet.c", "sealed_witnesses_of(&list)", "list.faults"),
     ("C3: notes for eras that were left", "process", "counter.c", "seal_era(term) == seal_era(view->promised)", "true"),
     ("C3: older lists are taken", "machine", "sealed_packet.c", "list.era < belief->list.era", "false"),
@@ -82,7 +95,7 @@ def planted(changes):
     return texts
 
 
-bugs = [(name, kind, planted(changes)) for name, kind, *changes in BUGS if word in name]
+bugs = [(name, kind, planted(changes)) for name, kind, *changes in BUGS if re.search(word, name)]
 directory.mkdir(exist_ok=True)
 sound = {file: compiled(text, file + ".o") for file, text in sources.items()}
 missed = 0

@@ -168,6 +168,7 @@ static seal_key new_actor(struct world *world)
     const seal_key key = {{(uint8_t)world->actor_count}};
     actor->counter = (struct counter){{.key = key}, {.service = world->secret.key, .key = key}};
     actor->first = world->lists[world->era];
+    actor->joins = world->era + (world->actor_count > world->lists[1].count);
     return key;
 }
 
@@ -232,11 +233,14 @@ static void wake(struct world *world, struct actor *actor, uint64_t request)
     const struct sealed_status status = sealed_status(actor->core);
     const struct actor *giver =
         actor_of(world, status.list, draw(world, status.list->count + (status.list->era > 1)));
-    if (status.wants_image && giver->core != NULL && actor->deaf == 0) {
+    if (status.wants_image && giver->core != NULL && actor->deaf == 0 &&
+        sealed_list_may_read(sealed_status(giver->core).list, &actor->counter.view.key,
+                             actor->joins)) {
         actor_offer(world, actor, &giver->saved);
     }
     actor->waiting |= request;
     actor_turn(world, actor);
+    shared_vote(world, actor);
 }
 
 static void run_round(struct world *world)
@@ -246,6 +250,9 @@ static void run_round(struct world *world)
                                                   : 0;
     uint32_t letters = 0;
     world->now.us += chance(world, 300) ? 8 * ROUND_US : ROUND_US;
+    if (chance(world, 100)) {
+        shared_issue(world);
+    }
     if (world->config.size > 0) {
         maybe_end_change(world);
     } else if (world->era <= WORLD_CHANGES_MAX && chance(world, 60)) {
@@ -315,6 +322,8 @@ static void found(struct world *world)
         world->actors[draw(world, list->count)].lies = true;
     }
     kv_buffer_append(&world->made, &(struct made){0}, sizeof(struct made));
+    kv_buffer_append(&world->shared, &(struct sealed_shared){0}, sizeof(struct sealed_shared));
+    world->executed_era = 1;
     if (world->trace) {
         printf(
             "%u members, window %u, cut %u; per thousand: loss %u, crashes %u, lies %u, cuts %u\n",
@@ -347,5 +356,8 @@ const char *world_run(uint64_t seed, bool machine, bool trace, struct world_tota
     kv_buffer_close(&world.letters);
     kv_buffer_close(&world.made);
     kv_buffer_close(&world.seals);
+    kv_buffer_close(&world.votes);
+    kv_buffer_close(&world.policies);
+    kv_buffer_close(&world.shared);
     return world.failure;
 }

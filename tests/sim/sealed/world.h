@@ -2,7 +2,7 @@
 /* world: members of a sealed log, some of which lie, their counters and disks, an operator and a network; all from one seed.
  *
  * We check: all that a quorum has sealed is on one chain, and honest members commit nothing else; nothing stands behind a CONFIG in its
- *   era; no false state is taken over, no false answer believed, no honest member accused; and when the network is whole and the liars
+ *   era; no false state is taken over, no false answer believed, no honest member accused; only the operator's newest settings count; ticks never outrun a correct clock; a replaced member is sent no data; and when the network is whole and the liars
  *   fall silent, one more request gets to every honest member.
  * We break: messages are lost, doubled, reordered, damaged and replayed; links are cut one way; members die between any two writes; counter files are rolled back;
  *   liars know everything and sign what their counters allow, or anything where a machine lies; the attacker moves on with the eras. */
@@ -26,7 +26,8 @@
 struct actor {
     struct sealed *core; /* NULL: down */
     bool lies, retired;
-    uint32_t deaf; /* to these actors */
+    uint32_t deaf;  /* to these actors */
+    uint32_t joins; /* with this era */
     struct counter counter;
     struct counter_view copies[2]; /* of the counter: one and two changes ago */
     /* Its disk. */
@@ -39,6 +40,8 @@ struct actor {
     struct sealed_state state;
     uint64_t waiting;
     kv_instant waiting_since;
+    uint64_t ticks; /* that it has seen, and since when */
+    kv_instant ticked;
 };
 
 /* An entry that somebody has made; the first one stands for the empty log. */
@@ -68,8 +71,12 @@ struct world {
     uint32_t actor_count, requests;
     struct actor actors[WORLD_ACTORS_MAX];
     struct kv_buffer bytes, letters, made, seals; /* all that there ever were */
-    size_t delivered;                             /* of the letters */
-    size_t chosen; /* the highest of `made` that a quorum has sealed */
+    struct kv_buffer votes, policies;             /* that a leader may order */
+    struct kv_buffer shared;                      /* after each executed entry, from index 0 */
+    uint32_t executed_era;                        /* after the last of those */
+    kv_instant ticked;
+    size_t delivered; /* of the letters */
+    size_t chosen;    /* the highest of `made` that a quorum has sealed */
 };
 
 static inline uint32_t draw(struct world *world, size_t bound)
@@ -111,6 +118,15 @@ void actor_crash(struct world *world, struct actor *actor);
 void actor_hear(struct world *world, struct actor *actor, const struct letter *letter);
 void actor_turn(struct world *world, struct actor *actor);
 void actor_offer(struct world *world, struct actor *actor, const struct sealed_certificate *image);
+
+/* shared.c: settings and the clock. Appending gives the operator's settings, false: there are none;
+ * or some of the votes. */
+void shared_issue(struct world *world);
+bool shared_append_policy(struct world *world, bool forged, struct kv_buffer *body);
+void shared_append_votes(struct world *world, struct kv_buffer *body);
+void shared_vote(struct world *world, struct actor *actor);
+void shared_lie(struct world *world, struct actor *actor);
+void shared_execute(struct world *world, const struct sealed_entry *entry);
 
 /* liar.c */
 void liar_act(struct world *world, struct actor *actor);

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_certificates: the TLS certificates of the operator and the replicas [D7, rule 24].
+ *
+ * NAME.service/keys keeps a copy of each one that a host has received, so that its expiry is known
+ * even when the service can no longer be reached. */
+#include <sys/stat.h>
+#include <time.h>
+
+#include "client/kvctl/service/service.h"
+#include "multicast/net/keys.h"
+
+#define DAY_S 86400
+
+/* How long a certificate lasts; and with how many days left it is reissued, or `status` warns. */
+#define CERTIFICATE_DAYS 730
+#define REISSUE_DAYS     180
+#define WARN_DAYS        60
+
+_Static_assert(SEAL_URI_BYTES <= KEYS_URI_BYTES, "a replica's URI fits a certificate");
+
+static struct file_path authority_of(const struct service *service)
+{
+    return service_path(service, KEYS_DIRECTORY "/authority.pem");
+}
+
+static struct file_path copy_of(const struct service *service, uint32_t node)
+{
+    return service_path(service, KEYS_DIRECTORY "/node-%u.pem", node);
+}
+
+static bool issue(struct service *service, const char *path, const struct keys_who *who)
+{
+    struct keys_error error;
+    return keys_make(path, authority_of(service).text, who, &error) == STATUS_OK ||
+           service_fail(service, KVCTL_EXIT_FAILURE, "cannot issue a certificate: %s", error.text);
+}
+
+static struct keys_who who_of(uint32_t node, const struct sealed_member *member)
+{
+    char name[KEYS_NAME_BYTES];
+    snprintf(name, sizeof name, "%u", node);
+    struct keys_who who = keys_who_new(KEYS_NODE, name, CERTIFICATE_DAYS);
+    if (member != NULL) {
+        seal_uri_format(member->era, &member->key, who.uri);
+    }
+    return who;
+}
+
+static bool issue_admin(struct service *service)
+{
+    const struct keys_who who = keys_who_new(KEYS_USER, "admin", CERTIFICATE_DAYS);
+    return issue(service, service_path(service, KEYS_ADMIN_FILE).text, &who);
+}
+
+bool service_make_authority(struct service *service)
+{
+    struct keys_error error;
+    if (!service->secure) {
+        return true;
+    }
+    (void)mkdir(service_path(service, KEYS_DIRECTORY).text, S_IRWXU); /* a failure shows below */
+    const enum status status =
+        keys_make_authority(authority_of(service).text, service->name, &error);
+    return status == STATUS_OK || status == STATUS_EXISTS
+               ? issue_admin(service)
+               : service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+}
+
+bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node,
+                     const struct sealed_member *member)
+{
+    const struct keys_who who = who_of(node, member);
+    const struct file_path path = copy_of(service, node);
+    if (service->secure && !issue(service, path.text, &who)) {
+        kv_buffer_close(script);
+        return false;
+    }
+    return !service->secure || service_put_file(service, script, "data/key.pem", path.text);
+}
+
+/* Of a file that is missing, damaged or expired, everything is zero. */
+static struct keys_who read_who(const char *path)
+{
+    struct keys *keys = NULL;
+    struct keys_error error;
+    const struct keys_who who =
+        keys_load(path, &keys, &error) == STATUS_OK ? *keys_who(keys) : (struct keys_who){0};
+    keys_drop(&keys);
+    return who;
+}
+
+static int64_t days_left(const struct keys_who *who)
+{
+    return who->ends_s == 0 ? 0 : (who->ends_s - time(NULL) + DAY_S - 1) / DAY_S;
+}
+
+/* A copy that names another replica is that of a learner which never joined. */
+static bool is_due(const char *path, const char *uri)
+{
+    const struct keys_who who = read_who(path);
+    return (days_left(&who) < REISSUE_DAYS && !who.ends_with_authority) ||
+           (who.uri[0] != '\0' && strcmp(who.uri, uri) != 0);
+}
+
+bool service_refresh_admin(struct service *service)
+{
+    return !service->secure || !is_due(service_path(service, KEYS_ADMIN_FILE).text, "") ||
+           issue_admin(service);
+}
+
+/* `before` and `after` are lines of the script. The copy changes only when the host has its file. */
+static bool reissue(struct service *service, const struct service_place *place, uint32_t node,
+                    const struct keys_who *who, const char *before, const char *after)
+{
+    const struct file_path next = service_path(service, KEYS_DIRECTORY "/next.pem");
+    struct kv_buffer script = {0};
+    struct file_error error;
+    if (!issue(service, next.text, who)) {
+        return false;
+    }
+    service_say(&script, "%s", before);
+    if (!service_put_file(service, &script, "given", next.text)) {
+        return false;
+    }
+    service_say(&script, "hand data/key.pem\n%s", after);
+    if (!service_run(service, place, &script, NULL)) {
+        return service_fail(service, service->code, "%s; its certificate was not reissued",
+                            service->error);
+    }
+    return file_rename(NULL, next.text, copy_of(service, node).text, &error) == STATUS_OK ||
+           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+}
+
+static uint32_t node_of(const struct service *service, uint32_t i)
+{
+    return service->kind == SERVICE_CRASH ? service->view.seats[i].id : i + 1;
+}
+
+static bool refresh_seat(struct service *service, uint32_t i)
+{
+    const struct service_seat seat = service->view.seats[i];
+    const bool sealed = service->kind != SERVICE_CRASH;
+    const struct keys_who who =
+        who_of(node_of(service, i), sealed ? &service->list.members[i] : NULL);
+    /* BFT replicas of release 0.2 read their certificate only at startup. */
+    const bool restarts = sealed && seat.standing.version == 0;
+    char enter[sizeof "running_member 4294967295"];
+    if (seat.place == NULL || !is_due(copy_of(service, node_of(service, i)).text, who.uri)) {
+        return true;
+    }
+    if (restarts && seat.serves && service_serving(service) < service->view.count) {
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "%s needs a restart for its new certificate, which has to wait until "
+                            "all replicas serve",
+                            seat.name);
+    }
+    snprintf(enter, sizeof enter, "running_member %u", seat.id);
+    return reissue(service, seat.place, node_of(service, i), &who, enter,
+                   restarts ? "stop\nstart" : "start") &&
+           (!restarts || !seat.serves ||
+            service_await(service, seat.id, service_deadline(service, SERVICE_START_MS)));
+}
+
+/* A service of kind crash that does not answer cannot name its nodes, so each one that was ever
+ * started is tried. */
+static bool refresh_node(struct service *service, uint32_t node)
+{
+    const struct keys_who who = who_of(node, NULL);
+    struct kv_buffer name = {0};
+    char enter[SERVICE_TEXT_BYTES];
+    (void)file_load(NULL, service_path(service, "node-%u", node).text, SEALED_NAME_BYTES, &name,
+                    NULL);
+    kv_buffer_append(&name, "", 1);
+    const struct service_place *place = service_place_named(service, (const char *)name.data);
+    kv_buffer_close(&name);
+    snprintf(enter, sizeof enter, "enter\n[ -d member-%u ] || exit 0\ncd member-%u", node, node);
+    return place == NULL || !is_due(copy_of(service, node).text, "") ||
+           reissue(service, place, node, &who, enter, "start");
+}
+
+bool service_refresh_replicas(struct service *service)
+{
+    const bool blind = service->kind == SERVICE_CRASH && !service->view.confirmed;
+    bool good = true;
+    for (uint32_t i = 0; service->secure && i < (blind ? KV_NODES_MAX : service->view.count); i++) {
+        good = (blind ? refresh_node(service, i + 1) : refresh_seat(service, i)) && good;
+    }
+    return good;
+}
+
+static bool check(struct service *service, const char *path, const char *whose)
+{
+    const struct keys_who who = read_who(path);
+    const int64_t days = days_left(&who);
+    const char *remedy =
+        who.ends_with_authority
+            ? "its CA expires then, so move the data to a new service with a backup"
+            : "'kvctl service deploy' or 'tend' reissues it";
+    if (who.ends_s == 0) {
+        kvctl_warn(service->options, "the certificate of %s has expired, or %s is unusable; %s",
+                   whose, path, remedy);
+    } else if (days <= WARN_DAYS) {
+        kvctl_warn(service->options, "the certificate of %s expires within %d days; %s", whose,
+                   (int)days, remedy);
+    }
+    return days > KEYS_WARN_DAYS ||
+           service_fail(service, KVCTL_EXIT_UNHEALTHY,
+                        "the certificate of %s has at most %d days left; %s", whose, KEYS_WARN_DAYS,
+                        remedy);
+}
+
+bool service_check_certificates(struct service *service)
+{
+    bool good = !service->secure ||
+                check(service, service_path(service, KEYS_ADMIN_FILE).text, "the admin");
+    for (uint32_t i = 0; service->secure && i < service->view.count; i++) {
+        good = check(service, copy_of(service, node_of(service, i)).text,
+                     service->view.seats[i].name) &&
+               good;
+    }
+    return good;
+}

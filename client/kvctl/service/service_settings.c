@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* service_settings: what a BFT service gets beside its membership: settings, procedure files, monitor
+ * addresses and shares; and the way out of a procedure that crashes [rules 22, 31, 34].
+ *
+ * NAME.service/procedures keeps each procedure file under its hash, for replicas that join later. */
+#include <dirent.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "client/kvctl/service/service_probe.h"
+#include "multicast/base/clock.h"
+
+/* What a replica loads at most. */
+#define MODULE_BYTES_MAX ((size_t)64 * 1024 * 1024)
+
+/* How long a replica has to notice a file that it was given. */
+#define NOTICE_MS 10000
+
+/* The settings that the file asks for. */
+struct wanted {
+    struct sealed_policy policy;
+    char names[SEALED_MODULES_MAX][NAME_MAX + 1];
+};
+
+static struct file_path module_path(const struct service *service, seal_digest digest)
+{
+    return service_path(service, "procedures/%s.so", seal_text_of(digest.bytes).text);
+}
+
+static int is_module(const struct dirent *entry)
+{
+    const char *ending = strrchr(entry->d_name, '.');
+    return entry->d_name[0] != '.' && ending != NULL && strcmp(ending, ".so") == 0;
+}
+
+static bool keep_module(struct service *service, const char *name, seal_digest *ret)
+{
+    struct kv_buffer bytes = {0};
+    struct file_path from;
+    struct file_error error;
+    enum status status = file_path_join(&from, service->procedures.text, name, &error);
+    status =
+        status == STATUS_OK ? file_load(NULL, from.text, MODULE_BYTES_MAX, &bytes, &error) : status;
+    *ret = seal_sodium()->hash(SEAL_OF_MODULE, (kv_slice){0}, kv_buffer_slice(&bytes));
+    const struct file_path to = module_path(service, *ret);
+    if (status == STATUS_OK && stat(to.text, &(struct stat){0}) != 0) {
+        (void)mkdir(service_path(service, "procedures").text, S_IRWXU); /* a failure shows below */
+        status = file_replace(NULL, to.text, kv_buffer_slice(&bytes), &error);
+    }
+    kv_buffer_close(&bytes);
+    return status == STATUS_OK || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+}
+
+static bool read_wanted(struct service *service, struct wanted *ret)
+{
+    const char *directory = service->procedures.text;
+    struct dirent **entries = NULL;
+    const int count = directory[0] == '\0' ? 0 : scandir(directory, &entries, is_module, alphasort);
+    bool good =
+        count >= 0 || service_fail(service, KVCTL_EXIT_USAGE, "procedures: %s: %m", directory);
+    if (good && directory[0] != '\0' && (count == 0 || count > SEALED_MODULES_MAX)) {
+        good = service_fail(service, KVCTL_EXIT_USAGE,
+                            "procedures: %s must hold 1 to %d files named *.so", directory,
+                            SEALED_MODULES_MAX);
+    }
+    ret->policy = (struct sealed_policy){
+        .delay_ms = service->delay_ms, .mode = service->mode, .threads = service->threads};
+    for (int i = 0; i < count; i++) {
+        if (good) {
+            snprintf(ret->names[i], sizeof ret->names[i], "%s", entries[i]->d_name);
+            good = keep_module(service, ret->names[i],
+                               &ret->policy.modules[ret->policy.module_count++]);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return good;
+}
+
+/* A failure frees the script. */
+static bool put_module(struct service *service, struct kv_buffer *script, seal_digest digest)
+{
+    if (!service_put_file(service, script, "given", module_path(service, digest).text)) {
+        return false;
+    }
+    service_say(script, "try_module\nhand data/%s.so", seal_text_of(digest.bytes).text);
+    return true;
+}
+
+/* A file that any replica cannot load would stop that replica at the first call. So all that serve
+ * must load it. The others get it when they report that they lack it. */
+static bool send_modules(struct service *service, const struct wanted *wanted)
+{
+    for (uint32_t k = 0; k < wanted->policy.module_count; k++) {
+        for (uint32_t i = 0; i < service->view.count; i++) {
+            const struct service_seat *seat = &service->view.seats[i];
+            struct kv_buffer script = {0};
+            if (seat->place == NULL || !seat->serves || seat->lies) {
+                continue;
+            }
+            service_say(&script, "running_member %u", seat->id);
+            if (!put_module(service, &script, wanted->policy.modules[k]) ||
+                !service_run(service, seat->place, &script, NULL)) {
+                return service_fail(service, service->code, "%s: %s; the settings were not changed",
+                                    wanted->names[k], service->error);
+            }
+        }
+    }
+    return true;
+}
+
+bool service_order_policy(struct service *service, struct sealed_policy policy)
+{
+    const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
+    const struct service_view *view = &service->view;
+    struct service_probe probe;
+    bool ordered = false;
+    policy.serial = view->policy.serial + 1;
+    policy.issued_us = kv_unix_us();
+    sealed_policy_sign(seal_sodium(), &service->secret, &policy);
+    if (!service_probe_as_operator(service, &probe)) {
+        return false;
+    }
+    do {
+        const bool confirmed = service_probe_confirm(service, &probe); /* so its links are up */
+        service_probe_send(&probe,
+                           &(struct sealed_message){.kind = SEALED_POLICY, .policy = policy});
+        ordered = confirmed && service_probe_confirm(service, &probe) &&
+                  service->way->look(service) && view->agreed &&
+                  view->policy.serial >= policy.serial;
+    } while (!ordered &&
+             service_wait(service, until_us, service->name, "has not confirmed its new settings"));
+    service_probe_close(&probe);
+    return ordered &&
+           (sealed_policy_is_like(&view->policy, &policy) ||
+            service_fail(service, KVCTL_EXIT_CONDITION,
+                         "another change of the settings came first; run the command again"));
+}
+
+/* The first replica that may not understand settings, or NULL. */
+static const struct service_seat *find_outdated(const struct service_view *view)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->seats[i].standing.version < SEALED_VERSION) {
+            return &view->seats[i];
+        }
+    }
+    return NULL;
+}
+
+/* Whether some replica states settings that the operator has signed. */
+static bool may_have_settings(const struct service *service)
+{
+    const struct sealed_trust trust = {seal_sodium(), service->secret.key};
+    bool may = false;
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        may = may || sealed_policy_is_signed(&trust, &service->view.seats[i].standing.policy);
+    }
+    return may;
+}
+
+bool service_await_policy(struct service *service)
+{
+    const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
+    const struct service_view *view = &service->view;
+    while (!view->confirmed ||
+           (!view->agreed && (find_outdated(view) == NULL || may_have_settings(service)))) {
+        if (!service_wait(service, until_us, service->name,
+                          "has too few replicas that state their settings")) {
+            return false;
+        }
+        (void)service->way->look(service);
+    }
+    return true;
+}
+
+bool service_configure(struct service *service)
+{
+    static const struct sealed_policy plain = {.delay_ms = SEALED_DELAY_MS_DEFAULT,
+                                               .mode = SEALED_MODE_AUTO};
+    const struct service_view *view = &service->view;
+    struct wanted wanted;
+    if (!read_wanted(service, &wanted) || !service_await_policy(service)) {
+        return false;
+    }
+    const struct service_seat *outdated = find_outdated(view);
+    if (view->policy.serial == 0 && outdated != NULL) {
+        return sealed_policy_is_like(&wanted.policy, &plain) ||
+               service_fail(
+                   service, KVCTL_EXIT_CONDITION,
+                   "'procedures', 'mode', 'threads' and 'delay' were not applied, because %s is "
+                   "down or of version 0.2; run 'kvctl service renew'",
+                   outdated->name);
+    }
+    if (view->policy.serial > 0 && !view->suspended &&
+        sealed_policy_is_like(&wanted.policy, &view->policy)) {
+        return true;
+    }
+    return send_modules(service, &wanted) && service_order_policy(service, wanted.policy);
+}
+
+static const char *monitor_of(const struct service_seat *seat)
+{
+    return seat->place->monitors[strcmp(seat->address, seat->place->addresses[1]) == 0];
+}
+
+static void put_monitor(struct kv_buffer *script, const struct service_seat *seat)
+{
+    service_put(script, "given", kv_slice_of_text(monitor_of(seat)));
+    service_say(script, "hand data/monitor");
+}
+
+bool service_stock(struct service *service, struct kv_buffer *script,
+                   const struct service_seat *seat)
+{
+    const struct sealed_policy *policy = &service->view.policy;
+    bool good = true;
+    put_monitor(script, seat);
+    for (uint32_t i = 0; good && i < policy->module_count; i++) {
+        good = put_module(service, script, policy->modules[i]);
+    }
+    return good;
+}
+
+static bool lacks_share(const struct service *service, const struct service_seat *seat)
+{
+    return service->view.policy.serial > 0 && !seat->standing.dealt;
+}
+
+/* What a replica has yet to do, or NULL. A Byzantine one is given nothing. */
+static const char *lack_of(const struct service *service, const struct service_seat *seat)
+{
+    if (seat->place == NULL || seat->lies || !seat->answers) {
+        return NULL;
+    }
+    return strcmp(seat->standing.monitor, monitor_of(seat)) != 0
+               ? "does not serve HTTP as 'monitor' says; see its kvd.log, or renew it if it is of "
+                 "version 0.2"
+           : seat->standing.hold == SEALED_HOLD_LACKING
+               ? "cannot load a procedure file; see its kvd.log"
+           : lacks_share(service, seat) ? "has not taken its share of the receipt key"
+                                        : NULL;
+}
+
+static bool equip(struct service *service, uint32_t i)
+{
+    const struct service_seat *seat = &service->view.seats[i];
+    const struct sealed_policy *policy = &seat->standing.policy;
+    const struct sealed_trust trust = {seal_sodium(), service->secret.key};
+    struct kv_buffer script = {0};
+    service_say(&script, "running_member %u", seat->id);
+    put_monitor(&script, seat);
+    /* Those of its own settings, because it may be behind, or the whole service may have stopped. */
+    const bool lacks =
+        seat->standing.hold == SEALED_HOLD_LACKING && sealed_policy_is_signed(&trust, policy);
+    for (uint32_t k = 0; lacks && k < policy->module_count; k++) {
+        if (!put_module(service, &script, policy->modules[k])) {
+            return false;
+        }
+    }
+    if (lacks_share(service, seat)) {
+        service_deal(service, &script, i);
+    }
+    return service_run(service, seat->place, &script, NULL);
+}
+
+bool service_equip(struct service *service)
+{
+    const struct service_view *view = &service->view;
+    bool good = view->policy.serial == 0 || service_publish_receipt_key(service);
+    uint32_t given = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (lack_of(service, &view->seats[i]) != NULL) {
+            const bool sent = equip(service, i);
+            given |= (uint32_t)sent << i;
+            good = sent && good;
+        }
+    }
+    for (const uint64_t until_us = service_deadline(service, NOTICE_MS); given != 0;) {
+        const struct service_seat *seat = &view->seats[__builtin_ctz(given)];
+        const char *lack = lack_of(service, seat);
+        if (lack == NULL) {
+            given &= given - 1;
+        } else if (service_wait(service, until_us, seat->name, lack)) {
+            (void)service->way->look(service);
+        } else {
+            return false;
+        }
+    }
+    return good;
+}
+
+/* The entry at which most replicas have stopped, and how many they are. */
+static uint32_t find_stalled(const struct service_view *view, uint64_t *ret_index)
+{
+    uint32_t most = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        uint32_t alike = 0;
+        for (uint32_t k = 0; k < view->count; k++) {
+            const struct sealed_standing *other = &view->seats[k].standing;
+            alike += other->hold == SEALED_HOLD_CRASHED &&
+                     other->executed == view->seats[i].standing.executed;
+        }
+        *ret_index = alike > most ? view->seats[i].standing.executed + 1 : *ret_index;
+        most = alike > most ? alike : most;
+    }
+    return most;
+}
+
+/* [rule 34] If f+1 replicas have not stopped, a client may have an answer from those calls. */
+static bool may_skip(struct service *service, uint32_t stalled, const char *name)
+{
+    const bool anyway = kvctl_given(service->options, KVCTL_OPTION_ANYWAY);
+    if (stalled == 0) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "no replica has stopped at a crashing procedure; a replica does so after its "
+            "second crash, and 'deploy' starts it again");
+    }
+    if (service_written_s(service, name) != 0) {
+        return true; /* an earlier command has decided it, and was interrupted */
+    }
+    if (stalled < service->count - (anyway ? service->faults : 0)) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "only %u of %u replicas have stopped at that entry; start the others with "
+            "'deploy', or renew those that have stopped; --anyway needs %u, and may undo "
+            "a call that was answered",
+            stalled, service->count, service->count - service->faults);
+    }
+    return service_write(service, name, kv_slice_of_text("\n"));
+}
+
+bool service_skip(struct service *service)
+{
+    char name[sizeof "skip-18446744073709551615"];
+    uint64_t index = 0;
+    if (service->kind == SERVICE_CRASH) {
+        return service_fail(service, KVCTL_EXIT_USAGE,
+                            "with kind crash, use 'kvctl procedures skip'");
+    }
+    (void)service->way->look(service);
+    const uint32_t stalled = find_stalled(&service->view, &index);
+    snprintf(name, sizeof name, "skip-%" PRIu64, index);
+    if (!may_skip(service, stalled, name)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *seat = &service->view.seats[i];
+        if (seat->place != NULL &&
+            !service_do(service, seat->place, "running_member %u\n: >given\nhand data/%s\nstart",
+                        seat->id, name)) {
+            kvctl_note(service->options,
+                       "warning: %s; run the command again when it is back, or renew it",
+                       service->error);
+        }
+    }
+    const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
+    while (!service->way->look(service) || !service->view.agreed) {
+        if (!service_wait(service, until_us, service->name, "does not answer yet")) {
+            return false;
+        }
+    }
+    return service_configure(service);
+}
