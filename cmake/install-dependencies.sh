@@ -1,21 +1,25 @@
 #!/usr/bin/env bash
 # Install what building, testing and the demo need on Debian 12; does nothing, and needs no root, when all is there.
 # --programs: only what building the programs and the library needs. --demo: that, the drivers of kvbench, and jq. --checks: what all checks need, too.
-# --packages: what `make deb` needs. --first-week: what `make first-week` needs.
+# --packages: what `make deb` needs. --first-week and --redis-apps: what the make targets of those names need.
 set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
-libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev"
+libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev
+liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev"
 tests="libcmocka-dev git jq libnghttp2-dev
-libhiredis-dev redis-server redis-tools python3-redis python3-zmq curl openssl"
+libhiredis-dev redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl"
 checks="clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl"
 packages="debhelper"
+redis_apps="python3-django-redis python3-channels-redis python3-celery ruby-sidekiq php-cli php-redis"
+command -v npm >/dev/null || redis_apps="$redis_apps npm"
 operating="prometheus chromium adduser"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;
 --demo) wanted="$programs libhiredis-dev libnghttp2-dev jq" ;;
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
+--redis-apps) wanted="$programs $tests $redis_apps" ;;
 --packages) wanted="$programs $packages" ;;
 --first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;
 *) wanted="$programs $tests" ;;

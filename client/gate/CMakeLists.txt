@@ -1,28 +1,36 @@
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
+pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-cjson lua5.1-bitop libseccomp)
 find_library(KV_EV_LIBRARY ev REQUIRED)
 
 # The protocol and its commands: no I/O, no clock, no client.
 kv_library(gate_redis
-  redis/commands/call.c redis/commands/collections.c redis/commands/hashes.c redis/commands/keys.c redis/commands/lcs.c
-  redis/commands/lists.c redis/commands/messages.c redis/commands/pattern.c redis/commands/reply.c
-  redis/commands/request.c redis/commands/sets.c redis/commands/sorted.c redis/commands/strings.c redis/commands/value.c
-  redis/commands/view.c
-  LIBS kv_base kv_wire m)
+  redis/commands/algebra.c redis/commands/bind.c redis/commands/call.c redis/commands/collections.c redis/commands/hashes.c
+  redis/commands/keys.c redis/commands/lcs.c redis/commands/lists.c redis/commands/messages.c redis/commands/pattern.c
+  redis/commands/pops.c redis/commands/ranges.c redis/commands/reply.c redis/commands/request.c redis/commands/sets.c
+  redis/commands/sorted.c redis/commands/streams.c redis/commands/strings.c redis/commands/view.c
+  redis/pages/cache.c redis/pages/collection.c redis/pages/names.c redis/pages/pager.c redis/pages/stored.c redis/pages/tree.c
+  LIBS kv_base kv_wire PkgConfig::XXHASH m)
 
-# The program serves its own description.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS http/openapi.json)
-file(READ http/openapi.json openapi HEX)
-string(REGEX REPLACE "(..)" "0x\\1," openapi "${openapi}")
-file(GENERATE OUTPUT openapi.inc CONTENT "${openapi}\n")
+# The program contains its own description, and the Lua that prepares for scripts.
+foreach(path http/openapi.json redis/scripts/prelude.lua)
+  get_filename_component(name ${path} NAME_WE)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
+  file(READ ${path} bytes HEX)
+  string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
+  file(GENERATE OUTPUT ${name}.inc CONTENT "${bytes}\n")
+endforeach()
 
 kv_library(gate_doors
   access/account.c access/address.c access/budget.c access/tls.c zeromq/zeromq.c
-  redis/batch/bundle.c redis/batch/direct.c redis/batch/queue.c redis/batch/round.c redis/batch/task.c
+  redis/batch/bundle.c redis/batch/commit.c redis/batch/direct.c redis/batch/fetch.c redis/batch/queue.c redis/batch/round.c
+  redis/batch/recent.c redis/batch/script.c redis/batch/task.c
+  redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/values.c
+  redis/server/census.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c
   redis/server/channels.c redis/server/connection.c redis/server/door.c redis/server/errands.c redis/server/greeting.c
   redis/server/keyspace.c redis/server/procedures.c redis/server/server.c redis/server/session.c
   http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_writer.c
   LIBS gate_redis kv_endpoints kv_file kv_format kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
-  PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
+  PkgConfig::LUA PkgConfig::MSGPACK PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_doors PUBLIC GATE_VERSION="${PROJECT_VERSION}")
 target_include_directories(gate_doors PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 
@@ -35,7 +43,7 @@ kv_fuzzer(redis ${tests}/fuzz/fuzz_redis.c LIBS gate_redis)
 kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
 if(KV_TESTS)
   # Debian's Python, which has Debian's clients.
-  foreach(test redis promises same_as_redis faults http memory zeromq habits secure)
+  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts queues pages apps.Quick)
     add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
     set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
   endforeach()

@@ -15,6 +15,7 @@
 #include "client/gate/access/account.h"
 #include "client/gate/access/address.h"
 #include "client/gate/redis/commands/call.h"
+#include "client/gate/redis/scripts/frame.h"
 #include "client/gate/redis/server/door.h"
 #include "client/gate/http/http.h"
 #include "client/gate/access/tls.h"
@@ -51,6 +52,8 @@
     X(KEY, "tls-key", "FILE", "its private key")                                                   \
     X(ORIGIN, "allow-origin", "ORIGIN", "origin allowed by CORS, such as https://example.org")     \
     X(HOST, "allow-host", "NAME,...", "also accept this HTTP Host, for use behind a proxy")        \
+    X(PAGING, "paging", "on|off", "allow Redis collections above 1 MiB; default: off")             \
+    X(ORDER, "pipeline-order", "ORDER", "strict (default), or key: only per key, but faster")      \
     X(ADDRESSES, "addresses", "FILE", "write the addresses to this file; exit when it is removed")
 
 enum option_name {
@@ -151,6 +154,18 @@ static void read_options(struct program *program, int argc, char **argv)
     }
 }
 
+/* Whether an option with two values has the one that is not its default. */
+static bool is_chosen(const struct program *program, enum option_name option, const char *usual,
+                      const char *other)
+{
+    const char *given = program->options[option];
+    if (given != NULL && strcmp(given, usual) != 0 && strcmp(given, other) != 0) {
+        fprintf(stderr, "kvgate: --%s: must be %s or %s\n", names[option].name, usual, other);
+        exit(EXIT_USAGE);
+    }
+    return given != NULL && strcmp(given, other) == 0;
+}
+
 static void make_gate(struct program *program)
 {
     const char **options = program->options;
@@ -162,6 +177,8 @@ static void make_gate(struct program *program)
                           &gate->timeout_ms)) {
         fail(EXIT_USAGE, "--timeout", "must be a duration with a unit, such as 500ms or 5s");
     }
+    gate->paging = is_chosen(program, OPTION_PAGING, "off", "on");
+    gate->orders_by_key = is_chosen(program, OPTION_ORDER, "strict", "key");
     gate->origin = options[OPTION_ORIGIN];
     const char *host = gate->origin == NULL ? NULL : strstr(gate->origin, "://");
     if (gate->origin != NULL && (host == NULL || strpbrk(host + strlen("://"), "/* ") != NULL)) {
@@ -331,6 +348,9 @@ int main(int argc, char **argv)
 {
     static struct program program;
     struct rlimit descriptors;
+    if (argc == 2 && strcmp(argv[1], SCRIPT_PROCESS_OPTION) == 0) {
+        return script_process_main();
+    }
     read_options(&program, argc, argv);
     make_gate(&program);
     if (getrlimit(RLIMIT_NOFILE, &descriptors) ==

@@ -15,7 +15,7 @@ static void run(struct redis_call *call, struct redis_view *view)
             call->command = redis_word_is(call, 0, command->name) ? command : call->command;
         }
     }
-    if (call->command == NULL || !redis_call_is_valid(call)) {
+    if (call->command == NULL || !redis_call_bind(call, 0)) {
         return;
     }
     for (uint32_t i = 0; i < redis_key_count(call); i++) {
@@ -24,16 +24,16 @@ static void run(struct redis_call *call, struct redis_view *view)
             (void)redis_view_add(view, key, key.size > 1 ? &key : NULL);
         }
     }
-    call->view = view;
-    call->command->run(call);
-    KV_ASSERT(call->reply.bytes.size > 0 || call->command->keys == REDIS_KEYS_MESSAGES);
+    const bool ran = redis_call_run(call, view);
+    KV_ASSERT(!ran || call->reply.bytes.size > 0 || call->command->keys == REDIS_KEYS_MESSAGES);
     kv_buffer_close(&call->reply.bytes);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct redis_reader reader = {0};
-    struct redis_view view = {.now_ms = 1000};
+    struct redis_view view = {
+        .now_ms = 1000, .nonce = 1, .pager = {.cache = redis_cache_new(0), .converts = true}};
     struct redis_call *calls = NULL;
     kv_slice input = {data, size};
     kv_prng_init(&view.chance, size);
@@ -48,6 +48,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     }
     redis_view_close(&view);
+    redis_cache_destroy(&view.pager.cache);
     redis_call_destroy(&calls);
     redis_reader_close(&reader);
     return 0;

@@ -10,11 +10,14 @@ if [ -z "${REDIS_SOURCE:-}" ]; then
     (cd "$work" && "${apt[@]}" update && "${apt[@]}" source --download-only redis && tar xf redis_*.orig.tar.*) || exit 1
     REDIS_SOURCE="$(echo "$work"/redis-7*)"
 fi
+# The tests of scripts run twice, first as functions, which the gateway does not have.
+mkdir "$work/suite" && cp -r "$REDIS_SOURCE"/{runtest,tests} "$work/suite" || exit 1
+sed -i 's/^foreach is_eval {0 1}/foreach is_eval {1}/' "$work/suite/tests/unit/scripting.tcl"
 start --nodes "${NODES:-3}" --partitions 4
 port="$(sed -n 's/^redis .*://p' "$work/out")"
 sed -n 's/^skip | \(.*\) | .*/\1/p' "$here/redis_suite_known.txt" >"$work/skipped"
-for unit in type/string type/incr keyspace expire scan multi protocol quit; do
-    (cd "$REDIS_SOURCE" && TERM=dumb ./runtest --host 127.0.0.1 --port "$port" --singledb --durable --ignore-encoding --ignore-digest \
+for unit in ${UNITS:-type/string type/incr keyspace expire scan multi protocol quit type/hash type/list type/set type/zset type/stream pubsub scripting}; do
+    (cd "$work/suite" && TERM=dumb ./runtest --timeout "${PATIENCE_S:-300}" --host 127.0.0.1 --port "$port" --durable --ignore-encoding --ignore-digest \
         --tags "-needs:debug -needs:repl -needs:save -slow" --skipfile "$work/skipped" --single "unit/$unit")
 done | tee "$work/report"
 while read -r name; do
@@ -22,5 +25,5 @@ while read -r name; do
 done < <(sed -n 's/^\[\(err\|exception\)\]: //p' "$work/report" | sed 's/ in tests\/.*//')
 passed="$(grep -c '^\[ok\]' "$work/report")"
 echo "$passed tests of Redis passed"
-expect 0 test "$passed" -ge 250
+expect 0 test "$passed" -ge 1060
 done_

@@ -18,11 +18,11 @@ class Promises(Case):
 
     def test_data_commands_are_refused_after_a_refused_select(self):
         self.redis.set("k", 1)
-        for select, remedy in [("select 1", "select 0"), ("select x", "reset"), ("select 1 2", "select 0")]:
+        for select, remedy in [("select 16", "select 0"), ("select x", "reset"), ("select 1 2", "select 0")]:
             for reply in self.pipeline(select + "; flushdb; flushall; del k; get k; keys *; watch k; kv.call t p")[1:]:
                 self.assertRegex(reply, b"^-ERR.*SELECT 0")
             self.assertEqual(self.pipeline(f"ping; publish c m; {remedy}; get k")[::3], [b"+PONG", b"$1"])
-        self.assertRegex(self.pipeline("multi; select 1; del k; exec")[-1], b"^-EXECABORT")
+        self.assertRegex(self.pipeline("multi; select 16; del k; exec")[-1], b"^-EXECABORT")
         self.assertEqual(self.redis.get("k"), b"1")
 
     def test_a_refused_watch_or_exec_leaves_no_transaction_to_run(self):

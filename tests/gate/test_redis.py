@@ -54,6 +54,15 @@ class Redis(Case):
         list(ThreadPoolExecutor(6).map(work, [self.gate.redis, self.another_gate("--timeout=30s").redis] * 3))
         self.assertEqual(self.redis.pipeline().hget("h", "n").strlen("a").llen("l").get("w").execute(), [b"150", 150, 150, b"30"])
 
+    def test_a_computed_write_sees_what_others_did_since_the_last_one(self):
+        other = Wire(self.started["redis"])
+        for change, command, reply in [("del l", "lpushx l x", b":0"), ("lset l 0 y", "lrem l 0 y", b":1"), ("set l 1", "incrbyfloat l 1", b"$2"),
+                                       ("pexpireat l 1", "rpop l", b"$-1"), ("expire l 999", "persist l", b":1")]:
+            self.wire("del", "l")
+            self.wire("rpush", "l", "x")
+            other(*change.split())
+            self.assertEqual(self.wire(*command.split()), reply, command)
+
     def test_a_computed_write_ends_though_the_key_never_rests(self):
         rival = subprocess.Popen(["redis-benchmark", "-p", str(place(self.started["redis"])[1]), "-n", "1000000000", "-c", "4", "incr", "hot"],
                                  stdout=subprocess.DEVNULL)
@@ -73,6 +82,7 @@ class Redis(Case):
     def test_a_locked_key_holds_up_only_those_who_want_it(self):
         release = self.hold("held")
         others = [f"k{i}" for i in range(20)]
+        self.wire = Wire(self.another_gate("--timeout=30s", "--pipeline-order=key").redis)
         self.wire.send(b"".join(pack("incr", key) for key in ["held", *others]))
         until(lambda: self.redis.exists(*others) == 20)
         release()

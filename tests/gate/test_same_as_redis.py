@@ -15,6 +15,12 @@ sadd|srem K V V; sismember K V; smembers|scard K; lpush|rpush K V |V; lpop|rpop 
 zadd K ||nx|xx|gt|lt |ch|incr S V |S+V; zincrby K S V; zrem|zscore K V; zcard K; zrange|zrevrange K N N |withscores;
 zrangebyscore|zrevrangebyscore K B B |withscores |limit+N+N; zcount|zremrangebyscore K B B; ping |V; nonsense V;
 pexpireat timed T |nx|xx|gt|lt; pexpiretime|expiretime|persist|incr timed; set timed 1 |keepttl|pxat+T; append timed 1;
+lpushx|rpushx K V; lset K N V; linsert K before|after V V; lrem K N V; lpos K V |rank+N|count+N|maxlen+N; rpoplpush K K;
+lmove K K left|right left|right; lmpop 2 K K left|right |count+N; zmpop 2 K K min|max |count+N; zpopmin|zpopmax K |N; smove K K V;
+smismember|zmscore K V V; sinterstore|sunionstore|sdiffstore K K K; sintercard 2 K K |limit+N; zrank|zrevrank K V; zremrangebyrank K N N;
+zunion|zinter|zdiff 2 K K |weights+S+S |aggregate+min|aggregate+max |withscores; zunionstore|zinterstore|zdiffstore K 2 K K;
+zrangestore K K N N |rev; xadd K |maxlen+N I V V; xrange|xrevrange K I|-|(1 I|9 |count+N; xdel K I; xlen K; xtrim K minid+I; xread streams K I;
+move K 0|1; select 0|0|1;
 multi; exec; exec; exec; discard|unwatch""".split(";")
 WORDS = {
     "K": ["a", "b", "c", "d", "e", "f"],
@@ -22,6 +28,7 @@ WORDS = {
     "N": ["0", "1", "2", "9", "-1", "-2", "-50", "x"],
     "S": ["1", "2.5", "-3", "1e3", "inf", "-inf", "nan"],
     "B": ["-inf", "+inf", "1", "(1", "(2.5", "x"],
+    "I": ["1", "1-*", "2-5", "3-*", "7", "0", "x"],
     "T": ["9000000000000", "9000000000700", "9000000005000"],
 }
 

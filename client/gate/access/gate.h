@@ -32,6 +32,8 @@ struct gate {
     const char *origin;                  /* whose pages may use the HTTP door; NULL: none */
     const char *hosts;     /* names for Host beside loopback, with commas; NULL: none */
     kv_slice messages_key; /* through which PUBLISH travels */
+    bool paging;           /* large collections become pages */
+    bool orders_by_key;    /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
     struct gate_account *own;       /* with the gate's key: never for a user's command */
     struct gate_account *anonymous; /* of those who give no name; NULL: they are not served */

@@ -60,8 +60,11 @@ static bool start_at(struct kvctl_local *local, struct file_path *program, struc
 {
     struct file_path file;
     off_t log = 0;
-    char *words[] = {program->text, "--cluster", local->directory, "--redis", at->redis,
-                     "--http",      at->http,    "--addresses",    file.text, NULL};
+    const bool pages = access(kvctl_node_path(local, KVCTL_GATE, "paging"), F_OK) == 0;
+    char *words[] = {
+        program->text, "--cluster", local->directory, "--redis", at->redis,
+        "--http",      at->http,    "--addresses",    file.text, pages ? "--paging=on" : NULL,
+        NULL};
     snprintf(file.text, sizeof file.text, "%s/gate/addresses", local->directory);
     (void)file_unlink(NULL, file.text, NULL);
     const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, words, &log, error, ERROR_BYTES);
@@ -95,6 +98,11 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
 {
     struct file_path program;
     char error[ERROR_BYTES];
+    if (cluster->created) { /* no older gateway or program has to read its collections */
+        (void)file_make_directory(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ""), NULL);
+        (void)file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "paging"),
+                           (kv_slice){0}, NULL);
+    }
     if (find_program(&program) &&
         (cluster->local.lock >= 0 || kvctl_cluster_lock(cluster) == KVCTL_EXIT_OK) &&
         kvctl_process_of(&cluster->local, KVCTL_GATE) == 0 && !start(cluster, &program, error)) {

@@ -19,7 +19,7 @@
 /* Below node-N and gate. */
 static const char *const ours[] = {
     "",
-    "/@(log|pid|addresses|password)?(.new)",
+    "/@(log|pid|addresses|password|paging)?(.new)",
     DATA,
     DATA "/@(DIRECTORY|IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|AUDIT)?(.new)",
     DATA "/@(wal|state|procedures)",

@@ -1,11 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* batch: tasks that take effect together; what queue.c, bundle.c and round.c share.
+/* batch: tasks that take effect together; what the files of this folder share.
  *
  * A bundle is the steps of direct tasks in one operation. A round reads, computes, and writes if nothing has changed. */
 #ifndef CLIENT_GATE_BATCH_BATCH_H
 #define CLIENT_GATE_BATCH_BATCH_H
 
+#include "client/gate/redis/batch/fetch.h"
 #include "client/gate/redis/batch/queue.h"
+#include "client/gate/redis/scripts/pool.h"
+
+/* A key of a round. The one with row 0 owns the result that it shares with those that follow. */
+struct gate_key {
+    kv_slice key;
+    void *copy; /* owns the bytes of one that a script has found */
+    bool needs_value;
+    kv_result *read;
+    uint32_t row;
+    struct kv_buffer guess; /* recent.c; it counts while there is no `read` */
+};
+
+/* The script that a round is running. */
+struct gate_script {
+    struct script_run run;
+    char sha[SCRIPT_SHA_BYTES + 1];
+    uint32_t database;
+    struct redis_call *asked;  /* its redis.call that has no answer yet */
+    struct redis_call *writes; /* of all scripts so far: the view borrows their words */
+};
 
 struct gate_batch {
     struct gate_queue *queue;
@@ -14,22 +35,38 @@ struct gate_batch {
     uint32_t task_count;
     uint32_t weight; /* a bundle's steps, a round's keys */
     size_t bytes;
-    bool open, direct, writes;
+    bool open, direct, writes, browses, scripts;
     bool by_steps; /* a bundle of reads runs as a TXN, because its MGET was too large */
     /* A round's. */
     struct redis_view view;
-    kv_slice *keys;
-    bool *needs_value; /* of each key */
+    struct gate_key *keys; /* in the order of the view's entries */
     uint32_t key_count, tries;
-    kv_result *read;
+    uint64_t tried_us, seed;
     bool reads_in_order;
+    bool scattered; /* the keys were not all read at one moment, so only a commit confirms them */
     kv_token lock;
+    uint32_t locked_count; /* it covers the first so many keys */
+    struct gate_fetch fetch;
+    uint64_t missed_versions; /* a hash of those with which a page was last missing */
+    /* Where its computation is. */
+    struct gate_task *task;
+    struct redis_call *call;
+    size_t reply_bytes;
+    struct gate_script script;
+    /* Its commit. */
+    bool changes, staged;
+    bool reads_back;    /* it reads the new versions, or the keys if a guard fails */
+    uint32_t stats_row; /* where those versions begin */
+    uint64_t staged_ms;
+    uint32_t staged_count;              /* of the view's entries */
+    const struct redis_row *staged_row; /* the next page; NULL: that of another entry */
 };
 
 struct gate_queue {
     kv_client *client; /* NULL: it is being closed */
-    uint64_t timeout_ms;
-    void (*done)(struct gate_task *task);
+    struct gate_queue_options options;
+    struct script_pool *pool;
+    struct redis_cache *recent;
     struct gate_tasks waiting;
     struct gate_claim *claims;
     uint32_t batch_count;
@@ -37,12 +74,57 @@ struct gate_queue {
     bool news;
     /* Scratch. */
     struct redis_view view;
-    kv_step steps[KV_TXN_STEPS_MAX];
+    kv_step steps[2 * KV_TXN_STEPS_MAX]; /* kv_submit refuses a commit with too many */
     kv_bytes keys[KV_COMMAND_KEYS_MAX];
 };
 
 void gate_bundle_begin(struct gate_batch *batch);
+
+/* ---- round.c, commit.c and script.c. The batch may have ended when one of these returns. ---- */
+
 void gate_round_begin(struct gate_batch *batch);
+
+/* Read again, after a try that has changed nothing and ended with this status. */
+void gate_round_retry(struct gate_batch *batch, kv_status status);
+
+/* The same, with rows that a failed commit has read in the form of gate_round_add_reads. */
+void gate_round_retry_on(struct gate_batch *batch, kv_result *rows);
+
+/* Append two steps for each key from `first` on. */
+kv_step *gate_round_add_reads(const struct gate_batch *batch, uint32_t first, kv_step *step);
+
+/* The script has its reply: go on with the next call. */
+void gate_round_go_on(struct gate_batch *batch);
+
+/* The computation is over, or the pager has left it. */
+void gate_round_conclude(struct gate_batch *batch);
+
+/* False: the view has all keys of a script's call. Otherwise they are read, and gate_script_go_on
+ * follows unless the round starts over. */
+bool gate_round_discover(struct gate_batch *batch, const struct redis_call *call);
+void gate_round_close(struct gate_batch *batch);
+
+/* Write the sealed view. */
+void gate_commit_begin(struct gate_batch *batch);
+
+/* Run batch->call. False: it has its reply already. */
+bool gate_script_start(struct gate_batch *batch);
+void gate_script_go_on(struct gate_batch *batch);
+
+/* Abandon the script that runs, if any; free what a view that is cleared has borrowed. */
+void gate_script_stop(struct gate_batch *batch);
+void gate_script_forget(struct gate_batch *batch);
+
+/* ---- recent.c ---- */
+
+/* After a commit, which has a STAT row for each key from `first_row` on; stats NULL: it has none. */
+void gate_recent_note(struct gate_batch *batch, const kv_result *stats, uint32_t first_row);
+
+/* Whether every key has a guess now; add a key to a view by its guess. */
+bool gate_recent_guess(struct gate_batch *batch);
+void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key);
+
+/* ---- queue.c ---- */
 
 /* `done` gets the batch in any case, at once if the operation is not taken. */
 void gate_batch_submit(struct gate_batch *batch, const kv_op *op, kv_done done);

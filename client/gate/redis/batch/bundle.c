@@ -21,6 +21,16 @@ static bool has_other_way(const struct gate_batch *batch)
     return (!task->alone && !batch->by_steps) || task->key_count <= GATE_ROUND_KEYS_MAX;
 }
 
+/* A round fetches pages, and takes fewer keys. */
+static void on_missing_pages(struct gate_batch *batch)
+{
+    if (has_other_way(batch)) {
+        gate_batch_compute(batch);
+    } else {
+        gate_batch_split(batch, "ERR too many keys at once: at most 341 with large collections");
+    }
+}
+
 static void reply(struct gate_batch *batch, const kv_result *result)
 {
     uint32_t row = 0;
@@ -29,10 +39,13 @@ static void reply(struct gate_batch *batch, const kv_result *result)
     {
         size_t bytes = 0;
         for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
-            gate_direct_reply(call, result, row, &batch->queue->view);
+            if (!gate_direct_reply(call, result, row, &batch->queue->view)) {
+                on_missing_pages(batch);
+                return;
+            }
             row += gate_direct_steps(call, /* ret */ NULL);
             bytes += call->reply.bytes.size;
-            if (bytes > REDIS_REPLY_BYTES_MAX && call->command->way == REDIS_WAY_READ) {
+            if (bytes > REDIS_REPLY_BYTES_MAX && call->command->way <= REDIS_WAY_BROWSE) {
                 kv_buffer_close(&call->reply.bytes);
                 redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
             }

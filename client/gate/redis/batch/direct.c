@@ -65,6 +65,7 @@ uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret)
 {
     switch (call->command->way) {
     case REDIS_WAY_READ:
+    case REDIS_WAY_BROWSE:
         return each_key(call, redis_keys_ignore_values(call) ? KV_STEP_STAT : KV_STEP_GET, ret);
     case REDIS_WAY_DELETE:
         return each_key(call, KV_STEP_DELETE, ret);
@@ -74,7 +75,10 @@ uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret)
     case REDIS_WAY_ADD:
         return add(call, ret);
     case REDIS_WAY_INSPECT:
+    case REDIS_WAY_AWAIT:
     case REDIS_WAY_CHANGE:
+    case REDIS_WAY_POP:
+    case REDIS_WAY_SCRIPT:
     case REDIS_WAY_SESSION:
     case REDIS_WAY_CONTROL:
     case REDIS_WAY_ERRAND:
@@ -90,37 +94,42 @@ struct redis_entry *gate_view_add(struct redis_view *view, kv_slice key, const k
     return redis_view_add(view, key, kv_result_present(result, row) ? &value : NULL);
 }
 
-void gate_direct_reply(struct redis_call *call, const kv_result *result, uint32_t row,
+bool gate_direct_reply(struct redis_call *call, const kv_result *result, uint32_t row,
                        struct redis_view *view)
 {
     int64_t number = 0;
     switch (call->command->way) {
     case REDIS_WAY_READ:
+    case REDIS_WAY_BROWSE:
         for (uint32_t i = 0; i < redis_key_count(call); i++) {
             (void)gate_view_add(view, redis_key(call, i), result, row + i);
         }
-        call->view = view;
-        call->command->run(call);
+        const bool ran = redis_call_run(call, view);
         redis_view_clear(view);
-        return;
+        redis_pager_close(&view->pager);
+        return ran;
     case REDIS_WAY_DELETE:
         for (uint32_t i = 0; i < redis_key_count(call); i++) {
             number += kv_result_present(result, row + i);
         }
         redis_integer(&call->reply, number);
-        return;
+        break;
     case REDIS_WAY_PUT:
         redis_status(&call->reply, "OK");
-        return;
+        break;
     case REDIS_WAY_ADD:
         (void)redis_integer_parse(gate_slice(kv_result_value(result, row)), &number);
         redis_integer(&call->reply, number);
-        return;
+        break;
     case REDIS_WAY_INSPECT:
+    case REDIS_WAY_AWAIT:
     case REDIS_WAY_CHANGE:
+    case REDIS_WAY_POP:
+    case REDIS_WAY_SCRIPT:
     case REDIS_WAY_SESSION:
     case REDIS_WAY_CONTROL:
     case REDIS_WAY_ERRAND:
-        return;
+        break;
     }
+    return true;
 }

@@ -10,8 +10,9 @@
 /* How many steps a call is; 0: it has no keys, or no direct way. They borrow from it. ret NULL: only count. */
 uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret);
 
-/* Reply from the rows of its steps, which begin at `row`. The view is scratch. */
-void gate_direct_reply(struct redis_call *call, const kv_result *result, uint32_t row,
+/* Reply from the rows of its steps, which begin at `row`. The view is scratch.
+ * False: a read needs pages that are not in the cache. */
+bool gate_direct_reply(struct redis_call *call, const kv_result *result, uint32_t row,
                        struct redis_view *view);
 
 /* Add a key to a view, with the value of a row. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* queue: a pass goes over the waiting tasks in order and puts each into a batch, unless one of its keys is claimed by a batch that it
  * cannot join, or by a task that was passed over. Keys are known by 64-bit hashes: two that collide only wait for each other. */
+#include <stdlib.h>
 #include <xxhash.h>
 
 #define HASH_FUNCTION(key, size, hash) ((hash) = (unsigned)*(const uint64_t *)(key))
@@ -14,6 +15,8 @@
 /* Of a batch, unless its first task has more: a part of a millisecond at the node, and few to repeat if it fails. */
 #define BATCH_TASKS_MAX 256
 #define BATCH_BYTES_MAX (512 * 1024)
+
+#define RECENT_BYTES    (4 * 1024 * 1024)
 
 struct gate_claim {
     UT_hash_handle hh;
@@ -29,15 +32,18 @@ struct pass {
     struct gate_batch *bundles[KV_GROUPS_MAX][2];
 };
 
-struct gate_queue *gate_queue_new(kv_client *client, uint64_t timeout_ms,
-                                  void (*done)(struct gate_task *task))
+struct gate_queue *gate_queue_new(kv_client *client, const struct gate_queue_options *options)
 {
     struct gate_queue *queue = kv_alloc_zero(1, sizeof *queue);
+    uint64_t seed;
     queue->client = client;
-    queue->timeout_ms = timeout_ms;
-    queue->done = done;
+    queue->options = *options;
+    queue->pool = script_pool_new(options->loop, options->timeout_ms);
+    queue->recent = redis_cache_new(RECENT_BYTES);
+    queue->view.pager.cache = options->pages;
     TAILQ_INIT(&queue->waiting);
-    kv_prng_init(&queue->view.chance, kv_now_us());
+    arc4random_buf(&seed, sizeof seed); /* the names of pages come from it */
+    kv_prng_init(&queue->view.chance, seed);
     return queue;
 }
 
@@ -49,9 +55,11 @@ void gate_queue_destroy(struct gate_queue **queue)
     kv_client *client = (*queue)->client;
     (*queue)->client = NULL;
     kv_client_close(&client);
+    script_pool_destroy(&(*queue)->pool);
     (*queue)->news = true;
     gate_queue_dispatch(*queue);
     redis_view_close(&(*queue)->view);
+    redis_cache_destroy(&(*queue)->recent);
     kv_free(*queue);
     *queue = NULL;
 }
@@ -79,17 +87,23 @@ static void claim_key(void *context, kv_slice key)
     visit->task->claims[visit->count++] = claim;
 }
 
+/* A sequence is claimed like one more key, so its tasks share a batch or wait for each other. */
 static void ensure_claims(struct gate_queue *queue, struct gate_task *task)
 {
-    if (task->claims == NULL) {
-        task->claims = kv_alloc(task->key_count * sizeof(struct gate_claim *));
-        gate_task_each_key(task, claim_key, &(struct visit){queue, task, 0});
+    struct visit visit = {queue, task, 0};
+    if (task->claims != NULL) {
+        return;
+    }
+    task->claims = kv_alloc((task->key_count + 1) * sizeof(struct gate_claim *));
+    gate_task_each_key(task, claim_key, &visit);
+    if (task->sequence != 0) {
+        claim_key(&visit, kv_slice_of(&task->sequence, sizeof task->sequence));
     }
 }
 
 static uint32_t claim_count(const struct gate_task *task)
 {
-    return task->claims == NULL ? 0 : task->key_count;
+    return task->claims == NULL ? 0 : task->key_count + (task->sequence != 0);
 }
 
 static void give_claims(const struct gate_task *task, struct gate_batch *batch)
@@ -110,7 +124,7 @@ static void end_task(struct gate_queue *queue, struct gate_task *task)
     }
     kv_free(task->claims);
     task->claims = NULL;
-    queue->done(task);
+    queue->options.done(task);
 }
 
 static void hash_key(void *task, kv_slice key)
@@ -151,7 +165,8 @@ static void find_lane(void *context, kv_slice key)
 
 void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
 {
-    task->deadline_us = kv_now_us() + 1000 * queue->timeout_ms;
+    task->deadline_us = kv_now_us() + 1000 * queue->options.timeout_ms;
+    task->placed = false;
     gate_task_each_key(task, find_lane, &(struct visit){queue, task, 0});
     if (!task->unordered) {
         ensure_claims(queue, task);
@@ -165,9 +180,16 @@ static uint32_t weight_in(const struct gate_batch *batch, const struct gate_task
     return batch->direct ? task->step_count : task->key_count;
 }
 
+/* A bundle that has written cannot start over for a missing page. */
+static bool suits(const struct gate_batch *batch, const struct gate_task *task)
+{
+    return !batch->direct || (task->direct && !((batch->browses || task->browses) &&
+                                                (batch->writes || task->writes)));
+}
+
 static bool can_join(const struct gate_batch *batch, const struct gate_task *task)
 {
-    return batch != NULL && batch->open && !task->alone && (task->direct || !batch->direct) &&
+    return batch != NULL && batch->open && !task->alone && suits(batch, task) &&
            batch->task_count < BATCH_TASKS_MAX && batch->bytes + task->bytes <= BATCH_BYTES_MAX &&
            batch->weight + weight_in(batch, task) <=
                (batch->direct ? KV_TXN_STEPS_MAX : GATE_ROUND_KEYS_MAX);
@@ -222,6 +244,8 @@ static void place(struct gate_queue *queue, struct pass *pass, struct gate_task 
     batch->weight += weight_in(batch, task);
     batch->bytes += task->bytes;
     batch->writes = batch->writes || task->writes;
+    batch->browses = batch->browses || task->browses;
+    batch->scripts = batch->scripts || task->scripts;
 }
 
 void gate_queue_dispatch(struct gate_queue *queue)
@@ -281,10 +305,7 @@ void gate_batch_finish(struct gate_batch *batch)
     }
     queue->batch_count--;
     queue->news = !TAILQ_EMPTY(&queue->waiting);
-    redis_view_close(&batch->view);
-    kv_result_free(batch->read);
-    kv_free(batch->keys);
-    kv_free(batch->needs_value);
+    gate_round_close(batch);
     kv_free(batch);
 }
 

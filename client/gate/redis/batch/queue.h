@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* queue: runs tasks on the store, many in one operation. [gate.md, R8, R13, R14]
  *
- * Tasks that share a key take effect in the order in which they were added, unless one is `unordered`. Of each key one batch is under
+ * Tasks that share a key take effect in the order in which they were added, unless one is `unordered`; so do tasks of one `sequence`. Of each key one batch is under
  * way, and whoever waits for it joins the next: so a hot key costs one operation for all who want it, and only other clients can make a
  * round fail. A task is executed once or not at all; none is tried again after a doubt.
  *
@@ -10,17 +10,34 @@
 #define CLIENT_GATE_BATCH_QUEUE_H
 
 #include "client/gate/redis/batch/task.h"
+#include "client/gate/redis/scripts/frame.h"
 
+struct ev_loop;
 struct gate_queue;
 
-/* `done` gets each task back with its replies, from gate_queue_dispatch or a callback of the client; it must not call into the queue. */
-struct gate_queue *gate_queue_new(kv_client *client, uint64_t timeout_ms,
-                                  void (*done)(struct gate_task *task));
+/* The variants of commands with REDIS_WAY_SCRIPT: bits. */
+enum { GATE_SCRIPT_BY_SHA = 1, GATE_SCRIPT_READS = 2, GATE_SCRIPT_LOADS = 4 };
+
+/* All of it is borrowed. The functions are called from gate_queue_dispatch, the loop or a callback of
+ * the client, and must not call into the queue. */
+struct gate_queue_options {
+    uint64_t timeout_ms;
+    struct ev_loop *loop;
+    struct redis_cache *pages, *scripts; /* the latter: sources by SHA-1 */
+    bool paging;
+    void (*done)(struct gate_task *task); /* gets each task back, with its replies */
+    void *context;
+    void (*on_change)(void *context, kv_slice key); /* a round has given it a new value */
+    const struct redis_command *(*find_command)(void *context, kv_slice name);
+    int64_t (*count_subscribers)(void *context, kv_slice channel);
+};
+
+struct gate_queue *gate_queue_new(kv_client *client, const struct gate_queue_options *options);
 
 /* Closes the client; all tasks are done then. */
 void gate_queue_destroy(struct gate_queue **queue);
 
-/* Borrow a task that was surveyed and has keys. */
+/* Borrow a task that was surveyed and needs the queue. */
 void gate_queue_add(struct gate_queue *queue, struct gate_task *task);
 
 /* `earlier` is an unordered task of the queue that is not done, and `task` is about to be added. If
@@ -31,5 +48,9 @@ bool gate_queue_follow(struct gate_queue *queue, struct gate_task *earlier, stru
 /* Begin what can begin; whether that may be something. */
 void gate_queue_dispatch(struct gate_queue *queue);
 bool gate_queue_has_news(const struct gate_queue *queue);
+
+/* Word i as a SHA-1 in lower case; empty if it has another size. */
+kv_slice gate_script_sha_at(const struct redis_call *call, uint32_t i,
+                            char room[SCRIPT_SHA_BYTES + 1]);
 
 #endif

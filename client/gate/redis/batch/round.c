@@ -1,125 +1,135 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* round: tasks that are computed. [gate.md, R7, R9, R10]
+/* round: tasks that are computed. [gate.md, R7, R9, R10, R25, R26, R34]
  *
- *   read -> compute -> write, guarded by the versions that were read -> done
+ *            /- fetch pages <-\
+ *   read -> compute ----------+-> commit, guarded by the versions that were read -> done
  *    ^          \-> done, if nothing has changed: the read was at one moment    |
- *    \------------------ (lock, after some tries) <- somebody else was faster --/ */
+ *    \------------------ (lock, after some tries) <- somebody else was faster --/
+ *
+ * A script may name more keys while it runs. They are read then, and the script goes on. */
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
+#include "client/gate/redis/batch/fetch.h"
 
-/* A lock costs several writes, so it comes late. Under it only a key's end can make a try fail. */
+/* A lock costs several writes, so it comes late. Under it only a key's end, or a key that a script
+ * finds, can make a try fail. */
 #define TRIES_UNLOCKED 8
-#define TRIES_MAX      16
+#define TRIES_MAX      32
 
-/* How long others wait if the gate dies with a lock. */
+/* How long others wait if the gate dies with a lock, beyond twice the time of the last try. */
 #define LOCK_TTL_MS 2000
 
 #define TOO_MANY_KEYS                                                                              \
     "ERR too many keys at once: at most 1024 for plain reads, SET, MSET, DEL and INCR, else 341"
 _Static_assert(GATE_ROUND_KEYS_MAX == 341, "as the text says");
 
-static void send_read(struct gate_batch *batch);
+static void send_read(struct gate_batch *batch, uint32_t first);
+static void compute(struct gate_batch *batch);
+
+/* ---- Tries ---- */
 
 static void on_locked(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
-    if (status != KV_OK) {
+    if (status == KV_OK) {
+        batch->lock = kv_result_token(result);
+        batch->locked_count = batch->key_count;
+    } else if (status != KV_REFUSED) { /* a reader cannot lock, and tries on without */
         gate_batch_fail(batch, status, /* wrote */ false);
         return;
     }
-    batch->lock = kv_result_token(result);
-    send_read(batch);
+    send_read(batch, 0);
 }
 
+/* A token covers one lock, so one that has to grow is taken anew. It gets in line before the old one
+ * is given back. */
 static void send_lock(struct gate_batch *batch)
 {
-    kv_bytes *keys = batch->queue->keys;
+    struct gate_queue *queue = batch->queue;
+    const kv_op unlock = {.code = KV_OP_UNLOCK, .token = batch->lock};
+    const uint64_t try_ms = (kv_now_us() - batch->tried_us) / 1000;
     for (uint32_t i = 0; i < batch->key_count; i++) {
-        keys[i] = gate_bytes(batch->keys[i]);
+        queue->keys[i] = gate_bytes(batch->keys[i].key);
     }
-    gate_batch_submit(
-        batch,
-        &(kv_op){
-            .code = KV_OP_LOCK, .keys = keys, .count = batch->key_count, .ttl_ms = LOCK_TTL_MS},
-        on_locked);
+    batch->lock = (kv_token){0};
+    batch->locked_count = 0;
+    gate_batch_submit(batch,
+                      &(kv_op){.code = KV_OP_LOCK,
+                               .keys = queue->keys,
+                               .count = batch->key_count,
+                               .ttl_ms = LOCK_TTL_MS + 2 * (uint32_t)try_ms},
+                      on_locked);
+    if (unlock.token.clock != 0) {
+        (void)kv_submit(queue->client, &unlock, NULL, NULL);
+    }
 }
 
-static void try_again(struct gate_batch *batch)
+void gate_round_retry(struct gate_batch *batch, kv_status status)
 {
+    gate_script_stop(batch);
+    if (status == KV_LOCK_LOST) {
+        batch->lock = (kv_token){0};
+        batch->locked_count = 0;
+    }
     if (++batch->tries == TRIES_MAX) {
         gate_batch_fail(batch, KV_MISMATCH, /* wrote */ false);
-    } else if (batch->tries == TRIES_UNLOCKED) {
+    } else if (batch->tries >= TRIES_UNLOCKED && batch->locked_count < batch->key_count) {
         send_lock(batch);
     } else {
-        send_read(batch);
+        send_read(batch, 0);
     }
 }
 
-static void on_written(void *context, kv_status status, kv_result *result)
+/* ---- Pages ---- */
+
+static void send_fetch(struct gate_batch *batch);
+
+/* Another commit has dropped it, unless the heads stay the same. Only an ordered read rules out that
+ * one of them has expired, and has been swept. */
+static void on_page_missing(struct gate_batch *batch)
+{
+    uint64_t versions = 1;
+    for (uint32_t i = 0; i < batch->view.count; i++) {
+        const kv_slice version = batch->view.entries[i].version;
+        versions = XXH3_64bits_withSeed(version.data, version.size, versions);
+    }
+    if (versions == batch->missed_versions && batch->reads_in_order) {
+        gate_batch_split(batch, REDIS_PAGES_BROKEN);
+        return;
+    }
+    batch->reads_in_order = batch->reads_in_order || versions == batch->missed_versions;
+    batch->missed_versions = versions;
+    gate_round_retry(batch, KV_MISMATCH);
+}
+
+static void on_fetched(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
-    if (status == KV_OK && kv_result_number(result) == 1) {
-        struct gate_task *task;
-        TAILQ_FOREACH(task, &batch->tasks, in_queue)
-        {
-            /* An EXEC whose WATCH failed has written nothing. */
-            task->written_at = task->instead.bytes.size == 0 ? kv_result_timestamp(result) : 0;
-        }
-        gate_batch_finish(batch);
-    } else if (status != KV_OK && status != KV_LOCKED) {
-        gate_batch_fail(batch, status, /* wrote */ true);
+    struct redis_pager *pager = &batch->view.pager;
+    status = gate_fetch_take(&batch->fetch, pager, status, result);
+    if (status == KV_NOT_FOUND) {
+        on_page_missing(batch);
+    } else if (status != KV_OK) {
+        gate_batch_fail(batch, status, /* wrote */ false);
+    } else if (pager->wanted.size > 0) {
+        send_fetch(batch);
     } else {
-        try_again(batch);
+        pager->fetches++;
+        compute(batch);
     }
 }
 
-/* Append the steps that make the store agree with an entry. */
-static kv_step *add_steps(const struct redis_view *view, const struct redis_entry *entry,
-                          kv_step *step)
+static void send_fetch(struct gate_batch *batch)
 {
-    const kv_bytes key = gate_bytes(entry->key);
-    if (!redis_entry_exists(entry)) {
-        if (entry->changed) {
-            *step++ = (kv_step){.code = KV_STEP_DELETE, .key = key};
-        }
-        return step;
-    }
-    if (entry->changed) {
-        *step++ = kv_step_of(entry->life == REDIS_LIFE_KEPT ? KV_STEP_REPLACE : KV_STEP_PUT, key,
-                             gate_bytes(entry->value.bytes));
-    }
-    if (entry->life == REDIS_LIFE_LASTS) {
-        *step++ = kv_step_number(KV_STEP_LAST, key, entry->end_ms - view->now_ms);
-    } else if (entry->life == REDIS_LIFE_ENDS && (entry->end_ms != 0 || !entry->changed)) {
-        *step++ = kv_step_number(KV_STEP_END, key, entry->end_ms);
-    }
-    return step;
+    const kv_op op = gate_fetch_next(&batch->fetch, &batch->view.pager, batch->queue->keys);
+    gate_batch_submit(batch, &op, on_fetched);
 }
 
-static void send_write(struct gate_batch *batch)
-{
-    const struct redis_view *view = &batch->view;
-    kv_step *guards = batch->queue->steps, *steps = guards + view->count, *end = steps;
-    for (uint32_t i = 0; i < view->count; i++) {
-        const struct redis_entry *entry = &view->entries[i];
-        guards[i] =
-            kv_step_of(KV_GUARD_VERSION, gate_bytes(entry->key), gate_bytes(entry->version));
-        end = add_steps(view, entry, end);
-    }
-    /* R19: one that waited for a lock would count with a time from before it. The next read does the waiting. */
-    const kv_op op = {.code = KV_OP_TXN,
-                      .guards = guards,
-                      .guard_count = view->count,
-                      .steps = steps,
-                      .step_count = (uint32_t)(end - steps),
-                      .token = batch->lock,
-                      .no_wait = batch->lock.clock == 0};
-    if (op.step_count == 0) {
-        gate_batch_finish(batch);
-    } else {
-        gate_batch_submit(batch, &op, on_written);
-    }
-}
+/* ---- Computing ---- */
 
 static bool is_as_watched(struct redis_view *view, const struct gate_watched *watched)
 {
@@ -132,45 +142,136 @@ static bool is_as_watched(struct redis_view *view, const struct gate_watched *wa
     return true;
 }
 
-/* NULL, or why the outcome is of no use. */
-static const char *compute(struct gate_batch *batch)
+/* Go to the first call that runs, from this task on. */
+static void enter(struct gate_batch *batch, struct gate_task *task)
 {
-    size_t bytes = 0;
-    struct gate_task *task;
-    TAILQ_FOREACH(task, &batch->tasks, in_queue)
-    {
+    for (; task != NULL; task = TAILQ_NEXT(task, in_queue)) {
         gate_task_forget(task);
-        if (!is_as_watched(&batch->view, task->watched)) {
+        if (task->failure != NULL) {
+            redis_error(&task->instead, "%s", task->failure);
+        } else if (!is_as_watched(&batch->view, task->watched)) {
             redis_null_array(&task->instead);
-            continue;
-        }
-        for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
-            call->view = &batch->view;
-            if (redis_key_count(call) > 0) {
-                call->command->run(call);
-            }
-            bytes += call->reply.bytes.size;
-            if (bytes > REDIS_REPLY_BYTES_MAX) {
-                return REDIS_REPLY_TOO_LARGE;
-            }
+        } else if (task->calls != NULL) {
+            break;
         }
     }
-    return redis_view_seal(&batch->view);
+    batch->task = task;
+    batch->call = task == NULL ? NULL : task->calls;
+}
+
+static void advance(struct gate_batch *batch)
+{
+    batch->reply_bytes += batch->call->reply.bytes.size;
+    batch->call = batch->call->next;
+    if (batch->call == NULL) {
+        enter(batch, TAILQ_NEXT(batch->task, in_queue));
+    }
+}
+
+void gate_round_conclude(struct gate_batch *batch)
+{
+    const struct redis_pager *pager = &batch->view.pager;
+    const char *error = batch->reply_bytes > REDIS_REPLY_BYTES_MAX ? REDIS_REPLY_TOO_LARGE : NULL;
+    gate_script_stop(batch);
+    if (pager->wanted.size == 0 && pager->error == NULL && error == NULL &&
+        redis_view_seal(&batch->view)) {
+        gate_commit_begin(batch);
+    } else if (pager->wanted.size > 0) {
+        send_fetch(batch);
+    } else if (batch->scattered) { /* the error may come from a state that never was */
+        gate_round_retry(batch, KV_MISMATCH);
+    } else {
+        gate_batch_split(batch, error != NULL ? error : pager->error);
+    }
+}
+
+/* After a command has missed a page, the others still run, to learn which pages they need. */
+static void proceed(struct gate_batch *batch)
+{
+    const struct redis_pager *pager = &batch->view.pager;
+    while (batch->call != NULL && pager->error == NULL &&
+           batch->reply_bytes <= REDIS_REPLY_BYTES_MAX) {
+        if (batch->call->command->way != REDIS_WAY_SCRIPT) {
+            (void)(redis_key_count(batch->call) > 0 && redis_call_run(batch->call, &batch->view));
+        } else if (pager->wanted.size > 0) {
+            break;
+        } else if (gate_script_start(batch)) {
+            return;
+        }
+        advance(batch);
+    }
+    gate_round_conclude(batch);
+}
+
+void gate_round_go_on(struct gate_batch *batch)
+{
+    advance(batch);
+    proceed(batch);
+}
+
+static void fill_view(struct gate_batch *batch)
+{
+    while (batch->view.count < batch->key_count) {
+        const struct gate_key *key = &batch->keys[batch->view.count];
+        if (key->read == NULL) {
+            gate_recent_add_entry(&batch->view, key);
+            continue;
+        }
+        struct redis_entry *entry = gate_view_add(&batch->view, key->key, key->read, key->row);
+        entry->version = gate_slice(kv_result_version(key->read, key->row + 1));
+        entry->end_ms = kv_result_end(key->read, key->row + 1);
+    }
+}
+
+/* From the start, on what has been read. The same seed makes it need the same pages. */
+static void compute(struct gate_batch *batch)
+{
+    redis_view_clear(&batch->view);
+    gate_script_forget(batch);
+    fill_view(batch);
+    kv_prng_init(&batch->view.chance, batch->seed);
+    batch->reply_bytes = 0;
+    enter(batch, TAILQ_FIRST(&batch->tasks));
+    proceed(batch);
+}
+
+/* ---- Reading ---- */
+
+static void forget_reads(struct gate_batch *batch)
+{
+    redis_view_close(&batch->view);
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        if (batch->keys[i].row == 0) {
+            kv_result_free(batch->keys[i].read);
+        }
+        batch->keys[i].read = NULL;
+        kv_buffer_close(&batch->keys[i].guess);
+    }
+}
+
+static void begin_try(struct gate_batch *batch)
+{
+    forget_reads(batch);
+    batch->scattered = false;
+    batch->tried_us = kv_now_us();
+    batch->seed = kv_prng_next(&batch->queue->view.chance);
+    batch->view.nonce = kv_prng_next(&batch->queue->view.chance) | 1;
 }
 
 /* Returns whether a key is there although its end has passed by this clock. */
-static bool fill_view(struct gate_batch *batch)
+static bool take_read(struct gate_batch *batch, kv_result *read)
 {
-    struct redis_view *view = &batch->view;
-    const int64_t own_us = gate_unix_us(), store_us = (int64_t)kv_result_timestamp(batch->read);
+    const int64_t own_us = gate_unix_us(), store_us = (int64_t)kv_result_timestamp(read);
     bool overdue = false;
-    view->now_ms = (batch->reads_in_order || store_us > own_us ? store_us : own_us) / 1000;
-    kv_prng_init(&view->chance, (uint64_t)own_us);
-    for (uint32_t i = 0; i < batch->key_count; i++) {
-        struct redis_entry *entry = gate_view_add(view, batch->keys[i], batch->read, 2 * i);
-        entry->version = gate_slice(kv_result_version(batch->read, 2 * i + 1));
-        entry->end_ms = kv_result_end(batch->read, 2 * i + 1);
-        overdue = overdue || (entry->end_ms != 0 && entry->end_ms <= view->now_ms);
+    if (batch->script.asked == NULL) {
+        const bool ordered = batch->reads_in_order && read != NULL;
+        batch->view.now_ms = (ordered || store_us > own_us ? store_us : own_us) / 1000;
+    }
+    for (uint32_t i = batch->view.count, row = 0; i < batch->key_count; i++, row += 2) {
+        const int64_t end_ms = kv_result_end(read, row + 1);
+        batch->keys[i].read = read;
+        batch->keys[i].row = row;
+        overdue = overdue || (end_ms != 0 && end_ms <= batch->view.now_ms);
     }
     return overdue;
 }
@@ -178,69 +279,129 @@ static bool fill_view(struct gate_batch *batch)
 static void on_read(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
-    redis_view_clear(&batch->view);
-    kv_result_free(batch->read);
-    batch->read = kv_result_keep(result);
-    if (status == KV_LOCKED) {
+    kv_result *read = status == KV_OK ? kv_result_keep(result) : NULL;
+    if (status == KV_LOCKED || status == KV_LOCK_LOST) {
         batch->reads_in_order = false; /* this one waits */
-        try_again(batch);
-        return;
-    }
-    if (status != KV_OK || batch->read == NULL) {
+        gate_round_retry(batch, status);
+    } else if (read == NULL) {
         gate_batch_fail(batch, status == KV_OK ? KV_CLOSED : status, /* wrote */ false);
-        return;
-    }
-    if (fill_view(batch) && !batch->reads_in_order) {
+    } else if (take_read(batch, read) && !batch->reads_in_order) {
         batch->reads_in_order = true; /* R18: only the store may say that it is gone */
-        send_read(batch);
-        return;
-    }
-    const char *error = compute(batch);
-    if (error == NULL) {
-        send_write(batch);
+        if (batch->script.asked == NULL) {
+            send_read(batch, 0);
+        } else {
+            gate_round_retry(batch, KV_MISMATCH);
+        }
+    } else if (batch->script.asked == NULL) {
+        compute(batch);
     } else {
-        gate_batch_split(batch, error);
+        fill_view(batch);
+        gate_script_go_on(batch);
     }
 }
 
-static void send_read(struct gate_batch *batch)
+void gate_round_retry_on(struct gate_batch *batch, kv_result *rows)
 {
-    kv_step *steps = batch->queue->steps;
-    for (size_t i = 0; i < batch->key_count; i++) {
-        steps[2 * i] = (kv_step){.code = batch->needs_value[i] ? KV_STEP_GET : KV_STEP_STAT,
-                                 .key = gate_bytes(batch->keys[i])};
-        steps[2 * i + 1] = (kv_step){.code = KV_STEP_STAT, .key = steps[2 * i].key};
+    if (batch->tries + 1 >= TRIES_UNLOCKED) {
+        gate_round_retry(batch, KV_MISMATCH);
+        return;
     }
-    /* With no_wait, as under a token, a read is ordered and gets a timestamp of its own. */
+    batch->tries++;
+    batch->reads_in_order = false;
+    begin_try(batch);
+    on_read(batch, KV_OK, rows);
+}
+
+kv_step *gate_round_add_reads(const struct gate_batch *batch, uint32_t first, kv_step *step)
+{
+    for (const struct gate_key *key = batch->keys + first; key < batch->keys + batch->key_count;
+         key++) {
+        *step++ = (kv_step){.code = key->needs_value ? KV_STEP_GET : KV_STEP_STAT,
+                            .key = gate_bytes(key->key)};
+        *step++ = (kv_step){.code = KV_STEP_STAT, .key = gate_bytes(key->key)};
+    }
+    return step;
+}
+
+/* The keys from `first` on: all of them, or those that a script has just found. */
+static void send_read(struct gate_batch *batch, uint32_t first)
+{
+    const bool anew = batch->script.asked == NULL, locked = batch->lock.clock != 0;
+    kv_step *steps = batch->queue->steps;
+    if (anew) {
+        begin_try(batch);
+    }
+    batch->scattered = first > 0;
+    if (batch->key_count == 0) {
+        (void)take_read(batch, /* read */ NULL);
+        compute(batch);
+        return;
+    }
+    const kv_step *end = gate_round_add_reads(batch, first, steps);
+    /* With no_wait, as under a token, a read is ordered and gets a timestamp of its own. The holder
+     * of a lock must not wait for another. */
     const kv_op op = {.code = KV_OP_TXN,
                       .steps = steps,
-                      .step_count = 2 * batch->key_count,
-                      .no_wait = batch->reads_in_order && batch->lock.clock == 0,
-                      .token = batch->lock};
+                      .step_count = (uint32_t)(end - steps),
+                      .no_wait = locked ? !anew : batch->reads_in_order,
+                      .token = anew ? batch->lock : (kv_token){0}};
     gate_batch_submit(batch, &op, on_read);
 }
+
+/* ---- Keys ---- */
 
 static void add_key(void *context, kv_slice key)
 {
     struct gate_batch *batch = context;
     if (batch->key_count <= GATE_ROUND_KEYS_MAX && redis_view_find(&batch->view, key) == NULL) {
         (void)redis_view_add(&batch->view, key, /* stored */ NULL);
-        batch->keys[batch->key_count++] = key;
+        batch->keys[batch->key_count++] = (struct gate_key){.key = key};
     }
 }
 
-/* The other keys get the row of a STAT in place of a value, which none of their commands looks at. */
+bool gate_round_discover(struct gate_batch *batch, const struct redis_call *call)
+{
+    const uint32_t known = batch->key_count;
+    for (uint32_t i = 0; i < redis_key_count(call) && batch->key_count <= GATE_ROUND_KEYS_MAX;
+         i++) {
+        const kv_slice key = redis_key(call, i);
+        bool found = redis_view_find(&batch->view, key) != NULL;
+        for (uint32_t other = known; other < batch->key_count; other++) {
+            found = found || kv_slice_equal(batch->keys[other].key, key);
+        }
+        if (!found) {
+            void *copy = memcpy(kv_alloc(key.size), key.data, key.size);
+            batch->keys[batch->key_count++] =
+                (struct gate_key){.key = {copy, key.size}, .copy = copy, .needs_value = true};
+        }
+    }
+    if (batch->key_count == known) {
+        return false;
+    }
+    if (batch->key_count > GATE_ROUND_KEYS_MAX) {
+        gate_batch_split(batch, TOO_MANY_KEYS);
+    } else {
+        script_run_pause(&batch->script.run);
+        send_read(batch, known);
+    }
+    return true;
+}
+
+/* The other keys get the row of a STAT in place of a value, which none of their commands looks at.
+ * A script may look at any. */
 static void find_needed_values(struct gate_batch *batch)
 {
     const struct gate_task *task;
-    batch->needs_value = kv_alloc_zero(batch->key_count, sizeof *batch->needs_value);
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        batch->keys[i].needs_value = batch->scripts;
+    }
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
         for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
             const uint32_t count = redis_call_needs_values(call) ? redis_key_count(call) : 0;
             for (uint32_t i = 0; i < count; i++) {
                 const struct redis_entry *entry = redis_view_find(&batch->view, redis_key(call, i));
-                batch->needs_value[entry - batch->view.entries] = true;
+                batch->keys[entry - batch->view.entries].needs_value = true;
             }
         }
     }
@@ -249,15 +410,36 @@ static void find_needed_values(struct gate_batch *batch)
 void gate_round_begin(struct gate_batch *batch)
 {
     const struct gate_task *task;
-    batch->keys = kv_alloc(batch->weight * sizeof *batch->keys);
+    batch->view.pager = (struct redis_pager){.cache = batch->queue->options.pages,
+                                             .converts = batch->queue->options.paging};
+    batch->keys =
+        kv_alloc((batch->scripts ? GATE_ROUND_KEYS_MAX + 1 : batch->weight) * sizeof *batch->keys);
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
         gate_task_each_key(task, add_key, batch);
     }
     if (batch->key_count > GATE_ROUND_KEYS_MAX) {
         gate_batch_split(batch, TOO_MANY_KEYS);
-    } else {
-        find_needed_values(batch);
-        send_read(batch);
+        return;
     }
+    find_needed_values(batch);
+    begin_try(batch);
+    if (batch->writes && batch->key_count > 0 && gate_recent_guess(batch)) {
+        batch->scattered = true;
+        batch->view.now_ms = gate_unix_us() / 1000;
+        compute(batch);
+    } else {
+        send_read(batch, 0);
+    }
+}
+
+void gate_round_close(struct gate_batch *batch)
+{
+    gate_script_stop(batch);
+    gate_script_forget(batch);
+    forget_reads(batch);
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        kv_free(batch->keys[i].copy);
+    }
+    kv_free(batch->keys);
 }

@@ -18,15 +18,20 @@ void gate_task_survey(struct gate_task *task)
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
         const uint32_t keys = call->command == NULL ? 0 : redis_key_count(call);
         task->bytes += call->bytes;
-        if (keys > 0) {
+        const bool script = call->command != NULL && call->command->way == REDIS_WAY_SCRIPT;
+        if (keys > 0 || script) {
             const uint32_t steps = gate_direct_steps(call, /* ret */ NULL);
             task->key_count += keys;
             task->step_count += steps;
             task->direct = task->direct && steps > 0 && task->step_count <= KV_TXN_STEPS_MAX;
             task->publishes = task->publishes || call->command->keys == REDIS_KEYS_MESSAGES;
             task->writes = task->writes || redis_command_writes(call->command);
+            task->browses = task->browses || call->command->way == REDIS_WAY_BROWSE;
+            task->scripts = task->scripts || script;
         }
     }
+    /* A bundle that has written cannot start over for a missing page. */
+    task->direct = task->direct && !(task->browses && task->writes);
 }
 
 void gate_task_destroy(struct gate_task **task)

@@ -32,10 +32,12 @@ struct gate_task {
     struct gate_watched *watched;
     bool transaction;
     bool unordered;             /* it only reads, and need not see what is queued before it */
+    int64_t sequence;           /* it takes effect after earlier tasks with this one; 0: none */
+    struct door_waiter *waiter; /* if it may block */
     struct redis_reply instead; /* if not empty, the replies of its calls do not count */
 
     /* By gate_task_survey. */
-    bool writes, publishes;
+    bool writes, publishes, browses, scripts;
     bool direct;                    /* it is steps of the store (direct.h) */
     uint32_t key_count, step_count; /* a key counts as often as it is named */
     size_t bytes;
@@ -48,10 +50,17 @@ struct gate_task {
     bool alone;                 /* it shares no batch */
     uint32_t lane;              /* the partition of all its keys; 0: several, or not known */
     uint64_t deadline_us;       /* for beginning */
-    struct gate_claim **claims; /* key_count; NULL: none */
+    struct gate_claim **claims; /* of its keys and its sequence; NULL: none */
+    const char *failure;        /* its script was killed, so its round goes on without it */
+    bool pardoned;              /* that has happened once */
 };
 
 TAILQ_HEAD(gate_tasks, gate_task);
+
+static inline bool gate_task_needs_queue(const struct gate_task *task)
+{
+    return task->key_count > 0 || task->scripts;
+}
 
 void gate_task_survey(struct gate_task *task);
 void gate_task_destroy(struct gate_task **task);

@@ -15,10 +15,19 @@
 /* The largest long double has 4933 digits. */
 #define FLOAT_BYTES_MAX (5 * 1024)
 
-const struct redis_command *const redis_tables[] = {
-    redis_string_commands, redis_key_commands,     redis_hash_commands,
-    redis_set_commands,    redis_sorted_commands,  redis_list_commands,
-    redis_lcs_commands,    redis_message_commands, NULL};
+const struct redis_command *const redis_tables[] = {redis_string_commands,
+                                                    redis_key_commands,
+                                                    redis_hash_commands,
+                                                    redis_set_commands,
+                                                    redis_sorted_commands,
+                                                    redis_list_commands,
+                                                    redis_lcs_commands,
+                                                    redis_message_commands,
+                                                    redis_range_commands,
+                                                    redis_pop_commands,
+                                                    redis_algebra_commands,
+                                                    redis_stream_commands,
+                                                    NULL};
 
 struct redis_call *redis_call_new(const struct redis_reader *reader)
 {
@@ -43,42 +52,22 @@ void redis_call_destroy(struct redis_call **call)
         struct redis_call *first = *call;
         *call = first->next;
         kv_buffer_close(&first->reply.bytes);
+        kv_buffer_close(&first->ends);
+        kv_free(first->stored_keys);
         kv_free(first);
     }
 }
 
-uint32_t redis_key_count(const struct redis_call *call)
+static void run(void *call)
 {
-    switch (call->command->keys) {
-    case REDIS_KEYS_NONE:
-        break;
-    case REDIS_KEYS_ONE:
-    case REDIS_KEYS_SECOND:
-    case REDIS_KEYS_MESSAGES:
-        return 1;
-    case REDIS_KEYS_TWO:
-        return 2;
-    case REDIS_KEYS_ALL:
-        return call->count - 1;
-    case REDIS_KEYS_PAIRS:
-        return call->count / 2;
-    }
-    return 0;
+    ((struct redis_call *)call)->command->run(call);
 }
 
-kv_slice redis_key(const struct redis_call *call, uint32_t i)
+bool redis_call_run(struct redis_call *call, struct redis_view *view)
 {
-    const enum redis_keys keys = call->command->keys;
-    return keys == REDIS_KEYS_MESSAGES ? REDIS_OWN_KEY("messages")
-                                       : call->words[keys == REDIS_KEYS_SECOND  ? 2
-                                                     : keys == REDIS_KEYS_PAIRS ? 1 + 2 * i
-                                                                                : 1 + i];
-}
-
-bool redis_is_own_key(kv_slice key)
-{
-    const kv_slice own = REDIS_OWN_KEY("");
-    return key.size >= own.size && memcmp(key.data, own.data, own.size) == 0;
+    call->view = view;
+    call->unserved = false;
+    return redis_pager_try(&view->pager, run, call);
 }
 
 bool redis_command_writes(const struct redis_command *command)
@@ -111,26 +100,6 @@ bool redis_unknown_subcommand(struct redis_call *call)
                        redis_word(call, 1));
 }
 
-bool redis_call_is_valid(struct redis_call *call)
-{
-    const int arity = call->command->arity, count = (int)call->count;
-    if (arity > 0 ? count != arity : count < -arity) {
-        return redis_wrong_arity(call);
-    }
-    for (uint32_t i = 0; i < redis_key_count(call) && call->command->keys != REDIS_KEYS_MESSAGES;
-         i++) {
-        const kv_slice key = redis_key(call, i);
-        if (key.size == 0 || key.size > KV_KEY_BYTES_MAX) {
-            return redis_error(&call->reply, "ERR a key must have 1 to %d bytes", KV_KEY_BYTES_MAX);
-        }
-        if (redis_is_own_key(key)) {
-            return redis_error(&call->reply,
-                               "ERR keys that begin with \\x00kvgate\\x00 are reserved");
-        }
-    }
-    return true;
-}
-
 struct redis_entry *redis_entry(struct redis_call *call, uint32_t i)
 {
     struct redis_entry *entry = redis_view_find(call->view, call->words[i]);
@@ -141,18 +110,31 @@ struct redis_entry *redis_entry(struct redis_call *call, uint32_t i)
 struct redis_entry *redis_typed(struct redis_call *call, uint32_t i, enum redis_kind kind)
 {
     struct redis_entry *entry = redis_entry(call, i);
-    if (redis_entry_exists(entry) && entry->value.kind != kind) {
-        redis_error(&call->reply,
-                    "WRONGTYPE Operation against a key holding the wrong kind of value");
+    struct redis_value *value = &entry->value;
+    struct redis_pager *pager = &call->view->pager;
+    if (redis_entry_exists(entry) && value->kind != kind) {
+        redis_error(&call->reply, REDIS_WRONG_TYPE);
         return NULL;
     }
-    if (redis_entry_exists(entry) && kind != REDIS_STRING && !redis_value_open(&entry->value)) {
+    if (kind == REDIS_STRING || (value->items != NULL && value->items->kind == kind)) {
+        return entry;
+    }
+    value->items = redis_entry_exists(entry)
+                       ? redis_collection_open(pager, entry->key, value->bytes)
+                       : redis_collection_new(pager, entry->key, kind);
+    if (value->items == NULL) {
         redis_error(&call->reply,
                     "ERR this %s is corrupt: its bytes were changed outside the gateway",
                     redis_kind_name(kind));
         return NULL;
     }
     return entry;
+}
+
+struct redis_collection *redis_items(struct redis_call *call, uint32_t i, enum redis_kind kind)
+{
+    const struct redis_entry *entry = redis_typed(call, i, kind);
+    return entry == NULL ? NULL : entry->value.items;
 }
 
 bool redis_integer_at(struct redis_call *call, uint32_t i, int64_t *ret)
@@ -188,7 +170,7 @@ bool redis_add_integer(struct redis_call *call, const kv_slice *text, int64_t by
         return redis_error(&call->reply, REDIS_OVERFLOW);
     }
     snprintf(digits, sizeof digits, "%" PRId64, sum);
-    *ret = redis_view_keep(call->view, kv_slice_of_text(digits));
+    *ret = redis_pager_keep(&call->view->pager, kv_slice_of_text(digits));
     redis_integer(&call->reply, sum);
     return true;
 }
@@ -212,6 +194,22 @@ bool redis_float_at(struct redis_call *call, uint32_t i, long double *ret)
     return float_parse(call->words[i], ret) || redis_error(&call->reply, REDIS_NO_FLOAT);
 }
 
+bool redis_timeout_at(struct redis_call *call, uint32_t i)
+{
+    long double seconds;
+    if (!float_parse(call->words[i], &seconds)) {
+        return redis_error(&call->reply, "ERR timeout is not a float or out of range");
+    }
+    if (seconds < 0) {
+        return redis_error(&call->reply, "ERR timeout is negative");
+    }
+    if (seconds * 1000 >= (long double)(INT64_MAX - call->view->now_ms)) {
+        return redis_error(&call->reply, "ERR timeout is out of range");
+    }
+    call->wait_ms = (int64_t)ceill(seconds * 1000);
+    return true;
+}
+
 bool redis_add_float(struct redis_call *call, const kv_slice *text, long double by,
                      const char *wrong, kv_slice *ret)
 {
@@ -228,7 +226,8 @@ bool redis_add_float(struct redis_call *call, const kv_slice *text, long double 
         size--;
     }
     digits[size - (digits[size - 1] == '.')] = '\0';
-    *ret = redis_view_keep(call->view, kv_slice_of_text(strcmp(digits, "-0") == 0 ? "0" : digits));
+    *ret = redis_pager_keep(&call->view->pager,
+                            kv_slice_of_text(strcmp(digits, "-0") == 0 ? "0" : digits));
     redis_bulk(&call->reply, *ret);
     return true;
 }

@@ -9,16 +9,20 @@
 #include "client/gate/redis/commands/reply.h"
 #include "client/gate/redis/commands/request.h"
 #include "client/gate/redis/commands/view.h"
+#include "client/gate/redis/pages/names.h"
 
-/* Keys that begin with this are the gate's own. [gate.md, R4] */
-#define REDIS_OWN_PREFIX    "\0kvgate\0"
-#define REDIS_OWN_KEY(name) kv_slice_of(REDIS_OWN_PREFIX name, sizeof(REDIS_OWN_PREFIX name) - 1)
+#define REDIS_WRONG_TYPE  "WRONGTYPE Operation against a key holding the wrong kind of value"
+#define REDIS_NO_DATABASE "ERR DB index is out of range"
 
 /* What a command needs. */
 enum redis_way {
     REDIS_WAY_READ,    /* the values of its keys */
-    REDIS_WAY_INSPECT, /* their ends or versions, too */
-    REDIS_WAY_CHANGE,  /* and may change them */
+    REDIS_WAY_BROWSE,  /* the items of collections, which may need pages */
+    REDIS_WAY_INSPECT, /* only their ends or versions */
+    REDIS_WAY_AWAIT,   /* as BROWSE, and it may block */
+    REDIS_WAY_CHANGE,  /* all that, and may change them */
+    REDIS_WAY_POP,     /* as CHANGE, and it may block */
+    REDIS_WAY_SCRIPT,  /* a process that runs Lua; it may use keys that it has not named */
     REDIS_WAY_PUT,     /* as CHANGE, but its usual forms are steps of the store (direct.h) */
     REDIS_WAY_DELETE,
     REDIS_WAY_ADD,
@@ -34,8 +38,15 @@ enum redis_keys {
     REDIS_KEYS_TWO,
     REDIS_KEYS_ALL,
     REDIS_KEYS_PAIRS,
-    REDIS_KEYS_SECOND,  /* behind a subcommand */
-    REDIS_KEYS_MESSAGES /* none; it has the key through which messages are published */
+    REDIS_KEYS_SECOND,    /* behind a subcommand */
+    REDIS_KEYS_BUT_LAST,  /* a timeout follows */
+    REDIS_KEYS_COUNTED,   /* word 1 says how many follow */
+    REDIS_KEYS_COUNTED_2, /* word 2 does */
+    REDIS_KEYS_STORED,    /* word 1 is a key, and word 2 says how many more follow */
+    REDIS_KEYS_STREAMS,   /* the first half of the words after STREAMS */
+    REDIS_KEYS_MOVED,     /* word 1, here and in the database of word 2 */
+    REDIS_KEYS_COPIED,    /* words 1 and 2, the latter in the database that follows DB */
+    REDIS_KEYS_MESSAGES   /* none; it has the key through which messages are published */
 };
 
 /* How a time is given: bits. */
@@ -55,7 +66,8 @@ struct redis_command {
 
 extern const struct redis_command redis_string_commands[], redis_key_commands[],
     redis_hash_commands[], redis_set_commands[], redis_sorted_commands[], redis_list_commands[],
-    redis_lcs_commands[], redis_message_commands[];
+    redis_lcs_commands[], redis_message_commands[], redis_range_commands[], redis_pop_commands[],
+    redis_algebra_commands[], redis_stream_commands[];
 
 /* All of these tables, and NULL. */
 extern const struct redis_command *const redis_tables[];
@@ -67,6 +79,19 @@ struct redis_call {
     void *context;                       /* of ways without a view */
     struct redis_reply reply;
     size_t bytes; /* of memory, without the reply */
+
+    /* By redis_call_bind, which also replaces the words that are keys, except those of a script. */
+    const kv_slice *keys; /* as stored */
+    uint32_t key_count, database;
+    void *stored_keys;
+
+    /* Of a command that may block. It never does so itself: it replies with null, and whoever runs it
+     * may run it again. [gate.md, R28] */
+    bool unserved;         /* it found nothing, and would like to wait */
+    int64_t wait_ms;       /* 0: for ever */
+    bool waited;           /* set by the caller: it has been unserved before */
+    struct kv_buffer ends; /* XREAD: what $ meant at first, for each key */
+
     uint32_t count;
     kv_slice words[]; /* each has a NUL behind it */
 };
@@ -77,9 +102,19 @@ struct redis_call *redis_call_new(const struct redis_reader *reader);
 /* And those behind it. */
 void redis_call_destroy(struct redis_call **call);
 
-uint32_t redis_key_count(const struct redis_call *call);
-kv_slice redis_key(const struct redis_call *call, uint32_t i);
-bool redis_is_own_key(kv_slice key);
+/* Run a bound command on a view that has its keys. False: it was left, and the view's pager says why. */
+bool redis_call_run(struct redis_call *call, struct redis_view *view);
+
+static inline uint32_t redis_key_count(const struct redis_call *call)
+{
+    return call->key_count;
+}
+
+static inline kv_slice redis_key(const struct redis_call *call, uint32_t i)
+{
+    return call->keys[i];
+}
+
 bool redis_command_writes(const struct redis_command *command);
 
 /* False: it needs only the existence, versions and expiry times of its keys, so their sizes must not
@@ -101,13 +136,25 @@ struct redis_entry *redis_entry(struct redis_call *call, uint32_t i);
 
 /* ---- False or NULL: the call has its error. ---- */
 
-/* Whether it has the number of words and the keys that its command can run with. */
-bool redis_call_is_valid(struct redis_call *call);
+/* Check the number of its words, and find its keys in a database. */
+bool redis_call_bind(struct redis_call *call, uint32_t database);
+bool redis_call_has_arity(const struct redis_call *call);
+bool redis_database_at(struct redis_call *call, uint32_t i, uint32_t *ret);
 bool redis_wrong_arity(struct redis_call *call);
 bool redis_unknown_subcommand(struct redis_call *call);
 
 /* The entry of word i, absent or of this kind, and opened. */
 struct redis_entry *redis_typed(struct redis_call *call, uint32_t i, enum redis_kind kind);
+
+/* Its items. */
+struct redis_collection *redis_items(struct redis_call *call, uint32_t i, enum redis_kind kind);
+
+/* The number in word i of the keys that follow it. A command that has one reads it first, and is run
+ * without a view if it is wrong. */
+bool redis_key_count_at(struct redis_call *call, uint32_t i, uint32_t *ret);
+
+/* Word i as the seconds that it may block. */
+bool redis_timeout_at(struct redis_call *call, uint32_t i);
 
 bool redis_integer_at(struct redis_call *call, uint32_t i, int64_t *ret);
 bool redis_float_at(struct redis_call *call, uint32_t i, long double *ret);
@@ -139,6 +186,19 @@ void redis_run_count(struct redis_call *call);
 void redis_run_has(struct redis_call *call);
 void redis_run_remove(struct redis_call *call);
 void redis_run_scan(struct redis_call *call);
+void redis_run_random(struct redis_call *call);
+
+/* Ascending ranks of so many different items out of `size`; each set is as likely as any other. */
+const size_t *redis_draw(struct redis_view *view, size_t wanted, size_t size);
+
+/* The head of so many items; and one item, with its value or score if `paired`. In RESP3 a pair is an
+ * array. */
+void redis_reply_items(struct redis_reply *reply, size_t count, bool paired);
+void redis_reply_item(struct redis_reply *reply, enum redis_kind kind, struct redis_item item,
+                      bool paired);
+
+/* Of a word, or the end of one: a NUL follows. */
+bool redis_score_parse(kv_slice word, double *ret);
 
 /* The part of `size` items from `first` to `last`, which count from the end if negative. */
 struct redis_span {

@@ -33,9 +33,13 @@ static void run_memory(struct redis_call *call)
         redis_error(&call->reply, REDIS_SYNTAX);
     } else if (!redis_entry_exists(entry)) {
         redis_null(&call->reply);
-    } else {
+    } else if (entry->value.kind == REDIS_STRING ||
+               redis_typed(call, 2, entry->value.kind) != NULL) {
+        const struct redis_value *value = &entry->value;
         redis_integer(&call->reply,
-                      (int64_t)(entry->key.size + redis_value_seal(&entry->value).size));
+                      (int64_t)(entry->key.size + (value->kind == REDIS_STRING
+                                                       ? value->bytes.size
+                                                       : redis_weight(value->items))));
     }
 }
 
@@ -54,13 +58,22 @@ static void run_object(struct redis_call *call)
     }
 }
 
-static void copy(struct redis_entry *from, struct redis_entry *to)
+/* From word 1 to word 2. Pages carry their key's name, so a collection is built again.
+ * False: the call has its error. */
+static bool copy(struct redis_call *call)
 {
-    redis_entry_set(to, redis_value_seal(&from->value));
-    (void)redis_value_grow(&to->value, 0);
-    to->value.kind = from->value.kind;
+    struct redis_entry *from = redis_entry(call, 1), *to = redis_entry(call, 2);
+    if (from->value.kind == REDIS_STRING) {
+        redis_entry_set(to, from->value.bytes);
+        (void)redis_value_grow(&to->value, 0);
+    } else if (redis_typed(call, 1, from->value.kind) != NULL) {
+        redis_entry_store(to, redis_collection_copy(from->value.items, to->key));
+    } else {
+        return false;
+    }
     to->life = from->life == REDIS_LIFE_KEPT ? REDIS_LIFE_ENDS : from->life;
     to->end_ms = from->end_ms;
+    return true;
 }
 
 enum { ALWAYS, IF_ABSENT };
@@ -74,8 +87,10 @@ static void run_rename(struct redis_call *call)
         redis_error(&call->reply, "ERR no such key");
         return;
     }
+    if (moves && !copy(call)) {
+        return;
+    }
     if (moves) {
-        copy(from, to);
         redis_entry_remove(from);
     }
     if (asks) {
@@ -85,34 +100,31 @@ static void run_rename(struct redis_call *call)
     }
 }
 
-static bool read_copy_options(struct redis_call *call, bool *ret_replaces)
-{
-    for (uint32_t i = 3; i < call->count; i++) {
-        int64_t database;
-        if (redis_word_is(call, i, "replace")) {
-            *ret_replaces = true;
-        } else if (!redis_word_is(call, i, "db") || i + 1 == call->count) {
-            return redis_error(&call->reply, REDIS_SYNTAX);
-        } else if (!redis_integer_at(call, ++i, &database)) {
-            return false;
-        } else if (database != 0) {
-            return redis_error(&call->reply, "ERR DB index is out of range");
-        }
-    }
-    return !kv_slice_equal(call->words[1], call->words[2]) ||
-           redis_error(&call->reply, "ERR source and destination objects are the same");
-}
+enum { COPIES, MOVES };
 
+/* Word 2 is the destination, in the database that the call names. */
 static void run_copy(struct redis_call *call)
 {
     struct redis_entry *from = redis_entry(call, 1), *to = redis_entry(call, 2);
     bool replaces = false;
-    if (!read_copy_options(call, &replaces)) {
+    for (uint32_t i = 3; i < call->count; i++) {
+        if (redis_word_is(call, i, "replace")) {
+            replaces = true;
+        } else if (!redis_word_is(call, i, "db") || ++i == call->count) {
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return;
+        }
+    }
+    if (from == to) {
+        redis_error(&call->reply, "ERR source and destination objects are the same");
         return;
     }
     const bool copies = redis_entry_exists(from) && (replaces || !redis_entry_exists(to));
-    if (copies) {
-        copy(from, to);
+    if (copies && !copy(call)) {
+        return;
+    }
+    if (copies && call->command->variant == MOVES) {
+        redis_entry_remove(from);
     }
     redis_integer(&call->reply, copies);
 }
@@ -194,11 +206,12 @@ const struct redis_command redis_key_commands[] = {
     {"exists", -2, REDIS_KEYS_ALL, REDIS_WAY_READ, run_count, 0},
     {"touch", -2, REDIS_KEYS_ALL, REDIS_WAY_READ, run_count, 0},
     {"type", 2, REDIS_KEYS_ONE, REDIS_WAY_READ, run_type, 0},
-    {"memory", -3, REDIS_KEYS_SECOND, REDIS_WAY_READ, run_memory, 0},
+    {"memory", -3, REDIS_KEYS_SECOND, REDIS_WAY_BROWSE, run_memory, 0},
     {"object", 3, REDIS_KEYS_SECOND, REDIS_WAY_READ, run_object, 0},
     {"rename", 3, REDIS_KEYS_TWO, REDIS_WAY_CHANGE, run_rename, ALWAYS},
     {"renamenx", 3, REDIS_KEYS_TWO, REDIS_WAY_CHANGE, run_rename, IF_ABSENT},
-    {"copy", -3, REDIS_KEYS_TWO, REDIS_WAY_CHANGE, run_copy, 0},
+    {"copy", -3, REDIS_KEYS_COPIED, REDIS_WAY_CHANGE, run_copy, COPIES},
+    {"move", 3, REDIS_KEYS_MOVED, REDIS_WAY_CHANGE, run_copy, MOVES},
     {"expire", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_expire, REDIS_SECONDS},
     {"pexpire", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_expire, REDIS_MILLISECONDS},
     {"expireat", -3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_expire, REDIS_SECONDS | REDIS_UNIX},

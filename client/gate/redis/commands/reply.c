@@ -122,6 +122,21 @@ void redis_push(struct redis_reply *reply, size_t count)
     add_number(reply, reply->resp3 ? '>' : '*', (int64_t)count);
 }
 
+void redis_array_at(struct redis_reply *reply, size_t at, size_t count)
+{
+    char text[NUMBER_BYTES_MAX];
+    const size_t size = (size_t)snprintf(text, sizeof text, "*%zu\r\n", count);
+    kv_buffer_append(&reply->bytes, text, size);
+    memmove(reply->bytes.data + at + size, reply->bytes.data + at, reply->bytes.size - size - at);
+    memcpy(reply->bytes.data + at, text, size);
+}
+
+bool redis_reply_is_error(const struct redis_reply *reply, const char *code)
+{
+    return reply->bytes.size > strlen(code) && reply->bytes.data[0] == '-' &&
+           memcmp(reply->bytes.data + 1, code, strlen(code)) == 0;
+}
+
 void redis_elements(struct redis_reply *reply, struct redis_reply *elements)
 {
     kv_buffer_append(&reply->bytes, elements->bytes.data, elements->bytes.size);

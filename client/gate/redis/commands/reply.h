@@ -46,6 +46,11 @@ void redis_map(struct redis_reply *reply, size_t count);
 void redis_unordered(struct redis_reply *reply, size_t count);
 void redis_push(struct redis_reply *reply, size_t count);
 
+/* Put the head of an array in front of the elements from byte `at` on. */
+void redis_array_at(struct redis_reply *reply, size_t at, size_t count);
+
+bool redis_reply_is_error(const struct redis_reply *reply, const char *code);
+
 /* Elements that were put together before their count was known; frees them. */
 void redis_elements(struct redis_reply *reply, struct redis_reply *elements);
 

@@ -6,10 +6,28 @@
 
 #include "multicast/base/limits.h"
 
-struct redis_copy {
-    struct redis_copy *next;
-    uint8_t bytes[];
-};
+static void close_value(struct redis_value *value)
+{
+    kv_buffer_close(&value->own);
+    *value = (struct redis_value){0};
+}
+
+uint8_t *redis_value_grow(struct redis_value *value, size_t size)
+{
+    struct kv_buffer *own = &value->own;
+    if (own->data == NULL) {
+        kv_buffer_reserve(own, 1); /* so that an empty one has an address */
+        kv_buffer_append(own, value->bytes.data, value->bytes.size);
+    }
+    if (size > own->size) {
+        kv_buffer_reserve(own, size - own->size);
+        memset(own->data + own->size, 0, size - own->size);
+        own->size = size;
+    }
+    value->bytes = kv_buffer_slice(own);
+    value->items = NULL;
+    return own->data;
+}
 
 struct redis_entry *redis_view_add(struct redis_view *view, kv_slice key, const kv_slice *stored)
 {
@@ -37,58 +55,52 @@ struct redis_entry *redis_view_find(struct redis_view *view, kv_slice key)
     return NULL;
 }
 
-kv_slice redis_view_keep(struct redis_view *view, kv_slice bytes)
+static void seal(void *context)
 {
-    struct redis_copy *copy = kv_alloc(sizeof *copy + bytes.size);
-    copy->next = view->copies;
-    view->copies = copy;
-    if (bytes.size > 0) {
-        memcpy(copy->bytes, bytes.data, bytes.size);
-    }
-    return kv_slice_of(copy->bytes, bytes.size);
-}
-
-const char *redis_view_seal(struct redis_view *view)
-{
+    struct redis_view *view = context;
     for (uint32_t i = 0; i < view->count; i++) {
         struct redis_value *value = &view->entries[i].value;
-        if (!view->entries[i].changed) {
+        if (!view->entries[i].changed || value->kind == REDIS_NONE) {
             continue;
         }
-        if (redis_value_seal(value).size > KV_VALUE_BYTES_MAX) {
-            return "ERR the value would exceed its limit of 1 MiB; nothing was changed";
-        }
-        if (value->kind == REDIS_STRING && redis_is_reserved(value->bytes)) {
-            return "ERR a string cannot begin with the bytes FF FF FF 6B 76 01; nothing was "
-                   "changed";
+        if (value->items != NULL) {
+            value->bytes = redis_collection_seal(value->items, view->nonce);
+        } else if (value->bytes.size > KV_VALUE_BYTES_MAX) {
+            redis_pager_leave(&view->pager,
+                              "ERR the value would exceed its limit of 1 MiB; nothing was changed");
+        } else if (value->kind == REDIS_STRING && redis_is_reserved(value->bytes)) {
+            redis_pager_leave(&view->pager, "ERR a string cannot begin with the bytes FF FF FF 6B "
+                                            "76 01; nothing was changed");
         }
     }
-    return NULL;
+}
+
+bool redis_view_seal(struct redis_view *view)
+{
+    return redis_pager_try(&view->pager, seal, view);
 }
 
 void redis_view_clear(struct redis_view *view)
 {
     while (view->count > 0) {
-        redis_value_close(&view->entries[--view->count].value);
+        close_value(&view->entries[--view->count].value);
     }
-    while (view->copies != NULL) {
-        struct redis_copy *copy = view->copies;
-        view->copies = copy->next;
-        kv_free(copy);
-    }
+    redis_pager_clear(&view->pager);
     view->found = 0;
 }
 
 void redis_view_close(struct redis_view *view)
 {
     redis_view_clear(view);
+    redis_pager_close(&view->pager);
     kv_free(view->entries);
-    *view = (struct redis_view){0};
+    view->entries = NULL;
+    view->capacity = 0;
 }
 
 void redis_entry_set(struct redis_entry *entry, kv_slice string)
 {
-    redis_value_close(&entry->value);
+    close_value(&entry->value);
     entry->value = (struct redis_value){.kind = REDIS_STRING, .bytes = string};
     entry->changed = true;
 }
@@ -96,20 +108,28 @@ void redis_entry_set(struct redis_entry *entry, kv_slice string)
 void redis_entry_remove(struct redis_entry *entry)
 {
     if (redis_entry_exists(entry)) {
-        redis_value_close(&entry->value);
+        close_value(&entry->value);
         redis_entry_persist(entry);
         entry->changed = true;
     }
 }
 
-void redis_entry_changed(struct redis_entry *entry, enum redis_kind kind)
+void redis_entry_changed(struct redis_entry *entry)
 {
-    entry->value.kind = kind;
-    entry->value.opened = true;
-    entry->changed = true;
-    if (entry->value.count == 0) {
+    const struct redis_collection *items = entry->value.items;
+    if (redis_count(items) == 0 && items->kind != REDIS_STREAM) {
         redis_entry_remove(entry);
+    } else {
+        entry->value.kind = items->kind;
+        entry->changed = true;
     }
+}
+
+void redis_entry_store(struct redis_entry *entry, struct redis_collection *items)
+{
+    redis_entry_remove(entry);
+    entry->value.items = items;
+    redis_entry_changed(entry);
 }
 
 void redis_entry_expire(const struct redis_view *view, struct redis_entry *entry,

@@ -5,7 +5,7 @@
 #ifndef CLIENT_GATE_REDIS_VIEW_H
 #define CLIENT_GATE_REDIS_VIEW_H
 
-#include "client/gate/redis/commands/value.h"
+#include "client/gate/redis/pages/collection.h"
 #include "multicast/base/prng.h"
 
 /* What becomes of the time at which a key goes. */
@@ -15,8 +15,16 @@ enum redis_life {
     REDIS_LIFE_LASTS /* end_ms - now_ms, from when the store has it: the gate's clock does not count */
 };
 
+/* Zero is no value. */
+struct redis_value {
+    enum redis_kind kind;
+    kv_slice bytes;                 /* as stored; out of date while there are `items` */
+    struct kv_buffer own;           /* where they are, if they were made here */
+    struct redis_collection *items; /* NULL: it is not opened. An absent key may have empty ones */
+};
+
 struct redis_entry {
-    kv_slice key;
+    kv_slice key;     /* as stored */
     kv_slice version; /* as it was read; empty: there was no such key */
     struct redis_value value;
     bool changed; /* the value */
@@ -24,14 +32,15 @@ struct redis_entry {
     int64_t end_ms; /* Unix time; 0: none */
 };
 
-/* Zero is an empty one. */
+/* Zero with the pager's cache is an empty one. */
 struct redis_view {
     struct redis_entry *entries;
     uint32_t count, capacity;
     uint32_t found; /* last: commands mostly ask in order */
     int64_t now_ms; /* Unix time */
     struct kv_prng chance;
-    struct redis_copy *copies;
+    uint64_t nonce; /* for sealing: see redis_collection_seal */
+    struct redis_pager pager;
 };
 
 /* Add a key; `stored` NULL: it is absent. Entries are valid until the next one is added. */
@@ -40,14 +49,15 @@ struct redis_entry *redis_view_add(struct redis_view *view, kv_slice key, const 
 /* NULL: it was not added. */
 struct redis_entry *redis_view_find(struct redis_view *view, kv_slice key);
 
-/* A copy that lasts until the view is cleared. */
-kv_slice redis_view_keep(struct redis_view *view, kv_slice bytes);
+/* Encode the values that have changed. False: the pager says why not. */
+bool redis_view_seal(struct redis_view *view);
 
-/* NULL, or the error that says why what has changed cannot be stored. Seals those values. */
-const char *redis_view_seal(struct redis_view *view);
-
+/* Clearing keeps the pager's pages; closing releases them, and the view can be used again. */
 void redis_view_clear(struct redis_view *view);
 void redis_view_close(struct redis_view *view);
+
+/* Make the bytes its own and at least so many, filled with zeros, and return them to be changed. */
+uint8_t *redis_value_grow(struct redis_value *value, size_t size);
 
 static inline bool redis_entry_exists(const struct redis_entry *entry)
 {
@@ -63,8 +73,12 @@ static inline bool redis_entry_is_touched(const struct redis_entry *entry)
 void redis_entry_set(struct redis_entry *entry, kv_slice string);
 void redis_entry_remove(struct redis_entry *entry);
 
-/* Its items have changed: it is of this kind now, or gone if it has none. */
-void redis_entry_changed(struct redis_entry *entry, enum redis_kind kind);
+/* Its items have changed: it is of their kind now, or gone if it has none and is no stream. Do not
+ * use them afterwards. */
+void redis_entry_changed(struct redis_entry *entry);
+
+/* It becomes a collection that was made for its key, without an expiry time. */
+void redis_entry_store(struct redis_entry *entry, struct redis_collection *items);
 
 /* It gets this end, or goes if that has passed; it loses its end. */
 void redis_entry_expire(const struct redis_view *view, struct redis_entry *entry,

@@ -4,6 +4,7 @@
  *
  * PUBLISH is answered when its message has come back through those watches, and counts who got it.
  * So whatever a subscriber does after that reply comes after the message. [gate.md, R21] */
+#include <stdio.h>
 #include <string.h>
 
 #include "client/gate/redis/server/door_internal.h"
@@ -11,7 +12,7 @@
 #include "client/lib/kv_watch.h"
 
 /* Of one connection; each message is compared with all of them. */
-#define SUBSCRIPTIONS_MAX 1024
+#define SUBSCRIPTIONS_MAX 4096
 
 /* Unsent to a subscriber, as in Redis. */
 #define BEHIND_BYTES_MAX (32 * 1024 * 1024)
@@ -136,6 +137,41 @@ static int64_t count_receivers(const struct door *door, uint64_t timestamp, kv_s
     return count;
 }
 
+void door_channels_each(const struct door *door,
+                        void (*visit)(void *context, bool pattern, kv_slice name), void *context)
+{
+    const struct door_tenant *tenant;
+    const struct door_connection *connection;
+    LIST_FOREACH(tenant, &door->tenants, in_door)
+    {
+        LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
+        {
+            for (const struct door_subscription *at = connection->subscriptions;
+                 at != NULL && is_listening(connection); at = at->next) {
+                visit(context, at->by == BY_PATTERN, name_of(at));
+            }
+        }
+    }
+}
+
+struct tally {
+    kv_slice channel;
+    int64_t count;
+};
+
+static void count_subscription(void *context, bool pattern, kv_slice name)
+{
+    struct tally *tally = context;
+    tally->count += (pattern ? redis_pattern_matches : kv_slice_equal)(name, tally->channel);
+}
+
+int64_t door_channels_count(void *door, kv_slice channel)
+{
+    struct tally tally = {channel, 0};
+    door_channels_each(door, count_subscription, &tally);
+    return tally.count;
+}
+
 static void forget_departed(struct door *door, uint32_t kept)
 {
     struct door_subscription **place = &door->departed;
@@ -212,9 +248,12 @@ static void deliver(struct door_tenant *tenant, struct origin origin, kv_slice c
     }
 }
 
-static void notify(struct door_tenant *tenant, const kv_change *change, const char *front,
+static void notify(struct door_tenant *tenant, const kv_change *change, const char *kind,
                    kv_slice rest, kv_slice text)
 {
+    char front[sizeof "__keyspace@4294967295__:"];
+    snprintf(front, sizeof front, "__key%s@%u__:", kind,
+             redis_database_of(gate_slice(change->key)));
     struct kv_buffer channel = {0};
     kv_buffer_append(&channel, front, strlen(front));
     kv_buffer_append(&channel, rest.data, rest.size);
@@ -237,7 +276,7 @@ static void on_key(struct door_tenant *tenant, const kv_change *change)
 {
     const char *events = tenant->door->events;
     const int class = class_of(tenant, change);
-    const kv_slice key = gate_slice(change->key);
+    const kv_slice key = redis_user_key(gate_slice(change->key));
     const kv_slice event = kv_slice_of_text(class == 'x'   ? "expired"
                                             : class == 'g' ? "del"
                                                            : "set");
@@ -245,10 +284,10 @@ static void on_key(struct door_tenant *tenant, const kv_change *change)
         return;
     }
     if (strchr(events, 'K') != NULL) {
-        notify(tenant, change, "__keyspace@0__:", key, event);
+        notify(tenant, change, "space", key, event);
     }
     if (strchr(events, 'E') != NULL) {
-        notify(tenant, change, "__keyevent@0__:", event, key);
+        notify(tenant, change, "event", event, key);
     }
 }
 
@@ -357,6 +396,7 @@ static void remove_at(struct door_connection *connection, struct door_subscripti
         kv_buffer_close(&removed->since[kind]);
     }
     struct door *door = connection->door;
+    door_census_note(door->census);
     if (door->publishing_count == 0 || removed->last == 0) {
         kv_free(removed);
     } else {
@@ -408,6 +448,7 @@ static void subscribe(struct door_connection *connection, struct redis_call *cal
         for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
             note_since(feeds[kind].watch, &(*place)->since[kind]);
         }
+        door_census_note(connection->door->census);
         if (connection->subscription_count++ == 0) {
             LIST_INSERT_HEAD(&connection->tenant->subscribers, connection, in_subscribers);
         }

@@ -220,6 +220,7 @@ static void await(struct door_connection *connection)
 
 void door_connection_turn(struct door_connection *connection)
 {
+    door_waiters_check(connection);
     door_session_advance(connection);
     take_requests(connection);
     transmit(connection);

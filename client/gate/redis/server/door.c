@@ -19,7 +19,10 @@
 #define LISTENER_PAUSE_S 0.1
 
 /* Requests and replies of all connections; beyond it the one that has most is closed. [gate.md, R15] */
-#define MEMORY_BYTES_MAX (256 * 1024 * 1024)
+#define MEMORY_BYTES_MAX   (256 * 1024 * 1024)
+
+#define PAGE_CACHE_BYTES   ((size_t)256 * 1024 * 1024)
+#define SCRIPT_CACHE_BYTES (64 * 1024 * 1024)
 
 /* No command's name is longer. */
 #define NAME_BYTES_MAX 32
@@ -116,20 +119,49 @@ struct door_tenant *door_tenant_of(struct door *door, struct gate_account *accou
     return tenant;
 }
 
+static const struct redis_command *find_command(void *door, kv_slice name)
+{
+    return door_command_find(door, name);
+}
+
+static kv_status open_queue(struct door_tenant *tenant)
+{
+    struct door *door = tenant->door;
+    if (tenant->queue != NULL) {
+        return KV_OK;
+    }
+    const kv_status status =
+        door->gate->stopping ? KV_CLOSED : gate_account_take(tenant->account, &tenant->link.client);
+    if (status == KV_OK) {
+        const struct gate_queue_options options = {.timeout_ms = door->gate->timeout_ms,
+                                                   .loop = door->loop,
+                                                   .pages = door->pages,
+                                                   .scripts = door->scripts,
+                                                   .paging = door->gate->paging,
+                                                   .done = door_session_on_done,
+                                                   .context = door,
+                                                   .on_change = door_waiters_on_change,
+                                                   .find_command = find_command,
+                                                   .count_subscribers = door_channels_count};
+        tenant->queue = gate_queue_new(tenant->link.client, &options);
+        door_link_start(door, &tenant->link);
+    }
+    return status;
+}
+
+bool door_tenant_open(struct door_tenant *tenant)
+{
+    return open_queue(tenant) == KV_OK;
+}
+
 bool door_tenant_connect(struct door_tenant *tenant, struct gate_task *task)
 {
-    if (tenant->queue == NULL) {
-        const kv_status status = gate_account_take(tenant->account, &tenant->link.client);
-        if (status != KV_OK) {
-            gate_reply_failure(&task->instead, status, /* client */ NULL, /* wrote */ false);
-            door_session_on_done(task);
-            return false;
-        }
-        tenant->queue = gate_queue_new(tenant->link.client, tenant->door->gate->timeout_ms,
-                                       door_session_on_done);
-        door_link_start(tenant->door, &tenant->link);
+    const kv_status status = open_queue(tenant);
+    if (status != KV_OK) {
+        gate_reply_failure(&task->instead, status, /* client */ NULL, /* wrote */ false);
+        door_session_on_done(task);
     }
-    return true;
+    return status == KV_OK;
 }
 
 void door_tenant_add(struct door_tenant *tenant, struct gate_task *task)
@@ -211,7 +243,9 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     (void)events;
     struct door *door = turn->data;
     struct door_tenant *tenant;
+    door_waiters_turn(door->waiters); /* first, so that no later command overtakes them */
     turn_connections(door);
+    door_census_turn(door->census);
     LIST_FOREACH(tenant, &door->tenants, in_door)
     {
         turn_tenant(tenant);
@@ -274,13 +308,10 @@ static void listener_pause_cb(struct ev_loop *loop, ev_timer *pause, int events)
 
 struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener)
 {
-    static const struct redis_command *const own[] = {door_session_commands,
-                                                      door_greeting_commands,
-                                                      door_server_commands,
-                                                      door_keyspace_commands,
-                                                      door_procedure_commands,
-                                                      door_channel_commands,
-                                                      NULL};
+    static const struct redis_command *const own[] = {
+        door_session_commands,  door_greeting_commands,  door_server_commands,
+        door_keyspace_commands, door_procedure_commands, door_channel_commands,
+        door_script_commands,   door_census_commands,    NULL};
     const long descriptors = sysconf(_SC_OPEN_MAX) / 4 * 3;
     struct door *door = kv_alloc(sizeof *door);
     *door = (struct door){.gate = gate,
@@ -293,6 +324,11 @@ struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener)
     add_commands(door, redis_tables);
     add_commands(door, own);
     door->errands = door_errands_new(door);
+    door->waiters = door_waiters_new(door);
+    door->census = door_census_new(door);
+    door->sweeper = door_sweeper_new(gate);
+    door->pages = redis_cache_new(PAGE_CACHE_BYTES);
+    door->scripts = redis_cache_new(SCRIPT_CACHE_BYTES);
     ev_io_init(&door->listener, accept_cb, listener, EV_READ);
     ev_timer_init(&door->listener_pause, listener_pause_cb, 0, LISTENER_PAUSE_S);
     ev_timer_init(&door->look, look_cb, 0, GATE_LOOK_MS / 1000.0);
@@ -319,6 +355,7 @@ void door_destroy(struct door **door)
     LIST_FOREACH(connection, &closed->connections, in_door)
     {
         door_connection_drop(connection);
+        door_waiters_check(connection);
     }
     door_errands_destroy(&closed->errands);
     LIST_FOREACH(tenant, &closed->tenants, in_door)
@@ -333,6 +370,11 @@ void door_destroy(struct door **door)
         door_channels_turn(tenant);
         kv_free(tenant);
     }
+    door_waiters_destroy(&closed->waiters);
+    door_census_destroy(&closed->census);
+    door_sweeper_destroy(&closed->sweeper);
+    redis_cache_destroy(&closed->pages);
+    redis_cache_destroy(&closed->scripts);
     ev_timer_stop(closed->loop, &closed->listener_pause);
     ev_timer_stop(closed->loop, &closed->look);
     ev_prepare_stop(closed->loop, &closed->turn);

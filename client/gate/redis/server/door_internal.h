@@ -6,6 +6,7 @@
  *   session.c     which command may begin; MULTI and WATCH; replies in order
  *   greeting.c    commands about the connection;  server.c  about the gate
  *   errands.c     threads for commands that block;  keyspace.c  those about all keys;  channels.c  subscriptions
+ *   waiters.c     BLPOP and its kin;  scripts.c  SCRIPT;  census.c  PUBSUB;  sweeper.c  deletes unused pages
  *
  * Callbacks only note that a connection has news (door_touch); it is looked at, and freed, in the turn. */
 #ifndef CLIENT_GATE_DOOR_DOOR_INTERNAL_H
@@ -50,13 +51,16 @@ struct door_tenant {
     } feeds[DOOR_FEEDS];
 };
 
-/* A command on a thread of errands.c, which may use the fields up to `finish`; its call's context. */
+/* Work on a thread of errands.c. That of a command is its call's context. */
 struct door_errand {
     const struct gate *gate;
     struct gate_account *account;
     kv_client *client;                  /* of the account, if it takes one; it is given back */
     struct gate_account *login;         /* that AUTH has found */
     struct door_feed feeds[DOOR_FEEDS]; /* opened for the tenant */
+    struct kv_buffer found;             /* for `finish` */
+    void *context;
+    void (*work)(struct door_errand *errand);   /* NULL: the command of the task */
     void (*finish)(struct door_errand *errand); /* then on the loop's thread; may be NULL */
     struct gate_task *task;
     STAILQ_ENTRY(door_errand) in_line;
@@ -90,7 +94,9 @@ struct door_connection {
     struct gate_watched *watched;
     uint32_t watched_count;
     bool watch_failed;
-    bool lacks_database; /* its last SELECT was refused */
+    uint32_t database, queued_database; /* the latter: after the SELECTs since MULTI */
+    bool lacks_database;                /* its last SELECT was refused */
+    struct door_waiter *waiter;         /* of its last task */
 
     int64_t id;
     ev_tstamp opened_at;
@@ -101,13 +107,13 @@ struct door_connection {
 };
 
 /* Places for commands by name: a power of two, and half of them stay free. */
-#define DOOR_COMMAND_SLOTS 512
+#define DOOR_COMMAND_SLOTS 1024
 
 /* Of notify-keyspace-events: Redis has 15 letters. */
 #define DOOR_EVENTS_BYTES 16
 
 /* Parameters of CONFIG that tune encodings which the gateway does not have. */
-#define DOOR_TUNINGS 2
+#define DOOR_TUNINGS 9
 
 struct door {
     struct gate *gate;
@@ -121,8 +127,12 @@ struct door {
     STAILQ_HEAD(door_touched, door_connection) touched;
     LIST_HEAD(, door_tenant) tenants;
     struct door_errands *errands;
+    struct door_waiters *waiters;
+    struct door_census *census;
+    struct door_sweeper *sweeper;
+    struct redis_cache *pages, *scripts;
     const struct redis_command *commands[DOOR_COMMAND_SLOTS];
-    uint32_t command_count, connection_count, connections_max;
+    uint32_t command_count, connection_count, connections_max, blocked_count;
     size_t memory; /* of all connections */
     int64_t accepted, processed;
     ev_tstamp opened_at;
@@ -139,7 +149,7 @@ struct door {
 
 extern const struct redis_command door_session_commands[], door_greeting_commands[],
     door_server_commands[], door_keyspace_commands[], door_channel_commands[],
-    door_procedure_commands[];
+    door_procedure_commands[], door_script_commands[], door_census_commands[];
 
 /* ---- door.c ---- */
 
@@ -150,7 +160,8 @@ const struct redis_command *door_command_find(const struct door *door, kv_slice 
 
 struct door_tenant *door_tenant_of(struct door *door, struct gate_account *account);
 
-/* See that it has a client. False: the task is done, with its error. */
+/* See that it has a client and a queue. False: it has none; the task is done then, with its error. */
+bool door_tenant_open(struct door_tenant *tenant);
 bool door_tenant_connect(struct door_tenant *tenant, struct gate_task *task);
 /* Give a task with keys to the tenant's queue. */
 void door_tenant_add(struct door_tenant *tenant, struct gate_task *task);
@@ -194,6 +205,12 @@ void door_session_discard(struct door_connection *connection);
 struct door_errands *door_errands_new(struct door *door);
 void door_errands_add(struct door_errands *errands, struct gate_task *task);
 
+/* Work that is no command. Its `finish` is always called, and has to end the task, if there is one. */
+void door_errands_start(struct door_errands *errands, struct door_errand errand);
+
+/* On an errand's thread: an operation with the gateway's own identity. */
+kv_status door_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret);
+
 /* Waits for those that run; all tasks are done then. */
 void door_errands_destroy(struct door_errands **errands);
 
@@ -205,5 +222,51 @@ void door_channels_leave(struct door_connection *connection);
 
 /* Finish the tasks in door->published whose messages have reached this gateway's subscribers. */
 void door_channels_settle(struct door *door);
+
+/* Of this gateway: the subscriptions that cover a channel; all subscriptions. */
+int64_t door_channels_count(void *door, kv_slice channel);
+void door_channels_each(const struct door *door,
+                        void (*visit)(void *context, bool pattern, kv_slice name), void *context);
+
+/* ---- keyspace.c ---- */
+
+/* On an errand's thread, as its user. False: the call has its error. */
+bool door_delete_own_keys(struct redis_call *call, kv_slice prefix);
+
+/* ---- waiters.c ---- */
+
+struct door_waiters *door_waiters_new(struct door *door);
+void door_waiters_destroy(struct door_waiters **waiters);
+
+/* Before a task that may block goes to the queue; when it is back. True: it waits, and is not done. */
+void door_waiters_add(struct gate_task *task);
+bool door_waiters_park(struct gate_task *task);
+
+void door_waiters_on_change(void *door, kv_slice key);
+
+/* End the wait of a connection whose client or user has gone. */
+void door_waiters_check(struct door_connection *connection);
+
+/* Give the waiters of keys that have changed to their queues. */
+void door_waiters_turn(struct door_waiters *waiters);
+
+/* ---- scripts.c: true if they have taken the task. ---- */
+
+/* A task with scripts or SCRIPT begins; one with scripts is back from the queue. */
+bool door_scripts_begin(struct gate_task *task);
+bool door_scripts_store(struct gate_task *task);
+
+/* ---- census.c and sweeper.c ---- */
+
+struct door_census *door_census_new(struct door *door);
+void door_census_destroy(struct door_census **census);
+
+/* The subscriptions have changed; write them if that is due. */
+void door_census_note(struct door_census *census);
+void door_census_turn(struct door_census *census);
+
+/* Destroy it when gate->stopping is set. */
+struct door_sweeper *door_sweeper_new(const struct gate *gate);
+void door_sweeper_destroy(struct door_sweeper **sweeper);
 
 #endif

@@ -21,6 +21,10 @@ struct door_errands {
 
 static void run_errand(struct door_errand *errand)
 {
+    if (errand->work != NULL) {
+        errand->work(errand);
+        return;
+    }
     struct redis_call *call = errand->task->calls;
     call->context = errand;
     if (!errand->gate->stopping) {
@@ -59,11 +63,16 @@ static void finish_done(struct door_errands *errands)
     while (next != NULL) {
         struct door_errand *errand = next;
         next = STAILQ_NEXT(errand, in_line);
-        errand->task->calls->context = errand->task->owner;
+        if (errand->work == NULL) {
+            errand->task->calls->context = errand->task->owner;
+        }
         if (errand->finish != NULL) {
             errand->finish(errand);
         }
-        door_session_on_done(errand->task);
+        if (errand->work == NULL) {
+            door_session_on_done(errand->task);
+        }
+        kv_buffer_close(&errand->found);
         kv_free(errand);
     }
 }
@@ -94,13 +103,28 @@ struct door_errands *door_errands_new(struct door *door)
 void door_errands_add(struct door_errands *errands, struct gate_task *task)
 {
     const struct door_connection *connection = task->owner;
-    struct door_errand *errand = kv_alloc(sizeof *errand);
-    *errand = (struct door_errand){
-        .gate = errands->door->gate, .account = connection->tenant->account, .task = task};
+    door_errands_start(errands,
+                       (struct door_errand){.account = connection->tenant->account, .task = task});
+}
+
+void door_errands_start(struct door_errands *errands, struct door_errand errand)
+{
+    struct door_errand *copy = kv_alloc(sizeof *copy);
+    *copy = errand;
+    copy->gate = errands->door->gate;
     pthread_mutex_lock(&errands->mutex);
-    STAILQ_INSERT_TAIL(&errands->waiting, errand, in_line);
+    STAILQ_INSERT_TAIL(&errands->waiting, copy, in_line);
     pthread_cond_signal(&errands->changed);
     pthread_mutex_unlock(&errands->mutex);
+}
+
+kv_status door_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret)
+{
+    kv_client *client = NULL;
+    kv_status status = gate->stopping ? KV_CLOSED : gate_account_take(gate->own, &client);
+    status = status != KV_OK ? status : kv_execute(client, op, ret);
+    gate_account_give(gate->own, &client);
+    return status;
 }
 
 void door_errands_destroy(struct door_errands **errands)

@@ -201,15 +201,16 @@ static void describe(const struct door_connection *connection, struct kv_buffer 
     const int size =
         snprintf(line, sizeof line,
                  "id=%" PRId64
-                 " addr=%s fd=%d name=%.*s age=%.0f flags=%s db=0 sub=%u tot-mem=%zu resp=%d\n",
+                 " addr=%s fd=%d name=%.*s age=%.0f flags=%s db=%u sub=%u tot-mem=%zu resp=%d\n",
                  connection->id, peer, connection->stream.socket, (int)connection->name.size,
                  connection->name.size == 0 ? "" : (const char *)connection->name.data,
                  ev_now(connection->door->loop) - connection->opened_at,
                  connection->in_multi                 ? "x"
+                 : connection->waiter != NULL         ? "b"
                  : connection->subscription_count > 0 ? "P"
                                                       : "N",
-                 connection->subscription_count, sizeof *connection + connection->memory,
-                 connection->resp3 ? 3 : 2);
+                 connection->database, connection->subscription_count,
+                 sizeof *connection + connection->memory, connection->resp3 ? 3 : 2);
     kv_buffer_append(text, line, (size_t)size);
 }
 

@@ -20,21 +20,35 @@ struct walk {
     struct redis_call *call;
     struct door_errand *errand;
     kv_op_code code;
-    uint32_t limit;
+    uint32_t limit, database;
+    bool of_own; /* keys of the gateway, not of a database */
     struct kv_buffer from, to;
     kv_result *page;
     bool more, failed; /* failed: the call has its error */
 };
 
-/* Over the keys with a prefix. */
-static struct walk walk_of(struct redis_call *call, kv_slice prefix)
+/* Over the stored keys with a prefix. */
+static struct walk walk_over(struct redis_call *call, kv_slice prefix)
 {
     struct walk walk = {.call = call,
                         .errand = call->context,
                         .code = KV_OP_KEYS,
+                        .of_own = redis_is_own_key(prefix) && redis_database_of(prefix) == 0,
                         .more = prefix.size <= KV_KEY_BYTES_MAX};
     kv_buffer_append(&walk.from, prefix.data, prefix.size);
     kvctl_prefix_end(gate_bytes(prefix), &walk.to);
+    return walk;
+}
+
+/* Over the keys of a database with a prefix. */
+static struct walk walk_of(struct redis_call *call, uint32_t database, kv_slice prefix)
+{
+    struct redis_name room;
+    const bool possible = prefix.size <= KV_KEY_BYTES_MAX && !redis_is_own_key(prefix);
+    struct walk walk =
+        walk_over(call, redis_stored_key(database, possible ? prefix : (kv_slice){0}, &room));
+    walk.more = walk.more && possible;
+    walk.database = database;
     return walk;
 }
 
@@ -81,12 +95,21 @@ static bool next_page(struct walk *walk)
     walk->more =
         kv_result_more(walk->page) &&
         kvctl_key_after(kv_result_key(walk->page, kv_result_count(walk->page) - 1), &walk->from);
+    if (!walk->of_own && walk->database == 0 && redis_is_own_key(kv_buffer_slice(&walk->from))) {
+        kv_buffer_clear(&walk->from); /* the gateway's keys lie in the midst of database 0 */
+        kvctl_prefix_end(gate_bytes(REDIS_OWN_KEY("")), &walk->from);
+    }
     return true;
 }
 
+/* As the user knows it. Empty: the row is not of the walk's database. */
 static kv_slice key_at(const struct walk *walk, uint32_t row)
 {
-    return gate_slice(kv_result_key(walk->page, row));
+    const kv_slice stored = gate_slice(kv_result_key(walk->page, row));
+    const kv_slice key = redis_user_key(stored);
+    return walk->of_own || (redis_database_of(stored) == walk->database && !redis_is_own_key(key))
+               ? key
+               : (kv_slice){0};
 }
 
 /* Append the keys of the page that are wanted; returns how many. */
@@ -97,7 +120,7 @@ static size_t add_matches(const struct walk *walk, const struct redis_scan *want
     for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
         const kv_slice key = key_at(walk, row),
                        value = gate_slice(kv_result_value(walk->page, row));
-        if (!redis_is_own_key(key) && redis_pattern_matches(wanted->pattern, key) &&
+        if (key.size > 0 && redis_pattern_matches(wanted->pattern, key) &&
             (wanted->type == NULL ||
              strcasecmp(wanted->type, redis_kind_name(redis_kind_of(value))) == 0)) {
             redis_bulk(found, key);
@@ -110,7 +133,7 @@ static size_t add_matches(const struct walk *walk, const struct redis_scan *want
 static void run_keys(struct redis_call *call)
 {
     const struct redis_scan wanted = {.pattern = call->words[1]};
-    struct walk walk = walk_of(call, redis_pattern_prefix(wanted.pattern));
+    struct walk walk = walk_of(call, call->database, redis_pattern_prefix(wanted.pattern));
     struct redis_reply found = {0};
     size_t count = 0;
     while (!redis_reply_is_too_large(&found) && next_page(&walk)) {
@@ -137,25 +160,18 @@ static kv_bytes cursor_key(uint64_t cursor, char bytes[CURSOR_KEY_BYTES])
 }
 
 /* In the gate's own name: a reader has cursors, too. */
-static kv_status execute_on_cursor(const struct gate *gate, const kv_op *op, kv_result **ret)
-{
-    struct door_errand own = {.gate = gate, .account = gate->own};
-    const kv_status status = execute(&own, op, ret);
-    gate_account_give(own.account, &own.client);
-    return status;
-}
-
 static void load_cursor(struct walk *walk, uint64_t cursor)
 {
     char key[CURSOR_KEY_BYTES];
-    const kv_status status =
-        execute_on_cursor(walk->errand->gate,
-                          &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &walk->page);
+    const kv_status status = door_execute_as_gate(
+        walk->errand->gate, &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)},
+        &walk->page);
     const kv_bytes from = kv_result_value(walk->page, 0);
     if (status == KV_NOT_FOUND) {
         redis_error(&walk->call->reply, "ERR invalid cursor: cursors expire after an hour");
         walk->failed = true;
-    } else if (succeeds(walk, status)) {
+    } else if (succeeds(walk, status) &&
+               kv_slice_compare(gate_slice(from), kv_buffer_slice(&walk->from)) > 0) {
         kv_buffer_clear(&walk->from);
         kv_buffer_append(&walk->from, from.data, from.size);
     }
@@ -171,7 +187,7 @@ static uint64_t save_cursor(struct walk *walk)
     const kv_step steps[] = {
         kv_step_of(KV_STEP_PUT_IF_ABSENT, key, kv_bytes_of(walk->from.data, walk->from.size)),
         kv_step_number(KV_STEP_LAST, key, CURSOR_LAST_MS)};
-    (void)succeeds(walk, execute_on_cursor(
+    (void)succeeds(walk, door_execute_as_gate(
                              walk->errand->gate,
                              &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL));
     return cursor;
@@ -184,7 +200,7 @@ static void run_scan(struct redis_call *call)
     if (!redis_scan_at(call, 1, &scan)) {
         return;
     }
-    struct walk walk = walk_of(call, redis_pattern_prefix(scan.pattern));
+    struct walk walk = walk_of(call, call->database, redis_pattern_prefix(scan.pattern));
     walk.code = scan.type == NULL ? KV_OP_KEYS : KV_OP_SCAN;
     walk.limit = scan.count < PAGE_KEYS_MIN      ? PAGE_KEYS_MIN
                  : scan.count > KV_SCAN_ROWS_MAX ? KV_SCAN_ROWS_MAX
@@ -193,12 +209,6 @@ static void run_scan(struct redis_call *call)
         load_cursor(&walk, scan.cursor);
     }
     const bool has_page = next_page(&walk);
-    if (has_page &&
-        redis_is_own_key(kv_buffer_slice(
-            &walk.from))) { /* or each scan would make cursors for those of all before */
-        kv_buffer_clear(&walk.from);
-        kvctl_prefix_end(gate_bytes(REDIS_OWN_KEY("")), &walk.from);
-    }
     const uint64_t cursor = has_page && walk.more ? save_cursor(&walk) : 0;
     if (!walk.failed) {
         redis_array(&call->reply, 2);
@@ -214,12 +224,12 @@ static void run_scan(struct redis_call *call)
 /* One of the first page that has any: the store cannot seek by rank. */
 static void run_randomkey(struct redis_call *call)
 {
-    struct walk walk = walk_of(call, (kv_slice){0});
+    struct walk walk = walk_of(call, call->database, (kv_slice){0});
     kv_slice key = {0};
     uint32_t seen = 0;
     while (seen == 0 && next_page(&walk)) {
         for (uint32_t row = 0; row < kv_result_count(walk.page); row++) {
-            if (!redis_is_own_key(key_at(&walk, row)) && arc4random_uniform(++seen) == 0) {
+            if (key_at(&walk, row).size > 0 && arc4random_uniform(++seen) == 0) {
                 key = key_at(&walk, row);
             }
         }
@@ -232,13 +242,12 @@ static void run_randomkey(struct redis_call *call)
     walk_close(&walk);
 }
 
-/* Of the rest of a walk: the gate's own keys, or the others. */
-static int64_t count_keys(struct walk *walk, bool own)
+static int64_t count_keys(struct walk *walk)
 {
     int64_t count = 0;
     while (next_page(walk)) {
         for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
-            count += redis_is_own_key(key_at(walk, row)) == own;
+            count += key_at(walk, row).size > 0;
         }
     }
     return count;
@@ -246,13 +255,13 @@ static int64_t count_keys(struct walk *walk, bool own)
 
 static void run_dbsize(struct redis_call *call)
 {
-    struct walk walk = walk_of(call, REDIS_OWN_KEY(""));
-    const int64_t own = count_keys(&walk, /* own */ true);
+    struct walk walk = walk_over(call, REDIS_OWN_KEY(""));
+    const int64_t own = call->database == 0 ? count_keys(&walk) : 0;
     int64_t count = kv_result_number(walk.page) - own;
     if (count <= 0 && !walk.failed) { /* a user with prefixes is not told the store's number */
         walk_close(&walk);
-        walk = walk_of(call, (kv_slice){0});
-        count = count_keys(&walk, /* own */ false);
+        walk = walk_of(call, call->database, (kv_slice){0});
+        count = count_keys(&walk);
     }
     if (!walk.failed) {
         redis_integer(&call->reply, count);
@@ -260,36 +269,53 @@ static void run_dbsize(struct redis_call *call)
     walk_close(&walk);
 }
 
-static void run_flush(struct redis_call *call)
+/* Closes the walk. *begun: something may have been deleted. False: the call has its error. */
+static bool delete_keys(struct walk walk, bool *begun)
 {
     kv_step steps[KV_SCAN_ROWS_MAX];
+    while (next_page(&walk)) {
+        kv_op op = {.code = KV_OP_TXN, .steps = steps};
+        for (uint32_t row = 0; row < kv_result_count(walk.page); row++) {
+            steps[op.step_count] =
+                (kv_step){.code = KV_STEP_DELETE, .key = kv_result_key(walk.page, row)};
+            op.step_count += key_at(&walk, row).size > 0;
+        }
+        if (op.step_count > 0) {
+            const kv_status status = kv_execute(walk.errand->client, &op, NULL);
+            *begun = succeeds(&walk, status) || kv_status_in_doubt(status) || *begun;
+        }
+    }
+    if (walk.failed && *begun) {
+        kv_buffer_clear(&walk.call->reply.bytes);
+        redis_error(&walk.call->reply, "INDOUBT only some of the keys may have been deleted: %s",
+                    kv_client_error(walk.errand->client));
+    }
+    walk_close(&walk);
+    return !walk.failed;
+}
+
+bool door_delete_own_keys(struct redis_call *call, kv_slice prefix)
+{
+    return delete_keys(walk_over(call, prefix), &(bool){false});
+}
+
+enum { ONE_DATABASE, ALL_DATABASES };
+
+static void run_flush(struct redis_call *call)
+{
     bool begun = false;
     if (call->count > 2 ||
         (call->count == 2 && !redis_word_is(call, 1, "sync") && !redis_word_is(call, 1, "async"))) {
         redis_error(&call->reply, REDIS_SYNTAX);
         return;
     }
-    struct walk walk = walk_of(call, (kv_slice){0});
-    while (next_page(&walk)) {
-        kv_op op = {.code = KV_OP_TXN, .steps = steps};
-        for (uint32_t row = 0; row < kv_result_count(walk.page); row++) {
-            steps[op.step_count] =
-                (kv_step){.code = KV_STEP_DELETE, .key = kv_result_key(walk.page, row)};
-            op.step_count += !redis_is_own_key(key_at(&walk, row));
-        }
-        if (op.step_count > 0) {
-            const kv_status status = kv_execute(walk.errand->client, &op, NULL);
-            begun = succeeds(&walk, status) || kv_status_in_doubt(status) || begun;
+    for (uint32_t database = 0; database < REDIS_DATABASES; database++) {
+        if ((database == call->database || call->command->variant == ALL_DATABASES) &&
+            !delete_keys(walk_of(call, database, (kv_slice){0}), &begun)) {
+            return;
         }
     }
-    if (!walk.failed) {
-        redis_status(&call->reply, "OK");
-    } else if (begun) {
-        kv_buffer_clear(&call->reply.bytes);
-        redis_error(&call->reply, "INDOUBT only some of the keys may have been deleted: %s",
-                    kv_client_error(walk.errand->client));
-    }
-    walk_close(&walk);
+    redis_status(&call->reply, "OK");
 }
 
 const struct redis_command door_keyspace_commands[] = {
@@ -297,7 +323,7 @@ const struct redis_command door_keyspace_commands[] = {
     {"scan", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_scan, 0},
     {"randomkey", 1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_randomkey, 0},
     {"dbsize", 1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_dbsize, 0},
-    {"flushall", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, 0},
-    {"flushdb", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, 0},
+    {"flushall", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, ALL_DATABASES},
+    {"flushdb", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, ONE_DATABASE},
     {0},
 };

@@ -20,11 +20,11 @@ static void run_time(struct redis_call *call)
     redis_decimal(&call->reply, now_us % 1000000);
 }
 
-/* FUNCTION FLUSH and SCRIPT FLUSH: there are none. */
+/* FUNCTION FLUSH: there are none. */
 static void run_flush_code(struct redis_call *call)
 {
     if (!redis_word_is(call, 1, "flush")) {
-        redis_error(&call->reply, "ERR kvgate does not support scripts or functions");
+        redis_error(&call->reply, "ERR kvgate does not support functions; use EVAL");
     } else if (call->count > 3 || (call->count == 3 && !redis_word_is(call, 2, "sync") &&
                                    !redis_word_is(call, 2, "async"))) {
         redis_error(&call->reply, REDIS_SYNTAX);
@@ -65,8 +65,8 @@ static void run_info(struct redis_call *call)
                 DOOR_REDIS_VERSION, GATE_VERSION, 8 * sizeof(void *), (int)getpid(),
                 ev_now(door->loop) - door->opened_at);
     add_section(call, &text, "Clients",
-                "connected_clients:%u\r\nmaxclients:%u\r\nblocked_clients:0\r\n",
-                door->connection_count, door->connections_max);
+                "connected_clients:%u\r\nmaxclients:%u\r\nblocked_clients:%u\r\n",
+                door->connection_count, door->connections_max, door->blocked_count);
     add_section(call, &text, "Memory",
                 "used_memory:%zu\r\nmaxmemory:%" PRId64 "\r\nmaxmemory_policy:noeviction\r\n",
                 door->memory + door->connection_count * sizeof(struct door_connection),
@@ -91,17 +91,24 @@ static const char *const fixed[][2] = {
     {"appendonly", "yes"},
     {"appendfsync", "always"},
     {"save", ""},
-    {"databases", "1"},
+    {"databases", "16"},
     {"timeout", "0"},
     {"cluster-enabled", "no"},
     {"maxmemory-policy", "noeviction"},
     {"proto-max-bulk-len", "1048576"},
 };
 
-/* Each has two names. They change no reply, also in Redis, so they are only remembered. */
+/* Some have a second name. They tune encodings, so they are only remembered. */
 static const char *const tunings[2 * DOOR_TUNINGS] = {
-    "hash-max-ziplist-entries", "hash-max-listpack-entries", "zset-max-ziplist-entries",
-    "zset-max-listpack-entries"};
+    "hash-max-ziplist-entries", "hash-max-listpack-entries",
+    "zset-max-ziplist-entries", "zset-max-listpack-entries",
+    "hash-max-ziplist-value",   "hash-max-listpack-value",
+    "zset-max-ziplist-value",   "zset-max-listpack-value",
+    "list-max-ziplist-size",    "list-max-listpack-size",
+    "list-compress-depth",      NULL,
+    "set-max-intset-entries",   NULL,
+    "stream-node-max-entries",  NULL,
+    "stream-node-max-bytes",    NULL};
 
 static bool add_parameter(const struct redis_call *call, struct redis_reply *found,
                           const char *name, const char *value)
@@ -129,7 +136,7 @@ static void get_parameters(const struct door *door, struct redis_call *call)
     }
     for (size_t i = 0; i < sizeof tunings / sizeof tunings[0]; i++) {
         snprintf(number, sizeof number, "%" PRId64, door->tunings[i / 2]);
-        count += add_parameter(call, &found, tunings[i], number);
+        count += tunings[i] != NULL && add_parameter(call, &found, tunings[i], number);
     }
     redis_map(&call->reply, count);
     redis_elements(&call->reply, &found);
@@ -154,9 +161,8 @@ static bool set_parameter(struct door *door, const struct redis_call *call)
         }
     }
     for (size_t i = 0; i < sizeof tunings / sizeof tunings[0]; i++) {
-        if (redis_word_is(call, 2, tunings[i])) {
-            return redis_word(call, 3)[0] != '-' &&
-                   redis_integer_parse(value, &door->tunings[i / 2]);
+        if (tunings[i] != NULL && redis_word_is(call, 2, tunings[i])) {
+            return redis_integer_parse(value, &door->tunings[i / 2]);
         }
     }
     return false;
@@ -192,7 +198,9 @@ static void describe(struct redis_reply *reply, const struct redis_command *comm
     static const int places[][3] = {
         [REDIS_KEYS_ONE] = {1, 1, 1},    [REDIS_KEYS_TWO] = {1, 2, 1},
         [REDIS_KEYS_ALL] = {1, -1, 1},   [REDIS_KEYS_PAIRS] = {1, -1, 2},
-        [REDIS_KEYS_SECOND] = {2, 2, 1}, [REDIS_KEYS_MESSAGES] = {0, 0, 0}};
+        [REDIS_KEYS_SECOND] = {2, 2, 1}, [REDIS_KEYS_BUT_LAST] = {1, -2, 1},
+        [REDIS_KEYS_STORED] = {1, 1, 1}, [REDIS_KEYS_MOVED] = {1, 1, 1},
+        [REDIS_KEYS_COPIED] = {1, 2, 1}, [REDIS_KEYS_MESSAGES] = {0, 0, 0}};
     enum { FIELDS = 10, EMPTY_FIELDS = 4 }; /* categories, tips, key specifications, subcommands */
     if (command == NULL) {
         redis_null(reply);
@@ -245,6 +253,5 @@ const struct redis_command door_server_commands[] = {
     {"config", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_config, 0},
     {"command", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_command, 0},
     {"function", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_flush_code, 0},
-    {"script", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_flush_code, 0},
     {0},
 };

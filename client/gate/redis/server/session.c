@@ -2,7 +2,7 @@
 /* session: the commands of one connection. [gate.md, R10, R11, R13]
  *
  * 1. Each request becomes a task; they begin in order, and are answered in order.
- * 2. The queue keeps the order of those that share a key. Reads pass it by while nothing else of the connection is under way, so a write
+ * 2. The queue keeps their order; with --pipeline-order key, only that of those that share a key. Reads pass it by while nothing else of the connection is under way, so a write
  *    waits for such reads, and a read of one of their keys follows them.
  * 3. What is about the connection, or about all keys, waits for all before it, and all behind it wait. */
 #include <stdio.h>
@@ -24,7 +24,7 @@
 #define OUT_OF_MEMORY    "OOM command not allowed when used memory > 'maxmemory'."
 
 #define NO_DATABASE                                                                                \
-    "ERR this connection's SELECT was refused, because only database 0 exists; send SELECT 0"
+    "ERR this connection's SELECT was refused, so it has no database; send SELECT 0 to 15"
 
 static void unwatch(struct door_connection *connection)
 {
@@ -67,6 +67,7 @@ static void run_multi(struct redis_call *call)
         return;
     }
     connection->in_multi = true;
+    connection->queued_database = connection->database;
     connection->queued_end = &connection->queued;
     redis_status(&call->reply, "OK");
 }
@@ -142,14 +143,16 @@ static void run_reset(struct redis_call *call)
     door_channels_leave(connection);
     kv_buffer_close(&connection->name);
     connection->resp3 = connection->lacks_database = false;
+    connection->database = 0;
     connection->tenant = door_tenant_of(connection->door, connection->door->gate->anonymous);
     redis_status(&call->reply, "RESET");
 }
 
-/* Another database has been refused by is_allowed. */
+/* is_allowed has checked the number. */
 static void run_select(struct redis_call *call)
 {
-    ((struct door_connection *)call->context)->lacks_database = false;
+    struct door_connection *connection = call->context;
+    connection->lacks_database = !redis_database_at(call, 1, &connection->database);
     redis_status(&call->reply, "OK");
 }
 
@@ -208,19 +211,15 @@ static bool uses_database(const struct redis_command *command)
            (command->keys != REDIS_KEYS_NONE && command->keys != REDIS_KEYS_MESSAGES);
 }
 
-static bool selects_other_database(const struct redis_call *call)
-{
-    return call->command->run == run_select && call->count > 1 && !redis_word_is(call, 1, "0");
-}
-
 /* False: the call has its error. */
-static bool is_allowed(const struct door_connection *connection, struct redis_call *call)
+static bool is_allowed(struct door_connection *connection, struct redis_call *call)
 {
     const struct redis_command *command = call->command;
     if (command == NULL) {
         return refuse_unknown(call);
     }
-    if (!redis_call_is_valid(call)) {
+    if (!redis_call_bind(call, connection->in_multi ? connection->queued_database
+                                                    : connection->database)) {
         return false;
     }
     if (!gate_account_is_valid(connection->tenant->account) && !is_for_strangers(command)) {
@@ -232,13 +231,15 @@ static bool is_allowed(const struct door_connection *connection, struct redis_ca
                            "QUIT / RESET are allowed in this context",
                            command->name);
     }
-    if (selects_other_database(call)) { /* also in MULTI: at EXEC it would come after the writes */
-        int64_t number;
-        return redis_integer_at(call, 1, &number) &&
-               redis_error(&call->reply, "ERR DB index is out of range");
+    /* Also in MULTI: at EXEC the error would come after the writes. */
+    if (command->run == run_select && !redis_database_at(call, 1, &connection->queued_database)) {
+        return false;
     }
     if (connection->lacks_database && uses_database(command)) {
         return redis_error(&call->reply, NO_DATABASE);
+    }
+    if (connection->database != 0 && command == door_procedure_commands) {
+        return redis_error(&call->reply, "ERR procedures work on database 0; send SELECT 0");
     }
     if (connection->in_multi && command->way == REDIS_WAY_ERRAND) {
         return redis_error(&call->reply, "ERR Command not allowed inside a transaction");
@@ -256,7 +257,7 @@ static void on_refused(struct door_connection *connection, struct redis_call *ca
 {
     const struct redis_command *command = call->command;
     connection->multi_failed = connection->in_multi;
-    if (command != NULL && selects_other_database(call)) {
+    if (command != NULL && command->run == run_select && call->count > 1) {
         connection->lacks_database = true;
     } else if (command != NULL && command->run == run_watch && call->count > 1) {
         connection->watch_failed = true;
@@ -353,7 +354,7 @@ static bool has_way(const struct gate_task *task, enum redis_way first, enum red
 
 static bool is_reading(const struct gate_task *task)
 {
-    return has_way(task, REDIS_WAY_READ, REDIS_WAY_CHANGE);
+    return has_way(task, REDIS_WAY_READ, REDIS_WAY_SCRIPT);
 }
 
 static bool is_watch(const struct gate_task *task)
@@ -384,6 +385,33 @@ static bool follows_reads(struct door_connection *connection, struct gate_task *
     return true;
 }
 
+/* Inside MULTI nothing blocks. */
+static bool may_block(const struct gate_task *task)
+{
+    return !task->transaction && (has_way(task, REDIS_WAY_AWAIT, REDIS_WAY_AWAIT) ||
+                                  has_way(task, REDIS_WAY_POP, REDIS_WAY_POP));
+}
+
+static void hand_over(struct door_connection *connection, struct gate_task *task, bool errand)
+{
+    if ((errand || task->scripts) && door_scripts_begin(task)) {
+        return;
+    }
+    if (errand && task->calls->command == door_procedure_commands) {
+        task->calls->context = task;
+        task->calls->command->run(task->calls);
+    } else if (errand) {
+        door_errands_add(connection->door->errands, task);
+    } else if (task->key_count > 0) {
+        if (may_block(task)) {
+            door_waiters_add(task);
+        }
+        door_tenant_add(connection->tenant, task);
+    } else {
+        task->done = true;
+    }
+}
+
 static void maybe_begin(struct door_connection *connection)
 {
     struct gate_task *task = connection->held;
@@ -396,13 +424,14 @@ static void maybe_begin(struct door_connection *connection)
         return;
     }
     task->alone = is_watch(task);
+    task->sequence = connection->door->gate->orders_by_key ? 0 : connection->id;
     task->unordered = task->key_count > 0 && task->direct && !task->writes &&
                       connection->unordered_count == connection->task_count;
     if (!follows_reads(connection, task)) {
         return;
     }
     connection->held = NULL;
-    connection->blocked = errand || task->alone;
+    connection->blocked = errand || task->alone || may_block(task);
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
         connection->blocked = connection->blocked || runs_in_turn(call);
     }
@@ -414,20 +443,15 @@ static void maybe_begin(struct door_connection *connection)
     connection->unordered_count += task->unordered;
     connection->reading_count += is_reading(task);
     STAILQ_INSERT_TAIL(&connection->tasks, task, in_owner);
-    if (errand && task->calls->command == door_procedure_commands) {
-        task->calls->context = task;
-        task->calls->command->run(task->calls);
-    } else if (errand) {
-        door_errands_add(connection->door->errands, task);
-    } else if (task->key_count > 0) {
-        door_tenant_add(connection->tenant, task);
-    } else {
-        task->done = true;
-    }
+    hand_over(connection, task, errand);
 }
 
 void door_session_on_done(struct gate_task *task)
 {
+    if ((task->waiter != NULL && door_waiters_park(task)) ||
+        (task->scripts && door_scripts_store(task))) {
+        return;
+    }
     if (task->publishes) {
         task->published_us = kv_now_us();
         STAILQ_INSERT_TAIL(&((struct door_connection *)task->owner)->door->published, task,

@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* commit: writes what a round has computed. [gate.md, R7, R33, R35]
+ *
+ * Usually one TXN has the guards, the values, the new pages and the deletions of the old ones. If that
+ * is too much, or the round has a lock, whose token covers no page, the commit is staged: the new
+ * pages go first, in TXNs that change nothing anybody sees, and the old ones are left to the sweeper. */
+#include "client/gate/redis/batch/batch.h"
+#include "client/gate/redis/batch/record.h"
+
+/* Of one TXN with pages, and of all staged pages. */
+#define TXN_BYTES_MAX    (3 * 1024 * 1024)
+#define STAGED_BYTES_MAX ((size_t)256 * 1024 * 1024)
+
+/* A commit on so few keys reads their new versions, or if a guard fails their values, so that the
+ * next round or try needs no read of its own. */
+#define READ_BACK_KEYS_MAX 64
+
+/* NULL: the commit writes no head for this key. */
+static struct redis_collection *paged_at(const struct gate_batch *batch, uint32_t i)
+{
+    const struct redis_entry *entry = &batch->view.entries[i];
+    struct redis_collection *items = entry->value.items;
+    return entry->changed && items != NULL && items->head != NULL ? items : NULL;
+}
+
+/* A guard or step on a collection's record. Its bytes last as long as the view's. */
+static kv_step record_step(struct gate_batch *batch, const struct redis_collection *items,
+                           kv_step_code code, enum gate_record_state state, uint64_t number)
+{
+    struct {
+        struct redis_name name;
+        struct gate_record record;
+    } *room = redis_pager_resize(&batch->view.pager, NULL, sizeof *room);
+    const kv_slice name = redis_record_name(items->home.key, items->home.generation, &room->name);
+    return kv_step_of(code, gate_bytes(name), gate_record_of(state, number, &room->record));
+}
+
+/* ---- The last TXN ---- */
+
+static void update_cache(const struct gate_batch *batch, const struct redis_home *home)
+{
+    struct redis_cache *cache = batch->queue->options.pages;
+    for (const struct redis_row *row = home->dropped.first; row != NULL; row = row->next) {
+        redis_cache_forget(cache, row->name);
+    }
+    for (const struct redis_row *row = home->written.first; row != NULL; row = row->next) {
+        (void)redis_cache_add(cache, row->name, row->bytes, /* pins */ NULL);
+    }
+}
+
+/* The outcome of a staged commit is known, so sweepers need not wait for its new generations. */
+static void end_staging(struct gate_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->view.count; i++) {
+        const struct redis_collection *items = paged_at(batch, i);
+        if (items != NULL && items->born) {
+            const kv_step put = record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);
+            (void)kv_submit(batch->queue->client,
+                            &(kv_op){.code = KV_OP_PUT, .key = put.key, .value = put.value}, NULL,
+                            NULL);
+        }
+    }
+}
+
+static void on_written(void *context, kv_status status, kv_result *result)
+{
+    struct gate_batch *batch = context;
+    struct gate_task *task;
+    if (status != KV_OK && status != KV_LOCKED && status != KV_LOCK_LOST) {
+        gate_batch_fail(batch, status, batch->changes);
+        return;
+    }
+    const bool held = status == KV_OK && kv_result_number(result) == 1;
+    if (batch->staged && (!held || batch->lock.clock != 0)) {
+        end_staging(batch);
+    }
+    gate_recent_note(batch, held && batch->reads_back ? result : NULL, batch->stats_row);
+    if (!held && status == KV_OK && batch->reads_back) {
+        gate_round_retry_on(batch, result);
+        return;
+    }
+    if (!held) {
+        gate_round_retry(batch, status);
+        return;
+    }
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        /* An EXEC whose WATCH failed has written nothing. */
+        task->written_at = task->instead.bytes.size == 0 ? kv_result_timestamp(result) : 0;
+    }
+    for (uint32_t i = 0; i < batch->view.count; i++) {
+        const struct redis_entry *entry = &batch->view.entries[i];
+        if (paged_at(batch, i) != NULL) {
+            update_cache(batch, &paged_at(batch, i)->home);
+        }
+        if (entry->changed && redis_entry_exists(entry)) {
+            batch->queue->options.on_change(batch->queue->options.context, entry->key);
+        }
+    }
+    gate_batch_finish(batch);
+}
+
+/* Append the steps that make the store agree with an entry. */
+static kv_step *add_steps(const struct redis_view *view, const struct redis_entry *entry,
+                          kv_step *step)
+{
+    const kv_bytes key = gate_bytes(entry->key);
+    if (!redis_entry_exists(entry)) {
+        if (entry->changed) {
+            *step++ = (kv_step){.code = KV_STEP_DELETE, .key = key};
+        }
+        return step;
+    }
+    if (entry->changed) {
+        *step++ = kv_step_of(entry->life == REDIS_LIFE_KEPT ? KV_STEP_REPLACE : KV_STEP_PUT, key,
+                             gate_bytes(entry->value.bytes));
+    }
+    if (entry->life == REDIS_LIFE_LASTS) {
+        *step++ = kv_step_number(KV_STEP_LAST, key, entry->end_ms - view->now_ms);
+    } else if (entry->life == REDIS_LIFE_ENDS && (entry->end_ms != 0 || !entry->changed)) {
+        *step++ = kv_step_number(KV_STEP_END, key, entry->end_ms);
+    }
+    return step;
+}
+
+static kv_step *add_rows(const struct redis_rows *rows, kv_step_code code, kv_step *step)
+{
+    for (const struct redis_row *row = rows->first; row != NULL; row = row->next) {
+        *step++ = kv_step_of(code, gate_bytes(row->name), gate_bytes(row->bytes));
+    }
+    return step;
+}
+
+/* A sweeper cannot revoke a generation while its key is locked, so under a lock the record needs no
+ * guard. */
+static void send_write(struct gate_batch *batch)
+{
+    const struct redis_view *view = &batch->view;
+    const bool locked = batch->lock.clock != 0;
+    kv_step *guards = batch->queue->steps, *steps = guards;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct redis_entry *entry = &view->entries[i];
+        const struct redis_collection *items = paged_at(batch, i);
+        *steps++ = kv_step_of(KV_GUARD_VERSION, gate_bytes(entry->key), gate_bytes(entry->version));
+        if (items != NULL && items->born && batch->staged && !locked) {
+            *steps++ =
+                record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, batch->staged_ms);
+        }
+    }
+    kv_step *end = steps;
+    for (uint32_t i = 0; i < view->count; i++) {
+        struct redis_collection *items = paged_at(batch, i);
+        if (items != NULL && items->born && !locked) {
+            *end++ = record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, items->home.epoch);
+        }
+        if (items != NULL && !batch->staged) {
+            end = add_rows(&items->home.written, KV_STEP_PUT, end);
+            end = add_rows(&items->home.dropped, KV_STEP_DELETE, end);
+        } else if (items != NULL && items->home.dropped.count > 0) {
+            redis_collection_litter(items);
+        }
+        end = add_steps(view, &view->entries[i], end);
+    }
+    batch->stats_row = (uint32_t)(end - steps);
+    batch->reads_back = !locked && view->count <= READ_BACK_KEYS_MAX &&
+                        end - guards + 3 * (ptrdiff_t)view->count <= KV_TXN_STEPS_MAX;
+    for (uint32_t i = 0; i < view->count && (batch->reads_back || end == steps); i++) {
+        *end++ = (kv_step){.code = KV_STEP_STAT, .key = gate_bytes(view->entries[i].key)};
+    }
+    const kv_step *last = batch->reads_back ? gate_round_add_reads(batch, 0, end) : end;
+    /* R19: one that waited for a lock would count with a time from before it. The next read does the waiting. */
+    const kv_op op = {.code = KV_OP_TXN,
+                      .guards = guards,
+                      .guard_count = (uint32_t)(steps - guards),
+                      .steps = steps,
+                      .step_count = (uint32_t)(end - steps),
+                      .otherwise = end,
+                      .otherwise_count = (uint32_t)(last - end),
+                      .token = batch->lock,
+                      .no_wait = !locked && batch->changes};
+    gate_batch_submit(batch, &op, on_written);
+}
+
+/* ---- Staging ---- */
+
+static void stage(struct gate_batch *batch);
+
+static void on_staged(void *context, kv_status status, kv_result *result)
+{
+    struct gate_batch *batch = context;
+    if (status != KV_OK) {
+        gate_batch_fail(batch, status, /* wrote */ false);
+    } else if (kv_result_number(result) != 1) {
+        gate_round_retry(batch, status);
+    } else {
+        stage(batch);
+    }
+}
+
+/* Each TXN also writes the record, so that a sweeper looks at its pages however late it arrives. */
+static void stage(struct gate_batch *batch)
+{
+    const bool begins = batch->staged_row == NULL;
+    for (; batch->staged_row == NULL && batch->staged_count < batch->view.count;
+         batch->staged_count++) {
+        const struct redis_collection *next = paged_at(batch, batch->staged_count);
+        if (next != NULL && (next->born || next->home.written.count > 0)) {
+            batch->staged_row = next->home.written.first;
+            break;
+        }
+    }
+    if (batch->staged_count == batch->view.count) {
+        send_write(batch);
+        return;
+    }
+    const struct redis_collection *items = paged_at(batch, batch->staged_count);
+    kv_step *guard = batch->queue->steps, *steps = guard + 1, *end = steps;
+    *guard = record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, batch->staged_ms);
+    *end++ = items->born ? kv_step_of(KV_STEP_PUT, guard->key, guard->value)
+                         : record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);
+    for (size_t bytes = 0; batch->staged_row != NULL && end < guard + KV_TXN_STEPS_MAX &&
+                           bytes < TXN_BYTES_MAX - KV_VALUE_BYTES_MAX;
+         batch->staged_row = batch->staged_row->next) {
+        const struct redis_row *row = batch->staged_row;
+        *end++ = kv_step_of(KV_STEP_PUT, gate_bytes(row->name), gate_bytes(row->bytes));
+        bytes += row->name.size + row->bytes.size;
+    }
+    batch->staged_count += batch->staged_row == NULL;
+    gate_batch_submit(batch,
+                      &(kv_op){.code = KV_OP_TXN,
+                               .guards = guard,
+                               .guard_count = items->born && !begins,
+                               .steps = steps,
+                               .step_count = (uint32_t)(end - steps)},
+                      on_staged);
+}
+
+void gate_commit_begin(struct gate_batch *batch)
+{
+    const struct redis_view *view = &batch->view;
+    const bool guessed = view->count > 0 && batch->keys[0].read == NULL;
+    size_t steps = view->count, rows = 0, bytes = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct redis_entry *entry = &view->entries[i];
+        const struct redis_collection *items = paged_at(batch, i);
+        kv_step room[2];
+        steps += (size_t)(add_steps(view, entry, room) - room);
+        bytes += entry->changed ? entry->value.bytes.size : 0;
+        if (items != NULL) {
+            rows += items->born + items->home.written.count + items->home.dropped.count;
+            bytes += items->home.written.bytes + items->home.dropped.bytes;
+        }
+    }
+    batch->changes = steps > view->count;
+    batch->staged = rows > 0 && (batch->lock.clock != 0 || steps + rows > KV_TXN_STEPS_MAX ||
+                                 bytes > TXN_BYTES_MAX);
+    batch->staged_ms = (uint64_t)gate_unix_us() / 1000;
+    batch->staged_count = batch->staged ? 0 : view->count;
+    batch->staged_row = NULL;
+    if (!batch->changes && !batch->scattered) {
+        gate_batch_finish(batch);
+    } else if (bytes > STAGED_BYTES_MAX && !guessed) {
+        gate_batch_split(batch, "ERR a write can have at most 256 MiB; nothing was changed");
+    } else if ((batch->staged && guessed) || /* too much work for a guess */
+               (batch->lock.clock != 0 && batch->locked_count < batch->key_count)) {
+        gate_round_retry(batch, KV_MISMATCH);
+    } else {
+        stage(batch);
+    }
+}

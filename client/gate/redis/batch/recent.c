@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* recent: what a queue's last commits have left in their keys. A round's read goes through the log and
+ * costs as much as its commit. So a round on such keys guesses that they are unchanged and skips its
+ * read. The guards of the commit check the guess. [gate.md, R38] */
+#include <string.h>
+
+#include "client/gate/redis/batch/batch.h"
+
+/* Only busy keys gain, and the head of a collection fits. */
+#define AGE_US_MAX      1000000
+#define VALUE_BYTES_MAX (32 * 1024)
+
+/* The value follows. */
+struct recent {
+    uint64_t written_us;
+    int64_t end_ms;
+    uint8_t version[KV_VERSION_BYTES];
+};
+
+void gate_recent_note(struct gate_batch *batch, const kv_result *stats, uint32_t first_row)
+{
+    struct redis_cache *cache = batch->queue->recent;
+    struct kv_buffer bytes = {0};
+    for (uint32_t i = 0; i < batch->view.count; i++) {
+        const struct redis_entry *entry = &batch->view.entries[i];
+        const kv_bytes version = kv_result_version(stats, first_row + i);
+        struct recent recent = {kv_now_us(), kv_result_end(stats, first_row + i), {0}};
+        redis_cache_forget(cache, entry->key);
+        if (version.size == sizeof recent.version && entry->value.bytes.size <= VALUE_BYTES_MAX &&
+            (entry->changed || batch->keys[i].needs_value)) {
+            memcpy(recent.version, version.data, version.size);
+            kv_buffer_clear(&bytes);
+            kv_buffer_append(&bytes, &recent, sizeof recent);
+            kv_buffer_append(&bytes, entry->value.bytes.data, entry->value.bytes.size);
+            (void)redis_cache_add(cache, entry->key, kv_buffer_slice(&bytes), /* pins */ NULL);
+        }
+    }
+    kv_buffer_close(&bytes);
+}
+
+bool gate_recent_guess(struct gate_batch *batch)
+{
+    for (struct gate_key *key = batch->keys; key < batch->keys + batch->key_count; key++) {
+        struct recent recent;
+        kv_slice bytes;
+        if (!redis_cache_find(batch->queue->recent, key->key, /* pins */ NULL, &bytes)) {
+            return false;
+        }
+        memcpy(&recent, bytes.data, sizeof recent);
+        if (kv_now_us() - recent.written_us > AGE_US_MAX ||
+            (recent.end_ms != 0 && recent.end_ms <= gate_unix_us() / 1000)) {
+            return false;
+        }
+        kv_buffer_append(&key->guess, bytes.data, bytes.size);
+    }
+    return true;
+}
+
+void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key)
+{
+    const struct recent *recent = (const struct recent *)key->guess.data;
+    const kv_slice value = {key->guess.data + sizeof *recent, key->guess.size - sizeof *recent};
+    struct redis_entry *entry = redis_view_add(view, key->key, &value);
+    entry->version = kv_slice_of(recent->version, sizeof recent->version);
+    entry->end_ms = recent->end_ms;
+}

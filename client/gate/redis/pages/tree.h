@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tree: a counted B+tree whose root is in a collection's head and whose other nodes are pages.
+ * [gate.md, R31, R33]
+ *
+ * 1. A page is never changed. A changed node is written under a new id, and its old page is dropped.
+ * 2. Nodes are loaded when they are needed. Any function may leave (pager.h), but only before it has
+ *    changed the tree.
+ * 3. Nodes are split when they exceed a page, and removed when they are empty. They are not merged.
+ *
+ * Pure; one thread at a time. Items borrow their bytes until the pager is cleared. */
+#ifndef CLIENT_GATE_REDIS_TREE_H
+#define CLIENT_GATE_REDIS_TREE_H
+
+#include "client/gate/redis/pages/pager.h"
+#include "multicast/wire/reader.h"
+
+/* A write to a million items logs some pages of each level. With 8 KiB it took a quarter longer. */
+#define REDIS_PAGE_BYTES 4096
+
+struct redis_item {
+    kv_slice name;  /* field, member, element or stream ID */
+    kv_slice value; /* of a hash or a stream */
+    double score;   /* of a sorted set */
+};
+
+/* A key of the store that a commit writes or deletes. */
+struct redis_row {
+    struct redis_row *next;
+    kv_slice name, bytes;
+};
+
+struct redis_rows {
+    struct redis_row *first;
+    size_t count, bytes;
+};
+
+/* What the trees of one collection share. */
+struct redis_home {
+    struct redis_pager *pager;
+    kv_slice key; /* as stored */
+    uint64_t generation, epoch, nonce;
+    struct redis_rows written, dropped;
+    bool littered; /* pages have become garbage that `dropped` does not name */
+};
+
+enum redis_order { REDIS_BY_POSITION, REDIS_BY_NAME, REDIS_BY_HASH, REDIS_BY_SCORE };
+
+struct redis_tree {
+    struct redis_home *home;
+    enum redis_order order;
+    bool scored;
+    struct redis_node *root; /* NULL: it is empty */
+    struct redis_node *leaf; /* that was read last, and the rank of its first item */
+    size_t leaf_at;
+};
+
+size_t redis_tree_count(const struct redis_tree *tree);
+
+/* About the bytes that its items take when they are stored. */
+size_t redis_tree_weight(const struct redis_tree *tree);
+size_t redis_tree_weigh(const struct redis_tree *tree, struct redis_item item);
+
+/* Whether the root is its only node. */
+bool redis_tree_is_leaf(const struct redis_tree *tree);
+
+struct redis_item redis_tree_at(struct redis_tree *tree, size_t at);
+
+/* Of a name in REDIS_BY_HASH: a positive integer that JavaScript can hold. */
+double redis_tree_hash(kv_slice name);
+
+/* How many items come before this score and name. The score is a hash in REDIS_BY_HASH, and 0 in
+ * REDIS_BY_NAME. */
+size_t redis_tree_rank(struct redis_tree *tree, double score, kv_slice name);
+
+/* The item that has the place of *item in the order. False: there is none. */
+bool redis_tree_find(struct redis_tree *tree, struct redis_item *item, size_t *ret_at);
+
+/* Insert it at `at` in REDIS_BY_POSITION. In the other orders it goes to its place, or replaces the
+ * item that is there. */
+void redis_tree_put(struct redis_tree *tree, size_t at, struct redis_item item);
+void redis_tree_remove(struct redis_tree *tree, size_t at, size_t count);
+
+/* Fill an empty tree with items that are in its order. */
+void redis_tree_fill(struct redis_tree *tree, const struct redis_item *items, size_t count);
+
+/* Add the pages of all changed nodes to home->written, and append the root. False: a page is larger
+ * than a value may be. */
+bool redis_tree_write(struct redis_tree *tree, struct kv_buffer *head);
+void redis_tree_read(struct redis_tree *tree, struct wire_reader *head);
+
+/* Append the ids of its pages. They are all there only if no page is wanted afterwards. */
+void redis_tree_list_pages(struct redis_tree *tree, struct kv_buffer *ids);
+
+void redis_score_write(struct kv_buffer *bytes, double score);
+double redis_score_read(struct wire_reader *reader);
+
+#endif

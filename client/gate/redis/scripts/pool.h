@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* pool: the Lua processes of one user. [gate.md, R27]
+ *
+ * A run waits for a free process, and keeps it until the script is done. A process that exceeds a
+ * limit or breaks the protocol is killed. Processes start on demand, and end when they are idle.
+ *
+ * The loop's thread. Events come only from the loop or from script_pool_destroy. */
+#ifndef CLIENT_GATE_REDIS_POOL_H
+#define CLIENT_GATE_REDIS_POOL_H
+
+#include <sys/queue.h>
+
+#include "client/gate/redis/scripts/frame.h"
+
+struct ev_loop;
+struct script_pool;
+
+/* Its owner sets the callbacks, which borrow their arguments. After DONE or a failure it is not
+ * active, and may be started again. */
+struct script_run {
+    void (*on_frame)(struct script_run *run, struct script_frame frame, kv_slice payload);
+    void (*on_failure)(struct script_run *run, const char *error);
+
+    /* The pool's. */
+    struct script_pool *pool; /* NULL: it is not active */
+    struct script_process *process;
+    TAILQ_ENTRY(script_run) in_waiting;
+    struct kv_buffer request;
+    double waits_until;
+};
+
+/* A run fails after waiting for so long. */
+struct script_pool *script_pool_new(struct ev_loop *loop, uint64_t timeout_ms);
+
+/* Active runs fail, and their callbacks must not start others. */
+void script_pool_destroy(struct script_pool **pool);
+
+/* With the flags and payload of RUN, which are copied. */
+void script_run_start(struct script_pool *pool, struct script_run *run, uint16_t flags,
+                      kv_slice payload);
+
+/* After a CALL: stop its clock and its events until it is answered or stopped; answer it. */
+void script_run_pause(struct script_run *run);
+void script_run_answer(struct script_run *run, kv_slice reply);
+
+/* Abandon it, if it is active. It must be waiting for a process or for an answer. */
+void script_run_stop(struct script_run *run);
+
+#endif

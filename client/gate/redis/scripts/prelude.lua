@@ -1,0 +1,166 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The globals that a script sees, as in Redis 7.0, and the function that runs a script.
+-- One user's scripts share a process, so the globals are read-only. Users are kept apart by their
+-- processes, not by this file.
+local redis, cjson = ...
+local getinfo = debug.getinfo
+local READ_ONLY = "Attempt to modify a readonly table"
+local COMPILED_MAX = 500
+local FLAGS = {
+    ["no-writes"] = true, ["allow-oom"] = true, ["allow-stale"] = true, ["no-cluster"] = true,
+    ["allow-cross-slot-keys"] = true,
+}
+
+local protected = {}
+
+local function refuse()
+    error(READ_ONLY, 2)
+end
+
+local function protect(index)
+    local proxy = setmetatable({}, {__index = index, __newindex = refuse})
+    protected[proxy] = true
+    return proxy
+end
+
+local function unless_protected(change)
+    return function(target, ...)
+        if protected[target] then
+            error(READ_ONLY, 2)
+        end
+        return change(target, ...)
+    end
+end
+
+local function reply_of(field)
+    return function(...)
+        local text = ...
+        if select("#", ...) ~= 1 or type(text) ~= "string" then
+            return {err = "ERR wrong number or type of arguments"}
+        end
+        if field == "err" then
+            text = text:gsub("^%-", "")
+            text = text:find(" ") and text or "ERR " .. text
+        end
+        return {[field] = text}
+    end
+end
+
+redis.error_reply, redis.status_reply = reply_of("err"), reply_of("ok")
+redis.LOG_DEBUG, redis.LOG_VERBOSE, redis.LOG_NOTICE, redis.LOG_WARNING = 0, 1, 2, 3
+redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
+redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = "7.0.15", 0x07000f
+
+-- The process has no log, and every write is replicated.
+function redis.log() end
+function redis.set_repl() end
+function redis.replicate_commands()
+    return true
+end
+
+local globals = {rawset = unless_protected(rawset), setmetatable = unless_protected(setmetatable)}
+local environment = protect(setmetatable(globals, {__index = function(_, name)
+    error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+end}))
+globals._G = environment
+for name in ([[_VERSION assert collectgarbage error gcinfo ipairs next pairs rawequal rawget select
+               tonumber tostring type unpack xpcall]]):gmatch("%S+") do
+    globals[name] = _G[name]
+end
+for name, library in pairs({redis = redis, cjson = cjson, bit = bit, cmsgpack = cmsgpack,
+                            coroutine = coroutine, math = math, string = string, table = table}) do
+    globals[name] = protect(library)
+end
+
+function globals.getmetatable(value)
+    if protected[value] or type(value) == "string" then
+        return protect(function() end)
+    end
+    return getmetatable(value)
+end
+
+-- Lua does not verify bytecode, so only source is loaded.
+function globals.loadstring(source, name)
+    if type(source) == "string" and source:byte(1) == 27 then
+        return nil, "bytecode is not allowed"
+    end
+    local chunk, problem = loadstring(source, name)
+    return chunk and setfenv(chunk, environment), problem
+end
+
+local function unwrap(ok, ...)
+    local problem = ...
+    if not ok and type(problem) == "table" and type(rawget(problem, "err")) == "string" then
+        return false, problem.err
+    end
+    return ok, ...
+end
+
+function globals.pcall(...)
+    return unwrap(pcall(...))
+end
+
+local function compile(source)
+    local script = {}
+    if source:sub(1, 2) == "#!" then
+        local engine, options, rest = source:match("^#!(%S*)([^\n]*)(\n.*)$")
+        if engine ~= "lua" then
+            return nil, engine and "Unexpected engine in script shebang: #!" .. engine or "Invalid script shebang"
+        end
+        for option in options:gmatch("%S+") do
+            if option:sub(1, 6) ~= "flags=" then
+                return nil, "Unknown lua shebang option: " .. option
+            end
+            for flag in option:sub(7):gmatch("[^,]+") do
+                if not FLAGS[flag] then
+                    return nil, "Unexpected flag in script shebang: " .. flag
+                end
+                script[flag] = true
+            end
+        end
+        source = rest
+    end
+    local chunk, problem = globals.loadstring(source, "@user_script")
+    script.chunk = chunk
+    return chunk and script, problem and "Error compiling script (new function): " .. problem
+end
+
+local compiled, compiled_count, running = {}, 0, nil
+
+local function describe(problem)
+    local text = type(problem) == "table" and rawget(problem, "err") or "ERR " .. tostring(problem)
+    for level = 2, 10 do
+        local place = getinfo(level, "Sl")
+        if place and place.source == "@user_script" then
+            return ("%s script: %s, on @user_script:%d."):format(tostring(text), running, place.currentline)
+        end
+    end
+    return text
+end
+
+-- Returns a script and whether it declares no-writes, or an error reply.
+local function find(sha, source)
+    if not compiled[sha] then
+        local script, problem = compile(source)
+        if not script then
+            return {err = "ERR " .. problem}, false
+        end
+        if compiled_count == COMPILED_MAX then
+            compiled, compiled_count = {}, 0
+        end
+        compiled[sha], compiled_count = script, compiled_count + 1
+    end
+    return compiled[sha].chunk, compiled[sha]["no-writes"] or false
+end
+
+local function run(chunk, sha, keys, arguments)
+    running, globals.KEYS, globals.ARGV = sha, keys, arguments
+    local ok, result = xpcall(chunk, describe)
+    globals.KEYS, globals.ARGV = nil, nil
+    if ok then
+        return result
+    end
+    return {err = tostring(result)}
+end
+
+return find, run

@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* scripts: EVAL, EVALSHA and SCRIPT. A gateway caches the scripts that it has compiled. SCRIPT LOAD
+ * also stores its script, in the gateway's own name, where the other gateways find it. [gate.md, R25] */
+#include <string.h>
+
+#include "client/gate/redis/server/door_internal.h"
+
+/* Any user can store scripts, so they do not stay for ever. Clients load one again after NOSCRIPT. */
+#define STORED_MS ((int64_t)30 * 24 * 3600 * 1000)
+
+/* Of the scripts that one command or transaction fetches. */
+#define FETCHED_BYTES_MAX (16 * 1024 * 1024)
+
+struct name {
+    char bytes[sizeof REDIS_OWN_PREFIX + SCRIPT_SHA_BYTES];
+};
+
+/* Scripts that are not in the cache. */
+struct search {
+    struct kv_buffer shas;    /* SCRIPT_SHA_BYTES each */
+    struct kv_buffer results; /* of kv_result *, for those that the store has */
+    kv_status status;
+};
+
+static const struct redis_command load_command = {"script",         3,    REDIS_KEYS_NONE,
+                                                  REDIS_WAY_SCRIPT, NULL, GATE_SCRIPT_LOADS};
+
+static kv_bytes name_of(const void *sha, struct name *room)
+{
+    const kv_slice front = REDIS_OWN_KEY("S");
+    memcpy(mempcpy(room->bytes, front.data, front.size), sha, SCRIPT_SHA_BYTES);
+    return kv_bytes_of(room->bytes, sizeof room->bytes);
+}
+
+static struct door *door_of(const struct gate_task *task)
+{
+    return ((const struct door_connection *)task->owner)->door;
+}
+
+static bool is_cached(const struct gate_task *task, kv_slice sha)
+{
+    kv_slice source;
+    return redis_cache_find(door_of(task)->scripts, sha, /* pins */ NULL, &source);
+}
+
+static bool is_exists(const struct redis_call *call)
+{
+    return call->command == door_script_commands && redis_word_is(call, 1, "exists") &&
+           call->count > 2;
+}
+
+/* ---- Finding scripts ---- */
+
+static void search_store(struct door_errand *errand)
+{
+    struct search *search = errand->context;
+    size_t bytes = 0;
+    for (size_t at = 0; at < search->shas.size && search->status == KV_OK; at += SCRIPT_SHA_BYTES) {
+        struct name name;
+        kv_result *result = NULL;
+        const kv_status status = door_execute_as_gate(
+            errand->gate,
+            &(kv_op){.code = KV_OP_GET, .key = name_of(search->shas.data + at, &name)}, &result);
+        bytes += kv_result_value(result, 0).size;
+        if (status == KV_OK && bytes <= FETCHED_BYTES_MAX) {
+            kv_buffer_append(&search->results, &result, sizeof(kv_result *));
+        } else {
+            kv_result_free(result);
+            search->status = status == KV_NOT_FOUND ? KV_OK : status;
+        }
+    }
+}
+
+static void go_on(struct gate_task *task)
+{
+    struct redis_call *call = task->calls;
+    char sha[SCRIPT_SHA_BYTES + 1];
+    if (task->scripts) {
+        door_tenant_add(((struct door_connection *)task->owner)->tenant, task);
+        return;
+    }
+    redis_array(&call->reply, call->count - 2);
+    for (uint32_t i = 2; i < call->count; i++) {
+        redis_integer(&call->reply, is_cached(task, gate_script_sha_at(call, i, sha)));
+    }
+    door_session_finish(task);
+}
+
+/* A source is cached under the SHA-1 that it has, whatever key another client has stored it under. */
+static void on_searched(struct door_errand *errand)
+{
+    struct search *search = errand->context;
+    struct gate_task *task = errand->task;
+    kv_result **results = (kv_result **)search->results.data;
+    for (size_t i = 0; i < search->results.size / sizeof(kv_result *); i++) {
+        const kv_slice source = gate_slice(kv_result_value(results[i], 0));
+        char sha[SCRIPT_SHA_BYTES + 1];
+        script_sha(source, sha);
+        (void)redis_cache_add(door_of(task)->scripts, kv_slice_of_text(sha), source, NULL);
+        kv_result_free(results[i]);
+    }
+    if (search->status == KV_OK) {
+        go_on(task);
+    } else {
+        gate_reply_failure(&task->instead, search->status, /* client */ NULL, /* wrote */ false);
+        door_session_on_done(task);
+    }
+    kv_buffer_close(&search->shas);
+    kv_buffer_close(&search->results);
+    kv_free(search);
+}
+
+/* Returns whether the task has gone to search the store. */
+static bool maybe_search(struct gate_task *task)
+{
+    struct kv_buffer shas = {0};
+    for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
+        const bool by_sha = call->command->way == REDIS_WAY_SCRIPT &&
+                            (call->command->variant & GATE_SCRIPT_BY_SHA) != 0;
+        const uint32_t end = is_exists(call) ? call->count : by_sha ? 2 : 0;
+        for (uint32_t i = by_sha ? 1 : 2; i < end; i++) {
+            char room[SCRIPT_SHA_BYTES + 1];
+            const kv_slice sha = gate_script_sha_at(call, i, room);
+            if (sha.size > 0 && shas.size < KV_COMMAND_KEYS_MAX * sha.size &&
+                !is_cached(task, sha) &&
+                (shas.size == 0 || memmem(shas.data, shas.size, sha.data, sha.size) == NULL)) {
+                kv_buffer_append(&shas, sha.data, sha.size);
+            }
+        }
+    }
+    if (shas.size == 0) {
+        return false;
+    }
+    struct search *search = kv_alloc(sizeof *search);
+    *search = (struct search){.shas = shas};
+    ((struct door_connection *)task->owner)->blocked = true;
+    door_errands_start(door_of(task)->errands, (struct door_errand){.work = search_store,
+                                                                    .finish = on_searched,
+                                                                    .context = search,
+                                                                    .task = task});
+    return true;
+}
+
+bool door_scripts_begin(struct gate_task *task)
+{
+    struct redis_call *call = task->calls;
+    if (!task->scripts && !is_exists(call)) {
+        if (call->command != door_script_commands || !redis_word_is(call, 1, "load") ||
+            call->count != 3) {
+            return false;
+        }
+        call->command = &load_command; /* it is stored once it has been compiled */
+        task->scripts = true;
+        task->direct = false;
+    }
+    if (!maybe_search(task)) {
+        go_on(task);
+    }
+    return true;
+}
+
+bool door_scripts_store(struct gate_task *task)
+{
+    struct redis_call *call = task->calls;
+    if (call->command != &load_command) {
+        return false;
+    }
+    call->command = door_script_commands;
+    if (door_of(task)->gate->stopping || task->instead.bytes.size > 0 ||
+        redis_reply_is_error(&call->reply, "")) {
+        return false;
+    }
+    kv_buffer_clear(&call->reply.bytes);
+    door_errands_add(door_of(task)->errands, task);
+    return true;
+}
+
+/* ---- SCRIPT, on an errand's thread ---- */
+
+static void store(struct redis_call *call)
+{
+    const struct door_errand *errand = call->context;
+    char sha[SCRIPT_SHA_BYTES + 1];
+    struct name name;
+    script_sha(call->words[2], sha);
+    const kv_bytes key = name_of(sha, &name);
+    const kv_step steps[] = {kv_step_of(KV_STEP_PUT, key, gate_bytes(call->words[2])),
+                             kv_step_number(KV_STEP_LAST, key, STORED_MS)};
+    const kv_status status = door_execute_as_gate(
+        errand->gate, &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL);
+    if (status == KV_OK) {
+        redis_text(&call->reply, sha);
+    } else {
+        gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ false);
+    }
+}
+
+static void on_flushed(struct door_errand *errand)
+{
+    redis_cache_empty(door_of(errand->task)->scripts);
+}
+
+static void run_script(struct redis_call *call)
+{
+    if (redis_word_is(call, 1, "load") && call->count == 3) {
+        store(call);
+    } else if (redis_word_is(call, 1, "kill") && call->count == 2) {
+        redis_error(&call->reply,
+                    "NOTBUSY No scripts can be killed: the gateway ends each one after 5 s.");
+    } else if (!redis_word_is(call, 1, "flush")) {
+        redis_unknown_subcommand(call);
+    } else if (call->count > 3 || (call->count == 3 && !redis_word_is(call, 2, "sync") &&
+                                   !redis_word_is(call, 2, "async"))) {
+        redis_error(&call->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+    } else if (door_delete_own_keys(call, REDIS_OWN_KEY("S"))) {
+        ((struct door_errand *)call->context)->finish = on_flushed;
+        redis_status(&call->reply, "OK");
+    }
+}
+
+const struct redis_command door_script_commands[] = {
+    {"script", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_script, 0},
+    {"eval", -3, REDIS_KEYS_COUNTED_2, REDIS_WAY_SCRIPT, NULL, 0},
+    {"eval_ro", -3, REDIS_KEYS_COUNTED_2, REDIS_WAY_SCRIPT, NULL, GATE_SCRIPT_READS},
+    {"evalsha", -3, REDIS_KEYS_COUNTED_2, REDIS_WAY_SCRIPT, NULL, GATE_SCRIPT_BY_SHA},
+    {"evalsha_ro", -3, REDIS_KEYS_COUNTED_2, REDIS_WAY_SCRIPT, NULL,
+     GATE_SCRIPT_BY_SHA | GATE_SCRIPT_READS},
+    {0},
+};

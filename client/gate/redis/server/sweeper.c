@@ -1,0 +1,360 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sweeper: deletes the pages that no head refers to, on a thread of its own and in the gateway's own
+ * name. Every gateway has one, and they need no coordination. [gate.md, R36]
+ *
+ * It reads each generation's record, and then its head.
+ *
+ * 1. The head names another generation, or none: the record is revoked, so that no staged commit can
+ *    succeed any more, and all pages are deleted. The record goes last, so a crash leaks nothing.
+ * 2. The head names it, and the head or the record says that there is garbage: the pages that the
+ *    head does not reach are deleted, except those of later epochs, which a commit may yet need. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/format/operation.h"
+#include "client/gate/redis/batch/fetch.h"
+#include "client/gate/redis/batch/record.h"
+#include "client/gate/redis/server/door_internal.h"
+#include "multicast/base/assert.h"
+
+/* Between two passes; and at least so many times as long as the last one took. */
+#define PAUSE_US     2000000
+#define PAUSE_FACTOR 4
+
+/* How long a new generation may be staged. A wrong clock only makes a writer try again. */
+#define STAGING_MS 60000
+
+/* Of one TXN, so that it holds up no partition for long. */
+#define DELETIONS_MAX 256
+
+/* Fetches of inner pages for one collection, whose writers keep replacing them. */
+#define FETCHES_MAX 64
+#define CACHE_BYTES (32 * 1024 * 1024)
+
+struct door_sweeper {
+    const struct gate *gate;
+    pthread_t thread;
+    pthread_mutex_t mutex;
+    pthread_cond_t woken;
+    kv_client *client;
+    struct redis_pager pager;
+    kv_bytes keys[KV_COMMAND_KEYS_MAX];
+};
+
+struct generation {
+    struct door_sweeper *sweeper;
+    kv_bytes name; /* of its record */
+    kv_slice key;
+    uint64_t id;
+    kv_result *record, *head;       /* each has the row of a GET and of a STAT */
+    struct redis_collection *items; /* NULL: the head is not of this generation */
+    struct kv_buffer stored, live;  /* ids of pages */
+};
+
+static kv_status execute(struct door_sweeper *sweeper, const kv_op *op, kv_result **ret)
+{
+    return sweeper->gate->stopping ? KV_CLOSED : kv_execute(sweeper->client, op, ret);
+}
+
+/* Read a page of a walk over keys. False: there is none, or *ret_failed. */
+static bool next_page(struct door_sweeper *sweeper, kv_slice prefix, kv_result **page,
+                      bool *ret_failed)
+{
+    struct kv_buffer from = {0}, to = {0};
+    bool more = true;
+    if (*page == NULL) {
+        kv_buffer_append(&from, prefix.data, prefix.size);
+    } else {
+        more = kv_result_more(*page) &&
+               kvctl_key_after(kv_result_key(*page, kv_result_count(*page) - 1), &from);
+    }
+    kvctl_prefix_end(gate_bytes(prefix), &to);
+    kv_result_free(*page);
+    *page = NULL;
+    const kv_op op = {.code = KV_OP_KEYS, .from = {from.data, from.size}, .to = {to.data, to.size}};
+    *ret_failed = more && execute(sweeper, &op, page) != KV_OK;
+    kv_buffer_close(&from);
+    kv_buffer_close(&to);
+    return more && !*ret_failed;
+}
+
+static bool read_key(struct door_sweeper *sweeper, kv_bytes key, kv_result **result)
+{
+    const kv_step steps[] = {{.code = KV_STEP_GET, .key = key}, {.code = KV_STEP_STAT, .key = key}};
+    kv_result_free(*result);
+    *result = NULL;
+    return execute(sweeper, &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, result) ==
+           KV_OK;
+}
+
+/* False: it is not known whether the head is of this generation. */
+static bool read_head(struct generation *generation)
+{
+    struct redis_pager *pager = &generation->sweeper->pager;
+    redis_pager_clear(pager);
+    generation->items = NULL;
+    if (!read_key(generation->sweeper, gate_bytes(generation->key), &generation->head)) {
+        return false;
+    }
+    const kv_slice bytes = gate_slice(kv_result_value(generation->head, 0));
+    if (!redis_is_head(bytes) || redis_kind_of(bytes) == REDIS_STRING) {
+        return true;
+    }
+    struct redis_collection *items = redis_collection_open(pager, generation->key, bytes);
+    generation->items = items != NULL && items->home.generation == generation->id ? items : NULL;
+    return items != NULL; /* the pages of a corrupt head stay until it is deleted */
+}
+
+/* Do a step on the record if it is as it was read, and with `revokes` if the head is, too. That is
+ * ordered and waits for no lock, so the head has really expired, and no holder of a lock is staging. */
+static bool change_record(struct generation *generation, kv_step_code code, kv_bytes value,
+                          bool revokes)
+{
+    const kv_step guards[] = {
+        kv_step_of(KV_GUARD_VERSION, generation->name, kv_result_version(generation->record, 1)),
+        kv_step_of(KV_GUARD_VERSION, gate_bytes(generation->key),
+                   kv_result_version(generation->head, 1))};
+    const kv_step step = kv_step_of(code, generation->name, value);
+    const kv_op op = {.code = KV_OP_TXN,
+                      .guards = guards,
+                      .guard_count = 1 + revokes,
+                      .steps = &step,
+                      .step_count = 1,
+                      .no_wait = true};
+    kv_result *result = NULL;
+    const bool changed =
+        execute(generation->sweeper, &op, &result) == KV_OK && kv_result_number(result) == 1;
+    kv_result_free(result);
+    return changed;
+}
+
+/* Only those with its own key: a forged record must not reach another user's pages. */
+static bool list_stored(struct generation *generation)
+{
+    static const uint8_t no_id[REDIS_PAGE_ID_BYTES];
+    const kv_slice key = redis_user_key(generation->key);
+    struct redis_name room;
+    kv_result *page = NULL;
+    bool failed;
+    (void)redis_page_name(generation->key, generation->id, kv_slice_of(no_id, sizeof no_id), &room);
+    while (next_page(generation->sweeper, kv_slice_of(room.bytes, REDIS_RECORD_FRONT), &page,
+                     &failed)) {
+        for (uint32_t row = 0; row < kv_result_count(page); row++) {
+            const kv_slice name = gate_slice(kv_result_key(page, row));
+            if (name.size == REDIS_PAGE_FRONT + key.size &&
+                memcmp(name.data + REDIS_PAGE_FRONT, key.data, key.size) == 0) {
+                kv_buffer_append(&generation->stored, name.data + REDIS_RECORD_FRONT,
+                                 REDIS_PAGE_ID_BYTES);
+            }
+        }
+    }
+    return !failed;
+}
+
+/* Those in `stored`. */
+static bool delete_pages(const struct generation *generation)
+{
+    struct redis_name *names = kv_alloc(DELETIONS_MAX * sizeof *names);
+    kv_step steps[DELETIONS_MAX];
+    kv_status status = KV_OK;
+    for (size_t at = 0; at < generation->stored.size && status == KV_OK;) {
+        kv_op op = {.code = KV_OP_TXN, .steps = steps};
+        for (; at < generation->stored.size && op.step_count < DELETIONS_MAX;
+             at += REDIS_PAGE_ID_BYTES, op.step_count++) {
+            const kv_slice id = kv_slice_of(generation->stored.data + at, REDIS_PAGE_ID_BYTES);
+            const kv_slice name =
+                redis_page_name(generation->key, generation->id, id, &names[op.step_count]);
+            steps[op.step_count] = (kv_step){.code = KV_STEP_DELETE, .key = gate_bytes(name)};
+        }
+        status = execute(generation->sweeper, &op, NULL);
+    }
+    kv_free(names);
+    return status == KV_OK;
+}
+
+static void bury(struct generation *generation)
+{
+    struct gate_record room;
+    const kv_bytes dead = gate_record_of(GATE_RECORD_DEAD, 0, &room);
+    if (change_record(generation, KV_STEP_PUT, dead, /* revokes */ true) &&
+        read_key(generation->sweeper, generation->name, &generation->record) &&
+        list_stored(generation) && delete_pages(generation)) {
+        (void)change_record(generation, KV_STEP_DELETE, (kv_bytes){0}, /* revokes */ false);
+    }
+}
+
+static void list_live(void *context)
+{
+    struct generation *generation = context;
+    kv_buffer_clear(&generation->live);
+    for (int i = 0; i < REDIS_TREES; i++) {
+        redis_tree_list_pages(&generation->items->trees[i], &generation->live);
+    }
+}
+
+/* Find the pages of one head. The inner pages that it has fetched stay pinned, so each try needs only
+ * those that were replaced meanwhile. */
+static bool mark(struct generation *generation)
+{
+    struct door_sweeper *sweeper = generation->sweeper;
+    struct redis_pager *pager = &sweeper->pager;
+    kv_status status = KV_NOT_FOUND;
+    for (uint32_t i = 0; i < FETCHES_MAX && (status == KV_OK || status == KV_NOT_FOUND); i++) {
+        struct gate_fetch fetch = {0};
+        if (status == KV_OK) {
+            redis_pager_clear(pager);
+            generation->items = redis_collection_open(
+                pager, generation->key, gate_slice(kv_result_value(generation->head, 0)));
+        } else if (!read_head(generation)) {
+            return false;
+        }
+        if (generation->items == NULL || !redis_pager_try(pager, list_live, generation)) {
+            return false;
+        }
+        if (pager->wanted.size == 0) {
+            return true;
+        }
+        for (status = KV_OK; status == KV_OK && pager->wanted.size > 0;) {
+            const kv_op op = gate_fetch_next(&fetch, pager, sweeper->keys);
+            kv_result *result = NULL;
+            status = execute(sweeper, &op, &result);
+            status = gate_fetch_take(&fetch, pager, status, result);
+            kv_result_free(result);
+        }
+    }
+    return false;
+}
+
+static int compare_ids(const void *left, const void *right)
+{
+    return memcmp(left, right, REDIS_PAGE_ID_BYTES);
+}
+
+/* The pages are listed between two readings of the head. The list has all garbage of the first one's
+ * epoch, and what is later than the second one's has not been committed. */
+static void tidy(struct generation *generation)
+{
+    struct kv_buffer *stored = &generation->stored, *live = &generation->live;
+    const uint64_t swept = generation->items->home.epoch;
+    struct gate_record room;
+    bool pending = false;
+    size_t garbage = 0;
+    kv_buffer_reserve(live, 1);
+    if (!list_stored(generation) || !mark(generation)) {
+        return;
+    }
+    const size_t count = live->size / REDIS_PAGE_ID_BYTES;
+    qsort(live->data, count, REDIS_PAGE_ID_BYTES, compare_ids);
+    for (size_t at = 0; at < stored->size; at += REDIS_PAGE_ID_BYTES) {
+        const uint8_t *id = stored->data + at;
+        if (redis_load_64(id) > generation->items->home.epoch) {
+            pending = true;
+        } else if (bsearch(id, live->data, count, REDIS_PAGE_ID_BYTES, compare_ids) == NULL) {
+            memmove(stored->data + garbage, id, REDIS_PAGE_ID_BYTES);
+            garbage += REDIS_PAGE_ID_BYTES;
+        }
+    }
+    stored->size = garbage;
+    if (delete_pages(generation) && !pending) {
+        (void)change_record(generation, KV_STEP_PUT, gate_record_of(GATE_RECORD_LIVE, swept, &room),
+                            /* revokes */ false);
+    }
+}
+
+static void judge(struct generation *generation)
+{
+    const kv_slice record = gate_slice(kv_result_value(generation->record, 0));
+    const bool whole = record.size == sizeof(struct gate_record);
+    const int state = whole ? record.data[0] : GATE_RECORD_DEAD;
+    const uint64_t number = whole ? redis_load_64(record.data + 1) : 0;
+    if (generation->items == NULL) {
+        if (state != GATE_RECORD_STAGING ||
+            llabs(gate_unix_us() / 1000 - (int64_t)(number & INT64_MAX)) > STAGING_MS) {
+            bury(generation);
+        }
+    } else if (state != GATE_RECORD_LIVE || number == 0 || generation->items->litter > number) {
+        tidy(generation);
+    }
+}
+
+static void sweep(struct door_sweeper *sweeper, kv_slice name)
+{
+    struct redis_name room;
+    if (name.size <= REDIS_RECORD_FRONT ||
+        name.size - REDIS_RECORD_FRONT + REDIS_PAGE_FRONT > KV_KEY_BYTES_MAX) {
+        return;
+    }
+    const kv_slice key =
+        kv_slice_of(name.data + REDIS_RECORD_FRONT, name.size - REDIS_RECORD_FRONT);
+    struct generation generation = {
+        .sweeper = sweeper,
+        .name = gate_bytes(name),
+        .key = redis_stored_key(name.data[REDIS_DATABASE_FRONT - 1], key, &room),
+        .id = redis_load_64(name.data + REDIS_DATABASE_FRONT)};
+    if (!redis_is_own_key(key) && read_key(sweeper, generation.name, &generation.record) &&
+        kv_result_present(generation.record, 0) && read_head(&generation)) {
+        judge(&generation);
+    }
+    redis_pager_close(&sweeper->pager);
+    kv_result_free(generation.record);
+    kv_result_free(generation.head);
+    kv_buffer_close(&generation.stored);
+    kv_buffer_close(&generation.live);
+}
+
+static void sweep_all(struct door_sweeper *sweeper)
+{
+    kv_result *page = NULL;
+    bool failed;
+    if (gate_account_take(sweeper->gate->own, &sweeper->client) != KV_OK) {
+        return;
+    }
+    while (next_page(sweeper, REDIS_OWN_KEY("G"), &page, &failed)) {
+        for (uint32_t row = 0; row < kv_result_count(page); row++) {
+            sweep(sweeper, gate_slice(kv_result_key(page, row)));
+        }
+    }
+    redis_cache_empty(sweeper->pager.cache);
+    gate_account_give(sweeper->gate->own, &sweeper->client);
+}
+
+static void *run_sweeper(void *context)
+{
+    struct door_sweeper *sweeper = context;
+    for (uint64_t took_us = 0; !sweeper->gate->stopping;) {
+        const uint64_t until_us = kv_now_us() + PAUSE_US + PAUSE_FACTOR * took_us;
+        const struct timespec until = {(time_t)(until_us / 1000000),
+                                       (long)(until_us % 1000000 * 1000)};
+        pthread_mutex_lock(&sweeper->mutex);
+        while (!sweeper->gate->stopping && kv_now_us() < until_us) {
+            (void)pthread_cond_clockwait(&sweeper->woken, &sweeper->mutex, CLOCK_MONOTONIC, &until);
+        }
+        pthread_mutex_unlock(&sweeper->mutex);
+        sweep_all(sweeper);
+        took_us = kv_now_us() - until_us;
+    }
+    return NULL;
+}
+
+struct door_sweeper *door_sweeper_new(const struct gate *gate)
+{
+    struct door_sweeper *sweeper = kv_alloc(sizeof *sweeper);
+    *sweeper = (struct door_sweeper){.gate = gate,
+                                     .mutex = PTHREAD_MUTEX_INITIALIZER,
+                                     .woken = PTHREAD_COND_INITIALIZER,
+                                     .pager.cache = redis_cache_new(CACHE_BYTES)};
+    const int failed = pthread_create(&sweeper->thread, NULL, run_sweeper, sweeper);
+    KV_ASSERT(failed == 0); /* a machine without room for a thread */
+    return sweeper;
+}
+
+void door_sweeper_destroy(struct door_sweeper **sweeper)
+{
+    pthread_mutex_lock(&(*sweeper)->mutex);
+    pthread_cond_signal(&(*sweeper)->woken);
+    pthread_mutex_unlock(&(*sweeper)->mutex);
+    pthread_join((*sweeper)->thread, NULL);
+    redis_cache_destroy(&(*sweeper)->pager.cache);
+    kv_free(*sweeper);
+    *sweeper = NULL;
+}

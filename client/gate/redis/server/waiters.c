@@ -1,0 +1,414 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* waiters: commands that block. [gate.md, R28, R29]
+ *
+ * Nothing waits in the store. A command that finds nothing is parked here, and runs again when one of
+ * its keys is stirred: by a round of this gateway, by a watch, and once a second in any case. So a
+ * watch that fails or misses a change costs only time, and a user who loses a right is told. */
+#include <string.h>
+#include <uthash.h>
+
+#include "client/gate/redis/server/door_internal.h"
+
+/* Of those that pop alike from one key, the oldest so many run again together. They share a round,
+ * and each one that leaves stirs the key for the rest. */
+#define WOKEN_MAX 32
+
+#define POLL_S    1
+
+/* A watch covers one prefix and needs a client. The first ones watch a key each. Further ones watch
+ * the first bytes of a key, and the last one watches everything. */
+#define EXACT_WATCHES     16
+#define WATCHES_MAX       (EXACT_WATCHES + 8 + 1)
+#define SHORT_PREFIX_SIZE 4
+
+/* A watch is closed when nobody has waited for its keys for so long. */
+#define WATCH_IDLE_S 30
+
+/* Of one watch in one turn. */
+#define CHANGES_MAX 256
+
+/* A waiter in the line of one key. */
+struct place {
+    TAILQ_ENTRY(place) in_line;
+    struct door_waiter *waiter;
+    struct line *line;
+    bool outrun; /* the key changed while the waiter was in the queue */
+};
+
+struct line {
+    UT_hash_handle hh;
+    TAILQ_HEAD(, place) places;
+    TAILQ_ENTRY(line) in_stirred;
+    bool stirred;
+    uint64_t changed_at; /* on the waiters' clock */
+    size_t size;
+    uint8_t key[];
+};
+
+struct door_waiter {
+    struct gate_task *task;
+    bool parked;        /* otherwise it is in the queue */
+    uint64_t queued_at; /* on the waiters' clock: its last run saw all earlier changes */
+    bool expired;       /* it is answered as soon as it is back */
+    ev_timer timeout;
+    struct place places[];
+};
+
+struct watch {
+    struct door_waiters *waiters;
+    bool used, opening;
+    ev_tstamp needed_at;
+    struct kv_buffer prefix;
+    struct door_feed feed;
+};
+
+struct door_waiters {
+    struct door *door;
+    struct line *lines;
+    TAILQ_HEAD(, line) stirred;
+    uint64_t clock; /* counts changes */
+    ev_timer poll;
+    struct watch watches[WATCHES_MAX];
+};
+
+static struct door_connection *connection_of(const struct door_waiter *waiter)
+{
+    return waiter->task->owner;
+}
+
+static struct line *line_of(const struct door_waiters *waiters, kv_slice key)
+{
+    struct line *line;
+    HASH_FIND(hh, waiters->lines, key.data, (unsigned)key.size, line);
+    return line;
+}
+
+static void schedule(struct door_waiters *waiters, struct line *line)
+{
+    if (!line->stirred) {
+        line->stirred = true;
+        TAILQ_INSERT_TAIL(&waiters->stirred, line, in_stirred);
+        ev_idle_start(waiters->door->loop, &waiters->door->again);
+    }
+}
+
+static void stir(struct door_waiters *waiters, struct line *line)
+{
+    if (line != NULL) {
+        line->changed_at = ++waiters->clock;
+        schedule(waiters, line);
+    }
+}
+
+void door_waiters_on_change(void *door, kv_slice key)
+{
+    struct door_waiters *waiters = ((struct door *)door)->waiters;
+    stir(waiters, line_of(waiters, key));
+}
+
+/* ---- Watches: in the gateway's own name, since they only say when to look. ---- */
+
+static void stir_all(struct door_waiters *waiters)
+{
+    for (struct line *line = waiters->lines; line != NULL; line = line->hh.next) {
+        stir(waiters, line);
+    }
+}
+
+static void close_watch(struct watch *watch)
+{
+    struct door *door = watch->waiters->door;
+    door_link_stop(door, &watch->feed.link);
+    kv_watch_close(&watch->feed.watch);
+    gate_account_give(door->gate->own, &watch->feed.link.client);
+    kv_buffer_close(&watch->prefix);
+    watch->used = false;
+}
+
+static void read_changes(struct watch *watch)
+{
+    struct door_waiters *waiters = watch->waiters;
+    struct door_link *link = &watch->feed.link;
+    uint32_t count = 0;
+    kv_change change;
+    for (; count < CHANGES_MAX && kv_watch_next(watch->feed.watch, 0, &change); count++) {
+        if (change.kind == KV_CHANGE_GAP) {
+            stir_all(waiters);
+        } else if (change.kind == KV_CHANGE_PUT) {
+            stir(waiters, line_of(waiters, gate_slice(change.key)));
+        }
+    }
+    if (kv_client_is_out_of_memory(link->client) || kv_client_is_orphaned(link->client)) {
+        close_watch(watch);
+        return;
+    }
+    const int ms = count == CHANGES_MAX ? 0 : kv_client_timeout_ms(link->client);
+    ev_timer_stop(waiters->door->loop, &link->due);
+    ev_timer_set(&link->due, (ms < 0 || ms > GATE_LOOK_MS ? GATE_LOOK_MS : ms) / 1000.0, 0);
+    ev_timer_start(waiters->door->loop, &link->due);
+}
+
+static void readable_cb(struct ev_loop *loop, ev_io *io, int events)
+{
+    (void)loop, (void)events;
+    read_changes(io->data);
+}
+
+static void due_cb(struct ev_loop *loop, ev_timer *due, int events)
+{
+    (void)loop, (void)events;
+    read_changes(due->data);
+}
+
+static void open_watch(struct door_errand *errand)
+{
+    struct watch *watch = errand->context;
+    struct door_feed *feed = &watch->feed;
+    if (gate_account_take(errand->gate->own, &feed->link.client) == KV_OK) {
+        (void)kv_watch_open(feed->link.client, gate_bytes(kv_buffer_slice(&watch->prefix)), NULL, 0,
+                            errand->gate->timeout_ms, &feed->watch);
+    }
+}
+
+/* One that has failed keeps its place until the next poll. */
+static void on_watch_opened(struct door_errand *errand)
+{
+    struct watch *watch = errand->context;
+    struct door_link *link = &watch->feed.link;
+    watch->opening = false;
+    if (watch->feed.watch != NULL) {
+        ev_io_init(&link->readable, readable_cb, kv_client_fd(link->client), EV_READ);
+        ev_init(&link->due, due_cb);
+        link->readable.data = link->due.data = watch;
+        ev_io_start(watch->waiters->door->loop, &link->readable);
+        stir_all(watch->waiters); /* for what changed while it was being opened */
+        read_changes(watch);
+    }
+}
+
+static void ensure_watch(struct door_waiters *waiters, kv_slice key)
+{
+    struct door *door = waiters->door;
+    struct watch *unused = NULL;
+    for (struct watch *watch = waiters->watches; watch < waiters->watches + WATCHES_MAX; watch++) {
+        const kv_slice prefix = kv_buffer_slice(&watch->prefix);
+        if (watch->used && prefix.size <= key.size &&
+            kv_slice_equal(prefix, kv_slice_of(key.data, prefix.size))) {
+            watch->needed_at = ev_now(door->loop);
+            return;
+        }
+        unused = unused == NULL && !watch->used ? watch : unused;
+    }
+    if (unused == NULL) {
+        return;
+    }
+    const ptrdiff_t place = unused - waiters->watches;
+    const size_t shortened = key.size - redis_user_key(key).size + SHORT_PREFIX_SIZE;
+    const size_t size = place < EXACT_WATCHES ? key.size : place < WATCHES_MAX - 1 ? shortened : 0;
+    *unused = (struct watch){
+        .waiters = waiters, .used = true, .opening = true, .needed_at = ev_now(door->loop)};
+    kv_buffer_append(&unused->prefix, key.data, size < key.size ? size : key.size);
+    door_errands_start(
+        door->errands,
+        (struct door_errand){.work = open_watch, .finish = on_watch_opened, .context = unused});
+}
+
+static void poll_cb(struct ev_loop *loop, ev_timer *poll, int events)
+{
+    (void)events;
+    struct door_waiters *waiters = poll->data;
+    for (struct watch *watch = waiters->watches; watch < waiters->watches + WATCHES_MAX; watch++) {
+        if (watch->used && !watch->opening &&
+            (watch->feed.watch == NULL || ev_now(loop) - watch->needed_at > WATCH_IDLE_S)) {
+            close_watch(watch);
+        }
+    }
+    for (struct line *line = waiters->lines; line != NULL; line = line->hh.next) {
+        ensure_watch(waiters, kv_slice_of(line->key, line->size));
+    }
+    stir_all(waiters);
+}
+
+/* ---- Waiters ---- */
+
+/* A move waits only for its source. */
+static uint32_t place_count(const struct gate_task *task)
+{
+    return task->calls->command->keys == REDIS_KEYS_TWO ? 1 : task->key_count;
+}
+
+static void leave(struct door_waiter *waiter)
+{
+    struct door_connection *connection = connection_of(waiter);
+    struct door_waiters *waiters = connection->door->waiters;
+    for (uint32_t i = 0; i < place_count(waiter->task) && waiters->lines != NULL; i++) {
+        struct line *line = waiter->places[i].line;
+        TAILQ_REMOVE(&line->places, &waiter->places[i], in_line);
+        stir(waiters, line);
+        if (TAILQ_EMPTY(&line->places)) {
+            TAILQ_REMOVE(&waiters->stirred, line, in_stirred);
+            HASH_DELETE(hh, waiters->lines, line);
+            kv_free(line);
+        }
+    }
+    ev_timer_stop(connection->door->loop, &waiter->timeout);
+    connection->door->blocked_count -= waiter->task->calls->waited;
+    connection->waiter = waiter->task->waiter = NULL;
+    kv_free(waiter);
+}
+
+/* It keeps the reply of its last run. One that is in the queue may have popped something. */
+static void expire(struct door_waiter *waiter)
+{
+    struct gate_task *task = waiter->task;
+    waiter->expired = true;
+    if (waiter->parked) {
+        leave(waiter);
+        door_session_finish(task);
+    }
+}
+
+static void timeout_cb(struct ev_loop *loop, ev_timer *timeout, int events)
+{
+    (void)loop, (void)events;
+    expire(timeout->data);
+}
+
+static bool is_deserted(const struct door_connection *connection)
+{
+    return connection->ending || connection->deaf || connection->stream.socket < 0 ||
+           !gate_account_is_valid(connection->tenant->account);
+}
+
+void door_waiters_check(struct door_connection *connection)
+{
+    if (connection->waiter == NULL || !is_deserted(connection)) {
+        return;
+    }
+    struct gate_task *task = connection->waiter->task;
+    if (connection->waiter->parked && !gate_account_is_valid(connection->tenant->account)) {
+        gate_task_forget(task);
+        redis_error(&task->instead, GATE_NO_AUTH);
+    }
+    expire(connection->waiter);
+}
+
+void door_waiters_add(struct gate_task *task)
+{
+    struct door_connection *connection = task->owner;
+    struct door_waiters *waiters = connection->door->waiters;
+    struct door_waiter *waiter =
+        kv_alloc_zero(1, sizeof *waiter + place_count(task) * sizeof(struct place));
+    waiter->task = task;
+    waiter->queued_at = waiters->clock;
+    ev_init(&waiter->timeout, timeout_cb);
+    waiter->timeout.data = connection->waiter = task->waiter = waiter;
+    for (uint32_t i = 0; i < place_count(task); i++) {
+        const kv_slice key = redis_key(task->calls, i);
+        struct line *line = line_of(waiters, key);
+        if (line == NULL) {
+            line = kv_alloc_zero(1, sizeof *line + key.size);
+            line->size = key.size;
+            memcpy(line->key, key.data, key.size);
+            TAILQ_INIT(&line->places);
+            HASH_ADD_KEYPTR(hh, waiters->lines, line->key, (unsigned)key.size, line);
+        }
+        waiter->places[i] = (struct place){.waiter = waiter, .line = line};
+        TAILQ_INSERT_TAIL(&line->places, &waiter->places[i], in_line);
+    }
+}
+
+/* One that has waited goes on waiting through a failover. */
+bool door_waiters_park(struct gate_task *task)
+{
+    struct door_waiter *waiter = task->waiter;
+    struct door *door = connection_of(waiter)->door;
+    struct redis_call *call = task->calls;
+    const bool waits = task->instead.bytes.size == 0
+                           ? call->unserved
+                           : call->waited && redis_reply_is_error(&task->instead, "TRYAGAIN");
+    if (!waits || waiter->expired || is_deserted(connection_of(waiter))) {
+        leave(waiter);
+        return false;
+    }
+    if (!call->waited && call->wait_ms > 0) {
+        ev_now_update(door->loop);
+        ev_timer_set(&waiter->timeout, (double)call->wait_ms / 1000, 0);
+        ev_timer_start(door->loop, &waiter->timeout);
+    }
+    for (uint32_t i = 0; i < place_count(task); i++) {
+        if (waiter->places[i].outrun) {
+            waiter->places[i].outrun = false;
+            schedule(door->waiters, waiter->places[i].line);
+        }
+        if (!call->waited) {
+            ensure_watch(door->waiters, redis_key(call, i));
+        }
+    }
+    door->blocked_count += !call->waited;
+    call->waited = waiter->parked = true;
+    return true;
+}
+
+/* Run the waiters that have not seen the last change, oldest first. None overtakes one that is still
+ * in the queue: this goes on when that one is back. */
+static void wake(const struct line *line)
+{
+    const struct redis_command *first = TAILQ_FIRST(&line->places)->waiter->task->calls->command;
+    struct place *place;
+    uint32_t alike = 0;
+    TAILQ_FOREACH(place, &line->places, in_line)
+    {
+        struct door_waiter *waiter = place->waiter;
+        struct door_connection *connection = connection_of(waiter);
+        const struct redis_command *command = waiter->task->calls->command;
+        if ((command == first && command->way == REDIS_WAY_POP && ++alike > WOKEN_MAX) ||
+            waiter->queued_at >= line->changed_at) {
+            continue;
+        }
+        if (!waiter->parked) {
+            place->outrun = true;
+            return;
+        }
+        if (is_deserted(connection) || !door_tenant_open(connection->tenant)) {
+            door_touch(connection);
+        } else {
+            waiter->parked = waiter->task->alone = false;
+            waiter->queued_at = connection->door->waiters->clock;
+            gate_queue_add(connection->tenant->queue, waiter->task);
+        }
+    }
+}
+
+void door_waiters_turn(struct door_waiters *waiters)
+{
+    struct line *line;
+    while ((line = TAILQ_FIRST(&waiters->stirred)) != NULL) {
+        TAILQ_REMOVE(&waiters->stirred, line, in_stirred);
+        line->stirred = false;
+        wake(line);
+    }
+}
+
+struct door_waiters *door_waiters_new(struct door *door)
+{
+    struct door_waiters *waiters = kv_alloc_zero(1, sizeof *waiters);
+    waiters->door = door;
+    TAILQ_INIT(&waiters->stirred);
+    ev_timer_init(&waiters->poll, poll_cb, POLL_S, POLL_S);
+    waiters->poll.data = waiters;
+    ev_timer_start(door->loop, &waiters->poll);
+    return waiters;
+}
+
+void door_waiters_destroy(struct door_waiters **waiters)
+{
+    for (int i = 0; i < WATCHES_MAX; i++) {
+        if ((*waiters)->watches[i].used) {
+            close_watch(&(*waiters)->watches[i]);
+        }
+    }
+    ev_timer_stop((*waiters)->door->loop, &(*waiters)->poll);
+    kv_free(*waiters);
+    *waiters = NULL;
+}

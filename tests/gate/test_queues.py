@@ -1,0 +1,87 @@
+"""Databases, the order of pipelines, blocking commands and PUBSUB, across gateways."""
+import json
+import time
+
+from rig import Case, Wire, client, kvctl, pack, until
+
+
+class Queues(Case):
+    doors = ("redis",)
+
+    def setUp(self):
+        self.redis, self.wire, self.other = client(self.gate.redis), Wire(self.gate.redis), client(self.started["redis"])
+        self.redis.flushall()
+
+    def block(self, *words):
+        before, wire = self.redis.info()["blocked_clients"], Wire(self.gate.redis)
+        wire.send(pack(*words))
+        until(lambda: self.redis.info()["blocked_clients"] > before)
+        return wire
+
+    def test_databases_are_apart(self):
+        one, last = client(self.gate.redis, db=1), client(self.gate.redis, db=15)
+        for each, value in ((self.redis, 0), (one, 1), (last, 15)):
+            each.mset({"k": value, f"only:{value}": 1})
+        self.assertEqual((one.get("k"), sorted(one.keys()), one.dbsize(), self.redis.dbsize()), (b"1", [b"k", b"only:1"], 2, 2))
+        self.assertEqual((one.move("only:1", 15), one.copy("k", "copy", destination_db=15), one.move("k", 0)), (True, True, False))
+        self.assertCountEqual(last.scan_iter(), [b"k", b"only:15", b"only:1", b"copy"])
+        one.flushdb()
+        self.assertEqual(one.eval("redis.call('select', 15) return redis.call('get', 'k')", 0), b"15")
+        self.assertEqual((one.get("k"), kvctl("get", "k"), self.redis.keys("\0*")), (None, "0", []))
+        one.flushall()
+        self.assertEqual((last.dbsize(), self.redis.dbsize()), (0, 0))
+
+    def test_a_write_of_a_pipeline_is_not_seen_before_an_earlier_one(self):
+        release = self.hold("first")
+        later = [f"later:{i}" for i in range(20)]
+        self.wire.send(b"".join(pack("set", key, 1) for key in ["first", *later]))
+        for i in range(30):
+            self.redis.set("unrelated", i)
+            self.assertEqual(self.other.exists(*later), 0)
+        release()
+        self.assertEqual({self.wire.read() for _ in range(21)}, {b"+OK"})
+
+    def test_waiters_are_served_in_order_from_any_gateway(self):
+        wires = [self.block("blpop", "never", "jobs", 0) for _ in range(40)]
+        self.other.rpush("jobs", *range(40))
+        self.assertEqual([wire.read() for wire in wires], [[b"*", b"$jobs", b"$%d" % i] for i in range(40)])
+        self.assertEqual(self.wire("brpop", "jobs", 0.01), b"*-1")
+
+    def test_a_waiter_on_several_keys_does_not_keep_the_store_busy(self):
+        def reads():
+            return sum(member["reads"] + member["commands"] for group in json.loads(kvctl("status", "-o", "json", check=False))["groups"][1:]
+                       for member in group["members"])
+
+        before, began = reads(), time.monotonic()
+        self.assertEqual(self.wire("blpop", "a", "b", "c", 1.5), b"*-1")
+        self.assertLess(reads() - before, 100 * (time.monotonic() - began))
+
+    def test_each_kind_of_waiter_is_woken(self):
+        self.other.xadd("s", {"old": 1}, id="1-1")
+        move, pop = self.block("blmove", "a", "b", "left", "right", 0), self.block("bzpopmin", "z", 0)
+        readers = [self.block("xread", "block", 0, "streams", "s", "$") for _ in range(2)]
+        self.other.pipeline().rpush("a", "x").zadd("z", {"m": 2}).xadd("s", {"f": "v"}, id="2-1").execute()
+        self.assertEqual((move.read(), pop.read(), self.redis.lrange("b", 0, -1)), (b"$x", [b"*", b"$z", b"$m", b"$2"], [b"x"]))
+        for reader in readers:
+            self.assertEqual(reader.read()[1][2], [b"*", [b"*", b"$2-1", [b"*", b"$f", b"$v"]]])
+
+    def test_a_client_that_has_gone_takes_no_job_and_nothing_blocks_in_multi(self):
+        gone = self.block("blpop", "jobs", 0)
+        gone.file.close()
+        gone.socket.close()
+        until(lambda: self.redis.info()["blocked_clients"] == 0)
+        self.redis.rpush("jobs", 1)
+        self.assertEqual(self.redis.pipeline().blpop("jobs").blpop("jobs").execute(), [(b"jobs", b"1"), None])
+
+    def test_pubsub_counts_the_subscribers_of_all_gateways(self):
+        channels = [f"c{i}" for i in range(2000)]
+        self.wire.send(pack("subscribe", *channels))
+        self.assertEqual([self.wire.read()[-1] for _ in channels][-1], b":2000")
+        there = Wire(self.started["redis"])
+        there("subscribe", "c7")
+        there("psubscribe", "c*")
+        until(lambda: self.redis.pubsub_numsub("c7", "c8", "none") == [(b"c7", 2), (b"c8", 1), (b"none", 0)] and self.redis.pubsub_numpat() == 1)
+        until(lambda: len(self.other.pubsub_channels("c1*")) == 1111)
+        self.wire.file.close()
+        self.wire.socket.close()
+        until(lambda: self.other.pubsub_channels() == [b"c7"])

@@ -1,0 +1,85 @@
+"""Scripts are atomic over any keys, confined, and known at every gateway."""
+import hashlib
+import os
+from concurrent.futures import ThreadPoolExecutor
+
+from rig import Case, Wire, client, kvctl, pack
+
+# The second account is named only in a key that the script reads.
+TRANSFER = """local other = redis.call('get', KEYS[1])
+redis.call('decrby', 'account:0', 1)
+redis.call('incrby', 'account:' .. other, 1)
+return redis.call('set', KEYS[1], other % 5 + 1)"""
+TOTAL = "local sum = 0 for i = 0, 5 do sum = sum + (redis.call('get', 'account:' .. i) or 0) end return sum"
+
+
+class Scripts(Case):
+    doors = ("redis",)
+
+    def setUp(self):
+        self.redis, self.wire = client(self.gate.redis), Wire(self.gate.redis)
+        self.redis.flushall()
+
+    def test_scripts_are_atomic_over_keys_that_they_do_not_declare(self):
+        def transfer(address):
+            own = client(address)
+            for _ in range(40):
+                own.eval(TRANSFER, 1, "next")
+
+        self.redis.set("next", 1)
+        with ThreadPoolExecutor(4) as pool:
+            writers = [pool.submit(transfer, address) for address in [self.gate.redis, self.another_gate("--timeout=30s").redis] * 2]
+            reader = client(self.another_gate("--timeout=30s").redis)
+            while not all(each.done() for each in writers):
+                self.assertEqual(reader.eval(TOTAL, 0), 0)
+            for each in writers:
+                each.result()
+        self.assertEqual(self.redis.mget(f"account:{i}" for i in range(6)), [b"-160"] + [b"32"] * 5)
+
+    def test_writes_before_an_error_stay_and_a_read_only_script_makes_none(self):
+        self.assertRegex(self.wire("eval", "redis.call('set', 'a', 'x') redis.call('incr', 'a')", 0), b"^-ERR value is not an integer.*user_script:1")
+        self.assertIn(b"read-only", self.wire("eval_ro", "redis.call('del', 'a')", 0))
+        self.assertIn(b"read-only", self.wire("eval", "#!lua flags=no-writes\nredis.call('del', 'a')", 0))
+        self.assertEqual(self.wire("eval", "return redis.call('get', KEYS[2])", 2, "", "a"), b"$x")
+
+    def test_a_loaded_script_runs_at_every_gateway(self):
+        other = Wire(self.another_gate("--timeout=30s").redis)
+        sha = self.redis.script_load("return {KEYS[1], cjson.decode(ARGV[1]).a, cmsgpack.unpack(cmsgpack.pack({bit.bor(1, 2)}))}")
+        self.assertEqual(other("evalsha", sha.upper(), 1, "k", '{"a":7}'), [b"*", b"$k", b":7", [b"*", b":3"]])
+        self.assertRegex(other("script", "load", "return ("), b"^-ERR Error compiling")
+        self.assertEqual(other("script", "exists", sha, hashlib.sha1(b"return (").hexdigest()), [b"*", b":1", b":0"])
+        self.assertEqual(self.redis.dbsize(), 0)
+        other("script", "flush")
+        self.assertRegex(Wire(self.started["redis"])("evalsha", sha, 0), b"^-NOSCRIPT")
+
+    def test_a_script_over_a_limit_writes_nothing_and_delays_no_other_user(self):
+        kvctl("user", "add", "ann", "--role=writer", "--password", input="a long secret\n")
+        self.addCleanup(kvctl, "user", "remove", "ann")
+        ann = client(self.gate.redis, username="ann", password="a long secret")
+        self.wire("eval", "return", 0)
+        idle = set(self.processes())
+        self.assertEqual(ann.eval("return redis.call('incr', 'n')", 0), 1)
+        self.assertEqual(len(set(self.processes()) - idle), 1)  # so she never waits for another user's process
+        self.wire.send(pack("eval", "redis.call('set', 'k', 1) while true do pcall(string.find, ('a'):rep(999), ('.-'):rep(9) .. 'b') end", 0))
+        self.assertEqual(ann.eval("return redis.call('incr', 'n')", 0), 2)
+        self.assertRegex(self.wire.read(), b"^-ERR.*5 s; nothing was changed")
+        self.assertRegex(self.wire("eval", "redis.call('set', 'm', 1) local t = {} pcall(function() for i = 1, 80 do t[i] = ('x'):rep(2^20) .. i end end) return 1", 0), b"^-ERR.*64 MiB; nothing was changed")
+        self.assertEqual(self.redis.eval("return redis.call('exists', 'k', 'm')", 0), 0)
+
+    def processes(self):
+        pid = self.gate.process.pid
+        with open(f"/proc/{pid}/task/{pid}/children") as file:
+            return file.read().split()
+
+    def test_a_script_has_no_files_no_bytecode_and_nothing_of_the_gateway(self):
+        for name in ("os", "io", "debug", "require", "loadfile", "dofile", "load", "setfenv", "newproxy"):
+            self.assertIn(b"nonexistent global", self.wire("eval", f"return {name}", 0))
+        self.assertIn(b"bytecode", self.wire("eval", "return select(2, loadstring(string.dump(function() end)))", 0))
+        self.assertIn(b"bytecode", self.wire("eval", "\x1bLuaQ", 0))
+        self.assertIn(b"readonly table", self.wire("eval", "redis.call = nil", 0))
+        self.assertIn(b"not allowed", self.wire("eval", "return redis.call('flushall')", 0))
+        self.assertIn(b"reserved", self.wire("eval", "return redis.call('get', ARGV[1])", 0, "\0kvgate\0messages"))
+        self.assertIn(b"341", self.wire("eval", "for i = 1, 400 do redis.call('get', i) end", 0))
+        with open(f"/proc/{self.processes()[0]}/status") as status, open(f"/proc/{self.processes()[0]}/environ") as environment:
+            self.assertIn("Seccomp:\t2", status.read())
+            self.assertEqual((os.listdir(f"/proc/{self.processes()[0]}/fd"), environment.read()), (["0"], ""))
