@@ -214,6 +214,12 @@ static void retire(struct member *member, const struct sealed_certificate *saved
     }
 }
 
+/* [rule 19] A checkpoint of a new era must not be on the disk before the link that leads there: others may still need that. */
+static bool sync_records(struct member *member)
+{
+    return member_check(member, log_sync(member->log, member->error));
+}
+
 static void on_prepared(struct member *member)
 {
     const char *place = member->list.members[member->giver].place;
@@ -223,7 +229,7 @@ static void on_prepared(struct member *member)
                    "another replica",
                    place);
     } else if (member_check_state(member, member->job_status) &&
-               sealed_may_adopt(member->core, &member->taken.certificate) &&
+               sealed_may_adopt(member->core, &member->taken.certificate) && sync_records(member) &&
                thaw(member, /* written */ false) &&
                member_check_state(member,
                                   member->application.ops->adopt(member->application.state))) {
@@ -275,7 +281,7 @@ static void maybe_write(struct member *member)
         member->frozen > 0 && member->job == MEMBER_JOB_NONE
             ? sealed_certificate_at(member->core, member->frozen)
             : NULL;
-    if (certificate != NULL &&
+    if (certificate != NULL && sync_records(member) &&
         member_check_state(member, SEAL_SAME(certificate->state, member->frozen_state)
                                        ? STATUS_OK
                                        : STATUS_CORRUPT)) {

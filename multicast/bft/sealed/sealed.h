@@ -5,7 +5,7 @@
  *             next thing that follows from it. Whatever may have been lost is said again with each beat.
  * Driver.     Append the records. Send. If there is a request: sync, ask the counter, and let SIGNED be the very next event; then FLUSH
  *             again. Execute the entries up to the commit; at one that cuts tell STATE, and keep that state. When there is a certificate
- *             for it, write both and tell SAVED.
+ *             for it, sync, write both and tell SAVED. Sync before an image is adopted, too.
  * Errors.     None: what is not believed is dropped.
  * Ownership.  Inputs are borrowed until the call returns; effects, and what the questions return, until the next step. */
 #ifndef KV_SEALED_SEALED_H

@@ -164,6 +164,7 @@ static void save(struct world *world, struct actor *actor,
     const size_t before = actor->records.size;
     struct sealed_item item;
     size_t gone = 0;
+    actor->synced = before; /* [rule 19] */
     actor->saved = *certificate;
     actor->frozen = 0;
     require(world, actor->lies || SEAL_SAME(certificate->state.digest, certificate->at.head),
