@@ -48,6 +48,7 @@
 #ifndef KV_CLIENT_CLIENT_H
 #define KV_CLIENT_CLIENT_H
 
+#include "client/core/client_aim.h"
 #include "client/core/client_limits.h"
 #include "multicast/base/trace.h"
 #include "partition/command/command.h"
@@ -119,7 +120,8 @@ struct client_submit {
     bool
         least_loaded; /* CREATE with target 0: the partition with the fewest placed keys, as the oracle counts */
     bool map_is_old; /* a target that the map lacks is judged by the next map, and REFUSED then */
-    void *context;   /* given back with the completion */
+    const struct client_aim *aim; /* NULL, unless it is for a snapshot */
+    void *context;                /* given back with the completion */
 };
 
 /* `why` of an operation that was accepted, and whose target turns out to be no partition. */
@@ -181,6 +183,7 @@ struct client_completion {
     kv_message_id id;  /* of the last attempt; without sequence if there was none */
     bool read;         /* that attempt was not ordered */
     kv_group_id group; /* that answered; 0 for a SCAN of several */
+    kv_node_id node;   /* the same */
     kv_index index;
     kv_timestamp timestamp;
     uint32_t attempts;   /* sendings, on all legs */

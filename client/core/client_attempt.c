@@ -81,6 +81,10 @@ void client_on_no(struct client *client, struct client_operation *operation, str
     case CLIENT_ROLE_USER:
         client_note_waited(client, operation);
         client_learn_no(client, operation);
+        if (verdict == WIRE_VERDICT_STALE && operation->op == WIRE_OP_TXN &&
+            operation->never_ordered) {
+            client_ask_map(client, 0); /* [snapshots.md, SN16] there may be more partitions */
+        }
         client_resolve_all(operation);
         if (verdict == WIRE_VERDICT_LOCK_LOST) {
             operation->noes = CLIENT_NOES_MAX;

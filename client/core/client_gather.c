@@ -22,10 +22,12 @@ struct gather_row {
     uint32_t at, size; /* in `values` */
     uint8_t owner;
     bool present;
+    bool has_stat; /* in `values`, after the value */
 };
 
 struct client_gather {
     enum round round;
+    bool versions; /* [snapshots.md, SN19] such an MGET cannot be ordered */
     kv_group_set awaited;
     uint32_t key_count;
     struct kv_buffer values;
@@ -64,7 +66,9 @@ static void encode_part(struct client *client, struct client_operation *operatio
     *part = (struct gather_part){.key_count = command->key_count};
     for (uint32_t round = 0; round < ROUNDS; round++) {
         part->body_at[round] = (uint32_t)operation->body.size;
-        command->number = round == ROUND_VALUES ? WIRE_MGET_STAMPED : WIRE_MGET_STAMP_ONLY;
+        command->number = round != ROUND_VALUES ? WIRE_MGET_STAMP_ONLY
+                          : gather->versions    ? WIRE_MGET_VERSIONS
+                                                : WIRE_MGET_STAMPED;
         wire_command_encode(command, &operation->body);
     }
     part->body_at[ROUNDS] = (uint32_t)operation->body.size;
@@ -83,9 +87,10 @@ bool client_gather_start(struct client *client, struct client_operation *operati
                          const struct wire_command *command)
 {
     /* The rebalancer learns which keys belong together from commands that name them all. */
-    if (command->op != WIRE_OP_MGET || operation->gathered || operation->in_order ||
-        operation->policy != WIRE_POLICY_EXCHANGE || operation->session != NULL ||
-        client->level.number < WIRE_LEVEL_WIDE || client->rebalances) {
+    const bool versions = command->op == WIRE_OP_MGET && command->number == WIRE_MGET_VERSIONS;
+    if (!versions && (command->op != WIRE_OP_MGET || operation->gathered || operation->in_order ||
+                      operation->policy != WIRE_POLICY_EXCHANGE || operation->session != NULL ||
+                      client->level.number < WIRE_LEVEL_WIDE || client->rebalances)) {
         return false;
     }
     const uint32_t count = command->key_count;
@@ -93,6 +98,7 @@ bool client_gather_start(struct client *client, struct client_operation *operati
     memcpy(keys, command->keys, count * sizeof *keys);
     struct client_gather *gather = kv_alloc(sizeof *gather + count * sizeof *gather->rows);
     gather->key_count = count;
+    gather->versions = versions;
     gather->values = (struct kv_buffer){0};
     operation->gather = gather;
     operation->gathered = true;
@@ -107,7 +113,7 @@ bool client_gather_start(struct client *client, struct client_operation *operati
         encode_part(client, operation, keys, kv_group_set_take(&left));
     }
     operation->recoded = false;
-    client->counters.multi_partition += !operation->several;
+    client->counters.multi_partition += !operation->several && !client_is_alone(operation);
     operation->several = true;
     begin_round(client, operation, ROUND_VALUES);
     return true;
@@ -128,6 +134,10 @@ static bool keep_values(struct client_gather *gather, kv_group_id group,
             row->at = (uint32_t)gather->values.size;
             row->size = (uint32_t)next->value.size;
             kv_buffer_append(&gather->values, next->value.data, next->value.size);
+            row->has_stat = next->stat != NULL;
+            if (row->has_stat) {
+                kv_buffer_append(&gather->values, next->stat, WIRE_ROW_STAT_BYTES);
+            }
             next++;
         }
     }
@@ -153,6 +163,9 @@ static void finish(struct client *client, struct client_operation *operation)
         if (row->size > 0) {
             answer->rows[i].value = kv_slice_of(gather->values.data + row->at, row->size);
         }
+        if (row->has_stat) {
+            answer->rows[i].stat = gather->values.data + row->at + row->size;
+        }
         answer->places[i] = (struct wire_place){i, WIRE_VERDICT_OK, {row->owner}, seen};
         reply.timestamp = kv_timestamp_compare(seen, reply.timestamp) > 0 ? seen : reply.timestamp;
     }
@@ -167,6 +180,10 @@ static void order_instead(struct client *client, struct client_operation *operat
     if (client->answer.verdict == WIRE_VERDICT_STALE) {
         client_learn_no_about(client, client_gather_body(operation, group), kv_group_set_of(group),
                               /* exec */ false);
+    }
+    if (operation->gather->versions) {
+        client_fail(client, operation, CLIENT_UNAVAILABLE, "the keys changed while they were read");
+        return;
     }
     CLIENT_TRACE(client, TRACE_DECISION,
                  "group %u does not confirm its part of an MGET -> order it", group.value);
@@ -199,7 +216,7 @@ void client_gather_on_answer(struct client *client, struct client_operation *ope
     if (gather->awaited.bits != 0) {
         return;
     }
-    if (gather->round == ROUND_VALUES) {
+    if (gather->round == ROUND_VALUES && !client_is_alone(operation)) {
         begin_round(client, operation, ROUND_STAMPS);
     } else {
         finish(client, operation);

@@ -180,11 +180,19 @@ static bool client_name_steps(struct client *client, const struct client_operati
     struct wire_answer *answer = &client->answer;
     const struct wire_command *command = client_decode(client, client_body_of(operation));
     const enum wire_branch branch = answer->number == 0 ? WIRE_BRANCH_ELSE : WIRE_BRANCH_THEN;
-    if (answer->row_count != wire_command_steps(command, branch)) {
+    const uint32_t steps = wire_command_steps(command, branch);
+    if (answer->row_count !=
+        wire_ranges_used(&command->ranges, (enum wire_range_use)branch) + steps) {
         return false;
     }
-    for (uint32_t i = 0; i < answer->row_count; i++) {
-        answer->rows[i].key = command->keys[wire_command_step(command, branch, i).key];
+    struct wire_row *row = answer->rows;
+    for (uint32_t i = 0; i < command->ranges.count; i++) {
+        if (command->ranges.of[i].use == (enum wire_range_use)branch) {
+            (row++)->key = command->ranges.of[i].range.from;
+        }
+    }
+    for (uint32_t i = 0; i < steps; i++) {
+        row[i].key = command->keys[wire_command_step(command, branch, i).key];
     }
     return true;
 }
@@ -304,6 +312,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
         return;
     }
     operation->answered_by = response->group;
+    operation->answered_from = response->from;
     if (client_is_ordered(operation)) {
         client_note_response(client, operation);
     }
@@ -323,6 +332,7 @@ static void client_on_answered(struct client *client, struct client_operation *o
     case WIRE_VERDICT_DECLINED:
     case WIRE_VERDICT_TIMED_OUT:
     case WIRE_VERDICT_FAILED:
+    case WIRE_VERDICT_TOO_OLD:
         client_on_verdict(client, operation, response->reply);
         return;
     case WIRE_VERDICT_LOCK_LOST:
@@ -361,7 +371,7 @@ static void client_on_malformed(struct client *client, struct client_operation *
 {
     client_resolve(leg, from);
     client_fail(client, operation, client_is_in_doubt(operation) ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
-                "the cluster could not decode the operation");
+                "the cluster could not decode the operation; its nodes may need an upgrade");
 }
 
 /* The other legs will hear the same; only then is it sure that none was ordered. */

@@ -108,9 +108,11 @@ struct client_operation {
     bool in_order;  /* ordered even if it only reads: it is about a lock, or runs under one */
     bool read_only; /* changes no value: never in doubt for its caller */
     bool stale_ok;
-    bool never_ordered; /* not by the oracle either */
+    bool never_ordered; /* not by the oracle either; a TXN with ranges: only not by the oracle */
     enum wire_policy policy;
     kv_group_id target; /* of the policy; 0: choose */
+    bool aimed;         /* it goes to `target` as it is; a SCAN has its views in `body` */
+    kv_node_id node;    /* the only one that it may go to; none: any member */
     enum client_target_choice choice;
     kv_instant submitted, deadline;
 
@@ -137,6 +139,7 @@ struct client_operation {
     bool changed; /* some of its keys are done: it can no longer not have been executed */
     struct client_verdicts *verdicts; /* or NULL */
     kv_group_id answered_by;
+    kv_node_id answered_from;
     bool gathered;                /* it has been tried without the log (client_gather.h) */
     struct client_gather *gather; /* while that is under way; else NULL */
 

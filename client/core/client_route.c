@@ -94,7 +94,7 @@ static void client_apply_policy(const struct client *client,
                                 struct wire_command *command)
 {
     if (!wire_op_is_access(command->op) || wire_command_has_token(command) ||
-        operation->policy == WIRE_POLICY_EXCHANGE ||
+        operation->policy == WIRE_POLICY_EXCHANGE || command->ranges.count > 0 ||
         client_is_one_owner(client, command->key_count)) {
         return;
     }
@@ -113,6 +113,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
     struct wire_command *command = &client->command;
     client_apply_policy(client, operation, command);
     command->exec = operation->exec;
+    command->ranges.span = client->partitions;
     command->owner_count = operation->exec ? 0 : command->key_count;
     memcpy(command->owners, client->owners, command->owner_count);
     if (client->homes_move) {
@@ -140,7 +141,7 @@ static bool client_route_over(struct client *client, struct client_operation *op
     KV_ASSERT(
         wire_command_fits(command, operation->destinations, /*execution*/ false, client->founded));
     operation->recoded = operation->exec || command->owner_count > 0 || command->home_count > 0 ||
-                         operation->verdicts != NULL;
+                         operation->verdicts != NULL || command->ranges.count > 0;
     if (operation->recoded) {
         kv_buffer_clear(&operation->body);
         wire_command_encode(command, &operation->body);
@@ -189,6 +190,11 @@ void client_route(struct client *client, struct client_operation *operation,
         client_scan_start(client, operation);
         return;
     }
+    if (operation->aimed) {
+        client_route_alone(operation, operation->target);
+        client_start(client, operation);
+        return;
+    }
     if (!client_is_target_known(client, operation, command)) {
         client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_NO_PARTITION);
         return;
@@ -212,7 +218,8 @@ void client_route(struct client *client, struct client_operation *operation,
         }
     } else if (wire_op_is_access(operation->op)) {
         client_find_owners(client, command);
-        if (client_is_one_owner(client, command->key_count)) {
+        if (client_is_one_owner(client, command->key_count) &&
+            (command->op != WIRE_OP_MGET || command->number == 0)) {
             client_route_alone(operation, (kv_group_id){client->owners[0]});
         } else if (client_gather_start(client, operation, command)) {
             return;

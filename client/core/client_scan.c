@@ -8,13 +8,18 @@
  * 3. Only the first `limit` rows of the merge can be needed, so no more are kept.
  * 4. The parts are of different moments: a key that moved from one partition to another in between
  *    may be in both, and is given once. So that it is not in none, each part says when rows left it, and a partition
- *    that was read before they arrived, or not at all, is read again [elastic.md, B10]. */
+ *    that was read before they arrived, or not at all, is read again [elastic.md, B10].
+ * 5. Views are of one moment, so none is read again. A reverse page is the same in the other order. A count asks each
+ *    partition until it has counted its whole range [snapshots.md, SN9]. */
 #include "client/core/client_internal.h"
 
 #include <string.h>
 
 struct client_scan {
     uint32_t limit;
+    int64_t form; /* bits WIRE_SCAN_ */
+    struct wire_digest digest;
+    uint8_t digest_bytes[WIRE_DIGEST_BYTES];
     uint32_t left; /* parts without an answer */
     uint32_t part_count;
     uint32_t row_count;
@@ -28,7 +33,21 @@ struct client_scan {
     kv_timestamp arrived[KV_GROUPS_MAX], needed[KV_GROUPS_MAX];
 };
 
-static void client_scan_ask(struct client *client, struct client_operation *operation, uint32_t i)
+static bool client_scan_is(const struct client_scan *scan, int64_t bit)
+{
+    return (scan->form & bit) != 0;
+}
+
+/* In the order of the page. */
+static int client_scan_compare(const struct client_scan *scan, kv_slice a, kv_slice b)
+{
+    return client_scan_is(scan, WIRE_SCAN_REVERSE) ? kv_slice_compare(b, a)
+                                                   : kv_slice_compare(a, b);
+}
+
+/* `from`: where a count goes on; else empty. */
+static void client_scan_ask(struct client *client, struct client_operation *operation, uint32_t i,
+                            kv_slice from)
 {
     struct client_scan *scan = operation->scan;
     struct client_operation *part = client_acquire(client, CLIENT_ROLE_PART);
@@ -39,7 +58,20 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
     part->read_only = true;
     part->stale_ok = operation->stale_ok;
     part->deadline = operation->deadline;
-    kv_buffer_append(&part->command, operation->command.data, operation->command.size);
+    if (operation->aimed || from.size > 0) {
+        struct wire_command *command = client_decode(client, kv_buffer_slice(&operation->command));
+        struct client_view view = {0};
+        if (operation->aimed) {
+            memcpy(&view, operation->body.data + i * sizeof view, sizeof view);
+            part->stale_ok = true;
+        }
+        part->node = view.node;
+        command->view = (struct wire_view){.id = view.id};
+        command->keys[0] = from.size > 0 ? from : command->keys[0];
+        wire_command_encode(command, &part->command);
+    } else {
+        kv_buffer_append(&part->command, operation->command.data, operation->command.size);
+    }
     scan->parts[i] = part;
     scan->left++;
     client_route_alone(part, (kv_group_id){(uint16_t)(1 + i)});
@@ -51,19 +83,23 @@ void client_scan_start(struct client *client, struct client_operation *operation
 {
     const struct wire_command *command =
         client_decode(client, kv_buffer_slice(&operation->command));
-    if (client->parts + client->partitions > CLIENT_PARTS_MAX) {
+    const uint32_t count = operation->aimed
+                               ? (uint32_t)(operation->body.size / sizeof(struct client_view))
+                               : client->partitions;
+    if (client->parts + count > CLIENT_PARTS_MAX) {
         client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are in progress");
         return;
     }
     struct client_scan *scan = kv_alloc_zero(1, sizeof *scan);
     scan->limit = command->limit;
-    scan->part_count = client->partitions;
+    scan->form = command->number;
+    scan->part_count = count;
 
     operation->scan = scan;
     scan->rows = kv_alloc_zero(scan->limit, sizeof *scan->rows);
     client_set_state(operation, CLIENT_OPERATION_GATHERING);
     for (uint32_t i = 0; i < scan->part_count; i++) {
-        client_scan_ask(client, operation, i);
+        client_scan_ask(client, operation, i, (kv_slice){0});
     }
 }
 
@@ -93,12 +129,18 @@ void client_scan_free(struct client_operation *operation)
 }
 
 /* A page: at most `limit` rows in key order, and some if more are said to follow. */
-static bool client_is_page_sound(const struct wire_answer *answer, uint32_t limit)
+static bool client_is_page_sound(const struct client_scan *scan, const struct wire_answer *answer)
 {
-    bool sound = answer->verdict == WIRE_VERDICT_OK && answer->row_count <= limit;
+    bool sound = answer->verdict == WIRE_VERDICT_OK && answer->row_count <= scan->limit;
+    if (client_scan_is(scan, WIRE_SCAN_COUNT)) {
+        return sound && answer->row_count == 1 && answer->rows[0].value.size == WIRE_DIGEST_BYTES &&
+               answer->more == (answer->rows[0].key.size > 0);
+    }
     sound = sound && (answer->row_count > 0 || !answer->more);
-    for (uint32_t i = 1; sound && i < answer->row_count; i++) {
-        sound = kv_slice_compare(answer->rows[i - 1].key, answer->rows[i].key) < 0;
+    for (uint32_t i = 0; sound && i < answer->row_count; i++) {
+        const struct wire_row *row = &answer->rows[i];
+        sound = (i == 0 || client_scan_compare(scan, row[-1].key, row->key) < 0) &&
+                (row->stat != NULL) == client_scan_is(scan, WIRE_SCAN_VERSIONS);
     }
     return sound;
 }
@@ -110,7 +152,8 @@ static int client_scan_order(const struct client_scan *scan, uint32_t a,
     if (b == page->row_count) {
         return -1;
     }
-    return a == scan->row_count ? 1 : kv_slice_compare(scan->rows[a].key, page->rows[b].key);
+    return a == scan->row_count ? 1
+                                : client_scan_compare(scan, scan->rows[a].key, page->rows[b].key);
 }
 
 static void client_scan_merge(struct client *client, struct client_scan *scan,
@@ -131,7 +174,7 @@ static void client_scan_merge(struct client *client, struct client_scan *scan,
     memcpy(scan->rows, client->merged, count * sizeof *scan->rows);
     if (page->more) {
         const kv_slice last = page->rows[page->row_count - 1].key;
-        if (!scan->has_horizon || kv_slice_compare(last, scan->horizon) < 0) {
+        if (!scan->has_horizon || client_scan_compare(scan, last, scan->horizon) < 0) {
             scan->has_horizon = true;
             scan->horizon = last;
         }
@@ -142,14 +185,21 @@ static void client_scan_finish(struct client *client, struct client_operation *o
                                const struct wire_reply *reply)
 {
     struct client_scan *scan = operation->scan;
-    for (uint32_t i = 0; i < scan->part_count; i++) {
+    const bool counts = client_scan_is(scan, WIRE_SCAN_COUNT);
+    if (counts) {
+        wire_digest_write(scan->digest, scan->digest_bytes);
+        scan->key_count = scan->digest.count;
+        scan->rows[scan->row_count++] =
+            (struct wire_row){.value = kv_slice_of(scan->digest_bytes, WIRE_DIGEST_BYTES)};
+    }
+    for (uint32_t i = 0; i < scan->part_count && !counts; i++) {
         const enum status status =
             wire_answer_decode(kv_buffer_slice(&scan->answers[i]), &client->answer);
         KV_ASSERT(status == STATUS_OK); /* it was when it came */
         client_scan_merge(client, scan, &client->answer);
     }
     while (scan->has_horizon && scan->row_count > 0 &&
-           kv_slice_compare(scan->rows[scan->row_count - 1].key, scan->horizon) > 0) {
+           client_scan_compare(scan, scan->rows[scan->row_count - 1].key, scan->horizon) > 0) {
         scan->row_count--;
     }
     wire_answer_begin(&client->answer, WIRE_VERDICT_OK);
@@ -187,14 +237,15 @@ static bool client_scan_ask_again(struct client *client, struct client_operation
     }
     for (uint32_t i = 0; i < scan->part_count; i++) {
         const bool early = kv_timestamp_compare(scan->arrived[i], scan->needed[i]) < 0;
-        if (scan->answers[i].size > 0 && (!early || operation->stale_ok)) {
+        if (scan->answers[i].size > 0 &&
+            (!early || operation->stale_ok || client_scan_is(scan, WIRE_SCAN_COUNT))) {
             continue;
         }
         if (client->parts == CLIENT_PARTS_MAX) {
             client_fail(client, operation, CLIENT_UNAVAILABLE, "too many scans are in progress");
             return false;
         }
-        client_scan_ask(client, operation, i);
+        client_scan_ask(client, operation, i, (kv_slice){0});
     }
     return true;
 }
@@ -207,16 +258,28 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
     struct kv_buffer *copy = &scan->answers[part->part];
     kv_buffer_clear(copy);
     kv_buffer_append(copy, reply->body.data, reply->body.size);
-    if (!client_is_page_sound(&client->answer, scan->limit)) {
+    if (client->answer.verdict == WIRE_VERDICT_TOO_OLD) {
+        client_fail(client, operation, CLIENT_ANSWERED, "");
+        return;
+    }
+    if (!client_is_page_sound(scan, &client->answer)) {
         client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be decoded");
         return;
     }
     scan->arrived[part->part] = reply->timestamp;
-    client_scan_note(scan, part->part, &client->answer);
+    if (!operation->aimed) {
+        client_scan_note(scan, part->part, &client->answer);
+    }
     operation->sendings += part->sendings;
     scan->parts[part->part] = NULL;
     scan->left--;
     client_release(client, part);
+    if (client_scan_is(scan, WIRE_SCAN_COUNT)) {
+        wire_digest_add(&scan->digest, wire_digest_read(client->answer.rows[0].value.data));
+        if (client->answer.more) {
+            client_scan_ask(client, operation, part->part, client->answer.rows[0].key);
+        }
+    }
     if (scan->left == 0 && client_scan_ask_again(client, operation) && scan->left == 0) {
         client_scan_finish(client, operation, reply);
     }

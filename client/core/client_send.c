@@ -66,6 +66,9 @@ static kv_node_id client_choose(struct client *client, const struct client_opera
                                 const struct client_leg *leg)
 {
     struct client_group *group = &client->groups[leg->group.value];
+    if (operation->node.value != 0) {
+        return client->nodes[operation->node.value].known ? operation->node : KV_NODE_NONE;
+    }
     const uint32_t index = client_member_index(group, leg->avoid);
     if (index < group->config.count) {
         group->rotation = index + 1;

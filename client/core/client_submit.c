@@ -70,7 +70,15 @@ static bool client_only_reads(const struct wire_command *command)
             return false;
         }
     }
-    return true;
+    return !wire_ranges_delete(&command->ranges);
+}
+
+static void client_keep_aim(struct client_operation *operation, const struct client_aim *aim)
+{
+    operation->aimed = true;
+    operation->target = aim->group;
+    operation->node = aim->node;
+    kv_buffer_append(&operation->body, aim->views, aim->view_count * sizeof *aim->views);
 }
 
 /* Encode the command. A CREATE whose target is still to be chosen gets one that will be replaced:
@@ -142,9 +150,14 @@ enum status client_on_submit(struct client *client, const struct client_submit *
     operation->in_order = wire_command_has_token(command) || command->no_wait;
     operation->read_only = client_only_reads(command);
     operation->stale_ok = submit->stale_ok;
-    operation->never_ordered = command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL;
+    operation->never_ordered =
+        command->ranges.count > 0 ||
+        (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET));
     operation->policy = client_policy_of(client, submit);
     operation->target = submit->target;
+    if (submit->aim != NULL) {
+        client_keep_aim(operation, submit->aim);
+    }
     operation->submitted = client->now;
     operation->deadline = submit->deadline;
     client->outstanding++;

@@ -26,6 +26,7 @@ bool client_verdict_is_final(enum wire_verdict verdict)
     case WIRE_VERDICT_DECLINED:
     case WIRE_VERDICT_TIMED_OUT:
     case WIRE_VERDICT_FAILED:
+    case WIRE_VERDICT_TOO_OLD:
         return true;
     case WIRE_VERDICT_STALE:
     case WIRE_VERDICT_PINNED:

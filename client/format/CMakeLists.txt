@@ -1,7 +1,7 @@
 # The text and JSON forms of operations and answers, which kvctl and kvgate share. A program links
 # its own client: kv_client, or a fake one in tests.
 kv_library(kv_format
-  change.c encoding.c exit_code.c flight.c input.c json.c operation.c operation_answer.c
+  change.c encoding.c exit_code.c flight.c input.c json.c listing.c operation.c operation_answer.c
   operation_txn.c parse.c shown.c txn.c txn_text.c
   LIBS kv_base kv_command PkgConfig::JANSSON PkgConfig::SODIUM)
 kv_fuzzer(txn_text ${PROJECT_SOURCE_DIR}/tests/fuzz/fuzz_txn_text.c LIBS kv_format)

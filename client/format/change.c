@@ -41,8 +41,12 @@ json_t *kvctl_event_json(const char *event)
 json_t *kvctl_positions_json(const kv_watch *watch)
 {
     kv_watch_position positions[KV_GROUPS_MAX];
+    return kvctl_position_list_json(positions, kv_watch_positions(watch, positions, KV_GROUPS_MAX));
+}
+
+json_t *kvctl_position_list_json(const kv_watch_position *positions, uint32_t count)
+{
     struct kv_buffer text = {0};
-    const uint32_t count = kv_watch_positions(watch, positions, KV_GROUPS_MAX);
     for (uint32_t i = 0; i < count; i++) {
         char position[64];
         const int size = snprintf(position, sizeof position, "%s%u:%llu", i == 0 ? "" : ",",

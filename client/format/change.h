@@ -11,6 +11,7 @@ bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *r
 
 /* Where a watch goes on, as such a string. */
 json_t *kvctl_positions_json(const kv_watch *watch);
+json_t *kvctl_position_list_json(const kv_watch_position *positions, uint32_t count);
 
 json_t *kvctl_event_json(const char *event);
 json_t *kvctl_change_json(enum kvctl_encoding encoding, const kv_change *change);

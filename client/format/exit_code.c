@@ -32,10 +32,12 @@ enum kvctl_exit kvctl_exit_of(kv_status status, bool is_write)
     case KV_SESSION_ENDED:
     case KV_DECLINED:
     case KV_TIMED_OUT:
+    case KV_CONFLICT:
         return KVCTL_EXIT_CONDITION;
     case KV_OVERFLOW:
     case KV_TOO_LARGE:
     case KV_NO_SPACE:
+    case KV_SNAPSHOT_TOO_OLD:
         return KVCTL_EXIT_LIMIT;
     case KV_INVALID:
         return KVCTL_EXIT_USAGE;
@@ -71,9 +73,12 @@ bool kvctl_is_write(kv_op_code code)
     case KV_OP_LOCKS:
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
+    case KV_OP_SCAN_REVERSE:
+    case KV_OP_COUNT:
     case KV_OP_KEEPALIVE:
         return false;
     case KV_OP_TXN:
+    case KV_OP_DELETE_RANGE:
     case KV_OP_CALL:
     case KV_OP_CREATE:
     case KV_OP_MOVE:
@@ -117,6 +122,10 @@ const char *kvctl_hint(kv_status status)
         return "see 'kvctl procedures list'";
     case KV_TIMED_OUT:
         return "raise --wait to wait longer";
+    case KV_CONFLICT:
+        return "run the transaction again";
+    case KV_SNAPSHOT_TOO_OLD:
+        return "start again with a new snapshot";
     case KV_FAILED:
         return "see the nodes' logs";
     case KV_DECLINED:

@@ -40,6 +40,12 @@ const char *kvctl_op_name(kv_op_code code)
         return text;
         OP_NAME_MAP(X)
 #undef X
+    case KV_OP_SCAN_REVERSE: /* these three are named in answers only */
+        return "scan";
+    case KV_OP_COUNT:
+        return "count";
+    case KV_OP_DELETE_RANGE:
+        return "delete_range";
     case KV_OP_MARK: /* a step of a backup: nothing to ask for by its name */
     case KV_OP_LOCK: /* by commands of their own */
     case KV_OP_TTL:
@@ -347,6 +353,9 @@ static bool fields_parse(struct kvctl_operation *operation)
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
+    case KV_OP_SCAN_REVERSE:
+    case KV_OP_COUNT:
+    case KV_OP_DELETE_RANGE:
     case KV_OP_CLIENT_END:
         return true;
     case KV_OP_HISTORY:

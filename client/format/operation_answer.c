@@ -5,6 +5,9 @@
 
 #include "client/format/operation.h"
 #include "client/lib/kv_simple.h"
+#include "partition/command/range.h"
+
+#include <sodium.h>
 
 const char *kvctl_outcome(kv_op_code code, kv_status status)
 {
@@ -140,10 +143,14 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
                    ? kvctl_bytes_json(encoding, kv_result_value(result, 0))
                    : json_null();
     case KV_OP_INCR:
+    case KV_OP_COUNT:
         return result == NULL ? json_null() : json_integer(kv_result_number(result));
+    case KV_OP_DELETE_RANGE: /* in a transaction it has no result yet */
+        return result == NULL ? json_true() : json_integer(kv_result_number(result));
     case KV_OP_MGET:
     case KV_OP_SCAN:
-        return rows_json(code == KV_OP_SCAN, result, encoding);
+    case KV_OP_SCAN_REVERSE:
+        return rows_json(code != KV_OP_MGET, result, encoding);
     case KV_OP_WHERE:
         return where_json(result);
     case KV_OP_PARTITIONS:
@@ -170,6 +177,22 @@ static json_t *result_json(kv_op_code code, const kv_result *result, enum kvctl_
     return json_null();
 }
 
+/* What the guards `range` and `version` take. */
+static void set_versions(json_t *json, kv_op_code code, const kv_result *result)
+{
+    json_object_set_new(json, "digest",
+                        kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_digest(result)));
+    if (code == KV_OP_COUNT) {
+        return;
+    }
+    json_t *versions = json_array();
+    for (uint32_t i = 0; i < kv_result_count(result); i++) {
+        json_array_append_new(versions,
+                              kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_result_version(result, i)));
+    }
+    json_object_set_new(json, "versions", versions);
+}
+
 /* What some operations have beside the result. */
 static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_result *result,
                      enum kvctl_encoding encoding)
@@ -179,8 +202,12 @@ static void set_more(json_t *json, kv_op_code code, kv_status status, const kv_r
         json_object_set_new(json, "present",
                             kvctl_bytes_json(encoding, kv_result_value(result, 0)));
     }
-    if ((code == KV_OP_SCAN || code == KV_OP_HISTORY) && status == KV_OK) {
+    if ((code == KV_OP_SCAN || code == KV_OP_SCAN_REVERSE || code == KV_OP_HISTORY) &&
+        status == KV_OK) {
         json_object_set_new(json, "more", json_boolean(kv_result_more(result)));
+    }
+    if (kv_result_digest(result).size > 0) {
+        set_versions(json, code, result);
     }
     if (status == KV_DECLINED) {
         json_object_set_new(json, "why", kvctl_bytes_json(encoding, kv_result_value(result, 0)));
@@ -235,11 +262,37 @@ json_t *kvctl_bad_request_json(const char *error)
     return json;
 }
 
+static void join_arrays(json_t *before, json_t *page, const char *name)
+{
+    json_t *rows = json_object_get(before, name);
+    if (json_array_extend(rows, json_object_get(page, name)) == 0) {
+        json_object_set(page, name, rows);
+    }
+}
+
+/* False: the page has none. */
+static bool add_digest(const json_t *page, struct wire_digest *sum)
+{
+    const char *hex = json_string_value(json_object_get(page, "digest"));
+    uint8_t bytes[WIRE_DIGEST_BYTES];
+    if (hex == NULL ||
+        sodium_hex2bin(bytes, sizeof bytes, hex, strlen(hex), NULL, NULL, NULL) != 0) {
+        return false;
+    }
+    wire_digest_add(sum, wire_digest_read(bytes));
+    return true;
+}
+
 json_t *kvctl_pages_join(json_t *before, json_t *page)
 {
-    json_t *rows = json_object_get(before, "result");
-    if (json_array_extend(rows, json_object_get(page, "result")) == 0) {
-        json_object_set(page, "result", rows);
+    struct wire_digest sum = {0};
+    uint8_t bytes[WIRE_DIGEST_BYTES];
+    join_arrays(before, page, "result");
+    if (add_digest(before, &sum) && add_digest(page, &sum)) {
+        join_arrays(before, page, "versions");
+        wire_digest_write(sum, bytes);
+        json_object_set_new(page, "digest",
+                            kvctl_bytes_json(KVCTL_ENCODING_HEX, kv_bytes_of(bytes, sizeof bytes)));
     }
     json_decref(before);
     return page;

@@ -31,13 +31,21 @@ static bool number_of(struct kvctl_operation *operation, struct step_place place
                   place.index);
 }
 
+static bool hex_of(struct kvctl_operation *operation, struct step_place place,
+                   const struct kvctl_step_form *form, const json_t *json, kv_bytes *ret)
+{
+    const kv_bytes text = json_is_string(json)
+                              ? kv_bytes_of(json_string_value(json), json_string_length(json))
+                              : kv_bytes_of("?", 1);
+    const char *wrong = kvctl_step_hex(form->operands, text, &operation->bytes, ret);
+    return wrong == NULL || REFUSE(operation, "\"%s\"[%zu]: %s", place.field, place.index, wrong);
+}
+
 static bool operands_parse(struct kvctl_operation *operation, struct step_place place,
                            const struct kvctl_step_form *form, const json_t *json, kv_step *step)
 {
     const size_t size = json_array_size(json);
-    const size_t wanted = form->operands == KVCTL_OPERANDS_NONE         ? 2
-                          : form->operands == KVCTL_OPERANDS_TWO_VALUES ? 4
-                                                                        : 3;
+    const size_t wanted = 2 + kvctl_operand_count(form->operands);
     const bool optional = form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE && size == 2;
     const json_t *first = json_array_get(json, 2);
     if (size != wanted && !optional) {
@@ -51,7 +59,13 @@ static bool operands_parse(struct kvctl_operation *operation, struct step_place 
     case KVCTL_OPERANDS_NONE:
         return true;
     case KVCTL_OPERANDS_VALUE:
+    case KVCTL_OPERANDS_TO:
         return value_of(operation, place, first, &step->value);
+    case KVCTL_OPERANDS_VERSION:
+        return hex_of(operation, place, form, first, &step->value);
+    case KVCTL_OPERANDS_TO_AND_DIGEST:
+        return value_of(operation, place, first, &step->value) &&
+               hex_of(operation, place, form, json_array_get(json, 3), &step->expect);
     case KVCTL_OPERANDS_TWO_VALUES:
         return value_of(operation, place, first, &step->expect) &&
                value_of(operation, place, json_array_get(json, 3), &step->value);

@@ -51,6 +51,31 @@ const struct kvctl_step_form *kvctl_step_form_of(kv_step_code code)
     return NULL;
 }
 
+uint32_t kvctl_operand_count(enum kvctl_operands operands)
+{
+    return operands == KVCTL_OPERANDS_NONE                                                     ? 0
+           : operands == KVCTL_OPERANDS_TWO_VALUES || operands == KVCTL_OPERANDS_TO_AND_DIGEST ? 2
+                                                                                               : 1;
+}
+
+const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
+                           kv_bytes *ret)
+{
+    const char *digits = text.data, *why = "";
+    const size_t before = bytes->size;
+    if (text.size >= 2 && digits[0] == '"' && digits[text.size - 1] == '"') { /* an ETag */
+        text = kv_bytes_of(digits + 1, text.size - 2);
+    }
+    const bool decoded = kvctl_decode(KVCTL_ENCODING_HEX, text, bytes, &why);
+    *ret = kv_bytes_of(bytes->data + before, bytes->size - before);
+    if (operands == KVCTL_OPERANDS_VERSION) {
+        return decoded && (ret->size == 0 || ret->size == KV_VERSION_BYTES)
+                   ? NULL
+                   : "a version is 20 hex digits, or empty for a key that does not exist";
+    }
+    return decoded && ret->size == KV_DIGEST_BYTES ? NULL : "a digest is 48 hex digits";
+}
+
 bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
 {
     const uint32_t all =

@@ -32,6 +32,9 @@ enum kvctl_operands {
     KVCTL_OPERANDS_TWO_VALUES,
     KVCTL_OPERANDS_NUMBER,
     KVCTL_OPERANDS_NUMBER_OR_ONE, /* 1 if it is left out */
+    KVCTL_OPERANDS_VERSION,       /* in hex, whatever the encoding */
+    KVCTL_OPERANDS_TO,            /* the key is FROM, and may be empty */
+    KVCTL_OPERANDS_TO_AND_DIGEST, /* the same, and a digest in hex */
 };
 
 /* X(CODE, "word", operands, "operands as in a synopsis", "text") */
@@ -43,7 +46,10 @@ enum kvctl_operands {
     X(GUARD_LT, "lt", VALUE, " VALUE", "its value sorts before VALUE, bytewise")                   \
     X(GUARD_GT, "gt", VALUE, " VALUE", "its value sorts after VALUE, bytewise")                    \
     X(GUARD_AT_LEAST, "at-least", NUMBER, " N", "it is a number >= N; absent counts as 0")         \
-    X(GUARD_AT_MOST, "at-most", NUMBER, " N", "it is a number <= N; absent counts as 0")
+    X(GUARD_AT_MOST, "at-most", NUMBER, " N", "it is a number <= N; absent counts as 0")           \
+    X(GUARD_VERSION, "version", VERSION, " VERSION", "its version is this; '' if it is absent")    \
+    X(GUARD_RANGE, "range", TO_AND_DIGEST, " TO DIGEST",                                           \
+      "the keys from KEY to before TO still have this digest; '' is no bound")
 
 #define KVCTL_STEP_MAP(X)                                                                          \
     X(STEP_GET, "get", NONE, "", "print its value")                                                \
@@ -54,7 +60,9 @@ enum kvctl_operands {
     X(STEP_CAS, "cas", TWO_VALUES, " EXPECT VALUE",                                                \
       "set it; the transaction fails unless it is EXPECT")                                         \
     X(STEP_INCR, "incr", NUMBER_OR_ONE, " [BY]", "add BY (default 1), print the sum")              \
-    X(STEP_APPEND, "append", VALUE, " VALUE", "append to it")
+    X(STEP_APPEND, "append", VALUE, " VALUE", "append to it")                                      \
+    X(STEP_DELETE_RANGE, "delete-range", TO, " TO",                                                \
+      "delete the keys from KEY to before TO, print how many; it must be the first step")
 
 /* A guard or step by name. */
 struct kvctl_step_form {
@@ -67,6 +75,14 @@ struct kvctl_step_form {
 /* NULL: there is none of that name. '_' stands for '-', too. */
 const struct kvctl_step_form *kvctl_step_find(bool guard, const char *word);
 const struct kvctl_step_form *kvctl_step_form_of(kv_step_code code);
+
+/* How many words follow the key. */
+uint32_t kvctl_operand_count(enum kvctl_operands operands);
+
+/* Decode a version or a digest of that form into *bytes, which must have room for it. NULL, or a
+ * fixed text that says what is wrong. */
+const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct kv_buffer *bytes,
+                           kv_bytes *ret);
 
 enum kvctl_txn_part {
     KVCTL_TXN_GUARDS,

@@ -218,21 +218,23 @@ static bool number_of(struct reader *reader, kv_bytes word, int64_t *ret)
            REFUSE(reader, "'%s' is not a decimal 64-bit integer", shown(word));
 }
 
+static bool hex_of(struct reader *reader, const struct kvctl_step_form *form, kv_bytes word,
+                   kv_bytes *ret)
+{
+    const char *wrong = kvctl_step_hex(form->operands, word, &reader->txn->bytes, ret);
+    return wrong == NULL || REFUSE(reader, "%s", wrong);
+}
+
 /* The operands of a guard or step: words from the third on. */
 static bool take_operands(struct reader *reader, const struct kvctl_step_form *form, kv_step *step)
 {
-    static const uint32_t counts[] = {[KVCTL_OPERANDS_NONE] = 0,
-                                      [KVCTL_OPERANDS_VALUE] = 1,
-                                      [KVCTL_OPERANDS_TWO_VALUES] = 2,
-                                      [KVCTL_OPERANDS_NUMBER] = 1,
-                                      [KVCTL_OPERANDS_NUMBER_OR_ONE] = 1};
     const bool optional = form->operands == KVCTL_OPERANDS_NUMBER_OR_ONE && reader->word_count == 2;
     const kv_bytes *words = reader->words + 2;
-    if (reader->word_count != 2 + counts[form->operands] && !optional) {
+    if (reader->word_count != 2 + kvctl_operand_count(form->operands) && !optional) {
         return REFUSE(reader, "usage: %s KEY%s%s", form->word, form->synopsis,
                       reader->commented ? "; # starts a comment, so quote such a word" : "");
     }
-    if (reader->words[1].size == 0) {
+    if (reader->words[1].size == 0 && form->operands < KVCTL_OPERANDS_TO) {
         return REFUSE(reader, "%s: a key cannot be empty", form->word);
     }
     if (!decode(reader, reader->words[1], &step->key)) {
@@ -242,7 +244,13 @@ static bool take_operands(struct reader *reader, const struct kvctl_step_form *f
     case KVCTL_OPERANDS_NONE:
         return true;
     case KVCTL_OPERANDS_VALUE:
+    case KVCTL_OPERANDS_TO:
         return decode(reader, words[0], &step->value);
+    case KVCTL_OPERANDS_VERSION:
+        return hex_of(reader, form, words[0], &step->value);
+    case KVCTL_OPERANDS_TO_AND_DIGEST:
+        return decode(reader, words[0], &step->value) &&
+               hex_of(reader, form, words[1], &step->expect);
     case KVCTL_OPERANDS_TWO_VALUES:
         return decode(reader, words[0], &step->expect) && decode(reader, words[1], &step->value);
     case KVCTL_OPERANDS_NUMBER:

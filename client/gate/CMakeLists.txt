@@ -28,7 +28,7 @@ kv_library(gate_doors
   redis/server/census.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c
   redis/server/channels.c redis/server/connection.c redis/server/door.c redis/server/errands.c redis/server/greeting.c
   redis/server/keyspace.c redis/server/procedures.c redis/server/server.c redis/server/session.c
-  http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_writer.c
+  http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   LIBS gate_redis kv_endpoints kv_file kv_format kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
   PkgConfig::LUA PkgConfig::MSGPACK PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_doors PUBLIC GATE_VERSION="${PROJECT_VERSION}")

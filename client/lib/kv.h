@@ -54,6 +54,8 @@ extern "C" {
     X(TIMED_OUT, 11, "the call's wait timed out; nothing was changed")                             \
     X(FAILED, 12, "the call's batch failed; nothing was changed")                                  \
     X(UNSUPPORTED, 13, "no such procedure")                                                        \
+    X(CONFLICT, 14, "what the transaction read has changed; nothing was written")                  \
+    X(SNAPSHOT_TOO_OLD, 15, "the snapshot is gone; open a new one")                                \
     X(INVALID, -1, "invalid argument")                                                             \
     X(UNAVAILABLE, -2, "no answer before the deadline; not executed")                              \
     X(IN_DOUBT, -3, "no answer before the deadline; may have been executed, or may still be")      \
@@ -176,7 +178,12 @@ typedef enum kv_op_code {
     KV_OP_KEYS,
     /* Run the procedure `expect` on the tag `key`, with the argument `value` (docs/procedures.md). It may wait for `number` ms, which are added
  * to the client's timeout. `keys` may name its rows; the last `limit` of them it only looks at. Row 0: its answer, or why it is DECLINED. */
-    KV_OP_CALL
+    KV_OP_CALL,
+    KV_OP_SCAN_REVERSE, /* as SCAN, from the end; the next page has the last key as `to` */
+    KV_OP_COUNT, /* the result number counts the keys from `from` to `to`; exact in a snapshot or transaction */
+    /* Delete the keys from `from` to `to` at one moment; the result number counts them. KV_TOO_LARGE above 10,000 in one partition;
+     * KV_LOCKED if one of them is locked. It waits for feature level 12, as do the two ranges of a TXN. */
+    KV_OP_DELETE_RANGE
 } kv_op_code;
 
 /* What a transaction asks of a key first. Values are compared as unsigned bytes. An absent key holds only ABSENT and NE, but counts as 0
@@ -194,6 +201,9 @@ typedef enum kv_step_code {
     KV_STEP_END = 9,      /* number: Unix ms from which on it is gone, 0: never; KV_NOT_FOUND */
     KV_STEP_LAST = 10,    /* the same, number: ms from now. Both replace a ttl or session */
     KV_STEP_REPLACE = 11, /* value; as PUT, but it lasts as long as before */
+    /* key and value: from and to; row: how many keys went, as text. It must come before the other steps of its list, and those
+     * within the range must be PUT or DELETE. */
+    KV_STEP_DELETE_RANGE = 12,
     KV_GUARD_EXISTS = 40,
     KV_GUARD_ABSENT = 41,
     KV_GUARD_EQ = 42,       /* value */
@@ -202,7 +212,8 @@ typedef enum kv_step_code {
     KV_GUARD_GT = 45,       /* value */
     KV_GUARD_AT_LEAST = 46, /* number */
     KV_GUARD_AT_MOST = 47,  /* number */
-    KV_GUARD_VERSION = 48   /* value: of kv_result_version; empty: the key is absent */
+    KV_GUARD_VERSION = 48,  /* value: of kv_result_version; empty: the key is absent */
+    KV_GUARD_RANGE = 49     /* key and value: from and to; expect: their kv_result_digest */
 } kv_step_code;
 
 /* A guard or a step. Steps of one transaction see what the ones before them have done. */
@@ -365,6 +376,14 @@ bool kv_result_more(const kv_result *result); /* SCAN, HISTORY: there are rows b
 #define KV_VERSION_BYTES 10
 kv_bytes kv_result_version(const kv_result *result, uint32_t row);
 int64_t kv_result_end(const kv_result *result, uint32_t row);
+
+/* The rows of a snapshot and of a reverse scan have a version and an end too; and a ttl, which is as the number of a KV_OP_TTL. */
+int64_t kv_result_ttl(const kv_result *result, uint32_t row);
+
+/* Of a snapshot's page, a reverse page or a count, else empty: what KV_GUARD_RANGE expects of the range that was asked for. If there
+ * are more rows, it covers that range only up to and including the last row. */
+#define KV_DIGEST_BYTES 24
+kv_bytes kv_result_digest(const kv_result *result);
 
 /* CREATE, DELETE, MOVE, WHERE: one for each key, in the order of the operation. The status of the operation is KV_OK if that of every key
  * is, else the first other one. HISTORY: one for each row. PARTITIONS rows have numbers of partitions as keys and counts as values, HISTORY
@@ -540,6 +559,60 @@ uint64_t kv_watch_silence_ms(const kv_watch *watch, uint32_t partition);
 bool kv_client_is_orphaned(const kv_client *client);
 
 void kv_watch_close(kv_watch **watch);
+
+/* ---- Snapshots (docs/transactions.md): these block, for the client's timeout at most ----
+ *
+ * A snapshot shows a range of keys, on all partitions, as it was at one moment during kv_snapshot_open. It holds no writer up, but
+ * opening it pauses the writers of a busy range briefly. It lasts while it is read at least once a minute. Its parts are in the memory
+ * of single nodes, so any read may return KV_SNAPSHOT_TOO_OLD. Close or detach it before its client. */
+typedef struct kv_snapshot kv_snapshot;
+
+#define KV_SNAPSHOT_FOR_WATCH                                                                      \
+    1u /* for kv_snapshot_watch; also waits for writes that wait for a lock */
+#define KV_SNAPSHOT_NO_PAUSE 2u /* KV_UNAVAILABLE rather than pause any writer */
+
+/* from and to are as for SCAN. *ret is NULL after a failure. */
+kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsigned flags,
+                           kv_snapshot **ret);
+
+/* GET, MGET, SCAN, SCAN_REVERSE, KEYS or COUNT. Ranges are cut to the snapshot's; a key outside of it is KV_INVALID. */
+kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result **ret);
+
+/* A watch that gives exactly the changes after the snapshot. It stays open when the snapshot is closed. */
+kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **ret);
+
+/* By this text, which is safe in a URL, any client of the same user can attach to the snapshot. It lasts as long as the handle. */
+const char *kv_snapshot_name(const kv_snapshot *snapshot);
+kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **ret);
+
+/* Both free the handle and set it to NULL; NULL inside is fine. Closing also ends the snapshot for all who have attached. */
+void kv_snapshot_close(kv_snapshot **snapshot);
+void kv_snapshot_detach(kv_snapshot **snapshot);
+
+/* ---- Interactive transactions (docs/transactions.md): these block ----
+ *
+ * A transaction reads, decides and writes, and is strictly serializable. Its reads see its own writes and are always consistent with
+ * each other. It holds nothing in the cluster; instead a read or the commit returns KV_CONFLICT if something that it read has changed.
+ * After any status but KV_OK and KV_NOT_FOUND, every later call returns that status. */
+typedef struct kv_tx kv_tx;
+
+kv_status kv_tx_begin(kv_client *client, kv_tx **ret);
+
+/* The reads of a snapshot; and PUT, MPUT, DELETE and DELETE_RANGE, which take effect at the commit and have no result. All puts must
+ * have the same ttl_ms and session. KV_TOO_LARGE: more than 1024 keys read and written, 16 ranges or 4 MiB. */
+kv_status kv_tx_execute(kv_tx *tx, const kv_op *op, kv_result **ret);
+
+/* All of the writes or none. KV_LOCKED: a key is locked. A transaction that only reads needs no commit. */
+kv_status kv_tx_commit(kv_tx *tx);
+
+/* Discards what is not committed. NULL inside is fine; sets it to NULL. */
+void kv_tx_free(kv_tx **tx);
+
+/* Run `body` in a transaction, and commit if it returns KV_OK; otherwise return its status. If the transaction fails with KV_CONFLICT,
+ * KV_LOCKED or KV_UNAVAILABLE, run it again after a random pause, for up to timeout_ms (0: the client's; UINT64_MAX: for ever). So the
+ * body must bear being repeated. KV_IN_DOUBT is never retried. */
+kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
+                      uint64_t timeout_ms);
 
 /* The partition that a key is in, as far as this client knows; 0 if it has not heard from the cluster yet. */
 uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key);

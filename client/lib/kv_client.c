@@ -192,6 +192,7 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
         return status;
     }
     client->timeout_ms = wanted.timeout_ms;
+    client->outstanding_max = wanted.outstanding_max;
     client->process = getpid();
     if (settings.cluster_name.size > 0) {
         client->cluster = wire_cluster_id(settings.cluster_name);

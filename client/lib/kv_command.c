@@ -12,9 +12,10 @@
 
 /* Bytes that the encoding of a command takes beside its keys and values, at most: a head and one
  * per item and step. */
-#define KV_COMMAND_HEAD_BYTES 64
-#define KV_COMMAND_ITEM_BYTES 8
-#define KV_COMMAND_STEP_BYTES WIRE_BODY_STEP_BYTES_MAX
+#define KV_COMMAND_HEAD_BYTES  64
+#define KV_COMMAND_ITEM_BYTES  8
+#define KV_COMMAND_RANGE_BYTES ((size_t)2 * (KV_KEY_BYTES_MAX + WIRE_DIGEST_BYTES))
+#define KV_COMMAND_STEP_BYTES  WIRE_BODY_STEP_BYTES_MAX
 
 static kv_slice kv_slice_of_bytes(kv_bytes bytes)
 {
@@ -229,6 +230,62 @@ static kv_status kv_add_step(kv_client *client, const kv_step *given, bool guard
     return status;
 }
 
+static kv_status kv_add_range(kv_client *client, const kv_step *given, enum wire_range_use use)
+{
+    struct wire_ranges *ranges = &client->command.ranges;
+    const uint32_t max = client_limits(client->core).key_bytes_max;
+    kv_status status = kv_check_bytes(client, given->key, "bound", 0, max);
+    status = status == KV_OK ? kv_check_bytes(client, given->value, "bound", 0, max) : status;
+    if (status != KV_OK) {
+        return status;
+    }
+    if (ranges->count == WIRE_RANGES_MAX) {
+        kv_set_error(client, "a transaction has at most %d ranges", WIRE_RANGES_MAX);
+        return KV_TOO_LARGE;
+    }
+    if (wire_command_has_token(&client->command)) {
+        kv_set_error(client, "a command with a range cannot run under a lock");
+        return KV_INVALID;
+    }
+    const bool guards = use == WIRE_RANGE_GUARD;
+    if (guards && (given->expect.size != KV_DIGEST_BYTES || given->expect.data == NULL)) {
+        kv_set_error(client, "a range guard needs the digest of a page or count, of %d bytes",
+                     KV_DIGEST_BYTES);
+        return KV_INVALID;
+    }
+    ranges->span = 0; /* each attempt sets it */
+    ranges->of[ranges->count++] = (struct wire_range_step){
+        .use = use,
+        .range = {kv_slice_of_bytes(given->key), kv_slice_of_bytes(given->value)},
+        .digest = guards ? wire_digest_read(given->expect.data) : (struct wire_digest){0}};
+    return KV_OK;
+}
+
+/* Append the guards (list 0) or a branch's steps to the command, and their keys to `named`. */
+static kv_status kv_add_list(kv_client *client, uint32_t list, const kv_step *steps, uint32_t count,
+                             struct kv_named *named)
+{
+    struct wire_command *command = &client->command;
+    uint32_t *added = list == 0 ? &command->guard_count : &command->branch_count[list - 1];
+    kv_status status = KV_OK;
+    for (uint32_t i = 0; i < count && status == KV_OK; i++) {
+        const uint32_t at = wire_command_step_count(command);
+        if (list == 0 && steps[i].code == KV_GUARD_RANGE) {
+            status = kv_add_range(client, &steps[i], WIRE_RANGE_GUARD);
+        } else if (list > 0 && steps[i].code == KV_STEP_DELETE_RANGE && *added == 0) {
+            status = kv_add_range(client, &steps[i], (enum wire_range_use)(list - 1));
+        } else if (steps[i].code == KV_STEP_DELETE_RANGE) {
+            kv_set_error(client, "a range delete must come before the other steps of its branch");
+            status = KV_INVALID;
+        } else {
+            status = kv_add_step(client, &steps[i], list == 0, &command->steps[at]);
+            named[at] = (struct kv_named){.key = kv_slice_of_bytes(steps[i].key), .place = at};
+            (*added)++;
+        }
+    }
+    return status;
+}
+
 /* Number the keys of the steps: ascending, each once. */
 static kv_status kv_number_keys(kv_client *client, struct kv_named *named, uint32_t count)
 {
@@ -267,23 +324,19 @@ static kv_status kv_add_txn(kv_client *client, const kv_op *op)
             return KV_INVALID;
         }
     }
-    command->guard_count = counts[0];
-    command->branch_count[WIRE_BRANCH_THEN] = counts[1];
-    command->branch_count[WIRE_BRANCH_ELSE] = counts[2];
     struct kv_named *named = kv_alloc((size_t)all * sizeof *named);
     kv_status status = KV_OK;
-    uint32_t at = 0;
     for (uint32_t list = 0; list < 3 && status == KV_OK; list++) {
-        for (uint32_t i = 0; i < counts[list] && status == KV_OK; i++, at++) {
-            status = kv_add_step(client, &lists[list][i], list == 0, &command->steps[at]);
-            named[at] =
-                (struct kv_named){.key = kv_slice_of_bytes(lists[list][i].key), .place = at};
-        }
+        status = kv_add_list(client, list, lists[list], counts[list], named);
     }
     if (status == KV_OK) {
-        status = kv_number_keys(client, named, at);
+        status = kv_number_keys(client, named, wire_command_step_count(command));
     }
     kv_free(named);
+    if (status == KV_OK && command->ranges.count > 0 && !wire_command_steps_fit_ranges(command)) {
+        kv_set_error(client, "after a range delete, steps within that range must be put or delete");
+        return KV_INVALID;
+    }
     if (status == KV_OK) {
         wire_command_mark_uses(command);
     }
@@ -296,6 +349,14 @@ static kv_status kv_add_scan(kv_client *client, const kv_op *op)
 {
     const kv_status status = kv_add_key(client, op->from);
     return status != KV_OK ? status : kv_add_key(client, op->to);
+}
+
+static int64_t kv_scan_bits(kv_op_code code)
+{
+    return code == KV_OP_KEYS           ? WIRE_SCAN_KEYS
+           : code == KV_OP_SCAN_REVERSE ? WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE
+           : code == KV_OP_COUNT        ? WIRE_SCAN_VERSIONS | WIRE_SCAN_COUNT
+                                        : 0;
 }
 
 static uint32_t kv_limit_of(const kv_op *op)
@@ -380,9 +441,14 @@ static kv_status kv_read_fields(kv_client *client, const kv_op *op)
         return kv_add_all(client, op);
     case KV_OP_SCAN:
     case KV_OP_KEYS:
-        client->command.number = op->code == KV_OP_KEYS ? WIRE_SCAN_KEYS : 0;
+    case KV_OP_SCAN_REVERSE:
+    case KV_OP_COUNT:
+        client->command.number = kv_scan_bits(op->code);
         client->command.limit = kv_limit_of(op);
         return kv_add_scan(client, op);
+    case KV_OP_DELETE_RANGE:
+        return kv_add_range(client, &(kv_step){.key = op->from, .value = op->to},
+                            WIRE_RANGE_DELETE_THEN);
     case KV_OP_CALL:
         return kv_add_call(client, op);
     case KV_OP_TXN:
@@ -416,7 +482,7 @@ static kv_status kv_check_total(kv_client *client)
 {
     const struct wire_command *command = &client->command;
     const uint32_t steps = wire_command_step_count(command);
-    size_t size = KV_COMMAND_HEAD_BYTES;
+    size_t size = KV_COMMAND_HEAD_BYTES + command->ranges.count * KV_COMMAND_RANGE_BYTES;
     for (uint32_t i = 0; i < command->key_count; i++) {
         size += KV_COMMAND_ITEM_BYTES + command->keys[i].size;
     }
@@ -505,6 +571,9 @@ kv_status kv_read_op(kv_client *client, const kv_op *op)
                                        [KV_OP_MPUT] = WIRE_OP_MPUT,
                                        [KV_OP_SCAN] = WIRE_OP_SCAN,
                                        [KV_OP_KEYS] = WIRE_OP_SCAN,
+                                       [KV_OP_SCAN_REVERSE] = WIRE_OP_SCAN,
+                                       [KV_OP_COUNT] = WIRE_OP_SCAN,
+                                       [KV_OP_DELETE_RANGE] = WIRE_OP_TXN,
                                        [KV_OP_CALL] = WIRE_OP_CALL,
                                        [KV_OP_TXN] = WIRE_OP_TXN,
                                        [KV_OP_CREATE] = WIRE_OP_CREATE,

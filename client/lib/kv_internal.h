@@ -31,6 +31,9 @@ _Static_assert(CLIENT_SLOTS_MAX <= NET_CLIENT_SLOTS_MAX, "each slot of the core 
 
 struct kv_held;
 
+/* What the library works out from the rows of an answer. */
+enum kv_summary { KV_SUMMARY_NONE, KV_SUMMARY_PAGE, KV_SUMMARY_COUNT, KV_SUMMARY_DELETED };
+
 /* An operation in flight as the caller sees it. */
 struct kv_call {
     kv_done done;
@@ -40,7 +43,8 @@ struct kv_call {
     uint32_t *place_of;    /* where the caller's key i stands in the command; NULL: there, too */
     struct kv_call *next;  /* free list */
     struct kv_call *older; /* list of all, free or not */
-    bool flying, writes, of_procedure;
+    bool flying, writes, of_procedure, has_ranges;
+    uint8_t summary;        /* enum kv_summary */
     bool had_map;           /* when it was submitted */
     uint64_t frames_before; /* frames_finished when it was submitted */
 };
@@ -62,6 +66,10 @@ struct kv_result {
     uint32_t attempts;
     uint32_t partitions;
     bool via_oracle;
+    bool has_digest;
+    kv_node_id node;
+    uint32_t hint;
+    uint8_t digest[KV_DIGEST_BYTES];
     uint32_t place_count;
     const struct wire_row *rows; /* in a kept result behind the struct itself, bytes behind them */
     const kv_place *places;      /* and these in between */
@@ -86,9 +94,11 @@ struct kv_client {
     struct net_client *net;
     struct kv_keys keys;
     struct kv_discovery discovery;
-    struct kv_sealed *sealed; /* NULL: its nodes do not lie */
-    bool refused;             /* during this call: waiting is of no use, and `error` says why */
-    bool prepared;            /* the next submission is `command` as it is */
+    struct kv_sealed *sealed;     /* NULL: its nodes do not lie */
+    bool refused;                 /* during this call: waiting is of no use, and `error` says why */
+    bool prepared;                /* the next submission is `command` as it is */
+    const struct client_aim *aim; /* of that submission */
+    uint32_t outstanding_max;
     struct client_effects effects;
     struct wire_frame_writer *writers[CLIENT_SLOTS_MAX]; /* NULL: never sent to */
     bool dirty[CLIENT_SLOTS_MAX];                        /* a frame is being written */
@@ -129,6 +139,22 @@ struct kv_client {
 
 /* kv_command.c: check an operation and make it client->command. */
 kv_status kv_read_op(kv_client *client, const kv_op *op);
+
+/* The same outside of kv_try. */
+kv_status kv_check_op(kv_client *client, const kv_op *op);
+
+/* The next submission is client->command as it is; `aim` may be NULL, and must last until then. */
+static inline void kv_prepare(kv_client *client, const struct client_aim *aim)
+{
+    client->prepared = true;
+    client->aim = aim;
+}
+
+static inline bool kv_reads_range(kv_op_code code)
+{
+    return code == KV_OP_SCAN || code == KV_OP_KEYS || code == KV_OP_SCAN_REVERSE ||
+           code == KV_OP_COUNT;
+}
 
 /* kv_lock.c: renew what is due; when the next one is; forget them all. */
 void kv_locks_turn(kv_client *client);
@@ -175,6 +201,10 @@ void kv_explain_silence(kv_client *client);
 
 /* kv_operation.c */
 void kv_call_free(kv_client *client, struct kv_call *call);
+uint64_t kv_deadline_of(const kv_client *client, const kv_op *op);
+/* Run the client's work for so long. */
+void kv_run_for(kv_client *client, uint64_t us);
+uint64_t kv_random(void);
 
 /* kv_cluster.c */
 /* Run until the map is known; false: not in time, and why not. */
@@ -211,5 +241,9 @@ kv_instant kv_now(void);
 
 /* kv_result.c */
 void kv_complete(kv_client *client, const struct client_completion *completion);
+
+/* Give a caller a copy of rows that the library has put together for such an operation, unless
+ * `ret` is NULL. Returns its status. */
+kv_status kv_give_rows(kv_client *client, kv_op_code code, kv_result *rows, kv_result **ret);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_operation: submits operations, and waits for them. */
 #include <string.h>
+#include <sys/random.h>
 
 #include "client/lib/kv_internal.h"
 
@@ -37,6 +38,12 @@ static void kv_call_remember(kv_client *client, struct kv_call *call, const kv_o
 {
     call->had_map = client->discovery.welcomes > 0;
     call->of_procedure = op->code == KV_OP_CALL;
+    if (op->code == KV_OP_DELETE_RANGE) {
+        call->summary = KV_SUMMARY_DELETED;
+    } else if (wire_command_is_page(&client->command)) {
+        call->summary = op->code == KV_OP_COUNT ? KV_SUMMARY_COUNT : KV_SUMMARY_PAGE;
+    }
+    call->has_ranges = client->command.ranges.count > 0;
     call->each = op->code == KV_OP_CREATE || op->code == KV_OP_DELETE || op->code == KV_OP_MOVE;
     if (client->reordered) {
         call->key_count = op->count; /* a single key is in order */
@@ -89,7 +96,9 @@ static void kv_submit_work(kv_client *client, void *context)
     const kv_op *op = submission->op;
     client->refused = false;
     const kv_status checked = client->prepared ? KV_OK : kv_read_op(client, op);
+    const struct client_aim *aim = client->aim;
     client->prepared = false;
+    client->aim = NULL;
     if (checked != KV_OK) {
         submission->status = checked;
         return;
@@ -110,6 +119,7 @@ static void kv_submit_work(kv_client *client, void *context)
                    .target = {kv_is_placement(op->code) ? (uint16_t)0 : (uint16_t)op->partition},
                    .least_loaded = op->least_loaded,
                    .map_is_old = kv_instant_reached(client->discovery.old_at, now),
+                   .aim = aim,
                    .context = call},
     };
     const enum status status = client_step(client->core, &event, &client->effects);
@@ -134,7 +144,41 @@ kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *cont
     return submission.status;
 }
 
+static void kv_check_work(kv_client *client, void *context)
+{
+    struct kv_submission *submission = context;
+    submission->status = kv_read_op(client, submission->op);
+}
+
+kv_status kv_check_op(kv_client *client, const kv_op *op)
+{
+    struct kv_submission submission = {.op = op, .status = KV_CLOSED};
+    (void)kv_try(client, kv_check_work, &submission);
+    return submission.status;
+}
+
+uint64_t kv_deadline_of(const kv_client *client, const kv_op *op)
+{
+    return op->deadline_us != 0 ? op->deadline_us
+                                : kv_instant_add(kv_now(), client->timeout_ms * 1000).us;
+}
+
+uint64_t kv_random(void)
+{
+    uint64_t bits = 0;
+    return getrandom(&bits, sizeof bits, 0) == (ssize_t)sizeof bits ? bits : kv_now_us();
+}
+
 /* ---- Blocking ---- */
+
+void kv_run_for(kv_client *client, uint64_t us)
+{
+    const uint64_t until_us = kv_now_us() + us;
+    while (!client->spent && kv_now_us() < until_us) {
+        kv_wait(client, until_us);
+        kv_turn(client);
+    }
+}
 
 struct kv_waiter {
     bool done;

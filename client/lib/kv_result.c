@@ -39,6 +39,8 @@ static kv_status kv_status_of_verdict(enum wire_verdict verdict)
         return KV_TIMED_OUT;
     case WIRE_VERDICT_FAILED:
         return KV_FAILED;
+    case WIRE_VERDICT_TOO_OLD:
+        return KV_SNAPSHOT_TOO_OLD;
     case WIRE_VERDICT_STALE:
     case WIRE_VERDICT_PINNED:
     case WIRE_VERDICT_DEFERRED:
@@ -114,6 +116,35 @@ static kv_status kv_status_of_each(const kv_client *client, kv_status status)
     return status;
 }
 
+_Static_assert(KV_DIGEST_BYTES == WIRE_DIGEST_BYTES, "digests are those of the wire");
+
+static void kv_summarize(enum kv_summary summary, kv_result *result)
+{
+    struct wire_digest digest = {0};
+    switch (summary) {
+    case KV_SUMMARY_NONE:
+        return;
+    case KV_SUMMARY_PAGE:
+        for (uint32_t i = 0; i < result->count; i++) {
+            wire_digest_add_row(&digest, result->rows[i].key, result->rows[i].stat);
+        }
+        break;
+    case KV_SUMMARY_COUNT:
+        digest = wire_digest_read(result->rows[0].value.data);
+        result->count = 0;
+        break;
+    case KV_SUMMARY_DELETED:
+        for (size_t i = 0; i < result->rows[0].value.size; i++) {
+            digest.count = 10 * digest.count + (uint64_t)(result->rows[0].value.data[i] - '0');
+        }
+        result->number = (int64_t)digest.count;
+        result->count = 0;
+        return;
+    }
+    wire_digest_write(digest, result->digest);
+    result->has_digest = true;
+}
+
 void kv_complete(kv_client *client, const struct client_completion *completion)
 {
     struct kv_call *call = completion->context;
@@ -133,8 +164,13 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
             .attempts = completion->attempts,
             .partitions = completion->partitions,
             .via_oracle = completion->via_oracle,
+            .node = completion->node,
+            .hint = answer->hint,
             .rows = answer->rows,
         };
+        if (call->summary != KV_SUMMARY_NONE && status == KV_OK) {
+            kv_summarize((enum kv_summary)call->summary, result);
+        }
         kv_make_places(client, call, answer);
         kv_make_rows(client, call, answer);
         status = call->each ? kv_status_of_each(client, status) : status;
@@ -142,6 +178,11 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
             const kv_slice why = answer->row_count > 0 ? answer->rows[0].value
                                                        : kv_slice_of_text(kv_status_text(status));
             kv_set_error(client, "%.*s", (int)why.size, why.size > 0 ? (const char *)why.data : "");
+        } else if (status == KV_TOO_LARGE && call->has_ranges) {
+            kv_set_error(client,
+                         "a command guards or deletes at most %d keys of one partition, and sends "
+                         "at most %d bytes between partitions; use a smaller range",
+                         WIRE_RANGE_ROWS_MAX, KV_SIGNAL_BYTES_MAX);
         } else if (status == KV_TOO_LARGE) {
             kv_set_error(client,
                          "the limits are %d bytes for a value, %d for an answer, and %d for the "
@@ -181,7 +222,8 @@ kv_result *kv_result_keep(kv_result *result)
     size_t size = sizeof *result + result->count * sizeof *result->rows +
                   result->place_count * sizeof *result->places;
     for (uint32_t i = 0; i < result->count; i++) {
-        size += result->rows[i].key.size + result->rows[i].value.size;
+        size += result->rows[i].key.size + result->rows[i].value.size +
+                (result->rows[i].stat != NULL ? WIRE_ROW_STAT_BYTES : 0);
     }
     kv_result *kept = malloc(size);
     if (kept == NULL) {
@@ -200,8 +242,23 @@ kv_result *kv_result_keep(kv_result *result)
         rows[i] = result->rows[i];
         bytes = kv_copy_bytes(bytes, &rows[i].key);
         bytes = kv_copy_bytes(bytes, &rows[i].value);
+        if (rows[i].stat != NULL) {
+            rows[i].stat = memcpy(bytes, rows[i].stat, WIRE_ROW_STAT_BYTES);
+            bytes += WIRE_ROW_STAT_BYTES;
+        }
     }
     return kept;
+}
+
+kv_status kv_give_rows(kv_client *client, kv_op_code code, kv_result *rows, kv_result **ret)
+{
+    const bool absent = code == KV_OP_GET && !rows->rows[0].present;
+    rows->count -= absent;
+    if (ret != NULL && (*ret = kv_result_keep(rows)) == NULL) {
+        kv_spend(client);
+        return KV_CLOSED;
+    }
+    return absent ? KV_NOT_FOUND : KV_OK;
 }
 
 void kv_result_free(kv_result *result)
@@ -237,15 +294,43 @@ kv_bytes kv_result_value(const kv_result *result, uint32_t row)
 
 _Static_assert(KV_VERSION_BYTES == WIRE_KEY_VERSION_BYTES, "versions are those of the wire");
 
+static const uint8_t *kv_row_stat_of(const kv_result *result, uint32_t row)
+{
+    return row < kv_result_count(result) ? result->rows[row].stat : NULL;
+}
+
+/* What stands beside the row's value, or else that value, which is one after a KV_STEP_STAT. */
+static kv_bytes kv_stat_of(const kv_result *result, uint32_t row)
+{
+    const uint8_t *stat = kv_row_stat_of(result, row);
+    return stat != NULL ? kv_bytes_of(stat, WIRE_STAT_BYTES) : kv_result_value(result, row);
+}
+
+int64_t kv_result_ttl(const kv_result *result, uint32_t row)
+{
+    const uint8_t *stat = kv_row_stat_of(result, row);
+    uint64_t left = htobe64((uint64_t)WIRE_TTL_NONE);
+    if (stat != NULL) {
+        memcpy(&left, stat + WIRE_STAT_BYTES, sizeof left);
+    }
+    return (int64_t)be64toh(left);
+}
+
+kv_bytes kv_result_digest(const kv_result *result)
+{
+    return result != NULL && result->has_digest ? kv_bytes_of(result->digest, KV_DIGEST_BYTES)
+                                                : kv_bytes_of(NULL, 0);
+}
+
 kv_bytes kv_result_version(const kv_result *result, uint32_t row)
 {
-    const kv_bytes stat = kv_result_value(result, row);
+    const kv_bytes stat = kv_stat_of(result, row);
     return kv_bytes_of(stat.data, stat.size == WIRE_STAT_BYTES ? KV_VERSION_BYTES : 0);
 }
 
 int64_t kv_result_end(const kv_result *result, uint32_t row)
 {
-    const kv_bytes stat = kv_result_value(result, row);
+    const kv_bytes stat = kv_stat_of(result, row);
     uint64_t end = 0;
     if (stat.size == WIRE_STAT_BYTES) {
         memcpy(&end, (const uint8_t *)stat.data + KV_VERSION_BYTES, sizeof end);

@@ -228,8 +228,8 @@ static enum machine_outcome timeline_apply(void *state, const void *job, struct 
     (void)state;
     for (; ret->row_count < user->post_count; ret->row_count++) {
         const struct post *post = &user->posts[ret->row_count];
-        ret->rows[ret->row_count] =
-            (struct wire_row){kv_slice_of_text(post->author), kv_slice_of_text(post->text), true};
+        ret->rows[ret->row_count] = (struct wire_row){kv_slice_of_text(post->author),
+                                                      kv_slice_of_text(post->text), true, NULL};
     }
     return MACHINE_DONE;
 }

@@ -44,6 +44,7 @@ enum node_admission {
     NODE_SESSION_UNKNOWN, /* the session has ended */
     NODE_SESSION_FULL,    /* too many above the session's floor */
     NODE_BUSY,            /* too many messages wait for others */
+    NODE_PAUSED,          /* order it when the pause is over (node_held.h) */
     NODE_MALFORMED        /* the body is not a valid command, or may not go to these destinations */
 };
 
@@ -96,6 +97,9 @@ struct node_application_ops {
     /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on an almost full disk, too. NULL: none
      * is. */
     bool (*frees)(void *state, const struct wire_request *request);
+    /* Whether `admit` may say PAUSED now. NULL: it never does. */
+    bool (*pauses)(const void *state);
+
     /* What this group logs of an admitted request: its body, or a shorter one that is valid until
      * the next call (multicast rule 47). NULL: always its body. */
     kv_slice (*trim)(void *state, const struct wire_request *request);

@@ -13,6 +13,7 @@
 #include "multicast/node/storage/node_compact.h"
 #include "multicast/node/membership/node_compare.h"
 #include "multicast/node/node_crew.h"
+#include "multicast/node/node_held.h"
 #include "multicast/node/auth/node_door.h"
 #include "multicast/node/membership/node_directory.h"
 #include "multicast/node/membership/node_doubt.h"
@@ -74,6 +75,7 @@ struct node_member {
     uint64_t syncing;  /* the same, when the last sync began */
     uint64_t durable;  /* persist sequence synced and told to raft */
     bool touched;      /* had an event since the last flush */
+    struct node_held held;
     struct node_read *reads;
     uint32_t read_capacity;
     uint32_t read_free;     /* first free slot + 1; 0: none */
@@ -236,6 +238,9 @@ void node_tick_application(struct node *node, struct node_member *member);
 /* node_requests.c: one message from a client. */
 void node_on_client(struct node *node, const struct net_route *route,
                     const struct wire_message *message);
+
+void node_on_ordered(struct node *node, struct node_member *member, const struct net_route *route,
+                     const struct wire_request *request);
 
 /* node_reads.c: start a linearizable read; answer what raft has decided. */
 void node_read_begin(struct node *node, struct node_member *member, const struct net_route *route,

@@ -9,6 +9,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .node = node,
         .member = member,
         .now = node->now,
+        .position = member->position,
         .directory = &node->directory.copy,
         .members = raft_config(order_raft(member->order)),
         .leads = raft_role(order_raft(member->order)) == RAFT_LEADER,

@@ -33,6 +33,7 @@ struct node_port {
     struct node_member *member;
     kv_instant now;
     bool leads;
+    uint64_t position;                      /* of the last delivery that the application has had */
     const struct wire_directory *directory; /* the node's copy */
     const struct wire_config *members;      /* of its group */
 };

@@ -116,13 +116,14 @@ static void answer_delivered(struct node *node, struct node_member *member,
     } else if (admission != NODE_ELSEWHERE) {
         /* The application would take it: then it is the order that no longer knows the ids of this session. */
         node_answer_outcome(node, route, member->group, request->id,
-                            admission == NODE_ADMIT ? WIRE_OUTCOME_SESSION_UNKNOWN
-                                                    : WIRE_OUTCOME_REFUSED);
+                            admission == NODE_ADMIT || admission == NODE_PAUSED
+                                ? WIRE_OUTCOME_SESSION_UNKNOWN
+                                : WIRE_OUTCOME_REFUSED);
     }
 }
 
-static void on_ordered(struct node *node, struct node_member *member, const struct net_route *route,
-                       const struct wire_request *request)
+void node_on_ordered(struct node *node, struct node_member *member, const struct net_route *route,
+                     const struct wire_request *request)
 {
     struct node_answer answer;
     enum node_admission admission =
@@ -133,7 +134,11 @@ static void on_ordered(struct node *node, struct node_member *member, const stru
         return;
     }
     switch (admission) {
+    case NODE_PAUSED:
     case NODE_ADMIT:
+        if (admission == NODE_PAUSED && node_held_add(node, member, route, request)) {
+            return;
+        }
         if (!order_request(node, member, route, request)) {
             answer_delivered(node, member, route, request);
         }
@@ -200,7 +205,7 @@ static void on_request(struct node *node, const struct net_route *route, kv_grou
                                                  request->body, route});
     switch (request->mode) {
     case WIRE_REQUEST_ORDERED:
-        on_ordered(node, member, route, request);
+        node_on_ordered(node, member, route, request);
         return;
     case WIRE_REQUEST_READ:
         node_read_begin(node, member, route, request);

@@ -136,6 +136,9 @@ static bool on_peer(struct node *node, const struct wire_message *message)
             return true;
         }
         tell_settled(node, member, message);
+        if (message->kind == WIRE_MESSAGE_SOFT) {
+            node_held_on_proposal(node, member, message->as.soft.id);
+        }
         /* A message never fails a step: what is stale or wrong in it is ignored inside. */
         (void)node_step_raft(node, member,
                              (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = message});
@@ -306,6 +309,9 @@ static void tick(struct node *node)
         }
         if (kv_instant_reached(application_deadline(member), node->now)) {
             node_tick_application(node, member);
+        }
+        if (member->held.first != NULL) {
+            node_held_turn(node, member);
         }
     }
 }

@@ -33,11 +33,13 @@ enum {
     WIRE_LEVEL_WIDE = 10,
     /* Commands that hold only one group's values; machine labels in the cluster map. */
     WIRE_LEVEL_TRIM = 11,
+    /* Ranges in a TXN and in its votes; an MGET that gives versions. */
+    WIRE_LEVEL_RANGES = 12,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_TRIM
+#define WIRE_VERSION     WIRE_LEVEL_RANGES
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -42,11 +42,27 @@ enum wire_verdict oracle_directory_change(struct oracle_machine *machine)
     return verdict;
 }
 
+/* [snapshots.md, SN17] A pinned key must stay where it is. */
+static enum wire_verdict decide_ranges(const struct oracle_machine *machine)
+{
+    for (const struct oracle_pinned *pinned = machine->pins.by_key; pinned != NULL;
+         pinned = pinned->hh.next) {
+        if (wire_ranges_conflict_key(&machine->command.ranges,
+                                     kv_slice_of(pinned->key, pinned->size), /* write */ false)) {
+            return WIRE_VERDICT_PINNED;
+        }
+    }
+    return WIRE_VERDICT_OK;
+}
+
 enum wire_verdict oracle_passage_decide(void *state, struct kv_buffer *ret)
 {
     const struct oracle_machine *machine = state;
     const struct wire_directory *directory = &machine->directory;
     const struct wire_passage passage = wire_command_passage(&machine->command);
+    if (machine->command.ranges.count > 0) {
+        return decide_ranges(machine);
+    }
     if (machine->command.op == WIRE_OP_TAGS) {
         return WIRE_VERDICT_OK; /* its vote says the rest */
     }

@@ -128,6 +128,11 @@ static void place_accessed(struct oracle_machine *machine)
     }
 }
 
+static void unplace(void *machine, kv_slice key)
+{
+    oracle_place(machine, key, (kv_group_id){0});
+}
+
 /* Who asked the oracle learns where the keys are: so it will not have to ask again. A key that does not concern the oracle is not
  * held here, so the map says nothing certain about it; but it is where the command says, or its owner would have said no. */
 static void answer_places(struct oracle_machine *machine, struct wire_answer *ret)
@@ -175,6 +180,9 @@ enum machine_outcome oracle_execute_shared(struct oracle_machine *machine,
         verdict = ret->verdict;
     } else {
         place_accessed(machine);
+        if (machine->command.ranges.count > 0) {
+            placement_delete_ranges(&machine->tally, machine->places.placed, unplace, machine);
+        }
         placement_answer_rows(&machine->tally, ret);
         if (ret->verdict == WIRE_VERDICT_OK) {
             answer_places(machine, ret);

@@ -29,6 +29,7 @@
 #include "oracle/kvd/monitor/monitor_log.h"
 #include "oracle/kvd/bft/sealed_store.h"
 #include "partition/store/store_lmdb.h"
+#include "partition/kv/kv_pause.h"
 
 /* Exit statuses, besides KV_EXIT_DISK. */
 #define EXIT_OK                0
@@ -235,6 +236,9 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .calls = host_calls(options, directory),
         .config = config,
         .self = {(uint16_t)options->node},
+        .pause_us = options->never_pauses    ? 0
+                    : options->pause_us == 0 ? KV_PAUSE_US_DEFAULT
+                                             : options->pause_us,
         .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes};
     const struct node_host host = application_host(context.calls);
     struct key_path key;

@@ -78,6 +78,14 @@ static void set_number(struct kvd_options *options, const struct row *row, const
     memcpy((char *)options + row->field, &number, sizeof number);
 }
 
+static void set_pause(struct kvd_options *options, const struct row *row, const char *value)
+{
+    options->never_pauses = strcmp(value, "0") == 0;
+    if (!options->never_pauses) {
+        set_number(options, row, value);
+    }
+}
+
 static void set_workers(struct kvd_options *options, const struct row *row, const char *value)
 {
     options->workers_fixed = strcmp(value, "auto") != 0;
@@ -150,6 +158,8 @@ static const struct row table[] = {
      NUMBER(log_bytes_max, MIB, MIB)},
     {"write-buffer-mib", "N", "memory for changes that are not yet in a checkpoint (512)",
      NUMBER(memory_bytes, MIB, MIB)},
+    {"snapshot-pause-ms", "N", "longest pause of writers for opening a snapshot; 0: none (250)",
+     set_pause, offsetof(struct kvd_options, pause_us), 1000, 1000},
     {"state-gib-max", "N", "maximum size of one group's checkpoints, in GiB (256)",
      NUMBER(state_bytes, 1024, GIB)},
     {"checkpoint-mib", "N", "checkpoint a group after N MiB of log (32)",

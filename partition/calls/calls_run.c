@@ -172,7 +172,7 @@ static void write_outcome(const struct calls_attempt *attempt)
     for (const struct calls_row *row = attempt->rows; row != NULL; row = row->hh.next) {
         if (row->changed) {
             rows[changed++] = (struct wire_row){kv_slice_of(row->key, row->hh.keylen),
-                                                kv_buffer_slice(&row->value), row->present};
+                                                kv_buffer_slice(&row->value), row->present, NULL};
         }
     }
     qsort(rows, changed, sizeof rows[0], compare_rows);

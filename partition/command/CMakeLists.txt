@@ -1,4 +1,4 @@
-kv_core(kv_command call.c command.c command_codec.c footprint.c op_row.c rights.c trim.c LIBS kv_wire)
+kv_core(kv_command call.c command.c command_codec.c footprint.c op_row.c range.c rights.c trim.c LIBS kv_wire)
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit)
 set(random ${tests}/command/command_equal.c)

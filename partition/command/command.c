@@ -80,6 +80,9 @@ uint16_t wire_command_level(const struct wire_command *command)
 {
     uint16_t level =
         command->trimmed_for.value != 0 ? WIRE_LEVEL_TRIM : wire_op_row(command->op)->level;
+    if (command->ranges.count > 0) {
+        return WIRE_LEVEL_RANGES;
+    }
     if (command->home_count > 0 && level < WIRE_LEVEL_ELASTIC) {
         level = WIRE_LEVEL_ELASTIC;
     }
@@ -121,6 +124,26 @@ void wire_command_begin(struct wire_command *command, enum wire_op op)
     command->guard_count = 0;
     command->branch_count[WIRE_BRANCH_THEN] = 0;
     command->branch_count[WIRE_BRANCH_ELSE] = 0;
+    command->view.id = 0;
+    command->ranges.count = 0;
+}
+
+bool wire_command_steps_fit_ranges(const struct wire_command *command)
+{
+    const uint32_t otherwise = command->guard_count + command->branch_count[WIRE_BRANCH_THEN];
+    for (uint32_t s = command->guard_count; s < wire_command_step_count(command); s++) {
+        const struct wire_step *step = &command->steps[s];
+        const enum wire_range_use use =
+            s < otherwise ? WIRE_RANGE_DELETE_THEN : WIRE_RANGE_DELETE_ELSE;
+        for (uint32_t i = 0; i < command->ranges.count; i++) {
+            if (step->kind != WIRE_STEP_PUT && step->kind != WIRE_STEP_DELETE &&
+                command->ranges.of[i].use == use &&
+                wire_range_has(command->ranges.of[i].range, command->keys[step->key])) {
+                return false;
+            }
+        }
+    }
+    return true;
 }
 
 bool wire_command_has_token(const struct wire_command *command)

@@ -12,16 +12,27 @@
 #include "multicast/base/limits.h"
 #include "multicast/base/status.h"
 #include "partition/command/op_row.h"
+#include "partition/command/range.h"
 
 /* `number` of a GET that asks how long its key lives; such a GET is a read, never ordered. The answer's is ms, or one of the other two. */
 enum { WIRE_GET_TTL = 1, WIRE_TTL_NONE = -1, WIRE_TTL_SESSION = -2 };
 
 /* The `number` of an MGET that is not ordered and asks for a stamp of its keys, which is the
- * `number` of its answer: with their values, or without [placement.md, R5]. */
-enum { WIRE_MGET_STAMPED = 1, WIRE_MGET_STAMP_ONLY = 2 };
+ * `number` of its answer: with their values, or without [placement.md, R5]; or with values and
+ * versions [snapshots.md, SN19]. */
+enum { WIRE_MGET_STAMPED = 1, WIRE_MGET_STAMP_ONLY = 2, WIRE_MGET_VERSIONS = 3 };
 
 /* `number` of a SCAN whose rows have no values; the answer's is how many keys the partition has. */
 enum { WIRE_SCAN_KEYS = 1 };
+
+/* Further bits of it. With VERSIONS, rows have a `stat` and the answer has no number; the other two
+ * and a view need it. COUNT answers with one row, whose value is a digest. */
+enum { WIRE_SCAN_VERSIONS = 2, WIRE_SCAN_REVERSE = 4, WIRE_SCAN_COUNT = 8 };
+
+/* Bits of the `number` of a VIEW. CLOSE and RESUME go to one replica, as stale reads. Any other VIEW
+ * is answered with the view's id as `number`, the partitions that it needs as `hint`, and one row: the
+ * u64 position that it shows. Without a row, `number` says in how many us to ask for the pause again. */
+enum { WIRE_VIEW_PAUSE = 1, WIRE_VIEW_FOR_WATCH = 2, WIRE_VIEW_CLOSE = 4, WIRE_VIEW_RESUME = 8 };
 
 /* `number` of a MOVE that the oracle wants, not a person. */
 enum { WIRE_MOVE_OWN = 1 };
@@ -76,6 +87,14 @@ struct wire_command {
     struct wire_step steps[KV_TXN_STEPS_MAX];
     uint8_t uses
         [KV_COMMAND_KEYS_MAX]; /* TXN: bits of enum wire_use, made by decoding or wire_command_mark_uses */
+
+    /* VIEW: the previous one. SCAN and MGET: the one that is read; id 0: none. */
+    struct wire_view {
+        uint64_t id;
+        uint64_t opener; /* VIEW: the client's name for its pause */
+        uint32_t user;   /* set by the node that takes the request */
+    } view;
+    struct wire_ranges ranges; /* TXN, which then may have no keys */
 };
 
 /* X(NAME, number, "text") A definitive verdict of a machine on a command. Only OK may have changed anything. */
@@ -98,7 +117,8 @@ struct wire_command {
     X(SESSION_ENDED, 16, "the session that keys were to be bound to has ended")                    \
     X(DECLINED, 17, "the procedure has refused; its row says why")                                 \
     X(TIMED_OUT, 18, "the call has waited for as long as it might")                                \
-    X(FAILED, 19, "the batch of the call has no result")
+    X(FAILED, 19, "the batch of the call has no result")                                           \
+    X(TOO_OLD, 20, "this replica does not have the view")
 
 enum wire_verdict {
 #define X(NAME, number, text) WIRE_VERDICT_##NAME = number,
@@ -125,6 +145,7 @@ struct wire_answer {
         kv_slice value;
         bool
             present; /* MGET, TXN: false for an absent key, and for steps that give nothing; else true */
+        const uint8_t *stat; /* WIRE_ROW_STAT_BYTES, if versions were asked for; else NULL */
     } rows[KV_COMMAND_KEYS_MAX];
     bool more;     /* SCAN: there are rows behind the last one */
     uint32_t hint; /* MAP: partitions; SESSION_OPEN, EXISTS: group of the id; else 0 */
@@ -169,8 +190,30 @@ static inline uint32_t wire_command_step_count(const struct wire_command *comman
 static inline bool wire_command_may_trim(const struct wire_command *command)
 {
     return (command->op == WIRE_OP_MPUT || command->op == WIRE_OP_TXN) &&
-           command->policy == WIRE_POLICY_EXCHANGE && command->owner_count > 0;
+           command->policy == WIRE_POLICY_EXCHANGE && command->owner_count > 0 &&
+           command->ranges.count == 0;
 }
+
+/* Of a SCAN or a VIEW. */
+static inline struct wire_range wire_command_range(const struct wire_command *command)
+{
+    return (struct wire_range){command->keys[0], command->keys[1]};
+}
+
+/* Whether it is a VIEW, or a read of one. */
+static inline bool wire_command_has_view(const struct wire_command *command)
+{
+    return command->view.id != 0 || command->op == WIRE_OP_VIEW;
+}
+
+/* Whether it is a SCAN that gives versions. */
+static inline bool wire_command_is_page(const struct wire_command *command)
+{
+    return command->op == WIRE_OP_SCAN && command->number > WIRE_SCAN_KEYS;
+}
+
+/* [SN17] Whether the steps within a deleted range are only PUT and DELETE. */
+bool wire_command_steps_fit_ranges(const struct wire_command *command);
 
 /* Fill command->uses of a TXN from its steps. */
 void wire_command_mark_uses(struct wire_command *command);

@@ -4,6 +4,8 @@
  *   command    [op, [key ...], [value ...], number, limit]                          most of them
  *              [op, [key ...], [value ...], number, limit, placement, txn]          if one of the two is there
  *              [op, [key ...], [value ...], number, limit, placement, txn, lock]    if there is a lock
+ *              [op, [key ...], [value ...], number, limit, placement, txn, lock or nil, view or ranges]
+ *   view       [id, opener, user]; a TXN has ranges instead (range.h)
  *   placement  [exec, policy, target, owners] or nil, if all of that is zero; owners: one byte per key, or none; behind them homes, if there are any;
  *              behind those (perhaps none) the partition that it is trimmed for, if it is
  *   txn        [guards, then, [step ...]] or nil; how many of the steps are guards and the first branch
@@ -11,6 +13,7 @@
  *   lock       [token clock, token group, no wait, shared, ttl, session clock, session group]
  *   answer     [verdict, number, [[key, value or nil] ...], more, hint]             without places
  *              [verdict, number, [[key, value or nil] ...], more, hint, [place ...]]
+ *              a row may have a third field, its stat
  *   place      [key, verdict, group, version clock, version group]
  *
  * Both structs hold arrays for the largest case, so only what is used of them is ever touched. */
@@ -25,6 +28,8 @@
 #define COMMAND_FIELDS      5
 #define COMMAND_FIELDS_ALL  7
 #define COMMAND_FIELDS_LOCK 8
+#define COMMAND_FIELDS_MORE 9
+#define VIEW_FIELDS         3
 #define LOCK_FIELDS         7
 #define PLACEMENT_FIELDS    4
 #define TXN_FIELDS          3
@@ -44,7 +49,8 @@ _Static_assert(2 <= KV_COMMAND_KEYS_MAX, "a cas has two values");
 /* Whether a key of this size may stand in a command; only the bounds of a scan may be empty. */
 static bool key_fits(enum wire_op op, kv_slice key)
 {
-    return key.size <= KV_KEY_BYTES_MAX && (key.size >= 1 || op == WIRE_OP_SCAN);
+    return key.size <= KV_KEY_BYTES_MAX &&
+           (key.size >= 1 || op == WIRE_OP_SCAN || op == WIRE_OP_VIEW);
 }
 
 /* Keys that have a verdict, a place or steps of their own stand for themselves once. */
@@ -90,16 +96,24 @@ static bool values_fit(const struct wire_command *command, const struct wire_op_
            (wire_op_lists_keys(command->op) && command->value_count <= WIRE_USER_PREFIXES_MAX);
 }
 
+static bool scan_bits_fit(int64_t bits)
+{
+    const int64_t form = bits & ~(int64_t)WIRE_SCAN_KEYS;
+    return form == 0 || form == WIRE_SCAN_VERSIONS ||
+           form == (WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE) ||
+           form == (WIRE_SCAN_VERSIONS | WIRE_SCAN_COUNT);
+}
+
 /* Numbers that an operation does not use are zero: equal commands have equal bytes. */
 static bool numbers_fit(const struct wire_command *command)
 {
     const bool limited = wire_op_has(command->op, WIRE_TRAIT_LIMIT);
     return (command->number == 0 || wire_op_has(command->op, WIRE_TRAIT_SIGNED) ||
             (wire_op_has(command->op, WIRE_TRAIT_COUNTS) && command->number > 0) ||
-            (command->op == WIRE_OP_SCAN && command->number == WIRE_SCAN_KEYS) ||
+            (command->op == WIRE_OP_SCAN && scan_bits_fit(command->number)) ||
             (command->op == WIRE_OP_MOVE && command->number == WIRE_MOVE_OWN) ||
-            (command->op == WIRE_OP_MGET &&
-             (command->number == WIRE_MGET_STAMPED || command->number == WIRE_MGET_STAMP_ONLY)) ||
+            (command->op == WIRE_OP_MGET && command->number >= WIRE_MGET_STAMPED &&
+             command->number <= WIRE_MGET_VERSIONS) ||
             (command->op == WIRE_OP_GET && command->number == WIRE_GET_TTL)) &&
            (limited ? command->limit >= 1 : command->limit == 0);
 }
@@ -170,11 +184,29 @@ static bool txn_fits(const struct wire_command *command)
     if (command->op != WIRE_OP_TXN) {
         return wire_command_step_count(command) == 0;
     }
-    bool fits = wire_command_step_count(command) >= 1;
+    bool fits = wire_command_step_count(command) + command->ranges.count >= 1;
     for (uint32_t i = 0; i < command->key_count; i++) {
         fits = fits && command->uses[i] != 0;
     }
     return fits;
+}
+
+static bool has_more(const struct wire_command *command)
+{
+    return wire_command_has_view(command) || command->ranges.count > 0;
+}
+
+/* Of a command that has a view or ranges. */
+static bool more_fits(const struct wire_command *command)
+{
+    if (command->op != WIRE_OP_TXN) {
+        return !has_lock(command) && !has_placement(command) &&
+               (command->op == WIRE_OP_VIEW || wire_command_is_page(command) ||
+                (command->op == WIRE_OP_MGET && command->number == 0));
+    }
+    return !command->exec && command->policy == WIRE_POLICY_EXCHANGE &&
+           !wire_command_has_token(command) && wire_command_steps_fit_ranges(command) &&
+           wire_command_step_count(command) + command->ranges.count <= KV_TXN_STEPS_MAX;
 }
 
 static uint32_t placement_fields(const struct wire_command *command)
@@ -267,6 +299,22 @@ static void pack_lock(struct kv_buffer *packer, const struct wire_command *comma
     wire_pack_uint(packer, command->session.group.value);
 }
 
+static void pack_more(struct kv_buffer *packer, const struct wire_command *command)
+{
+    KV_ASSERT(more_fits(command));
+    if (!has_lock(command)) {
+        wire_pack_nil(packer);
+    }
+    if (command->op == WIRE_OP_TXN) {
+        wire_pack_ranges(packer, &command->ranges);
+        return;
+    }
+    wire_pack_array(packer, VIEW_FIELDS);
+    wire_pack_uint(packer, command->view.id);
+    wire_pack_uint(packer, command->view.opener);
+    wire_pack_uint(packer, command->view.user);
+}
+
 void wire_command_encode(const struct wire_command *command, struct kv_buffer *ret)
 {
     const struct wire_op_row *shape = wire_op_find(command->op);
@@ -275,13 +323,18 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
     KV_ASSERT(values_fit(command, shape));
     KV_ASSERT(numbers_fit(command) && command->limit <= KV_SCAN_ROWS_MAX);
     KV_ASSERT(placement_fits(command) && wire_command_step_count(command) <= KV_TXN_STEPS_MAX);
-    KV_ASSERT((command->op == WIRE_OP_TXN) == (wire_command_step_count(command) > 0));
+    KV_ASSERT((command->op == WIRE_OP_TXN) ==
+              (wire_command_step_count(command) + command->ranges.count > 0));
     KV_ASSERT(!has_placement(command) || keys_differ(command));
     KV_ASSERT(lock_fits(command));
     const bool lock = has_lock(command);
-    const bool all = has_placement(command) || has_tail(command);
+    const bool more = has_more(command);
+    const bool all = has_placement(command) || has_tail(command) || more;
     size_t before = ret->size;
-    wire_pack_array(ret, lock ? COMMAND_FIELDS_LOCK : all ? COMMAND_FIELDS_ALL : COMMAND_FIELDS);
+    wire_pack_array(ret, !all   ? COMMAND_FIELDS
+                         : more ? COMMAND_FIELDS_MORE
+                         : lock ? COMMAND_FIELDS_LOCK
+                                : COMMAND_FIELDS_ALL);
     wire_pack_uint(ret, command->op);
     wire_pack_array(ret, command->key_count);
     for (uint32_t i = 0; i < command->key_count; i++) {
@@ -303,6 +356,9 @@ void wire_command_encode(const struct wire_command *command, struct kv_buffer *r
     }
     if (lock) {
         pack_lock(ret, command);
+    }
+    if (more) {
+        pack_more(ret, command);
     }
     KV_ASSERT(ret->size - before <= KV_BODY_BYTES_MAX);
 }
@@ -370,7 +426,7 @@ static void read_step(struct wire_reader *reader, const struct wire_command *com
 {
     const uint32_t fields = wire_read_array(reader, STEP_FIELDS + 2);
     const uint64_t kind = wire_read_uint(reader, UINT8_MAX);
-    wire_reader_require(reader, is_step(kind));
+    wire_reader_require(reader, is_step(kind) && command->key_count > 0);
     if (reader->status != STATUS_OK) {
         return;
     }
@@ -432,17 +488,33 @@ static void read_lock(struct wire_reader *reader, struct wire_command *ret)
     wire_reader_require(reader, has_lock(ret)); /* else the field is not there */
 }
 
+static void read_more(struct wire_reader *reader, struct wire_command *ret)
+{
+    if (!wire_read_nil(reader)) {
+        read_lock(reader, ret);
+    }
+    if (ret->op == WIRE_OP_TXN) {
+        wire_read_ranges(reader, &ret->ranges);
+    } else {
+        wire_read_arity(reader, VIEW_FIELDS);
+        ret->view.id = wire_read_uint(reader, UINT64_MAX);
+        ret->view.opener = wire_read_uint(reader, UINT64_MAX);
+        ret->view.user = (uint32_t)wire_read_uint(reader, UINT32_MAX);
+    }
+    wire_reader_require(reader, reader->status != STATUS_OK || (has_more(ret) && more_fits(ret)));
+}
+
 enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
 {
     if (bytes.size > KV_BODY_BYTES_MAX) {
         return STATUS_TOO_LARGE;
     }
     struct wire_reader reader = wire_reader_of(bytes);
-    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_LOCK);
+    const uint32_t fields = wire_read_array(&reader, COMMAND_FIELDS_MORE);
     wire_reader_require(&reader, fields == COMMAND_FIELDS || fields >= COMMAND_FIELDS_ALL);
     uint64_t op = wire_read_uint(&reader, UINT8_MAX);
     const struct wire_op_row *shape = wire_op_find(op);
-    if (shape == NULL) {
+    if (shape == NULL || (op == WIRE_OP_VIEW && fields != COMMAND_FIELDS_MORE)) {
         return STATUS_CORRUPT;
     }
     wire_command_begin(ret, (enum wire_op)op);
@@ -464,8 +536,10 @@ enum status wire_command_decode(kv_slice bytes, struct wire_command *ret)
         read_txn(&reader, ret);
         if (fields == COMMAND_FIELDS_LOCK) {
             read_lock(&reader, ret);
+        } else if (fields == COMMAND_FIELDS_MORE) {
+            read_more(&reader, ret);
         }
-        wire_reader_require(&reader, has_placement(ret) || has_tail(ret));
+        wire_reader_require(&reader, has_placement(ret) || has_tail(ret) || has_more(ret));
     }
     wire_reader_require(&reader, reader.status != STATUS_OK ||
                                      (placement_fits(ret) && txn_fits(ret) && lock_fits(ret) &&
@@ -505,12 +579,15 @@ void wire_answer_encode(const struct wire_answer *answer, struct kv_buffer *ret)
         const struct wire_row *row = &answer->rows[i];
         KV_ASSERT(row->key.size <= KV_KEY_BYTES_MAX && row->value.size <= KV_VALUE_BYTES_MAX);
         KV_ASSERT(row->present || row->value.size == 0);
-        wire_pack_array(ret, ROW_FIELDS);
+        wire_pack_array(ret, ROW_FIELDS + (row->stat != NULL));
         wire_pack_bytes(ret, row->key);
         if (row->present) {
             wire_pack_bytes(ret, row->value);
         } else {
             wire_pack_nil(ret);
+        }
+        if (row->stat != NULL) {
+            wire_pack_bytes(ret, kv_slice_of(row->stat, WIRE_ROW_STAT_BYTES));
         }
     }
     wire_pack_bool(ret, answer->more);
@@ -530,10 +607,16 @@ static enum wire_verdict read_verdict(struct wire_reader *reader)
 
 static void read_row(struct wire_reader *reader, struct wire_row *ret)
 {
-    wire_read_arity(reader, ROW_FIELDS);
+    const uint32_t fields = wire_read_array(reader, ROW_FIELDS + 1);
     ret->key = wire_read_bytes(reader, KV_KEY_BYTES_MAX);
     ret->present = !wire_read_nil(reader);
     ret->value = ret->present ? wire_read_bytes(reader, KV_VALUE_BYTES_MAX) : (kv_slice){0};
+    ret->stat = NULL;
+    if (fields != ROW_FIELDS) {
+        const kv_slice stat = wire_read_bytes(reader, WIRE_ROW_STAT_BYTES);
+        wire_reader_require(reader, fields > ROW_FIELDS && stat.size == WIRE_ROW_STAT_BYTES);
+        ret->stat = stat.data;
+    }
 }
 
 static void read_place(struct wire_reader *reader, struct wire_place *ret)

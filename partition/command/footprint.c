@@ -233,6 +233,12 @@ kv_group_set wire_command_destinations(const struct wire_command *command, uint3
     if (wire_op_is_lock(command->op)) {
         set.bits |= kv_group_set_of(KV_GROUP_ORACLE).bits;
     }
+    if (command->ranges.count > 0) {
+        /* [SN15, SN17] With one partition the oracle takes part too, so that there are votes. */
+        const kv_group_set all = kv_group_set_up_to(command->ranges.span);
+        const bool oracle = wire_ranges_delete(&command->ranges) || command->ranges.span == 1;
+        set.bits |= oracle ? all.bits : kv_group_set_without(all, KV_GROUP_ORACLE).bits;
+    }
     return set;
 }
 
@@ -291,7 +297,8 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
     const bool on_keys = wire_op_is_on_keys(command->op);
     const bool expires = command->op == WIRE_OP_EXPIRE;
     if ((command->target.value != 0 && !is_partition(command, command->target, partitions)) ||
-        (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET))) {
+        (command->number != 0 && (command->op == WIRE_OP_GET || command->op == WIRE_OP_MGET)) ||
+        command->view.id != 0) {
         return false;
     }
     if (wire_command_goes_to_all(command)) {
@@ -310,6 +317,11 @@ bool wire_command_fits(const struct wire_command *command, kv_group_set destinat
         if (!is_partition(command, (kv_group_id){command->owners[i]}, partitions)) {
             return false;
         }
+    }
+    if (command->ranges.count > 0) {
+        return !execution && command->owner_count == command->key_count &&
+               command->ranges.span >= partitions &&
+               wire_command_destinations(command, partitions).bits == destinations.bits;
     }
     if (command->owner_count == 0) {
         return execution == expires && !wire_op_is_lock(command->op) &&

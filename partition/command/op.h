@@ -35,7 +35,7 @@
     X(SCAN, scan, 10, 2, 2, 0, OTHER, NONE, READ, READER, FIRST, NO, NEVER,                        \
       READS | UNORDERED | WHOLE | LISTS | LIMIT | BFT,                                             \
       "keys: from (inclusive, may be empty), to (exclusive, empty: no end); limit rows")           \
-    X(TXN, txn, 11, 1, KV_COMMAND_KEYS_MAX, 0, ACCESS, NONE, STEPS, READER, FIRST, STEPS, STEPS,   \
+    X(TXN, txn, 11, 0, KV_COMMAND_KEYS_MAX, 0, ACCESS, NONE, STEPS, READER, FIRST, STEPS, STEPS,   \
       SETS | BFT,                                                                                  \
       "if all guards hold do the one list of steps, else the other; all of it or nothing")         \
     X(CREATE, create, 12, 1, KV_COMMAND_KEYS_MAX, 1, PER_KEY, NONE, WRITE, WRITER, FIRST, NO,      \
@@ -107,6 +107,9 @@
       TOKEN | COUNTS, "what has come of the batch of `token`")                                     \
     X(TAGS, tags, 63, 0, 0, 0, OTHER, NONE, NONE, ADMIN, CALLS, NO, NONE,                          \
       TO_ALL, "to all groups: keys with a tag have the home of their tag from now on")             \
+    X(VIEW, view, 70, 2, 2, 0, OTHER, NONE, READ, READER, FIRST, NO, ANY,                          \
+      READS | UNORDERED | WHOLE | COUNTS,                                                          \
+      "keys as for SCAN: make or confirm a view of this range; or close it, or end a pause")       \
     X(BIRTH, birth, 43, 0, 0, 0, PASSAGE, NONE, NONE, NODE, ELASTIC, NO, NEVER,                    \
       OWN | COUNTS, "by a new group alone: it is a partition from now on")
 /* clang-format on */
@@ -175,6 +178,9 @@ static inline bool wire_step_only_reads(enum wire_step_kind kind)
 
 /* A version is u64 clock, u16 group; the row of a STAT is that and u64 end. Big endian. */
 enum { WIRE_KEY_VERSION_BYTES = 10, WIRE_STAT_BYTES = 18 };
+
+/* The same and i64: what a GET with WIRE_GET_TTL answers. */
+enum { WIRE_ROW_STAT_BYTES = 26 };
 
 /* A guard or a step; unused operands are zero. */
 struct wire_step {

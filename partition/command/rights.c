@@ -6,7 +6,7 @@
 
 static bool changes_anything(const struct wire_command *command)
 {
-    bool changes = command->policy == WIRE_POLICY_MOVE;
+    bool changes = command->policy == WIRE_POLICY_MOVE || wire_ranges_delete(&command->ranges);
     for (uint32_t i = 0; i < command->key_count; i++) {
         changes = changes || wire_command_use(command, i) != WIRE_USE_READ;
     }
@@ -21,6 +21,17 @@ enum wire_user_role wire_command_needs(const struct wire_command *command)
     return writes ? WIRE_USER_WRITER : role;
 }
 
+/* [snapshots.md, SN21] */
+static bool reaches_range(const struct wire_user *user, struct wire_range range)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    bool reaches = user->prefix_count == 0;
+    for (uint32_t i = 0; i < user->prefix_count && !reaches; i++) {
+        reaches = wire_range_is_within(range, wire_range_of_prefix(user->prefixes[i], room));
+    }
+    return reaches;
+}
+
 const char *wire_command_forbidden(const struct wire_command *command, const struct wire_user *user)
 {
     const enum wire_user_role needs = wire_command_needs(command);
@@ -29,7 +40,16 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
                : needs == WIRE_USER_ADMIN ? "this requires the admin role"
                                           : "this requires a node certificate";
     }
-    for (uint32_t i = 0; i < command->key_count && !wire_op_lists_keys(command->op); i++) {
+    const bool ranged = command->op == WIRE_OP_VIEW || wire_command_is_page(command);
+    bool reaches = !ranged || reaches_range(user, wire_command_range(command));
+    for (uint32_t i = 0; i < command->ranges.count; i++) {
+        reaches = reaches && reaches_range(user, command->ranges.of[i].range);
+    }
+    if (!reaches) {
+        return "the range is not within one of the user's prefixes";
+    }
+    for (uint32_t i = 0; i < command->key_count && !ranged && !wire_op_lists_keys(command->op);
+         i++) {
         if (!wire_prefixes_reach(user->prefixes, user->prefix_count, command->keys[i])) {
             return "a key is outside the user's prefixes";
         }

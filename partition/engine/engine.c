@@ -18,7 +18,7 @@ struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t se
     engine->group = group;
     engine->machine = machine;
     engine->level.number = WIRE_LEVEL_FIRST;
-    engine->wake = KV_INSTANT_NEVER;
+    engine->wake = engine->sweep_at = KV_INSTANT_NEVER;
     engine->dispatch_at = KV_INSTANT_NEVER;
     TAILQ_INIT(&engine->expected);
     TAILQ_INIT(&engine->waiting);
@@ -96,6 +96,7 @@ void engine_step(struct engine *engine, const struct engine_event *event,
         engine_forecast_say(engine, event);
         break;
     case ENGINE_EVENT_READ:
+        engine->loaded = event->position;
         engine_on_read(engine, event->token, event->body);
         break;
     case ENGINE_EVENT_WORKED:
@@ -112,7 +113,12 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     if (kv_instant_reached(engine->batches.at, engine->now)) {
         engine_batches_go_on(engine, event);
     }
-    engine_maybe_dispatch(engine);
+    if (!event->paused || kv_group_equal(engine->group, KV_GROUP_ORACLE)) { /* it ends locks */
+        engine_maybe_dispatch(engine);
+    } else {
+        engine->dispatched = 0;
+        engine->dispatch_at = KV_INSTANT_NEVER;
+    }
     engine_maybe_time(engine);
     engine_fences_decide(engine, event->batch_held);
     if (engine->obstacle.kind != ENGINE_OBSTACLE_NONE) {
@@ -121,14 +127,19 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     if (engine->sessions.large_bytes > KV_GROUP_RECORD_BYTES_MAX) {
         engine_release_trim(engine);
     }
-    engine_maybe_drive(engine, event->directory);
+    if (event->paused) {
+        engine->errands.at = KV_INSTANT_NEVER; /* the end of the pause brings a TICK */
+    } else {
+        engine_maybe_drive(engine, event->directory);
+    }
     engine_effects_settle(effects);
     engine->effects = NULL;
 }
 
 kv_instant engine_deadline(const struct engine *engine)
 {
-    const kv_instant elastic = kv_instant_min(engine->fences.at, engine->errands.at);
+    const kv_instant elastic =
+        kv_instant_min(kv_instant_min(engine->fences.at, engine->errands.at), engine->sweep_at);
     return kv_instant_min(
         kv_instant_min(kv_instant_min(engine->wake, engine->dispatch_at), elastic),
         kv_instant_min(kv_instant_min(engine->gate.at, engine->time_at), engine->batches.at));

@@ -83,11 +83,13 @@ struct engine_event {
     uint32_t
         jobs_max; /* computations that may be out, for every kind; 0: they are done inside of the step. May change at any time */
     bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
+    bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
     const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
     struct wire_entry *entry;
     kv_timestamp timestamp; /* DELIVER: final */
-    uint64_t position;      /* DELIVER: in the group's delivered sequence; 0: nobody will watch */
+    uint64_t
+        position; /* DELIVER: in the group's delivered sequence; 0: nobody will watch. READ: of the last delivery */
     const struct wire_message *message;
     uint64_t token; /* WORKED: the job's number */
     kv_slice body;

@@ -44,8 +44,15 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
     engine->footprint.view.kind = MACHINE_VIEW_ALL;
     const bool opened =
         engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);
-    if (engine->bringing_count == 0 || !opened || !context->read || !engine->footprint.everything) {
+    if (!context->read || !opened || !engine->footprint.everything) {
         return opened;
+    }
+    if (engine->footprint.view.kind == MACHINE_VIEW_ROWS && engine->footprint.view.keeps) {
+        told.position = engine_scan_position(engine);
+        engine->sweep_at =
+            kv_instant_min(engine->sweep_at, kv_instant_add(engine->now, MACHINE_SWEEP_US));
+    } else if (engine->bringing_count == 0) {
+        return true;
     }
     told.arrived = engine_scan_arrived(engine); /* a walk that no other read should pay for */
     return engine->machine.ops->open(engine->machine.state, &told, body, &engine->footprint);

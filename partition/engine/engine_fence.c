@@ -18,6 +18,8 @@
 struct engine_fence {
     struct engine_run *run;
     uint32_t bucket;
+    struct wire_ranges ranges; /* count 0: it takes the bucket; they borrow from the run's body */
+    bool impatient;
     bool agreed;   /* the decision is there, and a yes */
     bool met_lock; /* in front of it */
     kv_instant since, quiet_until;
@@ -27,8 +29,22 @@ struct engine_fence {
     LIST_ENTRY(engine_fence) link;
 };
 
-static bool covers(const struct engine_fence *fence, kv_slice key)
+static bool ranges_cover(const struct wire_ranges *ranges, kv_slice key, bool write)
 {
+    uint8_t room[KV_KEY_BYTES_MAX];
+    if (key.size == MACHINE_TAG_VARIABLE_BYTES) {
+        return wire_ranges_conflict(ranges, wire_range_of_prefix(wire_tag_of(key), room), true);
+    }
+    return key.size <= KV_KEY_BYTES_MAX
+               ? wire_ranges_conflict_key(ranges, key, write)
+               : write && key.size == MACHINE_ELASTIC_VARIABLE_BYTES; /* a bucket has any keys */
+}
+
+static bool covers(const struct engine_fence *fence, kv_slice key, bool write)
+{
+    if (fence->ranges.count > 0) {
+        return ranges_cover(&fence->ranges, key, write);
+    }
     const bool has_bucket = key.size <= KV_KEY_BYTES_MAX || key.size == MACHINE_TAG_VARIABLE_BYTES;
     if (fence->bucket == KV_BUCKETS) {
         return has_bucket ? wire_has_tag(key) : key.size == MACHINE_ELASTIC_VARIABLE_BYTES;
@@ -41,7 +57,7 @@ static kv_slice first_covered(const struct engine_fence *fence, const struct eng
 {
     for (uint32_t i = 0; i < run->place_count; i++) {
         const kv_slice key = engine_place_key(&run->places[i]);
-        if (key.size > 0 && covers(fence, key)) {
+        if (key.size > 0 && covers(fence, key, run->places[i].write)) {
             return key;
         }
     }
@@ -53,13 +69,32 @@ static bool touches(const struct engine_fence *fence, const struct engine_run *r
     return first_covered(fence, run).size > 0;
 }
 
+static bool fences_conflict(const struct engine_fence *fence, const struct engine_fence *other)
+{
+    for (uint32_t i = 0; other != NULL && i < other->ranges.count; i++) {
+        const struct wire_range_step *step = &other->ranges.of[i];
+        if (wire_ranges_conflict(&fence->ranges, step->range, step->use != WIRE_RANGE_GUARD)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool engine_fence_changes(const struct engine_run *run, struct wire_range range, bool rows)
+{
+    const struct engine_fence *fence = run->fenced.fence;
+    return fence != NULL && (fence->ranges.count == 0 || !rows ||
+                             wire_ranges_conflict(&fence->ranges, range, /* write */ false));
+}
+
 bool engine_fence_is_free(const struct engine *engine)
 {
     const struct engine_fence *fence;
     LIST_FOREACH(fence, &engine->fences.all, link)
     {
         for (uint32_t i = 0; i < engine->footprint.count; i++) {
-            if (covers(fence, engine->footprint.variables[i].key)) {
+            const struct machine_variable *variable = &engine->footprint.variables[i];
+            if (covers(fence, variable->key, variable->write)) {
                 return false;
             }
         }
@@ -99,7 +134,8 @@ static void wait_for_all(struct engine_fence *fence, const struct engine_run_lis
     struct engine_run *front;
     TAILQ_FOREACH(front, list, link)
     {
-        if (front != fence->run && touches(fence, front)) {
+        if (front != fence->run &&
+            (touches(fence, front) || fences_conflict(fence, front->fenced.fence))) {
             engine_wait_for(fence->run, front);
             fence->met_lock = fence->met_lock || front->lock != NULL;
         }
@@ -121,6 +157,11 @@ void engine_fence_enter(struct engine *engine, struct engine_run *run)
     fence = kv_alloc(sizeof *fence);
     *fence = (struct engine_fence){
         .run = run, .bucket = engine->footprint.elastic.bucket, .since = engine->now};
+    if (engine->footprint.elastic.ranges != NULL) {
+        fence->bucket = KV_BUCKETS; /* no migration is to be blamed on it */
+        fence->ranges = *engine->footprint.elastic.ranges;
+        fence->impatient = engine->footprint.elastic.impatient;
+    }
     LIST_INSERT_HEAD(&engine->fences.all, fence, link);
     run->fenced.fence = fence;
     run->blocked++; /* for its decision */
@@ -151,7 +192,7 @@ void engine_fence_leave(struct engine *engine, struct engine_run *run)
     if (fence == NULL) {
         return;
     }
-    if (fence->quiet_until.us != 0 && fence->since.us != 0) {
+    if (fence->quiet_until.us != 0 && fence->since.us != 0 && fence->ranges.count == 0) {
         note_pause(&engine->fences, engine->now.us - fence->since.us);
     }
     run->fenced.fence = NULL;
@@ -171,7 +212,9 @@ void engine_fence_advance(struct engine *engine, struct engine_run *run)
         fence->agreed = true;
         engine_queue_unblock(engine, run);
     } else if (decision->present) {
-        run->refusal = WIRE_VERDICT_LOCKED;
+        run->refusal = fence->ranges.count > 0 && wire_is_verdict(decision->verdict)
+                           ? (enum wire_verdict)decision->verdict
+                           : WIRE_VERDICT_LOCKED;
         engine_queue_leave(engine, run);
         engine_queue_ready(engine, run);
     }
@@ -242,7 +285,8 @@ static kv_instant maybe_decide(struct engine *engine, struct engine_fence *fence
     struct engine_run *run = fence->run;
     const bool first = run->blocked == 1;
     const kv_instant patience = patient_until(engine, fence, batch_held);
-    enum wire_verdict verdict = WIRE_VERDICT_LOCKED;
+    const bool may_retry = fence->ranges.count > 0 && !fence->met_lock && !fence->impatient;
+    enum wire_verdict verdict = may_retry ? WIRE_VERDICT_DEFERRED : WIRE_VERDICT_LOCKED;
     if (!kv_instant_reached(fence->quiet_until, engine->now)) {
         return fence->quiet_until;
     }

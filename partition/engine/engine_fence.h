@@ -2,7 +2,9 @@
 /* engine_fence: commands that take a whole bucket, and that a leader may give up. [docs/protocol/elastic.md, B3, B4]
  *
  * A fence waits for all in front of it that have a place for a key of its bucket, and all such behind it wait for the fence. And it waits
- * for its decision: a REMOTE entry of the group itself, of which the first that is committed counts. Without a fence nobody pays anything. */
+ * for its decision: a REMOTE entry of the group itself, of which the first that is committed counts. Without a fence nobody pays anything.
+ *
+ * The ranges of a TXN are fences too, which conflict only where one side writes. [snapshots.md, SN15] */
 #ifndef PARTITION_ENGINE_ENGINE_FENCE_H
 #define PARTITION_ENGINE_ENGINE_FENCE_H
 
@@ -47,6 +49,9 @@ void engine_fence_advance(struct engine *engine, struct engine_run *run);
 
 /* Behind a step: a leader writes the decisions that are due. `batch_held`: as in engine_event. */
 void engine_fences_decide(struct engine *engine, bool batch_held);
+
+/* Whether the run is a fence that may change rows of the range; or, unless `rows`, anything. */
+bool engine_fence_changes(const struct engine_run *run, struct wire_range range, bool rows);
 
 /* How much of run->blocked is for all that. */
 uint32_t engine_fence_blocks(const struct engine_run *run);

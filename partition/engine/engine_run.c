@@ -177,6 +177,10 @@ uint32_t engine_run_votes(struct engine *engine, const struct engine_run *run)
     uint32_t count = 0;
     for (uint32_t i = 0; i < run->signal_count; i++) {
         const struct engine_signal *signal = &run->signals[i];
+        if (engine->footprint.elastic.ranges != NULL &&
+            kv_group_equal(signal->group, engine->group)) {
+            continue; /* the decision on a range is not the group's vote */
+        }
         engine_run_add_vote(engine, &count,
                             (struct machine_vote){
                                 .group = signal->group,

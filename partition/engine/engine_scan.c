@@ -60,7 +60,8 @@ static bool shows(const struct machine_view *view, const struct engine_run *run)
     const bool inside = run->places == NULL && run->inside_count > 0;
     const struct engine_lock *lock = inside ? run->insides[0].lock : NULL;
     const struct engine_run *holder = lock != NULL ? lock->run : run;
-    bool shown = run->fenced.fence != NULL;
+    bool shown = engine_fence_changes(run, (struct wire_range){view->from, view->to},
+                                      view->kind == MACHINE_VIEW_ROWS);
     for (uint32_t i = 0; i < holder->place_count && !shown; i++) {
         const struct engine_place *place = &holder->places[i];
         shown =
@@ -107,14 +108,18 @@ static bool is_stuck(const struct engine_run *run)
 /* Of a read that came when `position` messages were delivered. */
 static bool must_wait(struct engine *engine, const struct machine_view *view, uint64_t position)
 {
+    const bool strict = view->kind == MACHINE_VIEW_ROWS && view->strict;
     struct engine_run *run;
+    if (strict && engine->gate.position > position) {
+        position = engine->gate.position;
+    }
     TAILQ_FOREACH(run, &engine->waiting, link)
     {
         if (run->gated && run->position > position &&
             engine->now.us - engine->gate.since.us < GATE_US) {
             return false;
         }
-        run->stuck = is_stuck(run);
+        run->stuck = !strict && is_stuck(run);
         if (!run->stuck && shows(view, run)) {
             return true;
         }
@@ -125,6 +130,15 @@ static bool must_wait(struct engine *engine, const struct machine_view *view, ui
 bool engine_scan_is_free(struct engine *engine)
 {
     return !must_wait(engine, &engine->footprint.view, engine->delivered);
+}
+
+uint64_t engine_scan_position(const struct engine *engine)
+{
+    if (engine->begun == 0) {
+        return engine->loaded;
+    }
+    const uint64_t last = engine->gate.closed ? engine->gate.position : engine->delivered;
+    return last < engine->begun ? engine->begun - 1 : last;
 }
 
 kv_timestamp engine_scan_arrived(const struct engine *engine)

@@ -158,7 +158,8 @@ void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group
         owed->acknowledged = true;
         return;
     }
-    if (payload && run->fenced.fence != NULL && kv_group_set_has(run->tells, group)) {
+    if (payload && run->fenced.fence != NULL && engine->footprint.elastic.ranges == NULL &&
+        kv_group_set_has(run->tells, group)) {
         const struct kv_buffer *decided = &engine_signal_of(run, engine->group)->payload;
         kv_buffer_append(&owed->payload, decided->data, decided->size);
     } else if (payload) {
@@ -184,7 +185,7 @@ void engine_maybe_append(struct engine *engine, struct engine_run *run,
                                .timestamp = run->timestamp,
                                .verdict = signal->verdict,
                                .payload = kv_buffer_slice(&signal->payload),
-                               .awaits = run->awaits};
+                               .awaits = kv_group_set_without(run->awaits, engine->group)};
 }
 
 /* ---- Early votes ---- */

@@ -104,6 +104,11 @@ static uint32_t engine_tick_list(struct engine *engine, struct engine_run_list *
 
 void engine_on_tick(struct engine *engine)
 {
+    if (kv_instant_reached(engine->sweep_at, engine->now)) {
+        engine->sweep_at = engine->machine.ops->sweep(engine->machine.state)
+                               ? kv_instant_add(engine->now, MACHINE_SWEEP_US)
+                               : KV_INSTANT_NEVER;
+    }
     if (kv_instant_reached(engine->wake, engine->now)) {
         engine->wake = KV_INSTANT_NEVER;
         uint32_t left = engine_tick_list(engine, &engine->done, TICK_RUNS_MAX);

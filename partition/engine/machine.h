@@ -24,6 +24,9 @@
  * stopped does not count its sleep. */
 #define MACHINE_TIME_COUNTED_US_MAX 200000
 
+/* Between two calls of `sweep`. */
+#define MACHINE_SWEEP_US 5000000
+
 /* What a command is told about itself. */
 struct machine_context {
     kv_group_id group; /* where it runs */
@@ -33,7 +36,7 @@ struct machine_context {
     kv_message_id id;
     uint64_t floor; /* that the message carries */
     uint64_t
-        position; /* in the group's delivered sequence; 0: not known, of what was loaded unfinished */
+        position; /* in the group's delivered sequence; 0: not known, of what was loaded unfinished. Of a VIEW: the last one that it shows */
     uint64_t time_us; /* ordered time at its delivery: the same at every member [locks.md, K4] */
     uint16_t level;   /* the member's, of now: nothing that is replicated may depend on it */
     kv_timestamp arrived; /* of a read: all rows that messages up to this one bring are here */
@@ -56,6 +59,10 @@ struct machine_elastic {
     uint16_t bucket; /* KV_BUCKETS: all that has a tag, and all buckets that change their homes */
 
     kv_group_id receipt; /* is told of its delivery [F2]; 0: nobody */
+    /* Not NULL: the fence takes these instead of a bucket. Its decision only lets it vote, and is
+     * LOCKED rather than DEFERRED after a long wait if it is `impatient` [snapshots.md, SN15]. */
+    const struct wire_ranges *ranges;
+    bool impatient;
 };
 
 /* A variable of this size stands for a bucket, or for the births of groups. */
@@ -69,6 +76,8 @@ struct machine_view {
         MACHINE_VIEW_PLACES /* which partitions exist, and where keys are */
     } kind;
     kv_slice from, to; /* borrow from the body */
+    bool keeps;        /* ROWS: it may leave a view in the machine, which must be swept */
+    bool strict;       /* ROWS: it also waits for commands behind a lock [snapshots.md, SN10] */
 };
 
 /* What a command touches, and whose votes it needs. */
@@ -223,6 +232,9 @@ struct machine_ops {
     /* The errand of this number has been delivered at another group; a hint of another group has come. */
     void (*receipt)(void *state, uint64_t number);
     void (*hear)(void *state, kv_slice hint);
+
+    /* Drop views that nobody reads; returns whether any is left. NULL: it has none. */
+    bool (*sweep)(void *state);
 
     /* Digest of the whole content; equal for equal contents however they came about; O(1). */
     uint64_t (*digest)(const void *state);

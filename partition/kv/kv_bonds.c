@@ -132,6 +132,15 @@ struct kv_bond kv_bond_of(const struct kv_bonds *bonds, kv_slice key)
     return bond_in(row.value);
 }
 
+struct kv_bond kv_bond_kept(const struct kv_bonds *bonds, const struct kv_map *kept, kv_slice key)
+{
+    struct kv_map_row row;
+    if (kept == NULL || !kv_map_get(kept, key, &row)) {
+        return kv_bond_of(bonds, key);
+    }
+    return row.tombstone ? KV_BOND_NONE : bond_in(row.value);
+}
+
 static void put_bond(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
                      const struct kv_bond *bond)
 {

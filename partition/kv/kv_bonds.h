@@ -54,6 +54,9 @@ static inline bool kv_bond_hides(const struct kv_bond *bond, kv_timestamp timest
 /* What the key is bound to. */
 struct kv_bond kv_bond_of(const struct kv_bonds *bonds, kv_slice key);
 
+/* The same under the bonds that a view has kept, if not NULL. */
+struct kv_bond kv_bond_kept(const struct kv_bonds *bonds, const struct kv_map *kept, kv_slice key);
+
 /* The key is bound to this and nothing else; none: it lasts. `version`: of its row. */
 void kv_bond_set(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
                  const struct kv_bond *bond);

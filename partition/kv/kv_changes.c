@@ -23,6 +23,9 @@ struct change_record {
     uint64_t shown; /* where the record begins whose change is given under this one's index */
 };
 
+/* The kind of a record whose key and value are the bounds of a deleted range. */
+#define KIND_GAP UINT8_MAX
+
 /* The changes that were made inside locks form a list, newest first. */
 struct change_link {
     uint64_t before; /* kv_changes.inside_last, and */
@@ -174,8 +177,8 @@ static void put_after_holders(struct kv_changes *changes, struct change_record *
     }
 }
 
-void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
-                    kv_slice key, const kv_slice *value)
+static inline void add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
+                       kv_slice key, const kv_slice *value, uint8_t kind)
 {
     const uint32_t value_size = value == NULL ? 0 : (uint32_t)value->size;
     const size_t head =
@@ -201,13 +204,13 @@ void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp 
                                      .key_size = (uint16_t)key.size,
                                      .group = version.group.value,
                                      .place = (uint16_t)slot->count,
-                                     .kind = value != NULL      ? WIRE_CHANGE_PUT
-                                             : changes->expires ? WIRE_CHANGE_EXPIRED
-                                                                : WIRE_CHANGE_DELETED,
+                                     .kind = kind,
                                      .inside = changes->inside,
                                      .shown = changes->written};
     uint8_t *at = key_of(record);
-    memcpy(at, key.data, key.size);
+    if (key.size > 0) {
+        memcpy(at, key.data, key.size);
+    }
     if (value_size > 0) {
         memcpy(at + key.size, value->data, value_size);
     }
@@ -216,12 +219,27 @@ void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp 
         memcpy(record + 1, &link, sizeof link);
         changes->inside_last = changes->written;
         changes->inside_newest = position > link.newest ? position : link.newest;
-    } else if (position < changes->inside_newest) {
+    } else if (position < changes->inside_newest && kind != KIND_GAP) {
         put_after_holders(changes, record);
     }
     changes->written += bytes;
     slot->end = changes->written;
     slot->count++;
+    slot->gap = slot->gap || kind == KIND_GAP;
+}
+
+void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
+                    kv_slice key, const kv_slice *value)
+{
+    add(changes, position, version, key, value,
+        value != NULL      ? WIRE_CHANGE_PUT
+        : changes->expires ? WIRE_CHANGE_EXPIRED
+                           : WIRE_CHANGE_DELETED);
+}
+
+void kv_changes_add_gap(struct kv_changes *changes, uint64_t position, struct wire_range range)
+{
+    add(changes, position, (kv_timestamp){0}, range.from, &range.to, KIND_GAP);
 }
 
 static struct wire_change change_of(const struct kv_changes *changes,
@@ -245,16 +263,43 @@ static bool begins_with(kv_slice key, kv_slice prefix)
            (prefix.size == 0 || memcmp(key.data, prefix.data, prefix.size) == 0);
 }
 
+/* Whether the watcher misses deletions at this position. */
+static bool has_gap(const struct kv_changes *changes, const struct kv_changes_slot *slot,
+                    kv_slice prefix)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    uint64_t size;
+    for (uint64_t at = slot->begin; at < slot->end; at += size) {
+        const struct change_record *record = record_at(changes, at, &size);
+        if (record == NULL || record->kind != KIND_GAP) {
+            continue;
+        }
+        const struct wire_change bounds = change_of(changes, record);
+        if (wire_range_meets((struct wire_range){bounds.key, bounds.value},
+                             wire_range_of_prefix(prefix, room))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The changes of one position. False: the answer is full, and goes on at ret->next. */
 static bool read_position(const struct kv_changes *changes, const struct kv_changes_slot *slot,
                           const struct machine_watch *watch, struct kv_buffer *ret_bytes,
                           struct machine_changes *ret)
 {
     KV_ASSERT(slot->begin >= changes->oldest && slot->end <= changes->written);
+    if (slot->gap && has_gap(changes, slot, watch->prefix)) {
+        ret->gap = ret->count == 0; /* else the changes before it go first */
+        ret->more = !ret->gap;
+        ret->next = wire_watch_index(slot->position + ret->gap);
+        ret->first = ret->gap ? ret->next : ret->first;
+        return false;
+    }
     uint64_t size;
     for (uint64_t at = slot->begin; at < slot->end; at += size) {
         const struct change_record *record = record_at(changes, at, &size);
-        if (record == NULL) {
+        if (record == NULL || record->kind == KIND_GAP) {
             continue;
         }
         const struct wire_change change = change_of(changes, record);

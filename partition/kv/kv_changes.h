@@ -38,6 +38,7 @@ struct kv_changes_slot {
     uint64_t position;   /* 0: of none */
     uint64_t begin, end; /* bytes ever written to the ring before its changes, and with them */
     uint32_t count;
+    bool gap; /* one of its records stands for a deleted range */
 };
 
 /* Zero-initialise. */
@@ -62,6 +63,9 @@ struct kv_changes {
  * command come together. */
 void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
                     kv_slice key, const kv_slice *value);
+
+/* [snapshots.md, SN18] That command has deleted more keys of the range than a position can list. */
+void kv_changes_add_gap(struct kv_changes *changes, uint64_t position, struct wire_range range);
 
 /* Answer a watch (machine.h, "changes"). */
 void kv_changes_read(const struct kv_changes *changes, const struct machine_watch *watch,

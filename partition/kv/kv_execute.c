@@ -374,6 +374,9 @@ static void execute_access(struct kv_machine *machine, struct wire_answer *ret)
     } else if (command->policy == WIRE_POLICY_EXCHANGE) {
         execute_exchange(machine);
     }
+    if (command->ranges.count > 0) {
+        kv_ranges_execute(machine);
+    }
     placement_answer_rows(tally, ret);
 }
 

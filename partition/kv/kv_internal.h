@@ -20,6 +20,7 @@
 #include "partition/kv/kv_machine.h"
 #include "partition/store/store.h"
 #include "partition/kv/kv_moved.h"
+#include "partition/kv/kv_views.h"
 #include "partition/placement/placement.h"
 
 /* What an answer's encoding takes at most beside the keys and values of its rows: for all of it,
@@ -62,6 +63,7 @@ struct kv_machine {
         *stubs; /* keys of this home that are elsewhere; the value is the partition's number */
     struct kv_moved moved;     /* hints; not part of the state */
     struct kv_changes changes; /* for those who watch; not part of the state */
+    struct kv_views views;     /* of snapshots; not part of the state */
     struct kv_bonds bonds;
     struct kv_expires expires; /* what this member wants as a leader; not part of the state */
     kv_group_id group;
@@ -90,9 +92,10 @@ struct kv_machine {
     bool plain;                     /* it is a plain OK [S8], and the command has been open since */
     bool executed;                  /* it has been done */
     bool mine[KV_COMMAND_KEYS_MAX]; /* this partition is the owner that the command names */
-    struct placement_vote own;      /* the vote of this group */
-    struct placement_vote others;   /* scratch for decoding those of others */
-    struct placement_vote sent;     /* scratch for what one receiver needs */
+    uint32_t range_rows[WIRE_BRANCHES]; /* rows here that each branch deletes, by the last vote */
+    struct placement_vote own;          /* the vote of this group */
+    struct placement_vote others;       /* scratch for decoding those of others */
+    struct placement_vote sent;         /* scratch for what one receiver needs */
     struct placement_tally tally;
     struct kv_pending pending[KV_COMMAND_KEYS_MAX];
     struct placement_result results[WIRE_BRANCHES][KV_TXN_STEPS_MAX];
@@ -107,11 +110,16 @@ static inline bool kv_is_wide(const struct kv_machine *machine)
     return machine->context.level >= WIRE_LEVEL_WIDE || machine->always_wide;
 }
 
+static inline struct machine_moment kv_moment_of(const struct kv_machine *machine)
+{
+    return (struct machine_moment){machine->context.timestamp, machine->context.time_us};
+}
+
 /* [S8] Whether a vote on the open command may be a plain OK, which has no payload. */
 static inline bool kv_has_plain_votes(const struct kv_machine *machine)
 {
     return wire_op_is_access(machine->command.op) &&
-           machine->command.policy == WIRE_POLICY_EXCHANGE &&
+           machine->command.policy == WIRE_POLICY_EXCHANGE && machine->command.ranges.count == 0 &&
            !kv_group_set_has(machine->context.destinations, KV_GROUP_ORACLE);
 }
 
@@ -122,6 +130,8 @@ void kv_step_run(struct kv_machine *machine, const struct wire_step *step,
                  const struct kv_state *stored, struct kv_outcome *ret);
 bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *guard,
                     const struct kv_state *stored);
+
+void kv_write_stat(const struct kv_state *state, uint8_t ret[WIRE_STAT_BYTES]);
 
 /* ---- kv_branch.c ---- */
 
@@ -172,6 +182,25 @@ void kv_execute_keys(struct kv_machine *machine);
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret);
 void kv_read_scan(const struct kv_machine *machine, struct wire_answer *ret);
 
+/* ---- kv_pages.c ---- */
+
+/* A SCAN with versions, or an MGET of a view; and a VIEW. */
+void kv_pages_read(struct kv_machine *machine, struct wire_answer *ret);
+void kv_pages_view(struct kv_machine *machine, struct wire_answer *ret);
+
+/* The `stat` of a row of an answer, in the arena. */
+const uint8_t *kv_row_stat(struct kv_machine *machine, const struct kv_state *state,
+                           struct machine_moment moment);
+
+/* ---- kv_ranges.c: for a TXN that has ranges ---- */
+
+void kv_digest_row(struct wire_digest *digest, const struct kv_map_row *row);
+enum wire_verdict kv_ranges_decide(const struct kv_machine *machine);
+
+/* Add the shares to the vote, whose branches are known. */
+enum wire_verdict kv_ranges_vote(struct kv_machine *machine);
+void kv_ranges_execute(struct kv_machine *machine);
+
 /* ---- kv_places.c ---- */
 
 /* A key gets another value, or goes, by the command that is open: in the rows, and for those who watch. A move is no such change. False:
@@ -220,8 +249,8 @@ bool kv_is_false_home(const struct kv_machine *machine, uint32_t i, struct wire_
 /* What the command that is open binds keys to, and the session's own queue if it is about one or binds to one. [K3] */
 void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footprint);
 
-/* How long a key that is here lives at least; or WIRE_TTL_NONE, WIRE_TTL_SESSION. */
-int64_t kv_lives_left_ms(const struct kv_machine *machine, kv_slice key);
+/* How long a key with this bond lives at least; or WIRE_TTL_NONE, WIRE_TTL_SESSION. */
+int64_t kv_bond_left_ms(const struct kv_bond *bond, struct machine_moment moment);
 
 /* OK, or that there is no such session (any more). */
 enum wire_verdict kv_lives_vote(const struct kv_machine *machine);

@@ -40,6 +40,17 @@ bool kv_left_last(const struct kv_left *left, kv_slice from, kv_slice to,
     return any != 0;
 }
 
+uint32_t kv_left_span(const struct kv_left *left, struct wire_range range)
+{
+    kv_timestamp last[KV_GROUPS_MAX];
+    uint32_t span = KV_GROUPS_MAX - 1;
+    (void)kv_left_last(left, range.from, range.to, last);
+    while (span > 0 && last[span].clock.value == 0) {
+        span--;
+    }
+    return span;
+}
+
 void kv_left_clear(struct kv_left *left)
 {
     for (uint32_t i = 0; i < KV_LEFT_MAX; i++) {

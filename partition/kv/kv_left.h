@@ -6,6 +6,7 @@
 #define PARTITION_KV_KV_LEFT_H
 
 #include "partition/command/command.h"
+#include "partition/command/range.h"
 
 /* Keys that are remembered one by one: more than leave between the parts of a page. */
 #define KV_LEFT_MAX 256
@@ -27,6 +28,9 @@ void kv_left_note(struct kv_left *left, kv_slice key, kv_group_id to, kv_timesta
 /* For each partition, when the last key of from..to (inclusive; empty: no end) left for it. Returns whether any did. */
 bool kv_left_last(const struct kv_left *left, kv_slice from, kv_slice to,
                   kv_timestamp ret[KV_GROUPS_MAX]);
+
+/* The highest partition that a key of the range may have left for; 0: none. */
+uint32_t kv_left_span(const struct kv_left *left, struct wire_range range);
 
 void kv_left_clear(struct kv_left *left);
 

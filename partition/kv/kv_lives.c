@@ -59,17 +59,16 @@ void kv_lives_open(struct kv_machine *machine, struct machine_footprint *footpri
     }
 }
 
-int64_t kv_lives_left_ms(const struct kv_machine *machine, kv_slice key)
+int64_t kv_bond_left_ms(const struct kv_bond *bond, struct machine_moment moment)
 {
-    const struct kv_bond bond = kv_bond_of(&machine->bonds, key);
-    const uint64_t now = time_after(machine, 0);
-    if (bond.end_ms != 0) {
-        return (int64_t)(bond.end_ms - kv_unix_ms(machine->context.timestamp));
+    const uint64_t now = moment.time_us + SLACK_US;
+    if (bond->end_ms != 0) {
+        return (int64_t)(bond->end_ms - kv_unix_ms(moment.cursor));
     }
-    if (bond.until_us == 0) {
-        return bond.session.clock.value == 0 ? WIRE_TTL_NONE : WIRE_TTL_SESSION;
+    if (bond->until_us == 0) {
+        return bond->session.clock.value == 0 ? WIRE_TTL_NONE : WIRE_TTL_SESSION;
     }
-    return bond.until_us > now ? (int64_t)((bond.until_us - now) / 1000) : 0;
+    return bond->until_us > now ? (int64_t)((bond->until_us - now) / 1000) : 0;
 }
 
 enum wire_verdict kv_lives_vote(const struct kv_machine *machine)

@@ -6,15 +6,21 @@
 static bool opens_read(struct kv_machine *machine, struct machine_footprint *ret)
 {
     const struct wire_command *command = &machine->command;
-    if (command->op == WIRE_OP_SCAN) {
+    const bool opens = command->op == WIRE_OP_VIEW;
+    if (command->op == WIRE_OP_SCAN || opens || command->view.id != 0) {
         ret->count = 0;
         ret->cuts = false;
-        ret->everything = true;
-        ret->view = (struct machine_view){MACHINE_VIEW_ROWS, command->keys[0], command->keys[1]};
+        ret->everything = opens || command->view.id == 0; /* a view waits for nothing */
+        ret->view =
+            (struct machine_view){.kind = MACHINE_VIEW_ROWS,
+                                  .from = command->keys[0],
+                                  .to = command->keys[1],
+                                  .keeps = opens,
+                                  .strict = opens && (command->number & WIRE_VIEW_FOR_WATCH) != 0};
         return true;
     }
     if (!wire_op_is_access(command->op) || command->exec || command->owner_count > 0 ||
-        command->policy != WIRE_POLICY_EXCHANGE) {
+        command->policy != WIRE_POLICY_EXCHANGE || command->ranges.count > 0) {
         return false;
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
@@ -105,6 +111,18 @@ static void kv_machine_payload(void *state, kv_group_id to, struct kv_buffer *re
     }
 }
 
+static enum wire_verdict kv_machine_decide(void *state, struct kv_buffer *ret)
+{
+    const struct kv_machine *machine = state;
+    return machine->command.ranges.count > 0 ? kv_ranges_decide(machine)
+                                             : kv_handover_decide(state, ret);
+}
+
+static bool kv_machine_sweep(void *state)
+{
+    return kv_views_sweep(&((struct kv_machine *)state)->views);
+}
+
 static void note_use(struct kv_machine *machine)
 {
     machine->drive.in_use = machine->drive.in_use || machine->context.id.attempt != KV_ATTEMPT_OWN;
@@ -192,6 +210,7 @@ static void kv_machine_save(const void *state, bool rows, struct kv_buffer *ret)
 
 static void kv_machine_clear(struct kv_machine *machine)
 {
+    kv_views_clear(&machine->views);
     store_clear(machine->rows, /* base */ NULL);
     store_clear(machine->stubs, /* base */ NULL);
     store_clear(machine->bonds.of_keys, /* base */ NULL);
@@ -282,7 +301,8 @@ static const struct machine_ops kv_machine_ops = {
     .read = kv_machine_read,
     .dispatch = kv_machine_dispatch,
     .tick = kv_machine_tick,
-    .decide = kv_handover_decide,
+    .decide = kv_machine_decide,
+    .sweep = kv_machine_sweep,
     .drive = kv_drive,
     .receipt = kv_drive_receipt,
     .digest = kv_machine_digest,
@@ -305,6 +325,9 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions)
     machine->stubs = store_new();
     machine->bonds = (struct kv_bonds){.of_keys = store_new(), .ends = store_new()};
     kv_expires_clear(&machine->expires);
+    machine->views.stores[KV_VIEW_ROWS] = machine->rows;
+    machine->views.stores[KV_VIEW_BONDS] = machine->bonds.of_keys;
+    machine->views.bytes_max = KV_VIEWS_BYTES_MAX;
     calls_table_init(&machine->calls.table);
     machine->group = group;
     machine->partitions = partitions;
@@ -317,6 +340,12 @@ void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops && rows >= 1 && rows <= WIRE_COPY_ROWS_MAX);
     ((struct kv_machine *)machine->state)->copy_rows = rows;
+}
+
+void kv_machine_seed_views(const struct machine *machine, uint64_t random)
+{
+    KV_ASSERT(machine->ops == &kv_machine_ops);
+    ((struct kv_machine *)machine->state)->views.last_id = random;
 }
 
 void kv_machine_set_wide(const struct machine *machine)

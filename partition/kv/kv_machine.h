@@ -15,6 +15,9 @@
 /* An empty machine of partition `group` of a store that was founded with `partitions` (both from 1). */
 struct machine kv_machine_new(kv_group_id group, uint32_t partitions);
 
+/* The ids of its views begin after this number, which must differ for each replica and restart. */
+void kv_machine_seed_views(const struct machine *machine, uint64_t random);
+
 /* So many rows of a bucket go ahead together. For tests, whose buckets are small. */
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows);
 

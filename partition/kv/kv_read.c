@@ -27,8 +27,12 @@ static int64_t first_end_ms(const struct kv_machine *machine, const struct wire_
 static void tell_passages(const struct kv_machine *machine, struct wire_answer *ret)
 {
     kv_timestamp last[KV_GROUPS_MAX];
-    const kv_slice to = ret->more ? ret->rows[ret->row_count - 1].key : machine->command.keys[1];
-    if (!kv_left_last(&machine->left, machine->command.keys[0], to, last) &&
+    struct wire_range range = wire_command_range(&machine->command);
+    if (ret->more) {
+        const bool reverse = (machine->command.number & WIRE_SCAN_REVERSE) != 0;
+        *(reverse ? &range.from : &range.to) = ret->rows[ret->row_count - 1].key;
+    }
+    if (!kv_left_last(&machine->left, range.from, range.to, last) &&
         machine->context.level < WIRE_LEVEL_ELASTIC) {
         return;
     }
@@ -65,12 +69,33 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
         return;
     }
     ret->number = (int64_t)hash;
-    ret->row_count = machine->command.number == WIRE_MGET_STAMPED ? ret->row_count : 0;
+    ret->row_count = machine->command.number == WIRE_MGET_STAMP_ONLY ? 0 : ret->row_count;
+    size_t bytes = KV_ANSWER_OVERHEAD_MAX;
+    for (uint32_t i = 0; i < ret->row_count && machine->command.number == WIRE_MGET_VERSIONS; i++) {
+        const struct kv_state *state = &machine->pending[i].state;
+        ret->rows[i].stat =
+            state->present ? kv_row_stat(machine, state, kv_moment_of(machine)) : NULL;
+        bytes += state->value.size + KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES;
+    }
+    if (bytes > KV_BODY_BYTES_MAX) {
+        wire_answer_begin(ret, WIRE_VERDICT_TOO_LARGE);
+    }
 }
 
 bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
 {
-    if (machine->command.op == WIRE_OP_SCAN) {
+    if (machine->command.op == WIRE_OP_VIEW) {
+        kv_pages_view(machine, ret);
+        return true;
+    }
+    if (machine->command.view.id != 0) {
+        kv_pages_read(machine, ret);
+        return true;
+    }
+    if (wire_command_is_page(&machine->command)) {
+        kv_pages_read(machine, ret);
+        tell_passages(machine, ret);
+    } else if (machine->command.op == WIRE_OP_SCAN) {
         kv_read_scan(machine, ret);
         tell_passages(machine, ret);
     } else {
@@ -79,7 +104,8 @@ bool kv_read(struct kv_machine *machine, struct wire_answer *ret)
     }
     if (machine->command.op == WIRE_OP_GET && machine->command.number == WIRE_GET_TTL &&
         ret->verdict == WIRE_VERDICT_OK) {
-        ret->number = kv_lives_left_ms(machine, machine->command.keys[0]);
+        const struct kv_bond bond = kv_bond_of(&machine->bonds, machine->command.keys[0]);
+        ret->number = kv_bond_left_ms(&bond, kv_moment_of(machine));
     }
     if (machine->command.op == WIRE_OP_MGET && ret->verdict == WIRE_VERDICT_OK) {
         if (machine->command.number != 0) {

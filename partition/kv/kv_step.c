@@ -90,7 +90,7 @@ static void step_append(struct kv_machine *machine, const struct wire_step *step
     step_change(machine, ret, kv_slice_of(whole, head.size + step->value.size));
 }
 
-static void write_stat(const struct kv_state *state, uint8_t ret[WIRE_STAT_BYTES])
+void kv_write_stat(const struct kv_state *state, uint8_t ret[WIRE_STAT_BYTES])
 {
     const uint64_t clock = htobe64(state->version.clock.value), end = htobe64(state->bond.end_ms);
     const uint16_t group = htobe16(state->version.group.value);
@@ -104,7 +104,7 @@ static void step_stat(struct kv_machine *machine, const struct kv_state *before,
 {
     if (before->present) {
         uint8_t *row = kv_arena_take(&machine->arena, WIRE_STAT_BYTES);
-        write_stat(before, row);
+        kv_write_stat(before, row);
         ret->row_present = true;
         ret->row = kv_slice_of(row, WIRE_STAT_BYTES);
     }
@@ -228,7 +228,7 @@ bool kv_guard_holds(const struct kv_machine *machine, const struct wire_step *gu
     case WIRE_GUARD_AT_MOST:
         return guard_number(state, &number) && number <= guard->number;
     case WIRE_GUARD_VERSION:
-        write_stat(state, stat);
+        kv_write_stat(state, stat);
         return kv_slice_equal(guard->value,
                               kv_slice_of(stat, state->present ? WIRE_KEY_VERSION_BYTES : 0));
     case WIRE_STEP_STAT:

@@ -123,7 +123,7 @@ static enum wire_verdict vote_access(struct kv_machine *machine)
         return WIRE_VERDICT_TOO_LARGE;
     }
     vote_branches(machine);
-    return WIRE_VERDICT_OK;
+    return machine->command.ranges.count > 0 ? kv_ranges_vote(machine) : WIRE_VERDICT_OK;
 }
 
 /* [K5] EXPIRE finds only the row that it is about, when that may go; others do not find one that has passed its end. */
@@ -256,6 +256,9 @@ void kv_vote_payload(struct kv_machine *machine, kv_group_id to, struct kv_buffe
     for (uint32_t i = 0; i < own->item_count; i++) {
         sent->items[sent->item_count++] = own->items[i];
         spoken_of[own->items[i].key] = true;
+    }
+    for (; sent->share_count < own->share_count; sent->share_count++) {
+        sent->shares[sent->share_count] = own->shares[sent->share_count];
     }
     const bool whole = !machine->stale; /* a NO has nothing to execute on */
     if (whole && command->target.value != 0 && kv_group_equal(to, command->target)) {

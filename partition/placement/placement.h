@@ -60,6 +60,8 @@ struct placement_vote {
     struct placement_item items[KV_COMMAND_KEYS_MAX];
     uint32_t row_count;
     struct placement_row rows[KV_TXN_STEPS_MAX];
+    uint32_t share_count; /* a partition's: one for each range of the command; else 0 */
+    struct wire_digest shares[WIRE_RANGES_MAX];
 };
 
 /* A vote that agrees and says nothing else. */
@@ -98,6 +100,11 @@ struct placement_tally {
         bool present;
         kv_slice value;
     } rows[WIRE_BRANCHES][KV_TXN_STEPS_MAX];
+    struct wire_digest ranges[WIRE_RANGES_MAX]; /* sums of the shares */
+    struct placement_count {
+        uint8_t first;
+        char digits[20];
+    } counts[WIRE_RANGES_MAX]; /* of those, in decimal, for the answer */
 };
 
 void placement_tally_begin(struct placement_tally *tally, const struct wire_command *command);
@@ -129,6 +136,16 @@ void placement_answer_rows(const struct placement_tally *tally, struct wire_answ
 /* Fill in a place for each key of CREATE, DELETE or MOVE; the verdict is the only key's, else OK. */
 void placement_answer_keys(const struct placement_tally *tally, kv_timestamp timestamp,
                            struct wire_answer *ret);
+
+/* ---- Ranges [snapshots.md] ---- */
+
+/* Whether the range guards hold, by all shares. */
+bool placement_ranges_hold(const struct placement_tally *tally);
+
+/* Call `remove` for each key of the store that the branch deletes by a range and does not name in
+ * a step. The key is a copy. */
+void placement_delete_ranges(const struct placement_tally *tally, struct store *store,
+                             void (*remove)(void *context, kv_slice key), void *context);
 
 /* ---- Footprint ---- */
 

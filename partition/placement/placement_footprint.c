@@ -30,6 +30,23 @@ static void footprint_variables(const struct wire_command *command,
     }
 }
 
+/* [snapshots.md, SN15] The leader's decision also stands in for no_wait, because a fence that was
+ * refused in another way would never get one. */
+static void footprint_ranges(const struct wire_command *command,
+                             const struct machine_context *context, struct machine_footprint *ret)
+{
+    const bool oracle = kv_group_equal(context->group, KV_GROUP_ORACLE);
+    if (oracle && !wire_ranges_delete(&command->ranges)) {
+        return;
+    }
+    ret->elastic.fences = true;
+    ret->elastic.ranges = &command->ranges;
+    ret->elastic.impatient = ret->no_wait;
+    ret->elastic.moves = ret->elastic.moves || oracle;
+    ret->no_wait = false;
+    ret->awaits.bits |= kv_group_set_of(context->group).bits;
+}
+
 void placement_footprint(const struct wire_command *command, const struct machine_context *context,
                          uint32_t partitions, struct machine_footprint *ret)
 {
@@ -72,6 +89,9 @@ void placement_footprint(const struct wire_command *command, const struct machin
         ret->awaits = executes ? others : kv_group_set_of(command->target);
         ret->tells = executes ? (kv_group_set){0} : ret->awaits;
         ret->reports = executes ? others : (kv_group_set){0};
+    }
+    if (command->ranges.count > 0) {
+        footprint_ranges(command, context, ret);
     }
 }
 

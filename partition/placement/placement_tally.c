@@ -45,8 +45,10 @@ static unsigned rank_of(enum wire_verdict verdict)
         return 16;
     case WIRE_VERDICT_FAILED:
         return 17;
-    case WIRE_VERDICT_OK:
+    case WIRE_VERDICT_TOO_OLD: /* nor on reads of a view */
         return 18;
+    case WIRE_VERDICT_OK:
+        return 19;
     }
     KV_UNREACHABLE(); /* what came from others has been checked */
 }
@@ -56,6 +58,15 @@ static void strengthen(enum wire_verdict *verdict, enum wire_verdict other)
     if (rank_of(other) < rank_of(*verdict)) {
         *verdict = other;
     }
+}
+
+static void write_count(uint64_t count, struct placement_count *ret)
+{
+    ret->first = sizeof ret->digits;
+    do {
+        ret->digits[--ret->first] = (char)('0' + count % 10);
+        count /= 10;
+    } while (count > 0);
 }
 
 void placement_tally_begin(struct placement_tally *tally, const struct wire_command *command)
@@ -73,6 +84,10 @@ void placement_tally_begin(struct placement_tally *tally, const struct wire_comm
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
         tally->keys[i] = (struct placement_key){.verdict = WIRE_VERDICT_OK, .present = true};
+    }
+    for (uint32_t i = 0; i < command->ranges.count; i++) {
+        tally->ranges[i] = (struct wire_digest){0};
+        write_count(0, &tally->counts[i]);
     }
 }
 
@@ -122,6 +137,10 @@ void placement_tally_add(struct placement_tally *tally, enum wire_verdict verdic
     for (uint32_t i = 0; i < vote->item_count; i++) {
         add_item(tally, &vote->items[i]);
     }
+    for (uint32_t i = 0; i < vote->share_count; i++) {
+        wire_digest_add(&tally->ranges[i], vote->shares[i]);
+        write_count(tally->ranges[i].count, &tally->counts[i]);
+    }
     for (uint32_t i = 0; i < vote->row_count; i++) {
         const struct placement_row *row = &vote->rows[i];
         tally->rows[row->branch][row->step] =
@@ -145,7 +164,9 @@ void placement_tally_add_payload(struct placement_tally *tally, const struct mac
 
 enum wire_branch placement_branch_of(const struct placement_tally *tally)
 {
-    return tally->guards_hold ? WIRE_BRANCH_THEN : WIRE_BRANCH_ELSE;
+    const bool hold =
+        tally->guards_hold && (tally->command->ranges.count == 0 || placement_ranges_hold(tally));
+    return hold ? WIRE_BRANCH_THEN : WIRE_BRANCH_ELSE;
 }
 
 enum wire_verdict placement_verdict(const struct placement_tally *tally)
@@ -235,12 +256,22 @@ void placement_answer_rows(const struct placement_tally *tally, struct wire_answ
         answer_single(tally, ret);
         return;
     }
+    for (uint32_t i = 0; i < command->ranges.count; i++) {
+        if (command->ranges.of[i].use == (enum wire_range_use)branch) {
+            const struct placement_count *count = &tally->counts[i];
+            ret->rows[ret->row_count++] =
+                (struct wire_row){.value = kv_slice_of(count->digits + count->first,
+                                                       sizeof count->digits - count->first),
+                                  .present = true};
+        }
+    }
+    struct wire_row *rows = ret->rows + ret->row_count;
     for (uint32_t s = 0; s < steps; s++) {
         const struct placement_result *row = &tally->rows[branch][s];
-        ret->rows[s] = (struct wire_row){.value = row->present ? row->value : (kv_slice){0},
-                                         .present = row->present};
+        rows[s] = (struct wire_row){.value = row->present ? row->value : (kv_slice){0},
+                                    .present = row->present};
     }
-    ret->row_count = steps;
+    ret->row_count += steps;
 }
 
 void placement_answer_keys(const struct placement_tally *tally, kv_timestamp timestamp,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* placement_vote: votes <-> bytes.
  *
- *   vote    [guards hold, then, else, [item ...], [row ...]]
+ *   vote    [guards hold, then, else, [item ...], [row ...]], and [share ...] if it has any
  *   branch  [verdict, step, bytes]
  *   item    [key, verdict, present, value or nil, group, version clock, version group, bond or nil]
  *   bond    [session clock, session group, left], zeros: the receiver's own; or [end]
@@ -24,6 +24,7 @@ void placement_vote_begin(struct placement_vote *vote)
     vote->branches[WIRE_BRANCH_ELSE] = (struct placement_branch){.verdict = WIRE_VERDICT_OK};
     vote->item_count = 0;
     vote->row_count = 0;
+    vote->share_count = 0;
 }
 
 struct placement_item *placement_vote_item(struct placement_vote *vote, uint32_t key,
@@ -73,7 +74,7 @@ void placement_vote_encode(const struct placement_vote *vote, struct kv_buffer *
 {
     const size_t before = ret->size;
     size_t bytes = 0;
-    wire_pack_array(ret, VOTE_FIELDS);
+    wire_pack_array(ret, VOTE_FIELDS + (vote->share_count > 0));
     wire_pack_bool(ret, vote->guards_hold);
     pack_branch(ret, &vote->branches[WIRE_BRANCH_THEN]);
     pack_branch(ret, &vote->branches[WIRE_BRANCH_ELSE]);
@@ -99,6 +100,12 @@ void placement_vote_encode(const struct placement_vote *vote, struct kv_buffer *
         wire_pack_uint(ret, row->step);
         pack_value(ret, row->present, row->value);
         bytes += row->present ? row->value.size : 0;
+    }
+    if (vote->share_count > 0) {
+        wire_pack_array(ret, vote->share_count);
+    }
+    for (uint32_t i = 0; i < vote->share_count; i++) {
+        wire_pack_digest(ret, vote->shares[i]);
     }
     KV_ASSERT(bytes <= KV_SIGNAL_BYTES_MAX && ret->size - before < KV_BODY_BYTES_MAX);
 }
@@ -130,7 +137,8 @@ static void read_branch(struct wire_reader *reader, const struct wire_command *c
 {
     const uint32_t steps = wire_op_is_access(command->op) ? wire_command_steps(command, branch) : 0;
     wire_read_arity(reader, BRANCH_FIELDS);
-    ret->verdict = read_verdict(reader, steps > 0 ? STEP_VERDICTS : BIT(OK));
+    const uint64_t without_steps = BIT(OK) | (command->ranges.count > 0 ? BIT(TOO_LARGE) : 0);
+    ret->verdict = read_verdict(reader, steps > 0 ? STEP_VERDICTS : without_steps);
     ret->step = (uint32_t)wire_read_uint(reader, steps > 0 ? steps - 1 : 0);
     ret->bytes = (uint32_t)wire_read_uint(reader, UINT32_MAX);
 }
@@ -189,7 +197,7 @@ enum status placement_vote_decode(kv_slice bytes, const struct wire_command *com
                                   struct placement_vote *ret)
 {
     struct wire_reader reader = wire_reader_of(bytes);
-    wire_read_arity(&reader, VOTE_FIELDS);
+    const uint32_t fields = wire_read_array(&reader, VOTE_FIELDS + 1);
     ret->guards_hold = wire_read_bool(&reader);
     for (uint32_t branch = 0; branch < WIRE_BRANCHES; branch++) {
         read_branch(&reader, command, (enum wire_branch)branch, &ret->branches[branch]);
@@ -201,6 +209,15 @@ enum status placement_vote_decode(kv_slice bytes, const struct wire_command *com
     ret->row_count = wire_read_array(&reader, KV_TXN_STEPS_MAX);
     for (uint32_t i = 0; i < ret->row_count && reader.status == STATUS_OK; i++) {
         read_row(&reader, command, &ret->rows[i]);
+    }
+    ret->share_count = 0;
+    if (fields != VOTE_FIELDS) {
+        ret->share_count = wire_read_array(&reader, command->ranges.count);
+        wire_reader_require(&reader, fields > VOTE_FIELDS && ret->share_count > 0 &&
+                                         ret->share_count == command->ranges.count);
+    }
+    for (uint32_t i = 0; i < ret->share_count; i++) {
+        ret->shares[i] = wire_read_digest(&reader);
     }
     return wire_reader_finish(&reader) == STATUS_OK ? STATUS_OK : STATUS_CORRUPT;
 }

@@ -205,6 +205,31 @@ bool kv_map_next(struct kv_map_cursor *cursor, struct kv_map_row *ret)
     return true;
 }
 
+/* `to` is within the node's fences, or empty. Leaves may be empty, so neighbours are tried. */
+static const struct kv_map_entry *kv_map_last_below(const struct kv_map_node *node, kv_slice to)
+{
+    if (node->level == 0) {
+        const uint32_t end = to.size == 0 ? node->count : kv_map_leaf_position(node, to);
+        return end == 0 ? NULL : node->keys[end - 1];
+    }
+    const struct kv_map_entry *found = NULL;
+    uint32_t end = to.size == 0 ? node->count : kv_map_child_position(node, to) + 1;
+    for (; end > 0 && found == NULL; end--) {
+        found = kv_map_last_below(node->children[end - 1], to);
+        to.size = 0;
+    }
+    return found;
+}
+
+bool kv_map_before(const struct kv_map *map, kv_slice to, struct kv_map_row *ret)
+{
+    const struct kv_map_entry *entry = kv_map_last_below(map->root, to);
+    if (entry != NULL) {
+        kv_map_row_of(entry, ret);
+    }
+    return entry != NULL;
+}
+
 uint64_t kv_map_count(const struct kv_map *map)
 {
     return map->count;

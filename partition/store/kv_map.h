@@ -68,6 +68,9 @@ void kv_map_seek(const struct kv_map *map, kv_slice from, struct kv_map_cursor *
 /* Step over one row; false: there is none left, *ret is untouched. */
 bool kv_map_next(struct kv_map_cursor *cursor, struct kv_map_row *ret);
 
+/* The last row or tombstone below `to`, or the last of all if that is empty. False: none. */
+bool kv_map_before(const struct kv_map *map, kv_slice to, struct kv_map_row *ret);
+
 uint64_t kv_map_count(const struct kv_map *map);
 uint64_t kv_map_digest(const struct kv_map *map);
 

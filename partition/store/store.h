@@ -50,6 +50,9 @@ struct store_base_ops {
     enum status (*get)(void *state, kv_slice key, struct kv_map_row *ret);
     /* The first row whose key is not below `from`, with `behind` above it: OK or END. */
     enum status (*next)(void *state, kv_slice from, bool behind, struct kv_map_row *ret);
+
+    /* The last row whose key is below `to`, or the last of all if that is empty: OK or END. */
+    enum status (*before)(void *state, kv_slice to, struct kv_map_row *ret);
 };
 
 /* A content that does not change. */

@@ -98,7 +98,30 @@ static enum status view_next(void *state, kv_slice from, bool behind, struct kv_
     return store_lmdb_record_decode(table->at, store_lmdb_slice(value), ret);
 }
 
-static const struct store_base_ops view_ops = {.get = view_get, .next = view_next};
+static enum status view_before(void *state, kv_slice to, struct kv_map_row *ret)
+{
+    const struct store_lmdb_table *table = state;
+    MDB_val key = store_lmdb_val(to), value;
+    int code =
+        to.size == 0 ? MDB_NOTFOUND : mdb_cursor_get(table->probe, &key, &value, MDB_SET_RANGE);
+    if (code == 0 && !kv_slice_equal(store_lmdb_slice(key), to) &&
+        !is_neighbour(key, value, to, /* below */ false)) {
+        return STATUS_CORRUPT;
+    }
+    if (code == 0 || code == MDB_NOTFOUND) {
+        code = mdb_cursor_get(table->probe, &key, &value, code == 0 ? MDB_PREV : MDB_LAST);
+    }
+    if (code != 0) {
+        return code == MDB_NOTFOUND ? STATUS_END : store_lmdb_status(code);
+    }
+    if (to.size > 0 && kv_slice_compare(store_lmdb_slice(key), to) >= 0) {
+        return STATUS_CORRUPT;
+    }
+    return store_lmdb_record_decode(store_lmdb_slice(key), store_lmdb_slice(value), ret);
+}
+
+static const struct store_base_ops view_ops = {
+    .get = view_get, .next = view_next, .before = view_before};
 
 struct store_base store_lmdb_view_base(struct store_lmdb_view *view, uint32_t table)
 {

@@ -220,6 +220,7 @@ static bool observes(enum wire_verdict verdict)
     case WIRE_VERDICT_DECLINED:
     case WIRE_VERDICT_TIMED_OUT:
     case WIRE_VERDICT_FAILED:
+    case WIRE_VERDICT_TOO_OLD:
         return false;
     }
     KV_UNREACHABLE();

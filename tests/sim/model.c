@@ -187,6 +187,7 @@ uint32_t model_apply(struct model *model, const struct model_step *step, uint32_
     case WIRE_OP_HANDOVER:
     case WIRE_OP_COPY:
     case WIRE_OP_BIRTH:
+    case WIRE_OP_VIEW:
     case WIRE_OP_CALL:
     case WIRE_OP_CLOSE:
     case WIRE_OP_SETTLE:

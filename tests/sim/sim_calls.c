@@ -39,8 +39,8 @@ static void mimic_step(kv_call *call, const struct wire_command *command, uint32
     if (step.kind == WIRE_STEP_GET) {
         answer->verdict = row.data == NULL && command->op == WIRE_OP_GET ? WIRE_VERDICT_NOT_FOUND
                                                                          : WIRE_VERDICT_OK;
-        answer->rows[i] =
-            (struct wire_row){command->keys[i], kv_slice_of(row.data, row.size), row.data != NULL};
+        answer->rows[i] = (struct wire_row){command->keys[i], kv_slice_of(row.data, row.size),
+                                            row.data != NULL, NULL};
         answer->row_count += answer->verdict == WIRE_VERDICT_OK;
     } else if (step.kind == WIRE_STEP_INCR) {
         answer->number = kv_text_number(row) + step.number + (is_wrong ? 1000 : 0);

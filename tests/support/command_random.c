@@ -128,6 +128,8 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
     wire_command_begin(ret, rows[row].op);
     ret->key_count =
         rows[row].min + (uint32_t)wire_random_number(random, rows[row].max - rows[row].min);
+    ret->key_count += ret->op == WIRE_OP_TXN && ret->key_count == 0; /* it has no ranges */
+    ret->view = (struct wire_view){0};
     ret->value_count = ret->key_count * rows[row].values;
     for (uint32_t i = 0; i < ret->key_count; i++) {
         ret->keys[i] = wire_random_bytes(random, KV_KEY_BYTES_MAX);
@@ -137,7 +139,7 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
     }
     const bool sorted = kv_prng_chance(&random->prng, 1, 2); /* else there may be repeated ones */
     if (ret->op == WIRE_OP_TXN || wire_op_is_per_key(ret->op) || wire_op_is_lock(ret->op) ||
-        (sorted && ret->op != WIRE_OP_SCAN)) {
+        (sorted && ret->op != WIRE_OP_SCAN && ret->op != WIRE_OP_VIEW)) {
         ret->key_count = sort_keys(ret);
         ret->value_count = ret->key_count * rows[row].values;
     }
@@ -179,6 +181,7 @@ void wire_random_answer(struct wire_random *random, struct wire_answer *ret)
     size_t value_max = ret->row_count > 3 ? 3000 : KV_VALUE_BYTES_MAX;
     for (uint32_t i = 0; i < ret->row_count; i++) {
         ret->rows[i].key = wire_random_bytes(random, KV_KEY_BYTES_MAX);
+        ret->rows[i].stat = NULL;
         ret->rows[i].present = kv_prng_chance(&random->prng, 1, 2);
         ret->rows[i].value =
             ret->rows[i].present ? wire_random_bytes(random, value_max) : (kv_slice){0};

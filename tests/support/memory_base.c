@@ -79,9 +79,15 @@ static enum status next(void *state, kv_slice from, bool behind, struct kv_map_r
     return STATUS_END;
 }
 
+static enum status before(void *state, kv_slice to, struct kv_map_row *ret)
+{
+    const struct memory_base *base = state;
+    return kv_map_before(base->rows, to, ret) ? check_row(base, ret) : STATUS_END;
+}
+
 struct store_base memory_base_of(struct memory_base *base)
 {
-    static const struct store_base_ops ops = {.get = get, .next = next};
+    static const struct store_base_ops ops = {.get = get, .next = next, .before = before};
     return (struct store_base){
         .ops = &ops,
         .state = base,

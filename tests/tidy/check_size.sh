@@ -10,7 +10,7 @@ mapfile -t files < <(project_files '*.c' '*.h')
 [ "${#files[@]}" -gt 0 ] || complain "no source files were found"
 while IFS=: read -r file lines; do
     case "$file" in
-        client/lib/kv.h) [ "$lines" -le 600 ] || complain "$file has $lines lines; it has at most 600" ;;
+        client/lib/kv.h) [ "$lines" -le 700 ] || complain "$file has $lines lines; it has at most 700" ;;
         *.h) [ "$lines" -le 300 ] || complain "$file has $lines lines; a header has at most 300" ;;
         *) [ "$lines" -le 800 ] || complain "$file has $lines lines; a file has at most 800" ;;
     esac

@@ -34,7 +34,7 @@ struct http_route {
     void (*handle)(struct http_request *request);
     enum access access;
     size_t body_bytes_max;
-    const char *parameters[5]; /* up to a NULL */
+    const char *parameters[8]; /* up to a NULL */
 };
 
 static void on_index(struct http_request *request);
@@ -51,14 +51,21 @@ static void on_openapi(struct http_request *request)
 static const struct http_route routes[] = {
     {"GET", "/", on_index, ACCESS_USER, 0, {NULL}},
     {"GET", "/v1/openapi.json", on_openapi, ACCESS_USER, 0, {NULL}},
-    {"GET", "/v1/keys", http_on_list, ACCESS_USER, 0, {"prefix", "from", "to", "limit"}},
-    {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {NULL}},
+    {"GET",
+     "/v1/keys",
+     http_on_list,
+     ACCESS_USER,
+     0,
+     {"prefix", "from", "to", "limit", "snapshot", "reverse", "count"}},
+    {"DELETE", "/v1/keys", http_on_delete_range, ACCESS_USER, 0, {"prefix", "from", "to", "all"}},
+    {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {"snapshot"}},
     {"PUT", "/v1/keys/{key}", http_on_put, ACCESS_KEY, KV_VALUE_BYTES_MAX, {"ttl"}},
     {"DELETE", "/v1/keys/{key}", http_on_delete, ACCESS_KEY, 0, {NULL}},
+    {"DELETE", "/v1/snapshots/{name}", http_on_close_snapshot, ACCESS_USER, 0, {NULL}},
     {"POST", "/v1/txn", http_on_txn, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"POST", "/v1/call", http_on_call, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"POST", "/v1/pipe", http_on_pipe, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"GET", "/v1/watch", http_on_watch, ACCESS_USER, 0, {"prefix", "from"}},
+    {"GET", "/v1/watch", http_on_watch, ACCESS_USER, 0, {"prefix", "from", "list"}},
     {"GET", "/livez", http_on_livez, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/readyz", http_on_readyz, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/metrics", http_on_metrics, ACCESS_OPEN, 0, {NULL}},
@@ -270,6 +277,7 @@ static bool take_body(struct http_request *request, const char *data, size_t siz
 
 static void give_client(struct http_request *request)
 {
+    kvctl_listing_close(&request->listing);
     kv_watch_close(&request->watch);
     if (request->client != NULL && kv_client_outstanding(request->client) > 0) {
         kv_client_close(&request->client);

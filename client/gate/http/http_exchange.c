@@ -260,7 +260,10 @@ static unsigned code_of(kv_status status)
     case KV_SESSION_ENDED:
     case KV_DECLINED:
     case KV_TIMED_OUT:
+    case KV_CONFLICT:
         return MHD_HTTP_CONFLICT;
+    case KV_SNAPSHOT_TOO_OLD:
+        return MHD_HTTP_GONE;
     case KV_TOO_LARGE:
         return MHD_HTTP_CONTENT_TOO_LARGE;
     case KV_INVALID:
@@ -303,7 +306,8 @@ void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *an
 void http_send_failure(struct http_request *request, kv_status status, bool wrote)
 {
     const bool in_doubt = wrote && kv_status_in_doubt(status);
-    const bool explains = request->client != NULL && (status < 0 || status == KV_TOO_LARGE);
+    const bool explains = request->client != NULL &&
+                          (status < 0 || status == KV_TOO_LARGE || status == KV_SNAPSHOT_TOO_OLD);
     json_t *text = kvctl_text_json("%s%s%s", kv_status_text(status), explains ? ": " : "",
                                    explains ? kv_client_error(request->client) : "");
     http_send_answer(request, status, in_doubt,

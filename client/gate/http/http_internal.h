@@ -8,6 +8,8 @@
 #include <microhttpd.h>
 #include <pthread.h>
 
+#include "client/format/flight.h"
+#include "client/format/listing.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/budget.h"
 #include "client/gate/http/http.h"
@@ -49,6 +51,7 @@ struct http_request {
     bool broken; /* it ends before it is complete, and the reader must notice */
     size_t output_sent, body_taken;
     kv_watch *watch;
+    struct kvctl_listing listing; /* comes before the changes of that watch */
 };
 
 /* ---- http.c ---- */
@@ -110,7 +113,20 @@ void http_send_failure(struct http_request *request, kv_status status, bool wrot
 void http_send_stream(struct http_request *request, const char *type,
                       bool (*more)(struct http_request *request));
 
-/* ---- Handlers: http_health.c, http_keys.c, http_lines.c ---- */
+/* ---- http_lines.c ---- */
+
+/* Run an operation of kvctl pipe until `landed` has sent the response. */
+void http_fly(struct http_request *request, struct kvctl_operation *operation, kvctl_landed landed);
+
+/* ---- http_ranges.c ---- */
+
+/* A parameter that is true or false. False: it is neither, and the request has its response. */
+bool http_flag(struct http_request *request, const char *name, bool *ret);
+
+/* Read the key of the path from a snapshot. */
+kv_status http_get_at(struct http_request *request, const char *name, kv_result **ret);
+
+/* ---- Handlers: http_health.c, http_keys.c, http_lines.c, http_ranges.c ---- */
 
 void http_on_livez(struct http_request *request);
 void http_on_readyz(struct http_request *request);
@@ -119,6 +135,8 @@ void http_on_get(struct http_request *request);
 void http_on_put(struct http_request *request);
 void http_on_delete(struct http_request *request);
 void http_on_list(struct http_request *request);
+void http_on_delete_range(struct http_request *request);
+void http_on_close_snapshot(struct http_request *request);
 void http_on_txn(struct http_request *request);
 void http_on_call(struct http_request *request);
 void http_on_pipe(struct http_request *request);

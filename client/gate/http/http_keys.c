@@ -142,10 +142,18 @@ void http_on_get(struct http_request *request)
 {
     const kv_step steps[] = {step_of(request, KV_STEP_GET), step_of(request, KV_STEP_STAT)};
     kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 2};
-    kv_result *result;
-    kv_status status;
+    kv_result *result = NULL;
+    kv_status status = KV_OK;
     char etag[ETAG_BYTES];
-    if (!read_value(request, op, &status, &result)) {
+    struct kv_buffer snapshot = {0};
+    const bool past = http_parameter(request, "snapshot", &snapshot);
+    const bool read = past ? http_reserve(request, (size_t)VALUE_COPIES * KV_VALUE_BYTES_MAX)
+                           : read_value(request, op, &status, &result);
+    if (read && past) {
+        status = http_get_at(request, (const char *)snapshot.data, &result);
+    }
+    kv_buffer_close(&snapshot);
+    if (!read) {
         return;
     }
     struct conditions conditions = conditions_of(request);
@@ -155,7 +163,7 @@ void http_on_get(struct http_request *request)
         status = http_execute(request, &op, &result);
     }
     const kv_bytes value = kv_result_value(result, 0);
-    etag_of(kv_result_version(result, 1), etag);
+    etag_of(kv_result_version(result, past ? 0 : 1), etag);
     if (status != KV_OK || !kv_result_present(result, 0)) {
         http_send_failure(request, status == KV_OK ? KV_NOT_FOUND : status, /* wrote */ false);
     } else if (conditions.wanted != NULL &&

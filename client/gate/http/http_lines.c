@@ -18,69 +18,16 @@
 /* Copies of a changed value: in the client's frame, in the watch, and two in hex. */
 #define EVENT_COPIES 4
 
+/* Changes that are collected while rows are listed; and with one more change and a page. */
+#define LISTING_BUFFER_BYTES ((size_t)2 * 1024 * 1024)
+#define LISTING_BYTES        (LISTING_BUFFER_BYTES + KV_VALUE_BYTES_MAX + (size_t)2 * KV_SCAN_BYTES_MAX)
+
 /* With a client that has nothing in flight, and so is not busy. */
-static void execute(struct http_request *request, struct kvctl_operation *operation,
-                    kvctl_landed landed)
+void http_fly(struct http_request *request, struct kvctl_operation *operation, kvctl_landed landed)
 {
     (void)kvctl_flight_start(request->client, operation, landed, request);
     while (!request->answered) {
         http_run(request);
-    }
-}
-
-/* ---- /v1/keys ---- */
-
-/* "next" is the `from` of the next page, percent-encoded. */
-static void on_listed(void *request, kv_status status, bool in_doubt, json_t *answer)
-{
-    const json_t *rows = json_object_get(answer, "result");
-    const json_t *last = json_array_get(json_array_get(rows, json_array_size(rows) - 1), 0);
-    const json_t *text = json_is_string(last) ? last : json_object_get(last, "hex");
-    struct kv_buffer key = {0}, next = {0}, encoded = {0};
-    const char *error;
-    if (json_is_true(json_object_get(answer, "more")) &&
-        kvctl_decode(text == last ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
-                     kv_bytes_of(json_string_value(text), json_string_length(text)), &key,
-                     &error) &&
-        kvctl_key_after(kv_bytes_of(key.data, key.size), &next)) {
-        for (size_t i = 0; i < next.size; i++) {
-            kv_buffer_append(&encoded, "%", 1);
-            kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next.data + i, 1), &encoded);
-        }
-        json_object_set_new(answer, "next", json_stringn((const char *)encoded.data, encoded.size));
-    }
-    kv_buffer_close(&key);
-    kv_buffer_close(&next);
-    kv_buffer_close(&encoded);
-    http_send_answer(request, status, in_doubt, answer);
-}
-
-void http_on_list(struct http_request *request)
-{
-    enum { PREFIX, PREFIX_END, FROM, TO, LIMIT, TEXTS };
-    struct kv_buffer texts[TEXTS] = {0};
-    uint64_t limit = 0;
-    (void)http_parameter(request, "prefix", &texts[PREFIX]);
-    (void)http_parameter(request, "from", &texts[FROM]);
-    (void)http_parameter(request, "to", &texts[TO]);
-    const kv_slice prefix = kv_buffer_slice(&texts[PREFIX]), from = kv_buffer_slice(&texts[FROM]);
-    kvctl_prefix_end(gate_bytes(prefix), &texts[PREFIX_END]);
-    const kv_slice end = kv_buffer_slice(&texts[PREFIX_END]), to = kv_buffer_slice(&texts[TO]);
-    if (http_parameter(request, "limit", &texts[LIMIT]) &&
-        (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
-        http_send_bad(request, "limit must be a number of rows, at least 1");
-    } else {
-        kv_op op = {.code = KV_OP_SCAN,
-                    .from = gate_bytes(kv_slice_compare(from, prefix) > 0 ? from : prefix),
-                    .to = gate_bytes(
-                        end.size == 0 || (to.size > 0 && kv_slice_compare(to, end) < 0) ? to : end),
-                    .limit = (uint32_t)limit};
-        if (http_reserve(request, gate_answer_bytes(&op))) {
-            execute(request, &(struct kvctl_operation){.op = op}, on_listed);
-        }
-    }
-    for (int i = 0; i < TEXTS; i++) {
-        kv_buffer_close(&texts[i]);
     }
 }
 
@@ -122,7 +69,7 @@ static void on_operation(struct http_request *request, kv_op_code code, const ch
                operation.ignored != NULL) { /* with "gaurds" it would run unguarded */
         http_send_bad(request, fields);
     } else {
-        execute(request, &operation, http_send_answer);
+        http_fly(request, &operation, http_send_answer);
     }
     kvctl_operation_close(&operation);
 }
@@ -234,20 +181,55 @@ static void add_text(struct http_request *request, const char *text)
 /* Without data it only moves the id that a browser resumes with. */
 static void add_event(struct http_request *request, json_t *data)
 {
-    json_t *positions = kvctl_positions_json(request->watch);
-    add_text(request, "id: ");
-    add_text(request, json_string_value(positions));
-    add_text(request, data == NULL ? "\n\n" : "\ndata: ");
+    json_t *positions = kvctl_listing_positions(&request->listing, request->watch);
+    if (positions != NULL) { /* who loses the connection among the rows must list again */
+        add_text(request, "id: ");
+        add_text(request, json_string_value(positions));
+        add_text(request, "\n");
+    }
+    add_text(request, data == NULL ? "\n" : "data: ");
     if (data != NULL) {
         http_writer_add(&request->writer, data);
     }
     json_decref(positions);
 }
 
+/* The next event of the listing. False: the stream ends. */
+static bool more_listed(struct http_request *request)
+{
+    kv_change change;
+    const enum kvctl_listed listed = kvctl_listing_next(&request->listing, &change);
+    switch (listed) {
+    case KVCTL_LISTED_ROW:
+    case KVCTL_LISTED_CHANGE:
+        if (!gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
+            return false;
+        }
+        add_event(request, listed == KVCTL_LISTED_ROW
+                               ? kvctl_row_json(KVCTL_ENCODING_UTF8, &change)
+                               : kvctl_change_json(KVCTL_ENCODING_UTF8, &change));
+        break;
+    case KVCTL_LISTED_END:
+        add_event(request, kvctl_event_json("listed"));
+        break;
+    case KVCTL_LISTED_DONE:
+        request->flying_bytes = 0;
+        add_event(request, /* data */ NULL);
+        break;
+    case KVCTL_LISTED_FAILED:
+        request->broken = true;
+        return false;
+    }
+    return !request->gate->stopping && gate_account_is_valid(request->account);
+}
+
 static bool more_events(struct http_request *request)
 {
     kv_change change;
     bool changed = false;
+    if (request->listing.active) {
+        return more_listed(request);
+    }
     for (int ms = 0; ms < WATCH_QUIET_MS && !changed && !request->gate->stopping &&
                      gate_account_check(request->account, request->client);
          ms += GATE_LOOK_MS) {
@@ -271,12 +253,19 @@ void http_on_watch(struct http_request *request)
     last = last != NULL && last[0] == '\0' ? NULL : last;
     last = last == NULL && http_parameter(request, "from", &from) ? (const char *)from.data : last;
     (void)http_parameter(request, "prefix", &prefix);
+    bool lists = false;
     if (last != NULL && !kvctl_positions_parse(last, positions, &count)) {
         http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096");
-    } else {
+    } else if (http_flag(request, "list", &lists) &&
+               (!lists || last != NULL || http_reserve(request, LISTING_BYTES))) {
+        const kv_bytes watched = kv_bytes_of(prefix.data, prefix.size);
+        lists = lists && last == NULL; /* who resumes has had the rows */
+        request->flying_bytes = lists ? LISTING_BYTES : 0;
         const kv_status status =
-            kv_watch_open(request->client, kv_bytes_of(prefix.data, prefix.size), positions, count,
-                          request->gate->timeout_ms, &request->watch);
+            lists ? kvctl_listing_open(&request->listing, request->client, watched,
+                                       LISTING_BUFFER_BYTES, &request->watch)
+                  : kv_watch_open(request->client, watched, positions, count,
+                                  request->gate->timeout_ms, &request->watch);
         if (status == KV_OK) {
             add_event(request, /* data */ NULL);
             http_send_stream(request, "text/event-stream", more_events);

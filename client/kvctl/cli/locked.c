@@ -70,6 +70,9 @@ static bool is_write_on_keys(const kv_op *op)
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
+    case KV_OP_SCAN_REVERSE:
+    case KV_OP_COUNT:
+    case KV_OP_DELETE_RANGE:
     case KV_OP_CALL:
     case KV_OP_CLIENT_END:
         return false;

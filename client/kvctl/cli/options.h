@@ -48,6 +48,19 @@
       "maximum number of rows; default: 1000")                                                     \
     X(PREFIX, "prefix", 0, "TEXT", OWN(prefix), "only keys that begin with TEXT")                  \
     X(AFTER, "after", 0, "KEY", TEXT(after), "only keys after KEY, to continue a scan")            \
+    X(SNAPSHOT, "snapshot", 0, NULL, SWITCH, "read all rows as they are at one moment")            \
+    X(AT, "at", 0, "SNAPSHOT", TEXT(at), "read from this snapshot; see 'kvctl snapshot open'")     \
+    X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
+    X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \
+    X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
+    X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
+    X(FORMAT, "format", 0, "NAME", TEXT(format),                                                   \
+      "format of the file: json, csv, or for import also tsv or etcd")                             \
+    X(IF_ABSENT, "if-absent", 0, NULL, SWITCH, "leave keys that exist as they are")                \
+    X(KEY_COLUMN, "key-column", 0, "NAME|N", TEXT(key_column),                                     \
+      "the column or field that has the keys; default: key")                                       \
+    X(VALUE_COLUMN, "value-column", 0, "NAME|N", TEXT(value_column),                               \
+      "the column or field that has the values; default: value")                                   \
     X(STRICT, "strict", 0, NULL, SWITCH, "reject unknown fields, and exit with 1 if a line fails") \
     X(YES, "yes", 'y', NULL, SWITCH, "do not ask for confirmation")                                \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
@@ -159,6 +172,7 @@ struct kvctl_options {
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
     const char *after;                                                        /* NULL: not given */
     const char *keys, *looks;
+    const char *at, *format, *key_column, *value_column;
     uint64_t wait_ms;
     const char *identity, *role, *machine;
     const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */

@@ -22,7 +22,7 @@
 static const struct kvctl_command commands[] = {
     {"get", "KEY", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE),
-               KVCTL_WITH(RAW), KVCTL_WITH(RECEIPT)),
+               KVCTL_WITH(RAW), KVCTL_WITH(RECEIPT), KVCTL_WITH(AT)),
      KV_OP_GET, kvctl_run_data, "print the value of a key",
      "Exit code 3 if the key does not exist.\n"
      "\n"
@@ -59,16 +59,19 @@ static const struct kvctl_command commands[] = {
      "  kvctl create user:2 Bob --least-loaded\n"},
     {"delete", "KEY...", 0, KVCTL_ARGUMENTS_MAX,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX),
-               KVCTL_WITH(DRY_RUN)),
+               KVCTL_WITH(DRY_RUN), KVCTL_WITH(ATOMIC)),
      KV_OP_DELETE, kvctl_run_delete, "delete keys",
      "Each key is deleted separately. Exit code 3 if a key does not exist; stderr names the "
      "missing keys, and the others are still deleted.\n"
      "With --prefix, deletes and counts all keys with that prefix, in batches of 1000 and not "
-     "atomically. It succeeds even if no key matches.\n"
+     "atomically. It succeeds even if no key matches. With --atomic, all of them go at one moment; "
+     "it changes nothing and exits with 8 if one partition has more than 10,000, and with 4 if one "
+     "is locked.\n"
      "\n"
      "  kvctl delete user:1\n"
      "  kvctl delete user:1 user:2\n"
-     "  kvctl delete --prefix user: --dry-run\n"},
+     "  kvctl delete --prefix user: --dry-run\n"
+     "  kvctl delete --prefix cart:7: --atomic\n"},
     {"cas", "KEY EXPECT VALUE", 3, 3, KVCTL_SET(KVCTL_WITH_WRITE), KV_OP_CAS, kvctl_run_data,
      "set a key to VALUE if its value is EXPECT",
      "Compare and set. Exit code 4 if the current value differs (it is shown if it is small), "
@@ -89,7 +92,8 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl append log 'one more line'\n"},
     {"mget", "KEY...", 1, KVCTL_ARGUMENTS_MAX,
-     KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_POLICY, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE)),
+     KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_POLICY, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE),
+               KVCTL_WITH(AT)),
      KV_OP_MGET, kvctl_run_data, "read several keys atomically",
      "Prints one line per existing key: key, tab, value. Exit code 3 if a key does not exist; "
      "the others are still printed.\n" POLICY_TEXT "\n  kvctl mget user:1 user:1:mail\n"},
@@ -126,19 +130,48 @@ static const struct kvctl_command commands[] = {
      "and 4 nothing was changed.\n" POLICY_TEXT},
     {"scan", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
-               KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER)),
+               KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER), KVCTL_WITH(SNAPSHOT), KVCTL_WITH(AT),
+               KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY)),
      KV_OP_SCAN, kvctl_run_scan, "list keys and values in key order",
      "Scans all partitions from FROM (inclusive) to TO (exclusive). Each partition's part of a "
      "page (up to 1000 rows) is linearizable, but the scan as a whole is not a snapshot. "
      "Prints one line per key: key, tab, value. If there are more rows than --limit, stderr "
      "shows how to continue.\n"
+     "With --snapshot or --at, all rows are of one moment, and there is no default limit. "
+     "--count-only always counts a snapshot. With -o json these also print the digest and the "
+     "versions, for the guards of 'kvctl txn'.\n"
      "\n"
      "  kvctl scan\n"
      "  kvctl scan user:1 user:2 --limit 10\n"
-     "  kvctl scan --prefix user: -o table\n"},
+     "  kvctl scan --prefix user: -o table\n"
+     "  kvctl scan --snapshot --prefix acct:\n"
+     "  kvctl scan --prefix log: --reverse --limit 10\n"},
+    {"snapshot open", "[FROM [TO]]", 0, 2,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX)), KV_OP_SCAN,
+     kvctl_run_snapshot_open, "keep a range of keys as it is now, for several reads",
+     "Prints the snapshot's name, which get, mget and scan take as --at. The snapshot lasts while "
+     "it is read at least once a minute, and is lost when a node that has a part of it restarts; "
+     "reads then exit with 8.\n"
+     "\n"
+     "  at=$(kvctl snapshot open --prefix acct:)\n"
+     "  kvctl get acct:1 --at $at\n"},
+    {"snapshot close", "SNAPSHOT", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_snapshot_close,
+     "free a snapshot",
+     "The nodes stop keeping old values for it.\n"
+     "\n"
+     "  kvctl snapshot close $at\n"},
+    {"begin", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), 0, kvctl_run_begin,
+     "read, decide and write in one transaction, line by line",
+     "Runs each line of stdin at once: get KEY, put KEY VALUE, delete KEY, scan [FROM [TO]], count "
+     "[FROM [TO]] or delete-range FROM TO. Reads see the earlier lines' writes, but nobody else "
+     "does until the line 'commit'; 'abort' discards them. A get of a missing key prints an empty "
+     "line. Exit code 4, with nothing written, if another client has changed what was read.\n"
+     "\n"
+     "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n"},
     {"watch", "[PREFIX]", 0, 1,
-     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FROM), KVCTL_WITH(COUNT)), 0,
-     kvctl_run_watch, "print changes to keys as they happen",
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FROM), KVCTL_WITH(COUNT),
+               KVCTL_WITH(LIST)),
+     0, kvctl_run_watch, "print changes to keys as they happen",
      "Prints one tab-separated line per change: GROUP:INDEX, 'put' or 'deleted', key, "
      "timestamp and, for put, the value. Each change appears once, in its partition's order. "
      "stderr shows the starting position and, on exit, the position to resume with --from. A "
@@ -146,10 +179,35 @@ static const struct kvctl_command commands[] = {
      "are reported on stderr as a gap, and the watch continues after it. Runs until "
      "interrupted, until --count changes were seen, or until nothing has changed for --timeout "
      "(exit code 5).\n"
+     "With --list it first prints the keys of a snapshot, with 'row' for GROUP:INDEX, then the "
+     "line 'listed', and then exactly the changes after that snapshot.\n"
      "\n"
      "  kvctl watch user:\n"
+     "  kvctl watch user: --list\n"
      "  kvctl watch user: --from 1:2048,2:4096\n"
      "  kvctl watch -o json --count 10 --timeout 5s\n"},
+    {"export", "[FILE]", 0, 1,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(PREFIX), KVCTL_WITH(FORMAT)), 0,
+     kvctl_run_export, "write keys and values of one moment as JSON lines or CSV",
+     "Writes a snapshot to FILE, or to stdout, with each key's expiry. Any bytes survive the way "
+     "back through 'kvctl import'. The format is CSV if FILE ends in .csv, else JSON lines. FILE "
+     "appears only when it is complete, and only its owner can read it.\n"
+     "\n"
+     "  kvctl export all.jsonl\n"
+     "  kvctl export --prefix user: --format csv\n"},
+    {"import", "FILE|-", 1, 1,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(FORMAT), KVCTL_WITH(DRY_RUN), KVCTL_WITH(IF_ABSENT),
+               KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN)),
+     0, kvctl_run_import, "store the rows of a file: JSON, CSV, TSV, or the output of etcdctl",
+     "Detects the format. A table needs a header with the columns key and value; for other names "
+     "use --key-column and --value-column, which take numbers if there is no header. Values stay "
+     "text, and the last row of a key wins. The import is not atomic, and can be repeated after an "
+     "interruption. Each row that is not stored is named by its line, and makes the exit code 1. "
+     "--dry-run only reads the file.\n"
+     "\n"
+     "  kvctl import all.jsonl\n"
+     "  kvctl import people.csv --key-column id --value-column name --dry-run\n"
+     "  etcdctl get --prefix '' -o json | kvctl import -\n"},
     {"pipe", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT)), 0, kvctl_run_pipe,
      "run JSON operations from stdin concurrently, one per line",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "

@@ -13,6 +13,7 @@
 struct range {
     struct kvctl_request *request;
     kv_client *client;
+    kv_snapshot *snapshot; /* NULL: each page is of its own moment */
     struct kv_buffer last; /* the key up to which it has come; empty: none */
     bool more;
     struct kvctl_table table;
@@ -22,12 +23,22 @@ struct range {
 
 typedef enum kvctl_exit (*take_page)(struct range *range, const kv_result *page);
 
+static kv_status read_page(struct range *range, const kv_op *op, kv_result **ret)
+{
+    return range->snapshot == NULL ? kvctl_execute(&range->client, op, ret)
+           : kvctl_interrupted()   ? KV_CLOSED
+                                   : kv_snapshot_execute(range->snapshot, op, ret);
+}
+
 /* Give the pages of up to `limit` rows to `take`. A failure has been reported. */
 static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
 {
     const kv_op *asked = &range->request->op;
-    kv_op op = {
-        .code = KV_OP_SCAN, .from = asked->from, .to = asked->to, .stale_ok = asked->stale_ok};
+    const bool reverse = kvctl_given(range->request->options, KVCTL_OPTION_REVERSE);
+    kv_op op = {.code = reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN,
+                .from = asked->from,
+                .to = asked->to,
+                .stale_ok = asked->stale_ok};
     struct kv_buffer from = {0};
     enum kvctl_exit code = KVCTL_EXIT_OK;
     range->more = true;
@@ -35,7 +46,7 @@ static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
         kv_result *page = NULL;
         const uint64_t start_us = kv_now_us();
         op.limit = limit < KV_SCAN_ROWS_MAX ? (uint32_t)limit : KV_SCAN_ROWS_MAX;
-        const kv_status status = kvctl_execute(&range->client, &op, &page);
+        const kv_status status = read_page(range, &op, &page);
         const uint32_t count = kv_result_count(page);
         code = status == KV_OK ? take(range, page)
                                : kvctl_request_fail(range->request, range->client, status, page);
@@ -45,8 +56,11 @@ static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
                 count == 0 ? kv_bytes_of(NULL, 0) : kv_result_key(page, count - 1);
             kv_buffer_clear(&range->last);
             kv_buffer_append(&range->last, last.data, last.size);
-            range->more = count > 0 && kv_result_more(page) && kvctl_key_after(last, &from);
-            op.from = kv_bytes_of(from.data, from.size);
+            range->more =
+                count > 0 && kv_result_more(page) && (reverse || kvctl_key_after(last, &from));
+            *(reverse ? &op.to : &op.from) = reverse
+                                                 ? kv_bytes_of(range->last.data, range->last.size)
+                                                 : kv_bytes_of(from.data, from.size);
             limit -= count;
         }
         kv_result_free(page);
@@ -125,7 +139,9 @@ static void advise(const struct range *range)
 {
     const struct kvctl_options *options = range->request->options;
     const kv_bytes last = kv_bytes_of(range->last.data, range->last.size);
-    const kv_bytes bound = options->prefix != NULL ? range->request->prefix : range->request->op.to;
+    const kv_bytes bound = options->prefix != NULL                      ? range->request->prefix
+                           : kvctl_given(options, KVCTL_OPTION_REVERSE) ? range->request->op.from
+                                                                        : range->request->op.to;
     const bool keeps =
         options->encoding != KVCTL_ENCODING_UTF8 || (can_be_typed(last) && can_be_typed(bound));
     const enum kvctl_encoding encoding = keeps ? options->encoding : KVCTL_ENCODING_ESCAPE;
@@ -133,6 +149,8 @@ static void advise(const struct range *range)
     fprintf(stderr, "kvctl: scan: there are more rows; go on with: kvctl scan%s%s",
             options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
             range->request->op.stale_ok ? " --stale" : "");
+    fputs(kvctl_given(options, KVCTL_OPTION_REVERSE) ? " --reverse" : "", stderr);
+    advise_text("--at", range->snapshot == NULL ? NULL : kv_snapshot_name(range->snapshot));
     advise_text("--cluster", options->cluster);
     advise_text("--endpoints", options->endpoints);
     if (options->timeout_ms != 0) {
@@ -145,29 +163,84 @@ static void advise(const struct range *range)
         fprintf(stderr, " --limit %u", options->limit);
     }
     advise_word("--after", encoding, last);
-    if (bound.size > 0) {
+    if (options->prefix == NULL && kvctl_given(options, KVCTL_OPTION_REVERSE)) {
+        advise_word("--", encoding, bound);
+    } else if (bound.size > 0) {
         advise_word(options->prefix != NULL ? "--prefix" : "-- ''", encoding, bound);
     }
     fputc('\n', stderr);
 }
 
-static enum kvctl_exit scan(struct range *range)
+static enum kvctl_exit list(struct range *range)
 {
     const struct kvctl_options *options = range->request->options;
+    const uint64_t all = range->snapshot != NULL ? UINT64_MAX : KV_SCAN_ROWS_MAX;
     const enum kvctl_exit code =
-        walk(range, options->limit == 0 ? KV_SCAN_ROWS_MAX : options->limit, print_page);
+        walk(range, options->limit == 0 ? all : options->limit, print_page);
     kvctl_table_print(&range->table, stdout);
+    if (range->json != NULL && range->snapshot != NULL && range->more) {
+        json_object_set_new(range->json, "snapshot",
+                            json_string(kv_snapshot_name(range->snapshot)));
+    }
     if (range->json != NULL) {
         kvctl_print_json(stdout, range->json);
-    } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_OPTION_QUIET)) {
+    } else if (range->more && range->last.size > 0 && !kvctl_given(options, KVCTL_OPTION_QUIET) &&
+               (code == KVCTL_EXIT_OK || range->snapshot == NULL)) {
         advise(range);
     }
+    return code;
+}
+
+static enum kvctl_exit count_keys(struct range *range)
+{
+    struct kvctl_request *request = range->request;
+    kv_result *result = NULL;
+    request->op.code = KV_OP_COUNT;
+    const kv_status status = read_page(range, &request->op, &result);
+    if (status == KV_OK && request->options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, kvctl_request_json(request, status, result));
+    } else if (status == KV_OK) {
+        printf("%lld\n", (long long)kv_result_number(result));
+    }
+    kv_result_free(result);
+    return status == KV_OK ? KVCTL_EXIT_OK
+                           : kvctl_request_fail(request, range->client, status, NULL);
+}
+
+static enum kvctl_exit scan(struct range *range)
+{
+    const struct kvctl_request *request = range->request;
+    const char *at = request->options->at;
+    const bool counts = kvctl_given(request->options, KVCTL_OPTION_COUNT_ONLY);
+    kv_status status = KV_OK;
+    if (at != NULL) {
+        status = kv_snapshot_attach(range->client, at, &range->snapshot);
+    } else if (counts || kvctl_given(request->options, KVCTL_OPTION_SNAPSHOT)) {
+        status =
+            kv_snapshot_open(range->client, request->op.from, request->op.to, 0, &range->snapshot);
+    }
+    const enum kvctl_exit code = status != KV_OK
+                                     ? kvctl_request_fail(request, range->client, status, NULL)
+                                 : counts ? count_keys(range)
+                                          : list(range);
+    if (at == NULL && (!range->more || code != KVCTL_EXIT_OK)) { /* else the scan can go on in it */
+        kv_snapshot_close(&range->snapshot);
+    }
+    kv_snapshot_detach(&range->snapshot);
     return code;
 }
 
 enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
                                const struct kvctl_options *options)
 {
+    const bool counts = kvctl_given(options, KVCTL_OPTION_COUNT_ONLY);
+    const bool opens = kvctl_given(options, KVCTL_OPTION_SNAPSHOT);
+    if ((opens && options->at != NULL) || (counts && options->limit != 0) ||
+        (kvctl_given(options, KVCTL_OPTION_STALE) && (opens || counts || options->at != NULL))) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "scan: give only one of --snapshot, --at and --stale; and --count-only "
+                          "takes neither --stale nor --limit");
+    }
     return run(command, options, scan);
 }
 
@@ -201,6 +274,17 @@ static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
                            : kvctl_request_fail(request, range->client, status, NULL);
 }
 
+static enum kvctl_exit delete_atomically(struct range *range)
+{
+    kv_result *result = NULL;
+    range->request->op.code = KV_OP_DELETE_RANGE;
+    const kv_status status = kvctl_execute(&range->client, &range->request->op, &result);
+    range->deleted = status == KV_OK ? (uint64_t)kv_result_number(result) : 0;
+    kv_result_free(result);
+    return status == KV_OK ? KVCTL_EXIT_OK
+                           : kvctl_request_fail(range->request, range->client, status, NULL);
+}
+
 static enum kvctl_exit delete_all(struct range *range)
 {
     const struct kvctl_options *options = range->request->options;
@@ -209,7 +293,9 @@ static enum kvctl_exit delete_all(struct range *range)
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
                           "delete: an empty --prefix would match all keys; nothing was deleted");
     }
-    const enum kvctl_exit code = walk(range, UINT64_MAX, delete_page);
+    const enum kvctl_exit code = kvctl_given(options, KVCTL_OPTION_ATOMIC) && !dry
+                                     ? delete_atomically(range)
+                                     : walk(range, UINT64_MAX, delete_page);
     const json_int_t count = (json_int_t)range->deleted;
     if (code != KVCTL_EXIT_OK) {
         return dry || count == 0
@@ -233,9 +319,11 @@ enum kvctl_exit kvctl_run_delete(const struct kvctl_command *command,
 {
     const bool has_keys = kvctl_arguments_of(command, options).count > 0;
     if (has_keys == (options->prefix != NULL) ||
-        (has_keys && kvctl_given(options, KVCTL_OPTION_DRY_RUN))) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "usage: kvctl delete KEY..., or kvctl delete --prefix TEXT [--dry-run]");
+        (has_keys && (kvctl_given(options, KVCTL_OPTION_DRY_RUN) ||
+                      kvctl_given(options, KVCTL_OPTION_ATOMIC)))) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "usage: kvctl delete KEY..., or kvctl delete --prefix TEXT [--dry-run] [--atomic]");
     }
     return has_keys ? kvctl_run_data(command, options) : run(command, options, delete_all);
 }

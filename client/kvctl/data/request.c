@@ -11,6 +11,7 @@
 #include "client/format/operation.h"
 #include "client/format/input.h"
 #include "client/lib/kv_simple.h"
+#include "partition/command/range.h"
 
 /* Bytes read from a file or stdin as one value: the largest value in the longest encoding
  * (\xNN), plus line ends. */
@@ -136,7 +137,12 @@ static enum kvctl_exit build_after(struct kvctl_request *request)
     kv_bytes key = {NULL, 0};
     const enum kvctl_exit code = key_of(request, request->options->after, &key);
     struct kv_buffer *next = &request->buffers[request->buffer_count++];
-    if (!kvctl_key_after(key, next)) {
+    if (kvctl_given(request->options, KVCTL_OPTION_REVERSE)) {
+        const struct wire_range rest =
+            wire_range_common((struct wire_range){.to = kv_slice_of(op->to.data, op->to.size)},
+                              (struct wire_range){.to = kv_slice_of(key.data, key.size)});
+        op->to = kv_bytes_of(rest.to.data, rest.to.size);
+    } else if (!kvctl_key_after(key, next)) {
         op->from = op->to = key;
     } else if (kv_slice_compare(kv_buffer_slice(next), kv_slice_of(op->from.data, op->from.size)) >
                0) {
@@ -151,7 +157,8 @@ static enum kvctl_exit build_scan(struct kvctl_request *request, struct kvctl_ar
     enum kvctl_exit code = KVCTL_EXIT_OK;
     if (prefix != NULL && arguments.count > 0) {
         return kvctl_fail(request->options, KVCTL_EXIT_USAGE,
-                          "scan: --prefix and FROM cannot be combined; give one of them");
+                          "%s: --prefix and FROM cannot be combined; give one of them",
+                          request->command->name);
     }
     if (prefix != NULL) {
         code = key_of(request, prefix, &request->prefix);
@@ -328,6 +335,9 @@ enum kvctl_exit kvctl_request_build(struct kvctl_request *request)
     case KV_OP_LOCKS:
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
+    case KV_OP_SCAN_REVERSE:
+    case KV_OP_COUNT:
+    case KV_OP_DELETE_RANGE:
         op->limit = request->options->limit;
         return KVCTL_EXIT_OK;
     case KV_OP_GET:

@@ -72,7 +72,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
                            : client == NULL  ? ""
                                              : kv_client_error(client);
     const char *hint = kvctl_hint(status);
-    const bool definitive = status > 0 && status != KV_DECLINED &&
+    const bool definitive = status > 0 && status != KV_DECLINED && status != KV_SNAPSHOT_TOO_OLD &&
                             status != KV_TOO_LARGE; /* of which the client has the numbers */
     struct kv_buffer present = {0};
     if (definitive && result != NULL && kv_result_count(result) > 0 &&
@@ -148,12 +148,23 @@ enum kvctl_exit kvctl_request_execute(const struct kvctl_request *request, kv_cl
                                     : kvctl_request_execute_untraced(request, client, print);
 }
 
+static kv_status execute_at(kv_client *client, const char *name, const kv_op *op, kv_result **ret)
+{
+    kv_snapshot *snapshot = NULL;
+    kv_status status = kv_snapshot_attach(client, name, &snapshot);
+    status = status == KV_OK ? kv_snapshot_execute(snapshot, op, ret) : status;
+    kv_snapshot_detach(&snapshot);
+    return status;
+}
+
 enum kvctl_exit kvctl_request_execute_untraced(const struct kvctl_request *request,
                                                kv_client **client, kvctl_print_result print)
 {
     kv_result *result = NULL;
     const uint64_t start_us = kv_now_us();
-    kv_status status = kvctl_execute(client, &request->op, &result);
+    const char *at = request->options->at;
+    kv_status status = at != NULL ? execute_at(*client, at, &request->op, &result)
+                                  : kvctl_execute(client, &request->op, &result);
     if (status == KV_OK && request->op.code == KV_OP_GET &&
         (kv_result_count(result) == 0 || !kv_result_present(result, 0))) {
         status = KV_NOT_FOUND;

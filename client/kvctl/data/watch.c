@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "client/format/change.h"
+#include "client/format/listing.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
@@ -18,11 +19,16 @@
 /* A partition that has not answered for so long is told of: a dead node and an election take less. */
 #define WATCH_SILENCE_MS 5000
 
-/* Where to go on, as --from takes it. */
-static void tell_positions(const struct kvctl_options *options, const kv_watch *watch,
+/* Changes that are collected while --list prints the rows. */
+#define WATCH_BUFFER_BYTES ((size_t)64 * 1024 * 1024)
+
+/* Where to go on, as --from takes it; frees `positions`, which is NULL if nowhere. */
+static void tell_positions(const struct kvctl_options *options, json_t *positions,
                            const char *event)
 {
-    json_t *positions = kvctl_positions_json(watch);
+    if (positions == NULL) {
+        return;
+    }
     if (options->output == KVCTL_OUTPUT_JSON) {
         json_t *json = kvctl_event_json(event);
         json_object_set(json, "positions", positions);
@@ -33,10 +39,12 @@ static void tell_positions(const struct kvctl_options *options, const kv_watch *
     json_decref(positions);
 }
 
+/* A row of --list is a change of no group. */
 static void print_change(const struct kvctl_options *options, const kv_change *change)
 {
     if (options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, kvctl_change_json(options->encoding, change));
+        kvctl_print_json(stdout, change->group == 0 ? kvctl_row_json(options->encoding, change)
+                                                    : kvctl_change_json(options->encoding, change));
         return;
     }
     if (change->kind == KV_CHANGE_GAP) { /* also with -q: it is what a watcher must know */
@@ -47,8 +55,12 @@ static void print_change(const struct kvctl_options *options, const kv_change *c
                 (unsigned long long)change->first);
         return;
     }
-    printf("%u:%llu\t%s\t", change->group, (unsigned long long)change->index,
-           change->kind == KV_CHANGE_PUT ? "put" : "deleted");
+    if (change->group == 0) {
+        fputs("row", stdout);
+    } else {
+        printf("%u:%llu", change->group, (unsigned long long)change->index);
+    }
+    printf("\t%s\t", change->kind == KV_CHANGE_PUT ? "put" : "deleted");
     kvctl_print_bytes(options, change->key);
     printf("\t%llu", (unsigned long long)change->version);
     if (change->kind == KV_CHANGE_PUT) {
@@ -86,13 +98,40 @@ static bool is_refused(kv_client *client)
     return kv_execute(client, &probe, NULL) == KV_REFUSED;
 }
 
+/* Print the rows, and the changes that were collected meanwhile; *seen counts those. */
+static enum kvctl_exit list(const struct kvctl_options *options, kv_client *client,
+                            struct kvctl_listing *listing, uint64_t *seen)
+{
+    kv_change change;
+    while (!kvctl_interrupted() && !ferror(stdout) &&
+           (options->count == 0 || *seen < options->count)) {
+        switch (kvctl_listing_next(listing, &change)) {
+        case KVCTL_LISTED_ROW:
+        case KVCTL_LISTED_CHANGE:
+            print_change(options, &change);
+            *seen += change.group != 0 && change.kind != KV_CHANGE_GAP;
+            break;
+        case KVCTL_LISTED_END:
+            fputs(options->output == KVCTL_OUTPUT_JSON ? "" : "listed\n", stdout);
+            tell_positions(options, kvctl_listing_positions(listing, listing->watch), "listed");
+            break;
+        case KVCTL_LISTED_DONE:
+            return KVCTL_EXIT_OK;
+        case KVCTL_LISTED_FAILED:
+            return kvctl_fail_status(options, client, listing->status, "watch");
+        }
+    }
+    return KVCTL_EXIT_OK;
+}
+
 /* Until there were enough, or none for long, or somebody wants it to end. */
 static enum kvctl_exit follow(const struct kvctl_options *options, kv_client *client,
-                              kv_watch *watch)
+                              kv_watch *watch, uint64_t seen)
 {
-    uint64_t seen = 0, silent = 0, idle_since_us = kv_now_us();
+    uint64_t silent = 0, idle_since_us = kv_now_us();
     kv_change change;
-    while (!kvctl_interrupted() && !ferror(stdout)) {
+    while (!kvctl_interrupted() && !ferror(stdout) &&
+           (options->count == 0 || seen < options->count)) {
         if (kv_client_is_turned_away(client) || kv_client_is_orphaned(client)) {
             return kvctl_fail_status(options, client, KV_REFUSED, "watch");
         }
@@ -141,6 +180,11 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
                           "watch: --from takes GROUP:INDEX,..., such as 1:2048,2:4096, not '%s'",
                           options->from);
     }
+    const bool lists = kvctl_given(options, KVCTL_OPTION_LIST);
+    if (lists && options->from != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "watch: --list starts from now, so it takes no --from");
+    }
     const char *why = "";
     if (arguments.count > 0 &&
         !kvctl_decode(options->encoding,
@@ -152,16 +196,22 @@ enum kvctl_exit kvctl_run_watch(const struct kvctl_command *command,
     kvctl_catch_signals();
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
+        const kv_bytes watched = kv_bytes_of(prefix.data, prefix.size);
+        struct kvctl_listing listing = {0};
+        uint64_t seen = 0;
         const kv_status status =
-            kv_watch_open(client, kv_bytes_of(prefix.data, prefix.size), positions, count,
-                          kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT), &watch);
+            lists ? kvctl_listing_open(&listing, client, watched, WATCH_BUFFER_BYTES, &watch)
+                  : kv_watch_open(client, watched, positions, count,
+                                  kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT), &watch);
         if (status == KV_OK) {
-            tell_positions(options, watch, "begins");
-            code = follow(options, client, watch);
-            tell_positions(options, watch, "ends");
+            tell_positions(options, kvctl_listing_positions(&listing, watch), "begins");
+            code = list(options, client, &listing, &seen);
+            code = code == KVCTL_EXIT_OK ? follow(options, client, watch, seen) : code;
+            tell_positions(options, kvctl_listing_positions(&listing, watch), "ends");
         } else {
             code = kvctl_fail_status(options, client, status, "watch");
         }
+        kvctl_listing_close(&listing);
     }
     kv_watch_close(&watch);
     kv_client_close(&client);

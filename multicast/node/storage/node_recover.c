@@ -372,6 +372,7 @@ void node_member_close(struct node_member *member)
     order_destroy(&member->order);
     member->application.ops->destroy(member->application.state);
     node_reads_close(member);
+    node_held_close(&member->held);
     trace_close(member->trace);
     kv_free(member->trace);
 }

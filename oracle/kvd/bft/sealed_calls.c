@@ -140,7 +140,8 @@ static bool is_served(const struct sealed_store *store, const struct sealed_call
     bool served =
         (wire_op_has(command->op, WIRE_TRAIT_BFT) || (more && command->op == WIRE_OP_CALL)) &&
         !command->exec && command->policy == WIRE_POLICY_EXCHANGE && command->home_count == 0 &&
-        !wire_command_has_token(command) &&
+        !wire_command_has_token(command) && command->ranges.count == 0 &&
+        !wire_command_has_view(command) && !wire_command_is_page(command) &&
         (more || (command->ttl_ms == 0 && !wire_command_has_session(command)));
     for (uint32_t i = 0; i < steps; i++) {
         served = served && command->steps[i].kind != WIRE_STEP_END &&

@@ -8,11 +8,13 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/random.h>
 
 #include "multicast/base/assert.h"
 #include "multicast/base/problem.h"
 #include "partition/command/command.h"
 #include "multicast/wire/codec.h"
+#include "oracle/kvd/replica/obstacle.h"
 #include "oracle/kvd/replica/permit.h"
 #include "oracle/kvd/replica/state.h"
 #include "oracle/core/oracle_machine.h"
@@ -22,6 +24,7 @@
 #include "partition/command/trim.h"
 #include "partition/kv/kv_barriers.h"
 #include "partition/kv/kv_machine.h"
+#include "partition/kv/kv_pause.h"
 
 struct application {
     kv_group_id group;
@@ -31,6 +34,7 @@ struct application {
     struct engine_effects effects;
     struct calls_seat seat;
     struct kv_barriers barriers;
+    struct kv_pause pause;
     struct state *checkpoints;
     enum status health;          /* OK, or the damage on disk that was met */
     kv_instant voted_at;         /* when a vote last arrived outside of the log */
@@ -91,14 +95,29 @@ static bool changes_a_guess(struct application *application, const struct wire_r
     return guessed;
 }
 
-static struct node_answer answer_mismatch(struct application *application, kv_message_id id)
+/* An answer without rows that the engine does not give. */
+static kv_slice short_answer(struct application *application, enum wire_verdict verdict,
+                             uint64_t number)
 {
     struct wire_answer *answer = kv_alloc(sizeof *answer);
-    wire_answer_begin(answer, WIRE_VERDICT_MISMATCH);
+    wire_answer_begin(answer, verdict);
+    answer->number = (int64_t)number;
     kv_buffer_clear(&application->remote);
     wire_answer_encode(answer, &application->remote);
     kv_free(answer);
-    return (struct node_answer){.id = id, .body = kv_buffer_slice(&application->remote)};
+    return kv_buffer_slice(&application->remote);
+}
+
+static bool is_paused(struct application *application, const struct wire_request *request)
+{
+    return application->pause.active &&
+           wire_command_decode(request->body, &application->command) == STATUS_OK &&
+           kv_pause_holds(&application->pause, &application->command);
+}
+
+static bool application_pauses(const void *state)
+{
+    return ((const struct application *)state)->pause.active;
 }
 
 static enum node_admission application_admit(void *state, const struct wire_request *request,
@@ -111,7 +130,8 @@ static enum node_admission application_admit(void *state, const struct wire_requ
         return NODE_MALFORMED;
     }
     if (changes_a_guess(application, request)) {
-        *ret = answer_mismatch(application, request->id);
+        *ret = (struct node_answer){.id = request->id,
+                                    .body = short_answer(application, WIRE_VERDICT_MISMATCH, 0)};
         return NODE_RECORDED;
     }
     if (is_above_level(application, request)) {
@@ -119,6 +139,9 @@ static enum node_admission application_admit(void *state, const struct wire_requ
     }
     switch (engine_admit(application->engine, request->id, request->floor, &reply)) {
     case ENGINE_ADMIT:
+        if (is_paused(application, request)) {
+            return NODE_PAUSED;
+        }
         engine_expect(application->engine);
         return NODE_ADMIT;
     case ENGINE_RECORDED:
@@ -258,6 +281,7 @@ static void step(struct application *application, const struct node_port *port,
     event.directory = port->directory;
     event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
     event.members = port->members;
+    event.paused = application->pause.active;
     event.batch_held = application->seat.held > 0;
     calls_seat_enter(&application->seat);
     engine_step(application->engine, &event, &application->effects);
@@ -330,15 +354,37 @@ static bool is_read(struct application *application, kv_slice body)
             application->command.op == WIRE_OP_TXN); /* perhaps: the engine looks at its steps */
 }
 
+/* [snapshots.md, SN8] True: the VIEW that was just decoded is answered, because it has to wait for
+ * the pause, or because the oracle has no views. */
+static bool answers_pause(struct application *application, const struct node_port *port,
+                          uint64_t token)
+{
+    const struct wire_command *view = &application->command;
+    const uint64_t wait_us = (view->number & WIRE_VIEW_PAUSE) != 0
+                                 ? kv_pause_begin(&application->pause, view, port->now)
+                                 : 0;
+    if (wait_us == 0 && application->oracle.ops == NULL) {
+        return false;
+    }
+    node_port_answer_read(
+        port, &(struct node_read_answer){
+                  .token = token, .body = short_answer(application, WIRE_VERDICT_OK, wait_us)});
+    return true;
+}
+
 static void application_read(void *state, const struct node_port *port, uint64_t token,
                              kv_slice body)
 {
     struct application *application = state;
-    if (is_read(application, body)) {
-        step(application, port,
-             (struct engine_event){.kind = ENGINE_EVENT_READ, .token = token, .body = body});
-    } else {
+    if (!is_read(application, body)) {
         node_port_refuse_read(port, token);
+    } else if (application->command.op != WIRE_OP_VIEW ||
+               !answers_pause(application, port, token)) {
+        step(application, port,
+             (struct engine_event){.kind = ENGINE_EVENT_READ,
+                                   .token = token,
+                                   .body = body,
+                                   .position = port->position});
     }
 }
 
@@ -355,6 +401,11 @@ static bool application_stale_read(void *state, kv_slice body, struct node_read_
         return false;
     }
     ret->timestamp = engine_cursor(application->engine);
+    if (application->command.op == WIRE_OP_VIEW && application->command.number != WIRE_VIEW_CLOSE) {
+        kv_pause_resume(&application->pause, &application->command);
+        ret->body = short_answer(application, WIRE_VERDICT_OK, 0);
+        return true;
+    }
     calls_seat_enter(&application->seat);
     ret->body = engine_read(application->engine, body);
     calls_seat_leave(&application->seat);
@@ -386,6 +437,7 @@ static bool application_changes(const void *state, uint64_t position,
 static void application_tick(void *state, const struct node_port *port)
 {
     struct application *application = state;
+    kv_pause_tick(&application->pause, port->now);
     for (uint32_t left = application->seat.done; left > 0;
          left--) { /* not those that follow from them */
         step(state, port,
@@ -398,7 +450,10 @@ static void application_tick(void *state, const struct node_port *port)
 static kv_instant application_deadline(const void *state)
 {
     const struct application *application = state;
-    return application->seat.done > 0 ? (kv_instant){0} : engine_deadline(application->engine);
+    const kv_instant due =
+        application->seat.done > 0 ? (kv_instant){0} : engine_deadline(application->engine);
+    return application->pause.active ? kv_instant_min(due, kv_pause_deadline(&application->pause))
+                                     : due;
 }
 
 static struct node_application_status application_status(const void *state)
@@ -436,57 +491,10 @@ static void application_redirect(void *state, const struct node_port *port,
     kv_buffer_close(&body);
 }
 
-/* Of a key in a sentence, which must fit a note. */
-#define KEY_SHOWN_BYTES_MAX 160
-
-/* A sentence is `before`, the key or tag, and `after`. */
-static const struct {
-    const char *before, *after;
-} obstacle_texts[] = {
-    [ENGINE_OBSTACLE_LOCK] = {"a client has locked",
-                              "; wait until the lock expires, or find its token with 'kvctl locks' "
-                              "and release it with 'kvctl unlock'"},
-    [ENGINE_OBSTACLE_COMMAND] = {"a command on",
-                                 " waits for a lock on another key, or for a partition that is "
-                                 "down; see 'kvctl locks' and 'kvctl status'"},
-    [ENGINE_OBSTACLE_BATCH] = {"a batch of calls on",
-                               " does not finish; see 'kvctl status', and if the batch is "
-                               "quarantined, run 'kvctl procedures skip' with this tag"},
-    [ENGINE_OBSTACLE_PIN] = {"the oracle has pinned",
-                             " for a command that waits for a lock, or for a partition that is "
-                             "down; see 'kvctl locks' and 'kvctl status'"},
-    [ENGINE_OBSTACLE_KEYS] = {"it has too many keys (their names may take 3 MiB), such as those of",
-                              "; delete some, or give them several tags"},
-    [ENGINE_OBSTACLE_VALUES] = {"its large values change faster than they are copied, such as",
-                                "; pause their writers for a moment"},
-};
-
-static void note_obstacle(const struct application *application, struct kv_buffer *ret)
-{
-    const struct engine_obstacle *obstacle = engine_obstacle(application->engine);
-    if (obstacle == NULL) {
-        return;
-    }
-    kv_slice key = kv_slice_of(obstacle->key, obstacle->key_size);
-    key = obstacle->kind == ENGINE_OBSTACLE_KEYS && wire_has_tag(key) ? wire_tag_of(key) : key;
-    char shown[KEY_SHOWN_BYTES_MAX + 1] = "";
-    for (size_t i = 0; i < key.size && i < KEY_SHOWN_BYTES_MAX; i++) {
-        shown[i] = (char)(key.data[i] == '\0' ? '?' : key.data[i]); /* node_note does the others */
-    }
-    char subject[sizeof "a key cannot leave retired partition 4294967295"];
-    snprintf(subject, sizeof subject,
-             obstacle->bucket < KV_BUCKETS ? "bucket %u cannot move"
-                                           : "a key cannot leave retired partition %u",
-             obstacle->bucket < KV_BUCKETS ? obstacle->bucket : application->group.value);
-    node_note(ret, "%s=%s: %s %s '%s%s'%s", problem_table[PROBLEM_MOVE_BLOCKED].note, subject,
-              obstacle_texts[obstacle->kind].before, wire_is_tag(key) ? "tag" : "key", shown,
-              key.size > KEY_SHOWN_BYTES_MAX ? "..." : "", obstacle_texts[obstacle->kind].after);
-}
-
 static void application_notes(const void *state, struct kv_buffer *ret)
 {
     const struct application *application = state;
-    note_obstacle(application, ret);
+    obstacle_note(application->engine, application->group, ret);
     if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
         const struct engine_pauses pauses = engine_pauses(application->engine);
         if (engine_outvoted(application->engine) > 0) {
@@ -646,6 +654,7 @@ static void application_destroy(void *state)
     state_close(&application->checkpoints);
     engine_effects_close(&application->effects);
     kv_barriers_close(&application->barriers);
+    kv_pause_close(&application->pause);
     kv_buffer_close(&application->remote);
     kv_buffer_close(&application->trimmed);
     kv_buffer_close(&application->narrowed);
@@ -655,6 +664,7 @@ static void application_destroy(void *state)
 static const struct node_application_ops application_ops = {
     .admit = application_admit,
     .frees = application_frees,
+    .pauses = application_pauses,
     .trim = application_trim,
     .permit = application_permit,
     .users = application_users,
@@ -705,7 +715,13 @@ struct node_application application_new(kv_group_id group, void *context)
     struct machine machine = is_oracle                ? oracle_machine_new(founded, 0)
                              : given->machine != NULL ? given->machine(group, founded)
                                                       : kv_machine_new(group, founded);
+    if (!is_oracle && given->machine == NULL) {
+        uint64_t seed = 0;
+        kv_machine_seed_views(
+            &machine, getrandom(&seed, sizeof seed, 0) == sizeof seed ? seed : kv_unix_us());
+    }
     application->group = group;
+    application->pause.longest_us = given->pause_us;
     calls_seat_open(&application->seat, given->calls);
     application->oracle = is_oracle ? machine : (struct machine){0};
     application->engine = engine_new(group, machine, 0);

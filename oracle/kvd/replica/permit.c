@@ -62,7 +62,8 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     if (command->op == WIRE_OP_SESSIONS && restricted) {
         command->number = permit->number;
     }
-    if (wire_command_narrow(command, permit->user) ||
+    command->view.user = permit->number;
+    if (wire_command_narrow(command, permit->user) || wire_command_has_view(command) ||
         (command->op == WIRE_OP_SESSIONS && restricted)) {
         kv_buffer_clear(room);
         wire_command_encode(command, room);

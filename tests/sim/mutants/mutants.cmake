@@ -248,13 +248,9 @@ mutate(partition/engine/engine_run.c
   "    return present == (uint32_t)kv_group_set_count(run->awaits);"
   "    return PLANTED(VOTES_NOT_AWAITED) || present == (uint32_t)kv_group_set_count(run->awaits);")
 mutate(partition/engine/engine_run.c
-  "        const struct engine_signal *signal = &run->signals[i];
-        engine_run_add_vote("
-  "        const struct engine_signal *signal = &run->signals[i];
-        if (PLANTED(VOTES_NOT_AWAITED) && !signal->present) {
-            continue;
-        }
-        engine_run_add_vote(")
+  "if (engine->footprint.elastic.ranges != NULL &&"
+  "if (PLANTED(VOTES_NOT_AWAITED) && !signal->present) { continue; }
+   if (engine->footprint.elastic.ranges != NULL &&")
 
 # job_holds_nothing, job_not_loaded
 mutate(partition/engine/engine_jobs.c
@@ -582,8 +578,8 @@ mutate(partition/kv/kv_vote.c
 
 # gather_one_round
 mutate(client/core/client_gather.c
-  "if (gather->round == ROUND_VALUES) {"
-  "if (gather->round == ROUND_VALUES && !PLANTED(GATHER_ONE_ROUND)) {")
+  "if (gather->round == ROUND_VALUES && !client_is_alone(operation)) {"
+  "if (gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(GATHER_ONE_ROUND)) {")
 
 # gather_same_id
 mutate(client/core/client_gather.c
@@ -618,7 +614,7 @@ mutate(partition/engine/engine_fence.c
 # elastic_fence_overtakes
 mutate(partition/engine/engine_fence.c
   "touches(fence, front)"
-  "!PLANTED(ELASTIC_FENCE_OVERTAKES) && touches(fence, front)")
+  "(!PLANTED(ELASTIC_FENCE_OVERTAKES) && touches(fence, front))")
 
 # elastic_locks_ignored
 mutate(partition/engine/engine_fence.c

@@ -410,7 +410,7 @@ static void on_reply(struct model *model, const struct model_item *item)
     }
     if (item->send.op == WIRE_OP_PARTITIONS) {
         reply.row_count = 1;
-        reply.rows[0] = (struct wire_row){kv_slice_of_text("2"), kv_slice_of_text("7"), true};
+        reply.rows[0] = (struct wire_row){kv_slice_of_text("2"), kv_slice_of_text("7"), true, NULL};
     }
     reply.place_count = item->answer.place_count;
     memcpy(reply.places, item->answer.places, reply.place_count * sizeof reply.places[0]);

@@ -283,8 +283,8 @@ static void answer_loads(struct bench *bench, const struct bench_send *send,
     wire_answer_begin(&answer, WIRE_VERDICT_OK);
     for (uint32_t i = 0; i < PARTITIONS; i++) {
         if (counts[i] != NULL) {
-            answer.rows[answer.row_count++] =
-                (struct wire_row){kv_slice_of_text(names[i]), kv_slice_of_text(counts[i]), true};
+            answer.rows[answer.row_count++] = (struct wire_row){
+                kv_slice_of_text(names[i]), kv_slice_of_text(counts[i]), true, NULL};
         }
     }
     bench_answer_with(bench, send, &answer);

@@ -271,8 +271,8 @@ static void every_part_of_an_answer_is_held_to_its_limit(void **state)
     assert_int_equal(decode_answer(1, 0, 0, 0, KV_GROUPS_MAX - 1), STATUS_OK);
     assert_int_equal(decode_answer(1, 0, 0, 0, KV_GROUPS_MAX), STATUS_CORRUPT);
     assert_int_equal(decode_answer(0, 0, 0, 0, 0), STATUS_CORRUPT);
-    assert_int_equal(decode_answer(WIRE_VERDICT_FAILED, 0, 0, 0, 0), STATUS_OK);
-    assert_int_equal(decode_answer(WIRE_VERDICT_FAILED + 1, 0, 0, 0, 0), STATUS_CORRUPT);
+    assert_int_equal(decode_answer(WIRE_VERDICT_TOO_OLD, 0, 0, 0, 0), STATUS_OK);
+    assert_int_equal(decode_answer(WIRE_VERDICT_TOO_OLD + 1, 0, 0, 0, 0), STATUS_CORRUPT);
 }
 
 /* A command on one key with the last two fields as given in the forge's letters. */

@@ -82,7 +82,7 @@ static void add_op(const char *name, enum wire_op op, uint32_t keys_max)
 {
     wire_command_begin(&command, op);
     command.key_count = keys_max < 3 ? keys_max : 3;
-    if (op != WIRE_OP_TXN) {
+    if (op != WIRE_OP_TXN && op != WIRE_OP_VIEW) { /* their own tests follow */
         add_command(name, wire_op_lists_keys(op) ? "rows of the answer"
                           : keys_max > 0         ? "keys"
                                                  : "no key");
@@ -119,6 +119,41 @@ static void add_everything(void)
     command.key_count = 2;
     command.policy = WIRE_POLICY_MOVE;
     add_command("a read that moves", "keys");
+}
+
+static bool may_use(const struct wire_user *user, enum wire_op op, struct wire_range range,
+                    enum wire_range_use use)
+{
+    wire_command_begin(&command, op);
+    command.key_count = op == WIRE_OP_TXN ? 0 : 2;
+    command.keys[0] = range.from;
+    command.keys[1] = range.to;
+    command.number = op == WIRE_OP_SCAN ? WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE : 0;
+    command.ranges.count = op == WIRE_OP_TXN;
+    command.ranges.of[0] = (struct wire_range_step){.use = use, .range = range};
+    return wire_command_forbidden(&command, user) == NULL;
+}
+
+static void a_range_must_lie_within_one_prefix(void **state)
+{
+    (void)state;
+    static const enum wire_op ops[] = {WIRE_OP_VIEW, WIRE_OP_SCAN, WIRE_OP_TXN};
+    struct wire_user user = {
+        .role = WIRE_USER_READER, .prefix_count = 2, .prefixes = {TEXT("a/"), TEXT("c/")}};
+    const struct wire_range inside = {TEXT("a/"), TEXT("a0")};
+    const struct wire_range outside[] = {{TEXT("a/"), TEXT("")},
+                                         {TEXT(""), TEXT("a0")},
+                                         {TEXT("a/"), TEXT("a1")},
+                                         {TEXT("a/"), TEXT("c/z")}};
+    for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
+        assert_true(may_use(&user, ops[i], inside, WIRE_RANGE_GUARD));
+        for (size_t j = 0; j < sizeof outside / sizeof outside[0]; j++) {
+            assert_false(may_use(&user, ops[i], outside[j], WIRE_RANGE_GUARD));
+        }
+    }
+    assert_false(may_use(&user, WIRE_OP_TXN, inside, WIRE_RANGE_DELETE_ELSE));
+    user.role = WIRE_USER_WRITER;
+    assert_true(may_use(&user, WIRE_OP_TXN, inside, WIRE_RANGE_DELETE_ELSE));
 }
 
 static void the_page_says_who_may_do_what(void **state)
@@ -225,6 +260,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_page_says_who_may_do_what),
+        cmocka_unit_test(a_range_must_lie_within_one_prefix),
         cmocka_unit_test(a_user_that_comes_back_has_its_number_and_none_of_its_secrets),
         cmocka_unit_test(a_full_table_takes_no_user_and_still_removes_one),
         cmocka_unit_test(what_is_not_a_whole_table_or_change_changes_nothing),

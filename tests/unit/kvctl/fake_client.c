@@ -9,14 +9,12 @@
 #include <sys/eventfd.h>
 #include <time.h>
 #include <unistd.h>
-
 #include "multicast/base/bytes.h"
 
 #define ROWS_MAX    4096
 #define PENDING_MAX 1024
 
 struct fake fake;
-
 struct row {
     struct kv_buffer key, value;
     bool present;
@@ -483,6 +481,9 @@ static kv_status execute(const kv_op *op, kv_result *result)
     case KV_OP_SESSION:
     case KV_OP_SESSIONS:
     case KV_OP_KEYS:
+    case KV_OP_SCAN_REVERSE:
+    case KV_OP_COUNT:
+    case KV_OP_DELETE_RANGE:
     case KV_OP_CALL:
     case KV_OP_CLIENT_END:
     case KV_OP_TTL:

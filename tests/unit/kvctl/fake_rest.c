@@ -284,3 +284,101 @@ kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
     (void)batch;
     return kv_directory_set(client, NULL);
 }
+
+/* ---- Snapshots and transactions: tests/stories has them on a real cluster ---- */
+
+kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsigned flags,
+                           kv_snapshot **ret)
+{
+    (void)from, (void)to, (void)flags;
+    return kv_snapshot_attach(client, "", ret);
+}
+
+kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **ret)
+{
+    (void)client, (void)name;
+    *ret = NULL;
+    return KV_REFUSED;
+}
+
+void kv_snapshot_close(kv_snapshot **snapshot)
+{
+    *snapshot = NULL;
+}
+
+void kv_snapshot_detach(kv_snapshot **snapshot)
+{
+    *snapshot = NULL;
+}
+
+kv_status kv_tx_begin(kv_client *client, kv_tx **ret)
+{
+    (void)client;
+    *ret = NULL;
+    return KV_REFUSED;
+}
+
+void kv_tx_free(kv_tx **tx)
+{
+    *tx = NULL;
+}
+
+kv_bytes kv_result_digest(const kv_result *result)
+{
+    (void)result;
+    return kv_bytes_of(NULL, 0);
+}
+
+kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+{
+    (void)snapshot, (void)op, (void)ret;
+    abort(); /* nothing above gives what it needs */
+}
+
+kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **ret)
+{
+    (void)snapshot, (void)prefix, (void)ret;
+    abort(); /* nothing above gives what it needs */
+}
+
+const char *kv_snapshot_name(const kv_snapshot *snapshot)
+{
+    (void)snapshot;
+    abort(); /* nothing above gives what it needs */
+}
+
+kv_status kv_tx_execute(kv_tx *tx, const kv_op *op, kv_result **ret)
+{
+    (void)tx, (void)op, (void)ret;
+    abort(); /* nothing above gives what it needs */
+}
+
+kv_status kv_tx_commit(kv_tx *tx)
+{
+    (void)tx;
+    abort(); /* nothing above gives what it needs */
+}
+
+kv_bytes kv_result_version(const kv_result *result, uint32_t row)
+{
+    (void)result, (void)row;
+    abort(); /* nothing above gives what it needs */
+}
+
+int64_t kv_result_end(const kv_result *result, uint32_t row)
+{
+    (void)result, (void)row;
+    abort(); /* nothing above gives what it needs */
+}
+
+int64_t kv_result_ttl(const kv_result *result, uint32_t row)
+{
+    (void)result, (void)row;
+    abort(); /* nothing above gives what it needs */
+}
+
+uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key)
+{
+    (void)client, (void)key;
+    return 1;
+}

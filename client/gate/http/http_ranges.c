@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* http_ranges: /v1/keys as a range, to list, count or delete; and snapshots. A snapshot's name says
+ * where its parts are, so any gateway can read it. */
+#include "client/format/flight.h"
+#include "client/format/operation.h"
+#include "client/format/parse.h"
+#include "client/gate/http/http_internal.h"
+
+#include <string.h>
+#include <strings.h>
+
+enum { PREFIX, PREFIX_END, FROM, TO, LIMIT, SNAPSHOT, TEXTS };
+
+bool http_flag(struct http_request *request, const char *name, bool *ret)
+{
+    struct kv_buffer text = {0};
+    const char *word = http_parameter(request, name, &text) ? (const char *)text.data : "false";
+    *ret = strcasecmp(word, "true") == 0 || strcmp(word, "1") == 0;
+    const bool known = *ret || strcasecmp(word, "false") == 0 || strcmp(word, "0") == 0;
+    kv_buffer_close(&text);
+    return known || http_send_bad(request, "reverse, count, list and all must be true or false");
+}
+
+/* The part of the prefix between `from` and `to`; it borrows from the texts. */
+static kv_op range_of(const struct http_request *request, struct kv_buffer texts[TEXTS])
+{
+    (void)http_parameter(request, "prefix", &texts[PREFIX]);
+    (void)http_parameter(request, "from", &texts[FROM]);
+    (void)http_parameter(request, "to", &texts[TO]);
+    const kv_slice prefix = kv_buffer_slice(&texts[PREFIX]), from = kv_buffer_slice(&texts[FROM]);
+    kvctl_prefix_end(gate_bytes(prefix), &texts[PREFIX_END]);
+    const kv_slice end = kv_buffer_slice(&texts[PREFIX_END]), to = kv_buffer_slice(&texts[TO]);
+    return (kv_op){.code = KV_OP_SCAN,
+                   .from = gate_bytes(kv_slice_compare(from, prefix) > 0 ? from : prefix),
+                   .to = gate_bytes(
+                       end.size == 0 || (to.size > 0 && kv_slice_compare(to, end) < 0) ? to : end)};
+}
+
+static void close_texts(struct kv_buffer texts[TEXTS])
+{
+    for (int i = 0; i < TEXTS; i++) {
+        kv_buffer_close(&texts[i]);
+    }
+}
+
+/* "next" is the `from` of the next page, or in reverse its `to`, percent-encoded. */
+static void add_next(json_t *answer, bool reverse)
+{
+    const json_t *rows = json_object_get(answer, "result");
+    const json_t *last = json_array_get(json_array_get(rows, json_array_size(rows) - 1), 0);
+    const json_t *text = json_is_string(last) ? last : json_object_get(last, "hex");
+    struct kv_buffer key = {0}, after = {0}, encoded = {0};
+    const struct kv_buffer *next = reverse ? &key : &after;
+    const char *error;
+    if (json_is_true(json_object_get(answer, "more")) &&
+        kvctl_decode(text == last ? KVCTL_ENCODING_UTF8 : KVCTL_ENCODING_HEX,
+                     kv_bytes_of(json_string_value(text), json_string_length(text)), &key,
+                     &error) &&
+        (reverse || kvctl_key_after(kv_bytes_of(key.data, key.size), &after))) {
+        for (size_t i = 0; i < next->size; i++) {
+            kv_buffer_append(&encoded, "%", 1);
+            kvctl_encode(KVCTL_ENCODING_HEX, kv_bytes_of(next->data + i, 1), &encoded);
+        }
+        json_object_set_new(answer, "next", json_stringn((const char *)encoded.data, encoded.size));
+    }
+    kv_buffer_close(&key);
+    kv_buffer_close(&after);
+    kv_buffer_close(&encoded);
+}
+
+static void on_listed(void *request, kv_status status, bool in_doubt, json_t *answer)
+{
+    add_next(answer, /* reverse */ false);
+    http_send_answer(request, status, in_doubt, answer);
+}
+
+/* One page or count. `name` is that of a snapshot, "new", or NULL; a count always has a snapshot. */
+static void send_page(struct http_request *request, const kv_op *op, const char *name)
+{
+    kv_snapshot *snapshot = NULL;
+    kv_result *page = NULL;
+    kv_status status = KV_OK;
+    const bool opens = name == NULL ? op->code == KV_OP_COUNT : strcmp(name, "new") == 0;
+    if (opens || name != NULL) {
+        status = opens ? kv_snapshot_open(request->client, op->from, op->to, 0, &snapshot)
+                       : kv_snapshot_attach(request->client, name, &snapshot);
+        status = status == KV_OK ? kv_snapshot_execute(snapshot, op, &page) : status;
+    } else {
+        status = http_execute(request, op, &page);
+    }
+    if (status == KV_OK) {
+        json_t *answer = kvctl_answer_json(op->code, status, page, KVCTL_ENCODING_UTF8, false);
+        add_next(answer, op->code == KV_OP_SCAN_REVERSE);
+        if (name != NULL) {
+            json_object_set_new(answer, "snapshot", json_string(kv_snapshot_name(snapshot)));
+        }
+        http_send_answer(request, status, /* in_doubt */ false, answer);
+    } else {
+        http_send_failure(request, status, /* wrote */ false);
+    }
+    kv_result_free(page);
+    if (opens && (name == NULL || status != KV_OK)) {
+        kv_snapshot_close(&snapshot);
+    }
+    kv_snapshot_detach(&snapshot);
+}
+
+static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
+{
+    kv_op op = range_of(request, texts);
+    const bool named = http_parameter(request, "snapshot", &texts[SNAPSHOT]);
+    bool reverse = false, count = false;
+    uint64_t limit = 0;
+    if (http_parameter(request, "limit", &texts[LIMIT]) &&
+        (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
+        http_send_bad(request, "limit must be a number of rows, at least 1");
+        return;
+    }
+    if (!http_flag(request, "reverse", &reverse) || !http_flag(request, "count", &count)) {
+        return;
+    }
+    const bool plain = !named && !reverse && !count;
+    op.limit = (uint32_t)(plain || limit < KV_SCAN_ROWS_MAX ? limit : 0);
+    if (!http_reserve(request, gate_answer_bytes(&op))) {
+        return;
+    }
+    op.code = count ? KV_OP_COUNT : reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN;
+    if (plain) {
+        http_fly(request, &(struct kvctl_operation){.op = op}, on_listed);
+    } else {
+        send_page(request, &op, named ? (const char *)texts[SNAPSHOT].data : NULL);
+    }
+}
+
+void http_on_list(struct http_request *request)
+{
+    struct kv_buffer texts[TEXTS] = {0};
+    list(request, texts);
+    close_texts(texts);
+}
+
+void http_on_delete_range(struct http_request *request)
+{
+    struct kv_buffer texts[TEXTS] = {0};
+    kv_op op = range_of(request, texts);
+    bool all = false;
+    op.code = KV_OP_DELETE_RANGE;
+    if (http_flag(request, "all", &all) &&
+        (all || op.from.size > 0 || op.to.size > 0 ||
+         http_send_bad(request,
+                       "an empty prefix matches all keys; add all=true if you mean that"))) {
+        kv_result *result = NULL;
+        const kv_status status = http_execute(request, &op, &result);
+        if (status == KV_OK) {
+            http_send_answer(
+                request, status, /* in_doubt */ false,
+                kvctl_answer_json(op.code, status, result, KVCTL_ENCODING_UTF8, false));
+        } else {
+            http_send_failure(request, status, /* wrote */ true);
+        }
+        kv_result_free(result);
+    }
+    close_texts(texts);
+}
+
+kv_status http_get_at(struct http_request *request, const char *name, kv_result **ret)
+{
+    const kv_op op = {.code = KV_OP_GET, .key = {request->key.data, request->key.size}};
+    kv_snapshot *snapshot = NULL;
+    kv_status status = kv_snapshot_attach(request->client, name, &snapshot);
+    *ret = NULL;
+    status = status == KV_OK ? kv_snapshot_execute(snapshot, &op, ret) : status;
+    kv_snapshot_detach(&snapshot);
+    return status;
+}
+
+void http_on_close_snapshot(struct http_request *request)
+{
+    kv_snapshot *snapshot = NULL;
+    const kv_status status =
+        kv_snapshot_attach(request->client, (const char *)request->key.data, &snapshot);
+    kv_snapshot_close(&snapshot);
+    if (status == KV_OK) {
+        http_send(request, MHD_HTTP_NO_CONTENT, http_response("text/plain", (kv_slice){0}));
+    } else {
+        http_send_failure(request, status, /* wrote */ false);
+    }
+}

@@ -1,0 +1,511 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_snapshot: opens a snapshot by asking all partitions until nothing has changed between two
+ * rounds, and reads its views. [docs/protocol/snapshots.md, SN6 to SN10] */
+#include "client/lib/kv_internal.h"
+#include "multicast/base/little_endian.h"
+
+#include <endian.h>
+#include <sodium.h>
+#include <string.h>
+
+/* Rounds before writers are paused, and before rounds are spaced out. */
+#define ROUNDS_UNPAUSED 2
+#define ROUNDS_EAGER    12
+#define ROUND_GAP_US    2000
+
+/* How long to wait for an answer that the snapshot can do without. */
+#define BRIEF_US 100000
+
+/* After this time a read asks every view, so that none of them is dropped as idle. */
+#define TOUCH_US 20000000
+
+/* A name is "s" and, in base64url: u8 flags, each bound with its u16 size, and for each view u16
+ * node, u64 id and, for a watch, u64 position. */
+#define NAME_BYTES_MAX (1 + 2 * (2 + KV_KEY_BYTES_MAX) + KV_GROUPS_MAX * 18)
+#define NAME_ENCODING  sodium_base64_VARIANT_URLSAFE_NO_PADDING
+
+struct kv_snapshot {
+    kv_client *client;
+    unsigned flags;
+    struct wire_range range;
+    uint64_t opener;
+    uint64_t touched_us;                     /* when every view was last asked */
+    uint32_t count;                          /* of partitions */
+    struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next two */
+    uint64_t positions[KV_GROUPS_MAX];
+    struct reply {
+        bool pending;
+        kv_status status;
+        kv_result *result;
+    } replies[KV_GROUPS_MAX];
+    uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
+    char name[1 + sodium_base64_ENCODED_LEN(NAME_BYTES_MAX, NAME_ENCODING)];
+};
+
+/* ---- Requests to several groups at once ---- */
+
+static void on_reply(void *context, kv_status status, kv_result *result)
+{
+    struct reply *reply = context;
+    *reply = (struct reply){.status = status, .result = kv_result_keep(result)};
+    reply->status = result != NULL && reply->result == NULL ? KV_CLOSED : status;
+}
+
+static void forget_replies(kv_snapshot *snapshot)
+{
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        kv_result_free(snapshot->replies[g].result);
+        snapshot->replies[g] = (struct reply){.status = KV_OK};
+    }
+}
+
+/* Callbacks use client->command, so wait for room before it is filled. */
+static void await_room(kv_client *client)
+{
+    while (client_outstanding(client->core) >= client->outstanding_max && !client->spent) {
+        (void)kv_client_run(client, -1);
+    }
+}
+
+/* Send client->command to the leader of a group, or to the node that has its view. */
+static void ask(kv_snapshot *snapshot, uint32_t group, bool leader, uint64_t until_us)
+{
+    kv_client *client = snapshot->client;
+    const struct client_aim aim = {.group = {(uint16_t)group},
+                                   .node = leader ? KV_NODE_NONE : snapshot->views[group].node};
+    struct reply *reply = &snapshot->replies[group];
+    client->command.view = (struct wire_view){snapshot->views[group].id, snapshot->opener, 0};
+    client->reordered = false;
+    kv_prepare(client, &aim);
+    reply->pending = true;
+    const kv_status status =
+        kv_submit(client, &(kv_op){.code = KV_OP_GET, .deadline_us = until_us, .stale_ok = !leader},
+                  on_reply, reply);
+    if (status != KV_OK) {
+        *reply = (struct reply){.status = status};
+    }
+}
+
+/* The first failure of a partition; a lost view goes before others. */
+static kv_status await_replies(kv_snapshot *snapshot)
+{
+    kv_status status = KV_OK;
+    for (uint32_t g = 0; g <= snapshot->count; g++) {
+        const struct reply *reply = &snapshot->replies[g];
+        while (reply->pending) {
+            (void)kv_client_run(snapshot->client, -1);
+        }
+        if (g > 0 && (status == KV_OK || reply->status == KV_SNAPSHOT_TOO_OLD)) {
+            status = reply->status;
+        }
+    }
+    return status;
+}
+
+static void ask_view(kv_snapshot *snapshot, uint32_t group, int64_t bits, uint64_t until_us)
+{
+    struct wire_command *command = &snapshot->client->command;
+    await_room(snapshot->client);
+    wire_command_begin(command, WIRE_OP_VIEW);
+    command->keys[command->key_count++] = snapshot->range.from;
+    command->keys[command->key_count++] = snapshot->range.to;
+    command->number = bits;
+    ask(snapshot, group, (bits & (WIRE_VIEW_CLOSE | WIRE_VIEW_RESUME)) == 0, until_us);
+}
+
+/* CLOSE or RESUME. If it is lost, a timer of the node does the same. */
+static void tell_all(kv_snapshot *snapshot, int64_t bits)
+{
+    char error[KV_ERROR_BYTES_MAX];
+    memcpy(error, snapshot->client->error, sizeof error);
+    for (uint32_t g = bits == WIRE_VIEW_CLOSE; g <= snapshot->count; g++) {
+        if (snapshot->views[g].node.value != 0) {
+            ask_view(snapshot, g, bits, kv_now_us() + BRIEF_US);
+        }
+    }
+    (void)await_replies(snapshot);
+    forget_replies(snapshot);
+    memcpy(snapshot->client->error, error, sizeof error);
+}
+
+/* ---- Opening ---- */
+
+struct round {
+    bool stable;      /* every partition has confirmed the view of an earlier round */
+    uint64_t wait_us; /* before a pause is possible */
+};
+
+static struct round judge_round(kv_snapshot *snapshot)
+{
+    struct round round = {.stable = true};
+    const uint32_t asked = snapshot->count;
+    for (uint32_t g = 0; g <= asked; g++) {
+        const kv_result *result = snapshot->replies[g].result;
+        struct client_view *view = &snapshot->views[g];
+        if (snapshot->replies[g].status != KV_OK || result == NULL) {
+            continue;
+        }
+        const bool has_view = result->count == 1 && result->rows[0].value.size == sizeof(uint64_t);
+        const uint64_t number = (uint64_t)result->number;
+        round.stable = round.stable && (g == 0 || (has_view && number == view->id));
+        if (has_view) {
+            memcpy(&snapshot->positions[g], result->rows[0].value.data, sizeof(uint64_t));
+            snapshot->positions[g] = be64toh(snapshot->positions[g]);
+            view->id = number;
+        } else if (number > round.wait_us) {
+            round.wait_us = number;
+        }
+        view->node = result->node;
+        if (result->hint > snapshot->count) { /* SN7 */
+            snapshot->count = result->hint;
+            client_ask_map(snapshot->client->core, 0);
+        }
+    }
+    round.stable = round.stable && snapshot->count == asked;
+    return round;
+}
+
+static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t until_us)
+{
+    const bool may_pause = (snapshot->flags & KV_SNAPSHOT_NO_PAUSE) == 0;
+    const int64_t bits = (snapshot->flags & KV_SNAPSHOT_FOR_WATCH) != 0 ? WIRE_VIEW_FOR_WATCH : 0;
+    bool asks_oracle = true; /* it only holds back moves, and may be down */
+    for (uint32_t number = 1;; number++) {
+        const bool pauses = may_pause && number > ROUNDS_UNPAUSED;
+        for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) {
+            ask_view(snapshot, g, bits | (pauses ? WIRE_VIEW_PAUSE : 0),
+                     g == 0 ? kv_now_us() + BRIEF_US : until_us);
+        }
+        kv_status status = await_replies(snapshot);
+        const struct round round = judge_round(snapshot);
+        asks_oracle = asks_oracle && snapshot->replies[0].status == KV_OK;
+        forget_replies(snapshot);
+        const uint64_t gap_us = round.wait_us > 0       ? round.wait_us
+                                : number > ROUNDS_EAGER ? ROUND_GAP_US
+                                                        : 0;
+        if (status == KV_OK && !round.stable && kv_now_us() + gap_us >= until_us) {
+            status = KV_UNAVAILABLE;
+            kv_set_error(snapshot->client,
+                         "the range kept changing, and its writers %s; try again, or use a "
+                         "smaller range",
+                         may_pause ? "could not be paused for long enough" : "were not paused");
+        }
+        const bool over = status != KV_OK || round.stable;
+        if (pauses && (over || round.wait_us > 0)) {
+            tell_all(snapshot, WIRE_VIEW_RESUME);
+        }
+        if (over) {
+            return status;
+        }
+        kv_run_for(snapshot->client, gap_us);
+    }
+}
+
+static kv_slice keep_bound(uint8_t to[KV_KEY_BYTES_MAX], const void *data, size_t size)
+{
+    if (size > 0) {
+        memcpy(to, data, size);
+    }
+    return kv_slice_of(to, size);
+}
+
+static void make_name(kv_snapshot *snapshot)
+{
+    const kv_slice bounds[] = {snapshot->range.from, snapshot->range.to};
+    uint8_t bytes[NAME_BYTES_MAX] = {(uint8_t)(snapshot->flags & KV_SNAPSHOT_FOR_WATCH)};
+    size_t size = 1;
+    for (size_t i = 0; i < 2; i++) {
+        kv_le_put_u16(bytes + size, (uint16_t)bounds[i].size);
+        memcpy(bytes + size + 2, bounds[i].data, bounds[i].size);
+        size += 2 + bounds[i].size;
+    }
+    for (uint32_t g = 1; g <= snapshot->count; g++) {
+        kv_le_put_u16(bytes + size, snapshot->views[g].node.value);
+        kv_le_put_u64(bytes + size + 2, snapshot->views[g].id);
+        kv_le_put_u64(bytes + size + 10, snapshot->positions[g]);
+        size += bytes[0] != 0 ? 18 : 10;
+    }
+    snapshot->name[0] = 's';
+    sodium_bin2base64(snapshot->name + 1, sizeof snapshot->name - 1, bytes, size, NAME_ENCODING);
+}
+
+static bool read_name(kv_snapshot *snapshot, const char *name)
+{
+    uint8_t bytes[NAME_BYTES_MAX];
+    size_t size = 0;
+    if (name[0] != 's' || sodium_base642bin(bytes, sizeof bytes, name + 1, strlen(name + 1), NULL,
+                                            &size, NULL, NAME_ENCODING) != 0) {
+        return false;
+    }
+    struct kv_le_reader reader = {kv_slice_of(bytes, size), false};
+    snapshot->flags = kv_le_read_u8(&reader);
+    for (size_t i = 0; i < 2; i++) {
+        const uint16_t bound = kv_le_read_u16(&reader);
+        const void *data = kv_le_read_bytes(&reader, bound);
+        if (reader.failed || bound > KV_KEY_BYTES_MAX) {
+            return false;
+        }
+        *(i == 0 ? &snapshot->range.from : &snapshot->range.to) =
+            keep_bound(i == 0 ? snapshot->from : snapshot->to, data, bound);
+    }
+    bool sound = snapshot->flags <= KV_SNAPSHOT_FOR_WATCH;
+    while (sound && !kv_le_reader_is_done(&reader) && snapshot->count + 1 < KV_GROUPS_MAX) {
+        struct client_view *view = &snapshot->views[++snapshot->count];
+        view->node.value = kv_le_read_u16(&reader);
+        view->id = kv_le_read_u64(&reader);
+        snapshot->positions[snapshot->count] = snapshot->flags != 0 ? kv_le_read_u64(&reader) : 0;
+        sound = !reader.failed && view->id != 0 && view->node.value >= 1 &&
+                view->node.value <= KV_NODES_MAX;
+    }
+    return sound && kv_le_reader_is_done(&reader) && snapshot->count > 0;
+}
+
+/* A snapshot without views, of a cluster that has been found. */
+static kv_status begin(kv_client *client, uint64_t until_us, kv_snapshot **ret)
+{
+    if (client->sealed != NULL) {
+        kv_set_error(client, "a Byzantine fault-tolerant service has no snapshots");
+        return KV_REFUSED;
+    }
+    if (!kv_find_cluster(client, until_us)) {
+        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
+    }
+    *ret = kv_try_alloc(client, sizeof **ret);
+    if (*ret == NULL) {
+        return KV_CLOSED;
+    }
+    (*ret)->client = client;
+    return KV_OK;
+}
+
+kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsigned flags,
+                           kv_snapshot **ret)
+{
+    *ret = NULL;
+    if (client == NULL || client->in_callback ||
+        flags > (KV_SNAPSHOT_FOR_WATCH | KV_SNAPSHOT_NO_PAUSE)) {
+        return KV_INVALID;
+    }
+    const uint64_t until_us = kv_instant_add(kv_now(), client->timeout_ms * 1000).us;
+    kv_status status = kv_check_op(client, &(kv_op){.code = KV_OP_SCAN, .from = from, .to = to});
+    status = status == KV_OK ? begin(client, until_us, ret) : status;
+    if (status != KV_OK) {
+        return status;
+    }
+    kv_snapshot *snapshot = *ret;
+    snapshot->flags = flags;
+    snapshot->range.from = keep_bound(snapshot->from, from.data, from.size);
+    snapshot->range.to = keep_bound(snapshot->to, to.data, to.size);
+    snapshot->count = client_partitions(client->core);
+    snapshot->opener = kv_random();
+    status = find_quiet_moment(snapshot, until_us);
+    if (status != KV_OK) {
+        kv_snapshot_close(ret);
+        return status;
+    }
+    snapshot->touched_us = kv_now_us();
+    make_name(snapshot);
+    return KV_OK;
+}
+
+kv_status kv_snapshot_attach(kv_client *client, const char *name, kv_snapshot **ret)
+{
+    *ret = NULL;
+    if (client == NULL || client->in_callback || name == NULL) {
+        return KV_INVALID;
+    }
+    const kv_status status =
+        begin(client, kv_instant_add(kv_now(), client->timeout_ms * 1000).us, ret);
+    if (status != KV_OK) {
+        return status;
+    }
+    if (!read_name(*ret, name)) {
+        kv_snapshot_detach(ret);
+        kv_set_error(client, "that is not the name of a snapshot; copy the whole name");
+        return KV_INVALID;
+    }
+    make_name(*ret);
+    return KV_OK;
+}
+
+const char *kv_snapshot_name(const kv_snapshot *snapshot)
+{
+    return snapshot->name;
+}
+
+void kv_snapshot_detach(kv_snapshot **snapshot)
+{
+    kv_free(*snapshot);
+    *snapshot = NULL;
+}
+
+void kv_snapshot_close(kv_snapshot **snapshot)
+{
+    if (*snapshot != NULL && !(*snapshot)->client->in_callback) {
+        tell_all(*snapshot, WIRE_VIEW_CLOSE);
+    }
+    kv_snapshot_detach(snapshot);
+}
+
+/* ---- Reading ---- */
+
+/* The keys of a GET or MGET, and what has been found of them. */
+struct lookup {
+    uint32_t count;
+    uint64_t until_us;
+    kv_result *kept[2 * KV_GROUPS_MAX]; /* that the rows borrow from */
+    uint32_t kept_count;
+    uint8_t believed[KV_COMMAND_KEYS_MAX];
+    bool sought[KV_COMMAND_KEYS_MAX];
+    struct wire_row rows[KV_COMMAND_KEYS_MAX];
+};
+
+static bool is_asked(const struct lookup *lookup, uint32_t i, uint32_t group, bool believed)
+{
+    return lookup->sought[i] && (lookup->believed[i] == group) == believed;
+}
+
+/* Ask each view for the missing keys that it is believed to have, or for the other ones. */
+static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool believed)
+{
+    struct wire_command *command = &snapshot->client->command;
+    for (uint32_t g = 1; g <= snapshot->count; g++) {
+        await_room(snapshot->client);
+        wire_command_begin(command, WIRE_OP_MGET);
+        for (uint32_t i = 0; i < lookup->count; i++) {
+            if (is_asked(lookup, i, g, believed)) {
+                command->keys[command->key_count++] = lookup->rows[i].key;
+            }
+        }
+        if (command->key_count > 0) {
+            ask(snapshot, g, /* leader */ false, lookup->until_us);
+        }
+    }
+    const kv_status status = await_replies(snapshot);
+    for (uint32_t g = 1; g <= snapshot->count && status == KV_OK; g++) {
+        kv_result *result = snapshot->replies[g].result;
+        for (uint32_t i = 0, row = 0; i < lookup->count; i++) {
+            if (is_asked(lookup, i, g, believed) && result->rows[row++].present) {
+                lookup->rows[i] = result->rows[row - 1];
+            }
+        }
+        lookup->kept[lookup->kept_count++] = result;
+        snapshot->replies[g].result = NULL;
+    }
+    forget_replies(snapshot);
+    return status;
+}
+
+static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup *lookup,
+                           kv_result **ret)
+{
+    kv_client *client = snapshot->client;
+    const bool touches = snapshot->touched_us == 0 || kv_now_us() - snapshot->touched_us > TOUCH_US;
+    lookup->count = op->code == KV_OP_MGET ? op->count : 1;
+    for (uint32_t i = 0; i < lookup->count; i++) {
+        const kv_bytes given = op->code == KV_OP_MGET ? op->keys[i] : op->key;
+        const kv_slice key = kv_slice_of(given.data, given.size);
+        if (!wire_range_has(snapshot->range, key)) {
+            kv_set_error(client, "a key is outside the snapshot's range");
+            return KV_INVALID;
+        }
+        lookup->rows[i].key = key;
+        lookup->sought[i] = true;
+        lookup->believed[i] = touches ? 0 : (uint8_t)client_partition_of(client->core, key).value;
+    }
+    kv_status status = look_up(snapshot, lookup, /* believed */ true);
+    for (uint32_t i = 0; i < lookup->count; i++) {
+        lookup->sought[i] = !lookup->rows[i].present;
+    }
+    status = status == KV_OK ? look_up(snapshot, lookup, /* believed */ false) : status;
+    if (status != KV_OK) {
+        return status;
+    }
+    snapshot->touched_us = touches ? kv_now_us() : snapshot->touched_us;
+    return kv_give_rows(client, op->code,
+                        &(kv_result){.count = lookup->count, .rows = lookup->rows}, ret);
+}
+
+static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+{
+    kv_client *client = snapshot->client;
+    struct wire_command *command = &client->command;
+    const struct wire_range range = wire_range_common(wire_command_range(command), snapshot->range);
+    const struct client_aim aim = {.views = snapshot->views + 1, .view_count = snapshot->count};
+    command->keys[0] = range.from;
+    command->keys[1] = range.to;
+    command->number |= WIRE_SCAN_VERSIONS;
+    kv_prepare(client, &aim);
+    snapshot->touched_us = kv_now_us();
+    return kv_execute(client, &(kv_op){.code = op->code, .deadline_us = op->deadline_us}, ret);
+}
+
+/* A node that has left the cluster will never answer. */
+static bool has_lost_a_node(const kv_snapshot *snapshot)
+{
+    bool lost = false;
+    for (uint32_t g = 1; g <= snapshot->count; g++) {
+        lost =
+            lost || client_node_endpoint(snapshot->client->core, snapshot->views[g].node).size == 0;
+    }
+    return lost;
+}
+
+kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result **ret)
+{
+    if (ret != NULL) {
+        *ret = NULL;
+    }
+    if (snapshot == NULL || op == NULL || snapshot->client->in_callback) {
+        return KV_INVALID;
+    }
+    kv_client *client = snapshot->client;
+    const bool of_keys = op->code == KV_OP_GET || op->code == KV_OP_MGET;
+    if (!of_keys && !kv_reads_range(op->code)) {
+        kv_set_error(client, "a snapshot takes only get, mget, scan, reverse scan, keys and count");
+        return KV_INVALID;
+    }
+    kv_status status = kv_check_op(client, op);
+    if (status == KV_OK && of_keys) {
+        struct lookup *lookup = kv_try_alloc(client, sizeof *lookup);
+        if (lookup == NULL) {
+            return KV_CLOSED;
+        }
+        lookup->until_us = kv_deadline_of(client, op);
+        status = read_keys(snapshot, op, lookup, ret);
+        while (lookup->kept_count > 0) {
+            kv_result_free(lookup->kept[--lookup->kept_count]);
+        }
+        kv_free(lookup);
+    } else if (status == KV_OK) {
+        status = read_range(snapshot, op, ret);
+    }
+    if (status == KV_SNAPSHOT_TOO_OLD || (status == KV_UNAVAILABLE && has_lost_a_node(snapshot))) {
+        kv_set_error(client, "a node has dropped its part of the snapshot: it was closed, unread "
+                             "for a minute or over its memory limit, or the node restarted");
+        return KV_SNAPSHOT_TOO_OLD;
+    }
+    return status;
+}
+
+kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **ret)
+{
+    kv_watch_position positions[KV_GROUPS_MAX];
+    uint8_t room[KV_KEY_BYTES_MAX];
+    *ret = NULL;
+    if (snapshot == NULL || prefix.size > KV_KEY_BYTES_MAX) {
+        return KV_INVALID;
+    }
+    if ((snapshot->flags & KV_SNAPSHOT_FOR_WATCH) == 0 ||
+        !wire_range_is_within(wire_range_of_prefix(kv_slice_of(prefix.data, prefix.size), room),
+                              snapshot->range)) {
+        kv_set_error(snapshot->client, "the snapshot must be opened with KV_SNAPSHOT_FOR_WATCH, "
+                                       "and its range must contain the prefix");
+        return KV_INVALID;
+    }
+    for (uint32_t g = 1; g <= snapshot->count; g++) {
+        positions[g - 1] = (kv_watch_position){g, wire_watch_index(snapshot->positions[g] + 1)};
+    }
+    return kv_watch_open(snapshot->client, prefix, positions, snapshot->count,
+                         snapshot->client->timeout_ms, ret);
+}

@@ -1,0 +1,679 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_tx: optimistic transactions. Writes are buffered, each read is checked against all earlier
+ * ones, and the commit is one TXN that is guarded by what was read.
+ * [docs/protocol/snapshots.md, SN12 to SN14, SN19]
+ *
+ * All work runs inside of kv_try, so whatever it allocates hangs on the transaction. */
+#include "client/lib/kv_internal.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* A read without the log fetches the earlier values again; above this many bytes it is ordered. */
+#define REREAD_BYTES_MAX 65536
+
+/* Pauses of kv_transact. */
+#define RETRY_US     1000
+#define RETRY_US_MAX 200000
+
+enum tx_write { TX_UNWRITTEN, TX_PUT, TX_DELETE };
+
+struct tx_key {
+    bool read;
+    uint8_t version_size; /* 0: it was absent */
+    uint8_t version[KV_VERSION_BYTES];
+    enum tx_write write;
+    struct kv_buffer value;
+    size_t size;
+    uint8_t bytes[];
+};
+
+struct tx_range {
+    bool deletes; /* else it was read */
+    struct wire_range range;
+    uint8_t digest[WIRE_DIGEST_BYTES];
+    uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
+};
+
+struct kv_tx {
+    kv_client *client;
+    kv_status failure; /* the first one, which every later call returns */
+    char error[KV_ERROR_BYTES_MAX];
+    bool ended;
+    uint32_t key_count, range_count;
+    uint32_t guards, writes; /* keys and ranges */
+    size_t read_bytes, written_bytes;
+    bool has_life; /* a PUT has fixed the next two */
+    uint32_t ttl_ms;
+    kv_token session;
+
+    /* Of the call that runs. */
+    const kv_op *op;
+    kv_result **ret;
+    kv_status status;
+    uint64_t until_us;
+    uint32_t fetched_count;
+    kv_result *fetched[KV_TXN_STEPS_MAX + 1]; /* that `rows` borrow from */
+
+    /* Only what the counts cover is ever set. */
+    struct tx_key *keys[KV_TXN_STEPS_MAX]; /* ascending */
+    struct tx_range ranges[WIRE_RANGES_MAX];
+    struct wire_row rows[KV_COMMAND_KEYS_MAX];
+    uint32_t wanted[KV_COMMAND_KEYS_MAX]; /* the rows that must come from the store */
+    kv_step steps[KV_TXN_STEPS_MAX + 1];
+};
+
+static kv_slice slice_of(kv_bytes bytes)
+{
+    return kv_slice_of(bytes.data, bytes.size);
+}
+
+static kv_bytes bytes_of(kv_slice slice)
+{
+    return kv_bytes_of(slice.data, slice.size);
+}
+
+static kv_slice name_of(const struct tx_key *key)
+{
+    return kv_slice_of(key->bytes, key->size);
+}
+
+/* ---- What it has read and written ---- */
+
+/* The place of the first key that is not below this one. */
+static uint32_t place_of(const kv_tx *tx, kv_slice key)
+{
+    uint32_t low = 0, high = tx->key_count;
+    while (low < high) {
+        const uint32_t middle = (low + high) / 2;
+        if (kv_slice_compare(name_of(tx->keys[middle]), key) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static struct tx_key *find(const kv_tx *tx, kv_slice key)
+{
+    const uint32_t at = place_of(tx, key);
+    return at < tx->key_count && kv_slice_equal(name_of(tx->keys[at]), key) ? tx->keys[at] : NULL;
+}
+
+static kv_status too_large(kv_tx *tx)
+{
+    kv_set_error(tx->client,
+                 "a transaction has at most %d reads and writes, %d ranges and %d bytes; read a "
+                 "snapshot, or split the transaction",
+                 KV_TXN_STEPS_MAX, WIRE_RANGES_MAX, KV_BODY_BYTES_MAX);
+    return KV_TOO_LARGE;
+}
+
+static bool is_full(const kv_tx *tx)
+{
+    return tx->guards + tx->writes == KV_TXN_STEPS_MAX || tx->key_count == KV_TXN_STEPS_MAX;
+}
+
+/* The transaction is not full. */
+static struct tx_key *add(kv_tx *tx, kv_slice key)
+{
+    const uint32_t at = place_of(tx, key);
+    struct tx_key *added = kv_alloc_zero(1, sizeof *added + key.size);
+    added->size = key.size;
+    memcpy(added->bytes, key.data, key.size);
+    memmove(&tx->keys[at + 1], &tx->keys[at], (tx->key_count++ - at) * sizeof(struct tx_key *));
+    tx->keys[at] = added;
+    return added;
+}
+
+static kv_slice keep_bound(uint8_t to[KV_KEY_BYTES_MAX], kv_slice bound)
+{
+    if (bound.size > 0) {
+        memmove(to, bound.data, bound.size);
+    }
+    return kv_slice_of(to, bound.size);
+}
+
+static bool touch(kv_slice to, kv_slice from)
+{
+    return to.size > 0 && kv_slice_equal(to, from);
+}
+
+/* Pages that follow each other make one guard, because digests add up. */
+static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
+                           struct wire_digest digest)
+{
+    struct tx_range *kept = tx->ranges;
+    for (; kept < tx->ranges + tx->range_count; kept++) {
+        const bool after = touch(kept->range.to, range.from);
+        if (kept->deletes == deletes && (after || touch(range.to, kept->range.from))) {
+            *(after ? &range.from : &range.to) = after ? kept->range.from : kept->range.to;
+            wire_digest_add(&digest, wire_digest_read(kept->digest));
+            break;
+        }
+    }
+    if (kept == tx->ranges + tx->range_count) {
+        if (tx->range_count == WIRE_RANGES_MAX || is_full(tx)) {
+            return too_large(tx);
+        }
+        tx->range_count++;
+        *(deletes ? &tx->writes : &tx->guards) += 1;
+    }
+    kept->deletes = deletes;
+    kept->range.from = keep_bound(kept->from, range.from);
+    kept->range.to = keep_bound(kept->to, range.to);
+    wire_digest_write(digest, kept->digest);
+    return KV_OK;
+}
+
+/* Whether the transaction's own writes decide the key; then *ret is its row. */
+static bool is_overlaid(const kv_tx *tx, kv_slice key, struct wire_row *ret)
+{
+    const struct tx_key *own = find(tx, key);
+    bool overlaid = own != NULL && own->write != TX_UNWRITTEN;
+    *ret = (struct wire_row){.key = key, .present = overlaid && own->write == TX_PUT};
+    if (ret->present) {
+        ret->value = kv_buffer_slice(&own->value);
+    }
+    for (uint32_t i = 0; i < tx->range_count && !overlaid; i++) {
+        overlaid = tx->ranges[i].deletes && wire_range_has(tx->ranges[i].range, key);
+    }
+    return overlaid;
+}
+
+static kv_status conflict(kv_tx *tx)
+{
+    kv_set_error(tx->client, "another client has changed what the transaction read");
+    return KV_CONFLICT;
+}
+
+/* The key was seen with this version, in the same state as all earlier reads. */
+static kv_status note_read(kv_tx *tx, kv_slice key, kv_bytes version, size_t value_size)
+{
+    struct tx_key *known = find(tx, key);
+    if (known != NULL && known->read) {
+        return kv_slice_equal(slice_of(version), kv_slice_of(known->version, known->version_size))
+                   ? KV_OK
+                   : conflict(tx);
+    }
+    if (is_full(tx)) {
+        return too_large(tx);
+    }
+    known = known != NULL ? known : add(tx, key);
+    known->read = true;
+    known->version_size = (uint8_t)version.size;
+    if (version.size > 0) {
+        memcpy(known->version, version.data, version.size);
+    }
+    tx->guards++;
+    tx->read_bytes += value_size;
+    return KV_OK;
+}
+
+/* ---- Requests ---- */
+
+static kv_step range_step(kv_step_code code, const struct tx_range *kept)
+{
+    kv_step step = kv_step_of(code, bytes_of(kept->range.from), bytes_of(kept->range.to));
+    step.expect = kv_bytes_of(kept->digest, sizeof kept->digest);
+    return step;
+}
+
+/* The result stays until the end of the call. */
+static kv_status fetch(kv_tx *tx, kv_op op, const kv_result **ret)
+{
+    kv_result **kept = &tx->fetched[tx->fetched_count++];
+    op.deadline_us = tx->until_us;
+    const kv_status status = kv_execute(tx->client, &op, kept);
+    *ret = *kept;
+    return status;
+}
+
+static void forget_fetched(kv_tx *tx)
+{
+    while (tx->fetched_count > 0) {
+        kv_result_free(tx->fetched[--tx->fetched_count]);
+    }
+}
+
+/* Run the steps that stand after the guards in tx->steps, if all reads still hold. */
+static kv_status run_guarded(kv_tx *tx, kv_op op, const kv_result **ret)
+{
+    kv_step *guard = tx->steps;
+    for (uint32_t i = 0; i < tx->key_count; i++) {
+        const struct tx_key *key = tx->keys[i];
+        if (key->read) {
+            *guard++ = kv_step_of(KV_GUARD_VERSION, bytes_of(name_of(key)),
+                                  kv_bytes_of(key->version, key->version_size));
+        }
+    }
+    for (uint32_t i = 0; i < tx->range_count; i++) {
+        if (!tx->ranges[i].deletes) {
+            *guard++ = range_step(KV_GUARD_RANGE, &tx->ranges[i]);
+        }
+    }
+    op.code = KV_OP_TXN;
+    op.guards = tx->steps;
+    op.guard_count = (uint32_t)(guard - tx->steps);
+    op.steps = tx->steps + tx->guards;
+    op.policy = KV_POLICY_EXCHANGE;
+    const kv_status status = fetch(tx, op, ret);
+    return status == KV_OK && kv_result_number(*ret) == 0 ? conflict(tx) : status;
+}
+
+/* ---- Keys ---- */
+
+/* [SN19] Read the wanted keys and all earlier ones at one moment, without the log. False: that is
+ * not possible. */
+static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
+{
+    kv_client *client = tx->client;
+    struct wire_command *command = &client->command;
+    const kv_result *found = NULL;
+    if (client->sealed != NULL || client_level(client->core).number < WIRE_LEVEL_RANGES ||
+        tx->read_bytes > REREAD_BYTES_MAX || tx->guards + count > KV_COMMAND_KEYS_MAX) {
+        return false;
+    }
+    for (uint32_t i = 0; i < tx->range_count; i++) {
+        if (!tx->ranges[i].deletes) {
+            return false;
+        }
+    }
+    wire_command_begin(command, WIRE_OP_MGET);
+    command->number = WIRE_MGET_VERSIONS;
+    for (uint32_t i = 0; i < count; i++) {
+        command->keys[command->key_count++] = tx->rows[tx->wanted[i]].key;
+    }
+    for (uint32_t i = 0; i < tx->key_count; i++) {
+        if (tx->keys[i]->read) {
+            command->keys[command->key_count++] = name_of(tx->keys[i]);
+        }
+    }
+    client->reordered = false;
+    kv_prepare(client, NULL);
+    if (fetch(tx, (kv_op){.code = KV_OP_MGET, .policy = KV_POLICY_EXCHANGE}, &found) != KV_OK) {
+        return false;
+    }
+    *ret = KV_OK;
+    for (uint32_t i = 0; i < found->count && *ret == KV_OK; i++) {
+        const struct wire_row *row = &found->rows[i];
+        *ret = note_read(tx, row->key, kv_result_version(found, i), row->value.size);
+        if (i < count) {
+            tx->rows[tx->wanted[i]] = (struct wire_row){row->key, row->value, row->present, NULL};
+        }
+    }
+    return true;
+}
+
+/* Each key takes two steps, so many keys take several transactions. */
+static kv_status read_ordered(kv_tx *tx, uint32_t count)
+{
+    kv_status status = KV_OK;
+    for (uint32_t done = 0, part = 0; done < count && status == KV_OK; done += part) {
+        const uint32_t room = (KV_TXN_STEPS_MAX - tx->guards) / 2;
+        const kv_result *found = NULL;
+        if (room == 0) {
+            return too_large(tx);
+        }
+        part = count - done < room ? count - done : room;
+        for (uint32_t i = 0; i < part; i++) {
+            const kv_bytes key = bytes_of(tx->rows[tx->wanted[done + i]].key);
+            tx->steps[tx->guards + 2 * i] = (kv_step){.code = KV_STEP_GET, .key = key};
+            tx->steps[tx->guards + 2 * i + 1] = (kv_step){.code = KV_STEP_STAT, .key = key};
+        }
+        status = run_guarded(tx, (kv_op){.step_count = 2 * part}, &found);
+        for (uint32_t i = 0; i < part && status == KV_OK; i++) {
+            const struct wire_row *row = &found->rows[(size_t)2 * i];
+            tx->rows[tx->wanted[done + i]] = *row;
+            status = note_read(tx, row->key, kv_result_version(found, 2 * i + 1), row->value.size);
+        }
+    }
+    return status;
+}
+
+static kv_status get(kv_tx *tx, const kv_bytes *keys, uint32_t count)
+{
+    kv_status status = KV_OK;
+    uint32_t wanted = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!is_overlaid(tx, slice_of(keys[i]), &tx->rows[i])) {
+            tx->wanted[wanted++] = i;
+        }
+    }
+    if (wanted > 0 && !read_unordered(tx, wanted, &status)) {
+        status = read_ordered(tx, wanted);
+    }
+    return status != KV_OK ? status
+                           : kv_give_rows(tx->client, tx->op->code,
+                                          &(kv_result){.count = count, .rows = tx->rows}, tx->ret);
+}
+
+static void unwrite(kv_tx *tx, struct tx_key *key)
+{
+    tx->writes -= key->write != TX_UNWRITTEN;
+    tx->written_bytes -= key->value.size;
+    key->write = TX_UNWRITTEN;
+    kv_buffer_clear(&key->value);
+}
+
+/* value NULL: delete it. */
+static kv_status set(kv_tx *tx, kv_slice name, const kv_bytes *value)
+{
+    struct tx_key *key = find(tx, name);
+    if (key != NULL) {
+        unwrite(tx, key);
+    }
+    tx->written_bytes += value == NULL ? 0 : value->size;
+    if (is_full(tx) || tx->written_bytes > KV_BODY_BYTES_MAX) {
+        return too_large(tx);
+    }
+    key = key != NULL ? key : add(tx, name);
+    key->write = value == NULL ? TX_DELETE : TX_PUT;
+    tx->writes++;
+    if (value != NULL) {
+        kv_buffer_append(&key->value, value->data, value->size);
+    }
+    return KV_OK;
+}
+
+static kv_status write_keys(kv_tx *tx, const kv_op *op)
+{
+    const bool puts = op->code != KV_OP_DELETE;
+    const bool several = op->code != KV_OP_PUT && op->count > 0;
+    kv_status status = KV_OK;
+    if (puts && tx->has_life &&
+        (op->ttl_ms != tx->ttl_ms || op->session.clock != tx->session.clock)) {
+        kv_set_error(tx->client, "all puts of a transaction must have the same ttl or session");
+        return KV_INVALID;
+    }
+    if (puts) {
+        tx->has_life = true;
+        tx->ttl_ms = op->ttl_ms;
+        tx->session = op->session;
+    }
+    for (uint32_t i = 0; i < (several ? op->count : 1) && status == KV_OK; i++) {
+        const kv_bytes *value = !puts ? NULL : several ? &op->values[i] : &op->value;
+        status = set(tx, slice_of(several ? op->keys[i] : op->key), value);
+    }
+    return status;
+}
+
+/* ---- Ranges ---- */
+
+static kv_status delete_range(kv_tx *tx, struct wire_range range)
+{
+    for (uint32_t i = 0; i < tx->key_count; i++) {
+        if (wire_range_has(range, name_of(tx->keys[i]))) {
+            unwrite(tx, tx->keys[i]);
+        }
+    }
+    return add_range(tx, range, /* deletes */ true, (struct wire_digest){0});
+}
+
+/* A page of the store with the transaction's writes laid over it. */
+struct page {
+    bool reverse;
+    uint32_t limit;
+    struct wire_range rest; /* still to be read */
+    uint8_t bound[KV_KEY_BYTES_MAX];
+    bool more;
+    uint32_t count; /* of tx->rows */
+};
+
+/* The part of the rest up to and including this key. */
+static struct wire_range through(const struct page *page, kv_slice key,
+                                 uint8_t room[KV_KEY_BYTES_MAX])
+{
+    return wire_range_common(page->rest, page->reverse
+                                             ? (struct wire_range){key, {0}}
+                                             : (struct wire_range){{0}, wire_key_after(key, room)});
+}
+
+/* Fill tx->rows from the stored rows and the own keys within `covered`. Returns the last key that
+ * it has passed if the limit has stopped it, else nothing; *digest covers the stored rows so far. */
+static kv_slice merge(kv_tx *tx, struct page *page, const kv_result *stored,
+                      struct wire_range covered, struct wire_digest *digest)
+{
+    const uint32_t first = place_of(tx, covered.from);
+    const uint32_t end = covered.to.size == 0 ? tx->key_count : place_of(tx, covered.to);
+    kv_slice last = {0};
+    page->count = 0;
+    for (uint32_t s = 0, o = 0; s < stored->count || first + o < end;) {
+        if (page->count == page->limit) {
+            return last;
+        }
+        const kv_slice own =
+            first + o < end ? name_of(tx->keys[page->reverse ? end - 1 - o : first + o]) : last;
+        const int order = s == stored->count ? 1
+                          : first + o >= end ? -1
+                          : page->reverse    ? kv_slice_compare(own, stored->rows[s].key)
+                                             : kv_slice_compare(stored->rows[s].key, own);
+        struct wire_row *row = &tx->rows[page->count];
+        last = order <= 0 ? stored->rows[s].key : own;
+        if (!is_overlaid(tx, last, row) && order <= 0) {
+            *row = stored->rows[s];
+        }
+        if (order <= 0) {
+            wire_digest_add_row(digest, last, stored->rows[s++].stat);
+        }
+        o += order >= 0;
+        row->value.size = tx->op->code == KV_OP_KEYS ? 0 : row->value.size;
+        page->count += row->present;
+    }
+    return (kv_slice){0};
+}
+
+/* [SN12, SN14] Read a page, guard what it covers, and check that with all earlier reads. */
+static kv_status read_page(kv_tx *tx, struct page *page)
+{
+    const bool values = tx->op->code == KV_OP_SCAN || page->reverse;
+    const kv_op op = {.code = page->reverse ? KV_OP_SCAN_REVERSE
+                              : values      ? KV_OP_SCAN
+                                            : KV_OP_KEYS,
+                      .from = bytes_of(page->rest.from),
+                      .to = bytes_of(page->rest.to),
+                      .limit = page->limit};
+    const kv_result *stored = NULL, *checked = NULL;
+    struct wire_digest digest = {0};
+    uint8_t room[KV_KEY_BYTES_MAX];
+    forget_fetched(tx);
+    (void)kv_read_op(tx->client, &op); /* its bounds have been checked */
+    tx->client->command.number |= WIRE_SCAN_VERSIONS;
+    kv_prepare(tx->client, NULL);
+    kv_status status = fetch(tx, op, &stored);
+    if (status != KV_OK) {
+        return status;
+    }
+    struct wire_range covered =
+        stored->more ? through(page, stored->rows[stored->count - 1].key, room) : page->rest;
+    const kv_slice cut = merge(tx, page, stored, covered, &digest);
+    covered = cut.size > 0 ? through(page, cut, room) : covered;
+    page->more = stored->more || cut.size > 0;
+    status = add_range(tx, covered, /* deletes */ false, digest);
+    *(page->reverse ? &page->rest.to : &page->rest.from) =
+        keep_bound(page->bound, page->reverse ? covered.from : covered.to);
+    return status == KV_OK ? run_guarded(tx, (kv_op){0}, &checked) : status;
+}
+
+static kv_status scan(kv_tx *tx, const kv_op *op)
+{
+    const bool counts = op->code == KV_OP_COUNT;
+    struct page page = {.reverse = op->code == KV_OP_SCAN_REVERSE,
+                        .limit = counts ? KV_SCAN_ROWS_MAX : tx->client->command.limit,
+                        .rest = {slice_of(op->from), slice_of(op->to)},
+                        .more = true};
+    int64_t total = 0;
+    while (page.more && (counts || page.count == 0)) {
+        const kv_status status = read_page(tx, &page);
+        if (status != KV_OK) {
+            return status;
+        }
+        total += page.count;
+    }
+    kv_result result = {.count = counts ? 0 : page.count,
+                        .more = page.more,
+                        .number = counts ? total : 0,
+                        .rows = tx->rows};
+    return kv_give_rows(tx->client, op->code, &result, tx->ret);
+}
+
+/* ---- Calls ---- */
+
+static kv_status execute(kv_tx *tx)
+{
+    const kv_op *op = tx->op;
+    const kv_status status = kv_read_op(tx->client, op);
+    if (status != KV_OK) {
+        return status;
+    }
+    if (op->token.clock != 0) {
+        kv_set_error(tx->client, "a transaction cannot run under a lock; use kv_txn");
+        return KV_INVALID;
+    }
+    if (op->code == KV_OP_GET || op->code == KV_OP_MGET) {
+        return op->code == KV_OP_GET ? get(tx, &op->key, 1) : get(tx, op->keys, op->count);
+    }
+    if (op->code == KV_OP_PUT || op->code == KV_OP_MPUT || op->code == KV_OP_DELETE) {
+        return write_keys(tx, op);
+    }
+    if (op->code == KV_OP_DELETE_RANGE) {
+        return delete_range(tx, (struct wire_range){slice_of(op->from), slice_of(op->to)});
+    }
+    if (kv_reads_range(op->code)) {
+        return scan(tx, op);
+    }
+    kv_set_error(tx->client, "a transaction takes only reads, put, mput, delete and range deletes");
+    return KV_INVALID;
+}
+
+/* [SN13] */
+static kv_status commit(kv_tx *tx)
+{
+    const kv_result *done = NULL;
+    kv_step *step = tx->steps + tx->guards;
+    for (uint32_t i = 0; i < tx->range_count; i++) {
+        if (tx->ranges[i].deletes) {
+            *step++ = range_step(KV_STEP_DELETE_RANGE, &tx->ranges[i]);
+        }
+    }
+    for (uint32_t i = 0; i < tx->key_count; i++) {
+        const struct tx_key *key = tx->keys[i];
+        if (key->write != TX_UNWRITTEN) {
+            *step++ = kv_step_of(key->write == TX_PUT ? KV_STEP_PUT : KV_STEP_DELETE,
+                                 bytes_of(name_of(key)), bytes_of(kv_buffer_slice(&key->value)));
+        }
+    }
+    const kv_op op = {
+        .step_count = tx->writes, .no_wait = true, .ttl_ms = tx->ttl_ms, .session = tx->session};
+    return tx->writes == 0 ? KV_OK : run_guarded(tx, op, &done);
+}
+
+static void work(kv_client *client, void *context)
+{
+    kv_tx *tx = context;
+    tx->until_us = kv_deadline_of(client, tx->op != NULL ? tx->op : &(kv_op){0});
+    tx->status = tx->op != NULL ? execute(tx) : commit(tx);
+}
+
+/* op NULL: commit. */
+static kv_status call(kv_tx *tx, const kv_op *op, kv_result **ret)
+{
+    if (tx->failure != KV_OK) {
+        memcpy(tx->client->error, tx->error, sizeof tx->error);
+        return tx->failure;
+    }
+    if (tx->ended || tx->client->in_callback) {
+        kv_set_error(tx->client, "the transaction has been committed, or this is a callback");
+        return KV_INVALID;
+    }
+    tx->op = op;
+    tx->ret = ret;
+    tx->status = KV_CLOSED;
+    tx->ended = op == NULL;
+    (void)kv_try(tx->client, work, tx);
+    forget_fetched(tx);
+    if (op != NULL && kv_status_in_doubt(tx->status)) {
+        tx->status = KV_UNAVAILABLE; /* only a commit changes anything */
+    }
+    if (tx->status != KV_OK && tx->status != KV_NOT_FOUND) {
+        tx->failure = tx->status;
+        memcpy(tx->error, tx->client->error, sizeof tx->error);
+    }
+    return tx->status;
+}
+
+kv_status kv_tx_begin(kv_client *client, kv_tx **ret)
+{
+    *ret = NULL;
+    if (client == NULL) {
+        return KV_INVALID;
+    }
+    *ret = client->spent ? NULL : malloc(sizeof **ret);
+    if (*ret == NULL) {
+        kv_spend(client);
+        return KV_CLOSED;
+    }
+    memset(*ret, 0, offsetof(kv_tx, fetched));
+    (*ret)->client = client;
+    return KV_OK;
+}
+
+kv_status kv_tx_execute(kv_tx *tx, const kv_op *op, kv_result **ret)
+{
+    if (ret != NULL) {
+        *ret = NULL;
+    }
+    return tx == NULL || op == NULL ? KV_INVALID : call(tx, op, ret);
+}
+
+kv_status kv_tx_commit(kv_tx *tx)
+{
+    return tx == NULL ? KV_INVALID : call(tx, NULL, NULL);
+}
+
+void kv_tx_free(kv_tx **tx)
+{
+    for (uint32_t i = 0; *tx != NULL && i < (*tx)->key_count; i++) {
+        kv_buffer_close(&(*tx)->keys[i]->value);
+        kv_free((*tx)->keys[i]);
+    }
+    kv_free(*tx);
+    *tx = NULL;
+}
+
+/* Nothing was written, and another attempt may succeed. */
+static bool is_transient(kv_status status)
+{
+    return status == KV_CONFLICT || status == KV_LOCKED || status == KV_UNAVAILABLE;
+}
+
+kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *context), void *context,
+                      uint64_t timeout_ms)
+{
+    if (client == NULL || body == NULL || client->in_callback) {
+        return KV_INVALID;
+    }
+    timeout_ms = timeout_ms == 0 ? client->timeout_ms : timeout_ms;
+    const uint64_t until_us =
+        timeout_ms > UINT32_MAX ? UINT64_MAX : kv_now_us() + timeout_ms * 1000;
+    for (uint64_t pause_us = RETRY_US;; pause_us += pause_us < RETRY_US_MAX ? pause_us : 0) {
+        kv_tx *tx = NULL;
+        kv_status status = kv_tx_begin(client, &tx);
+        if (status != KV_OK) {
+            return status;
+        }
+        status = body(tx, context);
+        if (tx->failure != KV_OK || (status == KV_OK && !tx->ended)) {
+            status = kv_tx_commit(tx); /* a failure goes before what the body made of it */
+        }
+        const bool again = is_transient(tx->failure);
+        kv_tx_free(&tx);
+        const uint64_t delay_us = again ? kv_random() % pause_us : 0;
+        if (!again || kv_now_us() + delay_us >= until_us) {
+            return status;
+        }
+        kv_run_for(client, delay_us);
+    }
+}

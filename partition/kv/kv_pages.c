@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_pages: VIEW, and the reads that give versions: pages in both directions and counts, of the
+ * present rows or of a view, and MGET of a view. [snapshots.md, SN4, SN7, SN9] */
+#include "partition/kv/kv_internal.h"
+#include "partition/store/store_walk.h"
+
+#include <endian.h>
+#include <string.h>
+
+/* Rows that one answer counts: a few milliseconds of the event loop. */
+#define COUNT_ROWS_MAX 16384
+
+_Static_assert(KV_SCAN_BYTES_MAX + KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX +
+                       KV_SCAN_ROWS_MAX * (KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES) +
+                       KV_ANSWER_OVERHEAD_MAX <=
+                   KV_BODY_BYTES_MAX,
+               "a page fits a body");
+
+/* What is read: a view, or the present state. */
+struct source {
+    const struct kv_map *rows, *bonds;
+    struct machine_moment moment;
+};
+
+const uint8_t *kv_row_stat(struct kv_machine *machine, const struct kv_state *state,
+                           struct machine_moment moment)
+{
+    uint8_t *stat = kv_arena_take(&machine->arena, WIRE_ROW_STAT_BYTES);
+    const uint64_t left = htobe64((uint64_t)kv_bond_left_ms(&state->bond, moment));
+    kv_write_stat(state, stat);
+    memcpy(stat + WIRE_STAT_BYTES, &left, sizeof left);
+    return stat;
+}
+
+/* False: the row has expired. */
+static bool state_of(const struct kv_machine *machine, const struct source *source,
+                     const struct kv_map_row *row, struct kv_state *ret)
+{
+    *ret = (struct kv_state){.present = true,
+                             .value = row->value,
+                             .version = row->version,
+                             .bond = kv_bond_kept(&machine->bonds, source->bonds, row->key)};
+    return !kv_bond_hides(&ret->bond, source->moment.cursor);
+}
+
+static void read_page(struct kv_machine *machine, const struct source *source,
+                      struct store_walk *walk, struct wire_answer *ret)
+{
+    const struct wire_command *command = &machine->command;
+    struct kv_map_row row;
+    struct kv_state state;
+    size_t bytes = 0;
+    while (store_walk_next(walk, &row)) {
+        if (!state_of(machine, source, &row, &state)) {
+            continue;
+        }
+        row.value.size = (command->number & WIRE_SCAN_KEYS) != 0 ? 0 : row.value.size;
+        bytes += row.key.size + row.value.size;
+        if (ret->row_count >= command->limit || (bytes > KV_SCAN_BYTES_MAX && ret->row_count > 0)) {
+            ret->more = true;
+            return;
+        }
+        ret->rows[ret->row_count++] = (struct wire_row){
+            row.key, row.value, true, kv_row_stat(machine, &state, source->moment)};
+    }
+}
+
+/* One row: the digest, under the key at which the count goes on if there is more. */
+static void read_count(struct kv_machine *machine, const struct source *source,
+                       struct store_walk *walk, struct wire_answer *ret)
+{
+    uint8_t *bytes = kv_arena_take(&machine->arena, WIRE_DIGEST_BYTES);
+    struct wire_digest digest = {0};
+    struct kv_map_row row;
+    struct kv_state state;
+    for (uint32_t seen = 0; !ret->more && store_walk_next(walk, &row); seen++) {
+        ret->more = seen == COUNT_ROWS_MAX;
+        if (!ret->more && state_of(machine, source, &row, &state)) {
+            kv_digest_row(&digest, &row);
+        }
+    }
+    wire_digest_write(digest, bytes);
+    ret->rows[ret->row_count++] = (struct wire_row){.key = ret->more ? row.key : (kv_slice){0},
+                                                    .value = kv_slice_of(bytes, WIRE_DIGEST_BYTES),
+                                                    .present = true};
+}
+
+/* A key that is absent here may be in another partition's view. */
+static void read_keys(struct kv_machine *machine, const struct source *source,
+                      struct wire_answer *ret)
+{
+    size_t bytes = KV_ANSWER_OVERHEAD_MAX;
+    for (uint32_t i = 0; i < machine->command.key_count; i++) {
+        struct wire_row *found = &ret->rows[ret->row_count++];
+        struct kv_map_row row;
+        struct kv_state state;
+        *found = (struct wire_row){.present = false};
+        if (store_get_kept(machine->rows, source->rows, machine->command.keys[i], &row) &&
+            state_of(machine, source, &row, &state)) {
+            *found = (struct wire_row){.value = row.value,
+                                       .present = true,
+                                       .stat = kv_row_stat(machine, &state, source->moment)};
+        }
+        bytes += found->value.size + KV_ANSWER_ROW_OVERHEAD_MAX + WIRE_ROW_STAT_BYTES;
+    }
+    if (bytes > KV_BODY_BYTES_MAX) {
+        wire_answer_begin(ret, WIRE_VERDICT_TOO_LARGE);
+    }
+}
+
+static bool is_within(const struct wire_command *command, struct wire_range range)
+{
+    if (command->op == WIRE_OP_SCAN) {
+        return wire_range_is_within(wire_command_range(command), range);
+    }
+    bool within = true;
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        within = within && wire_range_has(range, command->keys[i]);
+    }
+    return within;
+}
+
+void kv_pages_read(struct kv_machine *machine, struct wire_answer *ret)
+{
+    const struct wire_command *command = &machine->command;
+    struct source source = {.moment = kv_moment_of(machine)};
+    if (command->view.id != 0) {
+        struct kv_view *view = kv_views_find(&machine->views, command);
+        if (view == NULL || !is_within(command, view->range)) {
+            ret->verdict = WIRE_VERDICT_TOO_OLD;
+            return;
+        }
+        view->read = true;
+        source = (struct source){view->kept[KV_VIEW_ROWS], view->kept[KV_VIEW_BONDS], view->moment};
+    }
+    kv_arena_reset(&machine->arena);
+    if (command->op == WIRE_OP_MGET) {
+        read_keys(machine, &source, ret);
+        return;
+    }
+    struct store_walk walk = {.store = machine->rows,
+                              .kept = source.rows,
+                              .from = command->keys[0],
+                              .to = command->keys[1],
+                              .backward = (command->number & WIRE_SCAN_REVERSE) != 0};
+    store_walk_begin(&walk);
+    if ((command->number & WIRE_SCAN_COUNT) != 0) {
+        read_count(machine, &source, &walk, ret);
+    } else {
+        read_page(machine, &source, &walk, ret);
+    }
+}
+
+void kv_pages_view(struct kv_machine *machine, struct wire_answer *ret)
+{
+    const struct wire_command *command = &machine->command;
+    if ((command->number & WIRE_VIEW_CLOSE) != 0) {
+        kv_views_close(&machine->views, command);
+        return;
+    }
+    const uint64_t position = htobe64(machine->context.position);
+    kv_arena_reset(&machine->arena);
+    ret->number = (int64_t)kv_views_open(&machine->views, command, kv_moment_of(machine));
+    ret->hint = kv_left_span(&machine->left, wire_command_range(command));
+    ret->rows[ret->row_count++] = (struct wire_row){
+        .value = kv_arena_copy(&machine->arena, kv_slice_of(&position, sizeof position)),
+        .present = true};
+}

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_pause: see the header. */
+#include "partition/kv/kv_pause.h"
+
+#include "partition/command/footprint.h"
+
+/* A pause uses up the allowance of so many times its length. */
+#define COST 10
+
+/* Allowance that can be saved up: 25 ms of pauses. */
+#define BURST_US 250000
+
+/* When an opener that finds no room asks again. */
+#define CROWDED_US 10000
+
+static uint32_t find(const struct kv_pause *pause, const struct wire_command *view)
+{
+    uint32_t at = 0;
+    while (at < pause->count && (pause->openers[at].id != view->view.opener ||
+                                 pause->openers[at].user != view->view.user)) {
+        at++;
+    }
+    return at;
+}
+
+uint64_t kv_pause_begin(struct kv_pause *pause, const struct wire_command *view, kv_instant now)
+{
+    if (pause->longest_us == 0 || find(pause, view) < pause->count) {
+        return 0;
+    }
+    if (pause->count == KV_PAUSE_OPENERS_MAX) {
+        return CROWDED_US;
+    }
+    if (!pause->active && !kv_instant_reached(pause->allowed, now)) {
+        return pause->allowed.us - now.us;
+    }
+    pause->began = pause->active ? pause->began : now;
+    pause->active = true;
+    struct kv_pause_opener *opener = &pause->openers[pause->count++];
+    *opener = (struct kv_pause_opener){
+        .id = view->view.opener, .user = view->view.user, .from_size = view->keys[0].size};
+    kv_buffer_append(&opener->bounds, view->keys[0].data, view->keys[0].size);
+    kv_buffer_append(&opener->bounds, view->keys[1].data, view->keys[1].size);
+    return 0;
+}
+
+void kv_pause_resume(struct kv_pause *pause, const struct wire_command *view)
+{
+    const uint32_t at = find(pause, view);
+    if (at < pause->count) {
+        kv_buffer_close(&pause->openers[at].bounds);
+        pause->openers[at] = pause->openers[--pause->count];
+    }
+}
+
+kv_instant kv_pause_deadline(const struct kv_pause *pause)
+{
+    return !pause->active ? KV_INSTANT_NEVER
+                          : kv_instant_add(pause->began, pause->count > 0 ? pause->longest_us : 0);
+}
+
+void kv_pause_tick(struct kv_pause *pause, kv_instant now)
+{
+    if (!pause->active || !kv_instant_reached(kv_pause_deadline(pause), now)) {
+        return;
+    }
+    const uint64_t lasted = now.us - pause->began.us;
+    if (pause->allowed.us + BURST_US < pause->began.us) {
+        pause->allowed.us = pause->began.us - BURST_US;
+    }
+    /* A node that was stopped meanwhile does not pay for that time. */
+    pause->allowed.us += COST * (lasted < pause->longest_us ? lasted : pause->longest_us);
+    kv_pause_close(pause);
+}
+
+static bool changes(const struct wire_command *command, struct wire_range range)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    if (command->op == WIRE_OP_CALL) {
+        return wire_range_meets(wire_range_of_prefix(command->keys[0], room), range);
+    }
+    if (!wire_op_is_access(command->op) && !wire_op_is_per_key(command->op)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < command->key_count; i++) {
+        if (wire_range_has(range, command->keys[i]) &&
+            (wire_command_use(command, i) != WIRE_USE_READ ||
+             command->policy == WIRE_POLICY_MOVE)) {
+            return true;
+        }
+    }
+    return wire_ranges_conflict(&command->ranges, range, /* write */ false);
+}
+
+bool kv_pause_holds(const struct kv_pause *pause, const struct wire_command *command)
+{
+    for (uint32_t i = 0; i < pause->count; i++) {
+        const struct kv_pause_opener *opener = &pause->openers[i];
+        struct wire_range range = {kv_slice_of(opener->bounds.data, opener->from_size), {0}};
+        if (opener->bounds.size > opener->from_size) {
+            range.to = kv_slice_of(opener->bounds.data + opener->from_size,
+                                   opener->bounds.size - opener->from_size);
+        }
+        if (changes(command, range)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void kv_pause_close(struct kv_pause *pause)
+{
+    while (pause->count > 0) {
+        kv_buffer_close(&pause->openers[--pause->count].bounds);
+    }
+    pause->active = false;
+}

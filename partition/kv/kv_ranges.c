@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kv_ranges: a partition's part in the range guards and range deletes of a TXN.
+ * [snapshots.md, SN14 to SN18] The engine's fence keeps the ranges still from vote to execution. */
+#include "partition/kv/kv_internal.h"
+#include "partition/store/store_walk.h"
+
+#include "multicast/wire/message_watch.h"
+
+void kv_digest_row(struct wire_digest *digest, const struct kv_map_row *row)
+{
+    uint8_t stat[WIRE_STAT_BYTES];
+    kv_write_stat(&(struct kv_state){.version = row->version}, stat);
+    wire_digest_add_row(digest, row->key, stat);
+}
+
+/* [SN16] Replicas may remember different departures, so only the leader may judge this. */
+enum wire_verdict kv_ranges_decide(const struct kv_machine *machine)
+{
+    const struct wire_ranges *ranges = &machine->command.ranges;
+    for (uint32_t i = 0; i < ranges->count; i++) {
+        if (kv_left_span(&machine->left, ranges->of[i].range) > ranges->span) {
+            return WIRE_VERDICT_STALE;
+        }
+    }
+    return WIRE_VERDICT_OK;
+}
+
+enum wire_verdict kv_ranges_vote(struct kv_machine *machine)
+{
+    const struct wire_ranges *ranges = &machine->command.ranges;
+    struct placement_vote *own = &machine->own;
+    uint32_t rows[WIRE_RANGE_GUARD + 1] = {0};
+    own->share_count = ranges->count;
+    for (uint32_t i = 0; i < ranges->count; i++) {
+        const struct wire_range_step *step = &ranges->of[i];
+        struct store_walk walk = {
+            .store = machine->rows, .from = step->range.from, .to = step->range.to};
+        struct kv_map_row row;
+        own->shares[i] = (struct wire_digest){0};
+        store_walk_begin(&walk);
+        while (store_walk_next(&walk, &row) && ++rows[step->use] <= WIRE_RANGE_ROWS_MAX) {
+            if (!kv_is_hidden(machine, row.key)) {
+                kv_digest_row(&own->shares[i], &row);
+            }
+        }
+    }
+    for (uint32_t branch = 0; branch < WIRE_BRANCHES; branch++) {
+        if (rows[branch] > WIRE_RANGE_ROWS_MAX) {
+            own->branches[branch] = (struct placement_branch){.verdict = WIRE_VERDICT_TOO_LARGE};
+        }
+        machine->range_rows[branch] = rows[branch];
+    }
+    return rows[WIRE_RANGE_GUARD] > WIRE_RANGE_ROWS_MAX ? WIRE_VERDICT_TOO_LARGE : WIRE_VERDICT_OK;
+}
+
+static void remove_watched(void *machine, kv_slice key)
+{
+    (void)kv_remove_row(machine, key);
+}
+
+static void remove_unwatched(void *state, kv_slice key)
+{
+    struct kv_machine *machine = state;
+    (void)store_remove(machine->rows, key);
+    kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
+    kv_note_removal(machine);
+}
+
+static void remove_stub(void *machine, kv_slice key)
+{
+    kv_drop_stub(machine, key);
+}
+
+void kv_ranges_execute(struct kv_machine *machine)
+{
+    const struct wire_command *command = &machine->command;
+    const enum wire_branch branch = placement_branch_of(&machine->tally);
+    const bool watched =
+        machine->range_rows[branch] + wire_command_steps(command, branch) <= WIRE_WATCH_PLACES;
+    for (uint32_t i = 0; i < command->ranges.count && !watched; i++) {
+        if (command->ranges.of[i].use == (enum wire_range_use)branch) {
+            kv_changes_add_gap(&machine->changes, machine->context.position,
+                               command->ranges.of[i].range);
+        }
+    }
+    placement_delete_ranges(&machine->tally, machine->rows,
+                            watched ? remove_watched : remove_unwatched, machine);
+    placement_delete_ranges(&machine->tally, machine->stubs, remove_stub, machine);
+}
