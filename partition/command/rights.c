@@ -4,6 +4,33 @@
  * the procedure can touch. A shared lock is for writers because it holds writers up. */
 #include "partition/command/rights.h"
 
+#include <string.h>
+
+/* A gateway keeps a user's key of another Redis database, and the pages of a large collection, under
+ * this prefix, a letter, a fixed number of bytes and then the user's key. [gate.md, R24] */
+#define GATE_PREFIX "\0kvgate\0"
+enum { GATE_DATABASE_BYTES = 10, GATE_RECORD_BYTES = 18, GATE_PAGE_BYTES = 38 };
+
+/* How many bytes stand before the user's key. */
+static size_t gate_front(kv_slice key)
+{
+    const size_t at = sizeof GATE_PREFIX - 1;
+    const int letter = key.size > at && memcmp(key.data, GATE_PREFIX, at) == 0 ? key.data[at] : 0;
+    const size_t front = letter == 'D'   ? GATE_DATABASE_BYTES
+                         : letter == 'G' ? GATE_RECORD_BYTES
+                         : letter == 'P' ? GATE_PAGE_BYTES
+                                         : 0;
+    return front <= key.size ? front : 0;
+}
+
+static bool reaches_key(const struct wire_user *user, kv_slice key)
+{
+    const size_t front = gate_front(key);
+    return wire_prefixes_reach(user->prefixes, user->prefix_count, key) ||
+           (front > 0 && wire_prefixes_reach(user->prefixes, user->prefix_count,
+                                             kv_slice_of(key.data + front, key.size - front)));
+}
+
 static bool changes_anything(const struct wire_command *command)
 {
     bool changes = command->policy == WIRE_POLICY_MOVE || wire_ranges_delete(&command->ranges);
@@ -50,7 +77,7 @@ const char *wire_command_forbidden(const struct wire_command *command, const str
     }
     for (uint32_t i = 0; i < command->key_count && !ranged && !wire_op_lists_keys(command->op);
          i++) {
-        if (!wire_prefixes_reach(user->prefixes, user->prefix_count, command->keys[i])) {
+        if (!reaches_key(user, command->keys[i])) {
             return "a key is outside the user's prefixes";
         }
     }
@@ -67,6 +94,21 @@ bool wire_command_narrow(struct wire_command *command, const struct wire_user *u
         command->values[i] = user->prefixes[i];
     }
     return true;
+}
+
+void wire_command_enter_database(struct wire_command *command, struct wire_database_prefixes *room)
+{
+    if (command->key_count == 0 || gate_front(command->keys[0]) != GATE_DATABASE_BYTES) {
+        return;
+    }
+    for (uint32_t i = 0; i < command->value_count; i++) {
+        const kv_slice prefix = command->values[i];
+        if (prefix.size > 0 && GATE_DATABASE_BYTES + prefix.size <= KV_KEY_BYTES_MAX) {
+            memcpy(room->bytes[i], command->keys[0].data, GATE_DATABASE_BYTES);
+            memcpy(room->bytes[i] + GATE_DATABASE_BYTES, prefix.data, prefix.size);
+            command->values[i] = kv_slice_of(room->bytes[i], GATE_DATABASE_BYTES + prefix.size);
+        }
+    }
 }
 
 bool wire_command_next_shown(const struct wire_command *command, kv_slice key, kv_slice *ret)

@@ -18,6 +18,14 @@ const char *wire_command_forbidden(const struct wire_command *command,
  * False: there was nothing to change. */
 bool wire_command_narrow(struct wire_command *command, const struct wire_user *user);
 
+struct wire_database_prefixes {
+    uint8_t bytes[WIRE_USER_PREFIXES_MAX][KV_KEY_BYTES_MAX];
+};
+
+/* After narrowing: if the read starts in one of a gateway's Redis databases 1 to 15, its prefixes
+ * apply to the keys of that database. It borrows the room then. */
+void wire_command_enter_database(struct wire_command *command, struct wire_database_prefixes *room);
+
 static inline bool wire_command_shows(const struct wire_command *command, kv_slice key)
 {
     return command->value_count == 0 ||

@@ -45,6 +45,20 @@ class Closed(Case):
         wire("reset")
         self.assertRegex(wire("get", "made"), b"^-NOAUTH")
 
+    def test_prefixes_hold_in_databases_scripts_and_pages(self):
+        add_user("dora", "writer", "--prefix", "dora/")
+        add_user("carl", "writer")
+        dora, carl = (Wire(self.started["redis"]) for _ in range(2))
+        for wire, name in ((dora, "dora"), (carl, "carl")):
+            self.assertEqual([wire("auth", name, "secret"), wire("select", 3)], [b"+OK"] * 2)
+            self.assertEqual(wire("sadd", f"{name}/set", *range(5000)), b":5000")
+        self.assertEqual([dora("keys", "*"), dora("dbsize"), dora("rename", "dora/set", "dora/new")], [[b"*", b"$dora/set"], b":1", b"+OK"])
+        for words in [("scard", "carl/set"), ("blpop", "carl/list", 0), ("eval", "redis.call('del', 'dora/new') return redis.pcall('del', 'carl/set')", 0)]:
+            self.assertRegex(dora(*words), b"^-NOPERM")
+        other = self.log_in("dora")
+        self.assertEqual([other("keys", "*"), other("select", 3), len(other("smembers", "dora/new"))], [[b"*"], b"+OK", 5001])
+        self.assertEqual([dora("flushall"), dora("dbsize"), carl("scard", "carl/set")], [b"+OK", b":0", b":5000"])
+
     def test_roles_and_prefixes_hold(self):
         add_user("ann", "writer", "--prefix", "shop/")
         add_user("bob", "reader", "--prefix", "shop/")

@@ -63,7 +63,12 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
         command->number = permit->number;
     }
     command->view.user = permit->number;
-    if (wire_command_narrow(command, permit->user) || wire_command_has_view(command) ||
+    struct wire_database_prefixes prefixes;
+    const bool narrowed = wire_command_narrow(command, permit->user);
+    if (narrowed) {
+        wire_command_enter_database(command, &prefixes);
+    }
+    if (narrowed || wire_command_has_view(command) ||
         (command->op == WIRE_OP_SESSIONS && restricted)) {
         kv_buffer_clear(room);
         wire_command_encode(command, room);
