@@ -25,7 +25,7 @@ kv_library(gate_doors
   redis/batch/bundle.c redis/batch/commit.c redis/batch/direct.c redis/batch/fetch.c redis/batch/queue.c redis/batch/round.c
   redis/batch/recent.c redis/batch/script.c redis/batch/task.c
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/values.c
-  redis/server/census.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c
+  redis/server/census.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c redis/server/wide.c
   redis/server/channels.c redis/server/connection.c redis/server/door.c redis/server/errands.c redis/server/greeting.c
   redis/server/keyspace.c redis/server/procedures.c redis/server/server.c redis/server/session.c
   http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c

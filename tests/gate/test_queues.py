@@ -31,6 +31,23 @@ class Queues(Case):
         one.flushall()
         self.assertEqual((last.dbsize(), self.redis.dbsize()), (0, 0))
 
+    def test_an_mget_of_thousands_of_keys_sees_one_moment(self):
+        one, keys = client(self.gate.redis, db=1), [f"k{i:04}" for i in range(2000)]
+        for half in (keys[:1000], keys[1000:]):
+            one.mset(dict.fromkeys(half, 0))
+        one.sadd("set", 1)
+        self.redis.set("zero", 1)
+        self.assertEqual((one.dbsize(), self.redis.dbsize()), (2001, 1))
+        self.wire("select", 1)
+        self.wire.send(b"".join(pack("multi") + pack("incr", keys[0]) + pack("decr", keys[-1]) + pack("exec") + pack("echo", i) for i in range(300)))
+        for _ in range(20):
+            *values, absent, wrong = one.mget(*keys, "absent", "set")
+            self.assertEqual((len(values), sum(map(int, values)), absent, wrong), (2000, 0, None, None))
+        for key in keys[:6]:
+            one.set(key + "large", bytes(900_000))
+        self.assertEqual(sum(map(len, one.mget(*(key + "large" for key in keys[:6]), *keys[1:-1]))), 6 * 900_000 + 1998)
+        self.assertEqual(len([self.wire.read() for _ in range(1500)]), 1500)
+
     def test_a_write_of_a_pipeline_is_not_seen_before_an_earlier_one(self):
         release = self.hold("first")
         later = [f"later:{i}" for i in range(20)]

@@ -7,6 +7,7 @@
  *   greeting.c    commands about the connection;  server.c  about the gate
  *   errands.c     threads for commands that block;  keyspace.c  those about all keys;  channels.c  subscriptions
  *   waiters.c     BLPOP and its kin;  scripts.c  SCRIPT;  census.c  PUBSUB;  sweeper.c  deletes unused pages
+ *   wide.c        an MGET of very many keys
  *
  * Callbacks only note that a connection has news (door_touch); it is looked at, and freed, in the turn. */
 #ifndef CLIENT_GATE_DOOR_DOOR_INTERNAL_H
@@ -232,6 +233,11 @@ void door_channels_each(const struct door *door,
 
 /* On an errand's thread, as its user. False: the call has its error. */
 bool door_delete_own_keys(struct redis_call *call, kv_slice prefix);
+
+/* ---- wide.c ---- */
+
+/* Make an errand of a bound call that is an MGET with too many keys for one command of the store. */
+void door_maybe_widen(struct redis_call *call);
 
 /* ---- waiters.c ---- */
 

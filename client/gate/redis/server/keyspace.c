@@ -242,12 +242,29 @@ static void run_randomkey(struct redis_call *call)
     walk_close(&walk);
 }
 
+/* Let the nodes count the rest of a walk. They refuse that to a user with prefixes, and cannot do it
+ * below feature level 12; the walk goes on then. */
+static int64_t count_rest(struct walk *walk)
+{
+    const kv_op op = {.code = KV_OP_COUNT,
+                      .from = {walk->from.data, walk->from.size},
+                      .to = {walk->to.data, walk->to.size}};
+    kv_result *result = NULL;
+    walk->more = execute(walk->errand, &op, &result) != KV_OK;
+    const int64_t count = walk->more ? 0 : kv_result_number(result);
+    kv_result_free(result);
+    return count;
+}
+
 static int64_t count_keys(struct walk *walk)
 {
     int64_t count = 0;
-    while (next_page(walk)) {
+    for (bool first = true; next_page(walk); first = false) {
         for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
             count += key_at(walk, row).size > 0;
+        }
+        if (first && walk->more && (walk->of_own || walk->database != 0)) {
+            count += count_rest(walk);
         }
     }
     return count;

@@ -297,6 +297,8 @@ static void take_call(struct door_connection *connection, struct gate_task *task
         connection->queued_end = &call->next;
         connection->queued_bytes += call->bytes;
         redis_status(&task->instead, "QUEUED");
+    } else {
+        door_maybe_widen(call);
     }
 }
 

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* wide: an MGET with more keys than a command of the store takes. It runs as an errand, and reads its
+ * keys in parts from one snapshot of the range that they span. */
+#include <string.h>
+
+#include "client/format/operation.h"
+#include "client/gate/redis/server/door_internal.h"
+
+static kv_status open_snapshot(const struct redis_call *call, kv_client *client, kv_snapshot **ret)
+{
+    kv_slice first = redis_key(call, 0), last = first;
+    struct kv_buffer to = {0};
+    for (uint32_t i = 1; i < redis_key_count(call); i++) {
+        first = kv_slice_compare(redis_key(call, i), first) < 0 ? redis_key(call, i) : first;
+        last = kv_slice_compare(redis_key(call, i), last) > 0 ? redis_key(call, i) : last;
+    }
+    (void)kvctl_key_after(gate_bytes(last), &to); /* after the last of all keys, it stays empty */
+    const kv_status status = kv_snapshot_open(client, gate_bytes(first),
+                                              gate_bytes(kv_buffer_slice(&to)), /* flags */ 0, ret);
+    kv_buffer_close(&to);
+    return status;
+}
+
+/* A part whose values are too large for one answer is halved. */
+static kv_status read_parts(struct redis_call *call, kv_snapshot *snapshot)
+{
+    kv_bytes keys[KV_COMMAND_KEYS_MAX];
+    kv_status status = KV_OK;
+    redis_array(&call->reply, redis_key_count(call));
+    for (uint32_t at = 0, most = KV_COMMAND_KEYS_MAX; at < redis_key_count(call) &&
+                                                      status == KV_OK &&
+                                                      !redis_reply_is_too_large(&call->reply);) {
+        kv_op op = {.code = KV_OP_MGET, .keys = keys};
+        kv_result *result = NULL;
+        for (; op.count < most && at + op.count < redis_key_count(call); op.count++) {
+            keys[op.count] = gate_bytes(redis_key(call, at + op.count));
+        }
+        status = kv_snapshot_execute(snapshot, &op, &result);
+        for (uint32_t row = 0; status == KV_OK && row < op.count; row++, at++) {
+            const kv_slice value = gate_slice(kv_result_value(result, row));
+            if (kv_result_present(result, row) && redis_kind_of(value) == REDIS_STRING) {
+                redis_bulk(&call->reply, value);
+            } else {
+                redis_null(&call->reply);
+            }
+        }
+        kv_result_free(result);
+        if (status == KV_TOO_LARGE && op.count > 1) {
+            most = op.count / 2;
+            status = KV_OK;
+        }
+    }
+    return status;
+}
+
+static void run_wide_mget(struct redis_call *call)
+{
+    struct door_errand *errand = call->context;
+    kv_snapshot *snapshot = NULL;
+    kv_status status = gate_account_take(errand->account, &errand->client);
+    status = status != KV_OK ? status : open_snapshot(call, errand->client, &snapshot);
+    status = status != KV_OK ? status : read_parts(call, snapshot);
+    if (status != KV_OK) {
+        kv_buffer_close(&call->reply.bytes);
+        gate_reply_failure(&call->reply, status, errand->client, /* wrote */ false);
+    } else if (redis_reply_is_too_large(&call->reply)) {
+        kv_buffer_close(&call->reply.bytes);
+        redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
+    }
+    kv_snapshot_close(&snapshot);
+}
+
+void door_maybe_widen(struct redis_call *call)
+{
+    static const struct redis_command wide = {"mget",        -2, REDIS_KEYS_ALL, REDIS_WAY_ERRAND,
+                                              run_wide_mget, 0};
+    if (redis_key_count(call) > KV_COMMAND_KEYS_MAX &&
+        strcmp(call->command->name, wide.name) == 0) {
+        call->command = &wide;
+    }
+}
