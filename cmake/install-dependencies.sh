@@ -6,9 +6,9 @@ set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
 libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev
-liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev"
+liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev libhiredis-dev"
 tests="libcmocka-dev git jq libnghttp2-dev
-libhiredis-dev redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl"
+redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl"
 checks="clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl"
 packages="debhelper"
 redis_apps="python3-django-redis python3-channels-redis python3-celery ruby-sidekiq php-cli php-redis"
@@ -17,7 +17,7 @@ operating="prometheus chromium adduser"
 
 case "${1:-}" in
 --programs) wanted="$programs" ;;
---demo) wanted="$programs libhiredis-dev libnghttp2-dev jq" ;;
+--demo) wanted="$programs libnghttp2-dev jq" ;;
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
 --redis-apps) wanted="$programs $tests $redis_apps" ;;
 --packages) wanted="$programs $packages" ;;

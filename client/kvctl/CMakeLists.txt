@@ -1,4 +1,5 @@
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
+pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 
 # All of kvctl but main, so that the tests can link it with a client of their own.
 kv_library(kvctl_commands
@@ -8,7 +9,7 @@ kv_library(kvctl_commands
   health/health_keys.c health/inspect.c health/records.c health/upgrade.c
   data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/pipe_requests.c data/range.c data/request.c
   data/request_report.c data/session.c data/snapshot.c data/trace.c data/txn_command.c data/watch.c
-  data/export.c data/import.c data/rows.c data/rows_csv.c data/rows_json.c data/transfer.c
+  data/export.c data/import.c data/import_redis.c data/rows.c data/rows_csv.c data/rows_json.c data/transfer.c
   local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c
   local/cluster_remove.c local/cluster_secure.c local/cluster_wait.c local/demo.c local/keygen.c
   local/local_commands.c local/process.c
@@ -16,7 +17,7 @@ kv_library(kvctl_commands
   admin/elastic_rebalance.c admin/placement.c admin/procedures.c admin/procedures_new.c
   admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
   backup/backup.c backup/backup_commands.c backup/backup_series.c backup/restore.c backup/salvage.c
-  LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT)
+  LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)
 target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 

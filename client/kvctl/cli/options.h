@@ -61,6 +61,8 @@
       "the column or field that has the keys; default: key")                                       \
     X(VALUE_COLUMN, "value-column", 0, "NAME|N", TEXT(value_column),                               \
       "the column or field that has the values; default: value")                                   \
+    X(GATEWAY, "gateway", 0, "URL", TEXT(gateway),                                                 \
+      "where a Redis is imported to; default: the local cluster's gateway")                        \
     X(STRICT, "strict", 0, NULL, SWITCH, "reject unknown fields, and exit with 1 if a line fails") \
     X(YES, "yes", 'y', NULL, SWITCH, "do not ask for confirmation")                                \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
@@ -172,7 +174,7 @@ struct kvctl_options {
     uint32_t limit, count, on, to, nodes, partitions, replicas;               /* 0: not given */
     const char *after;                                                        /* NULL: not given */
     const char *keys, *looks;
-    const char *at, *format, *key_column, *value_column;
+    const char *at, *format, *key_column, *value_column, *gateway;
     uint64_t wait_ms;
     const char *identity, *role, *machine;
     const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */

@@ -195,9 +195,9 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl export all.jsonl\n"
      "  kvctl export --prefix user: --format csv\n"},
-    {"import", "FILE|-", 1, 1,
+    {"import", "FILE|-|redis://HOST", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(FORMAT), KVCTL_WITH(DRY_RUN), KVCTL_WITH(IF_ABSENT),
-               KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN)),
+               KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(GATEWAY)),
      0, kvctl_run_import, "store the rows of a file: JSON, CSV, TSV, or the output of etcdctl",
      "Detects the format. A table needs a header with the columns key and value; for other names "
      "use --key-column and --value-column, which take numbers if there is no header. Values stay "
@@ -205,9 +205,14 @@ static const struct kvctl_command commands[] = {
      "interruption. Each row that is not stored is named by its line, and makes the exit code 1. "
      "--dry-run only reads the file.\n"
      "\n"
+     "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] copies a running Redis through a gateway, "
+     "with "
+     "its types, databases and expiry times. Stop its writers first.\n"
+     "\n"
      "  kvctl import all.jsonl\n"
      "  kvctl import people.csv --key-column id --value-column name --dry-run\n"
-     "  etcdctl get --prefix '' -o json | kvctl import -\n"},
+     "  etcdctl get --prefix '' -o json | kvctl import -\n"
+     "  kvctl import redis://old.example.org --gateway redis://127.0.0.1:6379\n"},
     {"pipe", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT)), 0, kvctl_run_pipe,
      "run JSON operations from stdin concurrently, one per line",
      "Each line of stdin is one operation, each line of stdout one answer, in the order in which "

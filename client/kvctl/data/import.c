@@ -8,6 +8,7 @@
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/import_redis.h"
 #include "client/kvctl/data/rows.h"
 #include "client/kvctl/data/transfer.h"
 
@@ -415,6 +416,12 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
                                  const struct kvctl_options *options)
 {
     const char *path = kvctl_arguments_of(command, options).words[0];
+    if (kvctl_is_redis_url(path)) {
+        return kvctl_import_redis(options, path);
+    }
+    if (options->gateway != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "import: --gateway needs a redis:// source");
+    }
     const bool is_stdin = strcmp(path, "-") == 0;
     const int descriptor = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     struct stat file;

@@ -1,0 +1,646 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* import_redis: a Redis client of both ends. It scans each database, reads each key in parts with
+ * the commands of its type, and pipelines the commands that build the key anew. */
+#include "client/kvctl/data/import_redis.h"
+
+#include <ctype.h>
+#include <hiredis/hiredis.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/kvctl/cli/target.h"
+#include "client/kvctl/data/transfer.h"
+#include "multicast/file/file.h"
+
+#define SCHEME             "redis://"
+#define DEFAULT_PORT       6379
+#define URL_BYTES_MAX      1024
+#define TIMEOUT_MS_DEFAULT 60000
+
+/* Redis has 16 unless it is configured otherwise. */
+#define DATABASES_MAX 1024
+
+/* Of one read at the source. */
+#define PAGE_KEYS  500
+#define PART_ITEMS 1000
+
+/* Of one command at the gateway, and of the commands without a reply. Large commands rewrite each
+ * page of a collection less often. */
+#define COMMAND_WORDS_MAX 120000
+#define COMMAND_BYTES_MAX (2 * 1024 * 1024)
+#define PENDING_MAX       1000
+
+/* Failed keys that are named. */
+#define NAMED_MAX 20
+
+struct end {
+    const char *role;
+    char url[URL_BYTES_MAX];
+    const char *host, *user, *password; /* the last two may be NULL */
+    long port, database;                /* database -1: not given */
+    redisContext *context;
+};
+
+struct key {
+    kv_slice name;
+    char type[16];
+    int64_t ttl_ms;
+    bool begun;          /* it has been deleted at the gateway */
+    bool absent, failed; /* absent: it has expired or was deleted meanwhile */
+};
+
+struct copy {
+    const struct kvctl_options *options;
+    struct end source, gateway; /* with --dry-run the latter has no context */
+    enum kvctl_exit code;       /* not OK: it has stopped, and said why */
+    long database;
+    uint64_t copied, failed;
+    struct kvctl_transfer progress;
+    struct kv_buffer words; /* of the next command, as RESP */
+    size_t word_count;
+    struct key *pending[PENDING_MAX];
+    size_t pending_count, pending_bytes;
+};
+
+bool kvctl_is_redis_url(const char *source)
+{
+    return strncmp(source, SCHEME, strlen(SCHEME)) == 0 ||
+           strncmp(source, "rediss://", strlen("rediss://")) == 0;
+}
+
+/* ---- Connections ---- */
+
+static char *percent_decode(char *text)
+{
+    char *to = text;
+    for (const char *from = text; *from != '\0'; from++) {
+        if (from[0] == '%' && isxdigit((unsigned char)from[1]) &&
+            isxdigit((unsigned char)from[2])) {
+            *to++ = (char)strtol((char[]){from[1], from[2], '\0'}, NULL, 16);
+            from += 2;
+        } else {
+            *to++ = *from;
+        }
+    }
+    *to = '\0';
+    return text;
+}
+
+/* Cut a text at a separator, and read the number after it, if there is one. */
+static bool take_number(char *separator, long most, long *ret)
+{
+    char *end = NULL;
+    if (separator == NULL) {
+        return true;
+    }
+    *separator++ = '\0';
+    if (*separator != '\0') {
+        *ret = strtol(separator, &end, 10);
+    }
+    return end == NULL || (*end == '\0' && *ret >= 0 && *ret <= most);
+}
+
+/* redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE] */
+static bool parse_url(const char *url, struct end *ret)
+{
+    if (strncmp(url, SCHEME, strlen(SCHEME)) != 0 || strlen(url) >= sizeof ret->url) {
+        return false;
+    }
+    snprintf(ret->url, sizeof ret->url, "%s", url + strlen(SCHEME));
+    char *at = strrchr(ret->url, '@'), *host = at == NULL ? ret->url : at + 1;
+    if (at != NULL) {
+        *at = '\0';
+        char *colon = strchr(ret->url, ':');
+        ret->password = percent_decode(colon == NULL ? ret->url : colon + 1);
+        if (colon != NULL && colon != ret->url) {
+            *colon = '\0';
+            ret->user = percent_decode(ret->url);
+        }
+    }
+    char *bracket = host[0] == '[' ? strchr(host, ']') : NULL;
+    ret->host = host + (bracket != NULL);
+    ret->port = DEFAULT_PORT;
+    ret->database = -1;
+    if (bracket != NULL) {
+        *bracket = '\0';
+        host = bracket + 1;
+    }
+    return take_number(strchr(host, '/'), DATABASES_MAX, &ret->database) &&
+           take_number(strchr(host, ':'), UINT16_MAX, &ret->port) && ret->host[0] != '\0';
+}
+
+static void stop(struct copy *copy, const struct end *end, enum kvctl_exit code, const char *why)
+{
+    if (copy->code == KVCTL_EXIT_OK) {
+        kvctl_transfer_clear(&copy->progress);
+        copy->code = kvctl_fail(copy->options, code, "import: %s at %s:%ld: %s", end->role,
+                                end->host, end->port, why);
+    }
+}
+
+/* NULL: the import has stopped. */
+static redisReply *receive(struct copy *copy, const struct end *end)
+{
+    void *reply = NULL;
+    if (copy->code == KVCTL_EXIT_OK && redisGetReply(end->context, &reply) != REDIS_OK) {
+        stop(copy, end, KVCTL_EXIT_FAILURE, end->context->errstr);
+    }
+    return reply;
+}
+
+/* With the format of hiredis. No other reply of that end may be outstanding. */
+static redisReply *ask(struct copy *copy, const struct end *end, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)redisvAppendCommand(end->context, format, arguments);
+    va_end(arguments);
+    return receive(copy, end);
+}
+
+/* Stop unless the reply has this type. It is freed then. */
+static redisReply *require(struct copy *copy, const struct end *end, redisReply *reply, int type)
+{
+    if (reply == NULL || reply->type == type) {
+        return reply;
+    }
+    stop(copy, end, KVCTL_EXIT_FAILURE,
+         reply->type == REDIS_REPLY_ERROR ? reply->str : "it does not answer like Redis");
+    freeReplyObject(reply);
+    return NULL;
+}
+
+/* Keys are deleted at the gateway before they are built, so the two ends must not be one store. */
+static void connect_to(struct copy *copy, struct end *end)
+{
+    const uint64_t ms = kvctl_timeout_ms(copy->options, TIMEOUT_MS_DEFAULT);
+    const struct timeval timeout = {(time_t)(ms / 1000), (suseconds_t)(ms % 1000 * 1000)};
+    end->context = redisConnectWithTimeout(end->host, (int)end->port, timeout);
+    if (end->context == NULL || end->context->err != 0 ||
+        redisSetTimeout(end->context, timeout) != REDIS_OK) {
+        stop(copy, end, KVCTL_EXIT_FAILURE,
+             end->context == NULL ? "out of memory" : end->context->errstr);
+        return;
+    }
+    if (end->password != NULL) {
+        redisReply *reply = end->user == NULL
+                                ? ask(copy, end, "AUTH %s", end->password)
+                                : ask(copy, end, "AUTH %s %s", end->user, end->password);
+        freeReplyObject(require(copy, end, reply, REDIS_REPLY_STATUS));
+    }
+    redisReply *info = require(copy, end, ask(copy, end, "INFO server"), REDIS_REPLY_STRING);
+    if (info != NULL && (strstr(info->str, "kvgate_version:") != NULL) != (end == &copy->gateway)) {
+        stop(copy, end, KVCTL_EXIT_USAGE,
+             end == &copy->gateway ? "it is not a kvgate"
+                                   : "it is a kvgate; copy a cluster with 'kvctl backup'");
+    } else if (info != NULL && strstr(info->str, "redis_mode:cluster") != NULL) {
+        kvctl_warn(copy->options, "import: %s is one node of a Redis Cluster; import each master",
+                   end->host);
+    }
+    freeReplyObject(info);
+}
+
+/* Of a file of the local cluster's gateway: the line after `front`. Empty: there is none. */
+static void read_gate_file(const struct kvctl_options *options, const char *name, const char *front,
+                           char ret[URL_BYTES_MAX / 4])
+{
+    const char *cluster = options->cluster != NULL ? options->cluster : getenv("KV_CLUSTER");
+    struct file_path path;
+    struct kv_buffer text = {0};
+    cluster = cluster == NULL || cluster[0] == '\0' ? "kv-cluster" : cluster;
+    const char *file = strstr(cluster, KVCTL_FILE_NAME);
+    const int size = (int)(file == NULL ? strlen(cluster) : (size_t)(file - cluster));
+    snprintf(path.text, sizeof path.text, "%.*s%sgate/%s", size, cluster, size == 0 ? "" : "/",
+             name);
+    (void)file_load(NULL, path.text, URL_BYTES_MAX / 4, &text, NULL);
+    kv_buffer_append(&text, "", 1);
+    const char *line = (const char *)text.data;
+    line = strncmp(line, front, strlen(front)) == 0 ? line + strlen(front) : "";
+    snprintf(ret, URL_BYTES_MAX / 4, "%.*s", (int)strcspn(line, "\n"), line);
+    kv_buffer_close(&text);
+}
+
+static enum kvctl_exit find_gateway(const struct kvctl_options *options, struct end *ret)
+{
+    char address[URL_BYTES_MAX / 4], password[URL_BYTES_MAX / 4], url[URL_BYTES_MAX];
+    if (options->gateway == NULL) {
+        read_gate_file(options, "addresses", "redis ", address);
+        read_gate_file(options, "password", "", password);
+        if (address[0] == '\0' || options->endpoints != NULL) {
+            return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                              "import: there is no local cluster with a gateway; give --gateway "
+                              "redis://HOST:PORT");
+        }
+        snprintf(url, sizeof url, SCHEME "%s%s%s%s", password[0] == '\0' ? "" : "gate:", password,
+                 password[0] == '\0' ? "" : "@", address);
+    }
+    return parse_url(options->gateway == NULL ? url : options->gateway, ret)
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_USAGE,
+                            "import: --gateway must be redis://[USER:PASSWORD@]HOST[:PORT]");
+}
+
+/* ---- Writing ---- */
+
+static void fail_key(struct copy *copy, struct key *key, const char *why)
+{
+    char name[128];
+    if (!key->failed && ++copy->failed <= NAMED_MAX) {
+        snprintf(name, sizeof name, "%.*s", (int)key->name.size, (const char *)key->name.data);
+        kv_text_tame(name);
+        kvctl_transfer_clear(&copy->progress);
+        kvctl_warn(copy->options, "import: database %ld, key '%s': %s", copy->database, name, why);
+    }
+    key->failed = true;
+}
+
+static void drain(struct copy *copy)
+{
+    for (size_t i = 0; i < copy->pending_count; i++) {
+        redisReply *reply = receive(copy, &copy->gateway);
+        if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+            fail_key(copy, copy->pending[i], reply->str);
+        }
+        freeReplyObject(reply);
+    }
+    copy->pending_count = copy->pending_bytes = 0;
+}
+
+static void add_head(struct kv_buffer *bytes, char type, size_t number)
+{
+    char text[32];
+    kv_buffer_append(bytes, text, (size_t)snprintf(text, sizeof text, "%c%zu\r\n", type, number));
+}
+
+static void add_bulk(struct kv_buffer *bytes, kv_slice word)
+{
+    add_head(bytes, '$', word.size);
+    kv_buffer_append(bytes, word.data, word.size);
+    kv_buffer_append(bytes, "\r\n", 2);
+}
+
+static void add_word(struct copy *copy, kv_slice word)
+{
+    add_bulk(&copy->words, word);
+    copy->word_count++;
+}
+
+static void add_text(struct copy *copy, const char *text)
+{
+    add_word(copy, kv_slice_of_text(text));
+}
+
+static void add_number(struct copy *copy, long long number)
+{
+    char text[32];
+    snprintf(text, sizeof text, "%lld", number);
+    add_text(copy, text);
+}
+
+static kv_slice slice_of(const redisReply *reply)
+{
+    return kv_slice_of(reply->str, reply->str == NULL ? 0 : reply->len);
+}
+
+/* Send a command on a key, with the words that were added if it takes them. */
+static void append(struct copy *copy, struct key *key, const char *name, bool takes_words)
+{
+    struct kv_buffer bytes = {0};
+    add_head(&bytes, '*', 2 + (takes_words ? copy->word_count : 0));
+    add_bulk(&bytes, kv_slice_of_text(name));
+    add_bulk(&bytes, key->name);
+    if (takes_words) {
+        kv_buffer_append(&bytes, copy->words.data, copy->words.size);
+        copy->words.size = copy->word_count = 0;
+    }
+    if (copy->gateway.context != NULL) {
+        (void)redisAppendFormattedCommand(copy->gateway.context, (char *)bytes.data, bytes.size);
+        copy->pending[copy->pending_count++] = key;
+        copy->pending_bytes += bytes.size;
+    }
+    if (copy->pending_count == PENDING_MAX || copy->pending_bytes > COMMAND_BYTES_MAX) {
+        drain(copy);
+    }
+    kv_buffer_close(&bytes);
+}
+
+/* The first one replaces what the gateway has under that key. */
+static void write_part(struct copy *copy, struct key *key, const char *name)
+{
+    if (!key->begun && strcmp(name, "SET") != 0) {
+        append(copy, key, "DEL", /* takes_words */ false);
+    }
+    key->begun = true;
+    append(copy, key, name, /* takes_words */ true);
+}
+
+/* ---- Reading ---- */
+
+/* Whether the reply is an array. Otherwise the key has failed, or the import has stopped. */
+static bool is_array(struct copy *copy, struct key *key, const redisReply *reply, size_t least)
+{
+    if (reply != NULL && (reply->type != REDIS_REPLY_ARRAY || reply->elements < least)) {
+        fail_key(copy, key, reply->type == REDIS_REPLY_ERROR ? reply->str : "unexpected reply");
+    }
+    return reply != NULL && !key->failed && !kvctl_interrupted();
+}
+
+struct type {
+    const char *name, *scan, *add; /* scan NULL: it is read by position */
+    size_t width;                  /* words per item */
+    bool swapped;                  /* the command that adds an item takes its second word first */
+};
+
+static void copy_collection(struct copy *copy, struct key *key, const struct type *type)
+{
+    char cursor[32] = "0";
+    bool more = true;
+    for (long long at = 0; more; at += PART_ITEMS) {
+        redisReply *reply = type->scan == NULL
+                                ? ask(copy, &copy->source, "LRANGE %b %lld %lld", key->name.data,
+                                      key->name.size, at, at + PART_ITEMS - 1)
+                                : ask(copy, &copy->source, "%s %b %s COUNT %d", type->scan,
+                                      key->name.data, key->name.size, cursor, PART_ITEMS);
+        more = is_array(copy, key, reply, type->scan == NULL ? 0 : 2);
+        const redisReply *items = !more || type->scan == NULL ? reply : reply->element[1];
+        for (size_t i = 0; more && i + type->width <= items->elements; i += type->width) {
+            for (size_t word = 0; word < type->width; word++) {
+                add_word(copy, slice_of(items->element[i + (type->swapped ? 1 - word : word)]));
+            }
+            if (copy->word_count >= COMMAND_WORDS_MAX || copy->words.size >= COMMAND_BYTES_MAX) {
+                write_part(copy, key, type->add);
+            }
+        }
+        if (more && type->scan != NULL) {
+            const char *next = reply->element[0]->str;
+            snprintf(cursor, sizeof cursor, "%s", next == NULL ? "0" : next);
+        }
+        more =
+            more && (type->scan == NULL ? items->elements == PART_ITEMS : strcmp(cursor, "0") != 0);
+        freeReplyObject(reply);
+    }
+    if (copy->word_count > 0) {
+        write_part(copy, key, type->add);
+    }
+}
+
+/* A field of XINFO. NULL: this version of Redis has none. */
+static const redisReply *field_of(const redisReply *info, const char *name)
+{
+    for (size_t i = 0; i + 1 < info->elements; i += 2) {
+        if (kv_slice_equal(slice_of(info->element[i]), kv_slice_of_text(name))) {
+            return info->element[i + 1];
+        }
+    }
+    return NULL;
+}
+
+static void copy_counters(struct copy *copy, struct key *key)
+{
+    redisReply *info = ask(copy, &copy->source, "XINFO STREAM %b", key->name.data, key->name.size);
+    const redisReply *last =
+        is_array(copy, key, info, 0) ? field_of(info, "last-generated-id") : NULL;
+    if (last != NULL) {
+        const redisReply *added = field_of(info, "entries-added"),
+                         *groups = field_of(info, "groups");
+        const redisReply *deleted = field_of(info, "max-deleted-entry-id");
+        if (!key->begun) { /* the only way to make an empty stream */
+            for (const char *const *word =
+                     (const char *const[]){"MAXLEN", "0", "0-1", "", "", NULL};
+                 *word != NULL; word++) {
+                add_text(copy, *word);
+            }
+            write_part(copy, key, "XADD");
+        }
+        add_word(copy, slice_of(last));
+        if (added != NULL && deleted != NULL) {
+            add_text(copy, "ENTRIESADDED");
+            add_number(copy, added->integer);
+            add_text(copy, "MAXDELETEDID");
+            add_word(copy, slice_of(deleted));
+        }
+        write_part(copy, key, "XSETID");
+        if (groups != NULL && groups->integer > 0) {
+            fail_key(copy, key, "the stream has consumer groups, which are not supported");
+        }
+    }
+    freeReplyObject(info);
+}
+
+/* Each part after the first starts with the last entry of the one before. */
+static void copy_stream(struct copy *copy, struct key *key)
+{
+    char from[64] = "-";
+    for (bool more = true; more;) {
+        redisReply *reply = ask(copy, &copy->source, "XRANGE %b %s + COUNT %d", key->name.data,
+                                key->name.size, from, PART_ITEMS);
+        more = is_array(copy, key, reply, 0);
+        for (size_t i = 0; more && i < reply->elements; i++) {
+            const redisReply *entry = reply->element[i];
+            more = is_array(copy, key, entry, 2) && entry->element[0]->str != NULL;
+            if (!more || strcmp(entry->element[0]->str, from) == 0) {
+                continue;
+            }
+            snprintf(from, sizeof from, "%s", entry->element[0]->str);
+            add_text(copy, from);
+            for (size_t word = 0; word < entry->element[1]->elements; word++) {
+                add_word(copy, slice_of(entry->element[1]->element[word]));
+            }
+            write_part(copy, key, "XADD");
+        }
+        more = more && reply->elements == PART_ITEMS;
+        freeReplyObject(reply);
+    }
+    copy_counters(copy, key);
+}
+
+static void copy_string(struct copy *copy, struct key *key)
+{
+    redisReply *reply = ask(copy, &copy->source, "GET %b", key->name.data, key->name.size);
+    if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+        add_word(copy, slice_of(reply));
+        write_part(copy, key, "SET");
+    } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+        fail_key(copy, key, reply->str);
+    }
+    freeReplyObject(reply);
+}
+
+/* The time to live was read at `read_us`. It is relative, so the clocks of the two ends may differ. */
+static void copy_key(struct copy *copy, struct key *key, uint64_t read_us)
+{
+    static const struct type types[] = {{"hash", "HSCAN", "HSET", 2, false},
+                                        {"set", "SSCAN", "SADD", 1, false},
+                                        {"zset", "ZSCAN", "ZADD", 2, true},
+                                        {"list", NULL, "RPUSH", 1, false},
+                                        {0}};
+    const struct type *type = types;
+    while (type->name != NULL && strcmp(type->name, key->type) != 0) {
+        type++;
+    }
+    if (type->name != NULL) {
+        copy_collection(copy, key, type);
+    } else if (strcmp(key->type, "string") == 0) {
+        copy_string(copy, key);
+    } else if (strcmp(key->type, "stream") == 0) {
+        copy_stream(copy, key);
+    } else if (strcmp(key->type, "none") != 0) {
+        fail_key(copy, key, "its type belongs to a module, which the gateway does not have");
+    }
+    key->absent = !key->begun;
+    if (key->ttl_ms >= 0 && key->begun) {
+        add_number(copy, key->ttl_ms - (int64_t)(kv_now_us() - read_us) / 1000);
+        append(copy, key, "PEXPIRE", /* takes_words */ true);
+    }
+}
+
+/* A collection that has failed is deleted, because a part of it would pass for the whole. */
+static void copy_page(struct copy *copy, const redisReply *names)
+{
+    struct key *keys = kv_alloc_zero(names->elements + 1, sizeof *keys);
+    struct key *const end = keys + names->elements;
+    for (struct key *key = keys; key < end; key++) {
+        key->name = slice_of(names->element[key - keys]);
+        (void)redisAppendCommand(copy->source.context, "TYPE %b", key->name.data, key->name.size);
+        (void)redisAppendCommand(copy->source.context, "PTTL %b", key->name.data, key->name.size);
+    }
+    for (struct key *key = keys; key < end; key++) {
+        redisReply *type =
+            require(copy, &copy->source, receive(copy, &copy->source), REDIS_REPLY_STATUS);
+        redisReply *ttl =
+            require(copy, &copy->source, receive(copy, &copy->source), REDIS_REPLY_INTEGER);
+        snprintf(key->type, sizeof key->type, "%s", type == NULL ? "none" : type->str);
+        key->ttl_ms = ttl == NULL ? -1 : ttl->integer;
+        freeReplyObject(type);
+        freeReplyObject(ttl);
+    }
+    const uint64_t read_us = kv_now_us();
+    for (struct key *key = keys; key < end && copy->code == KVCTL_EXIT_OK; key++) {
+        copy_key(copy, key, read_us);
+    }
+    drain(copy);
+    for (struct key *key = keys; key < end; key++) {
+        copy->copied += !key->absent && !key->failed;
+        if (key->failed && key->begun && strcmp(key->type, "string") != 0) {
+            append(copy, key, "DEL", /* takes_words */ false);
+        }
+    }
+    drain(copy);
+    kv_free(keys);
+}
+
+/* The gateway selects it only when there is a key: it has fewer databases than Redis may have. */
+static void copy_database(struct copy *copy)
+{
+    const long target = copy->gateway.database >= 0 ? copy->gateway.database : copy->database;
+    char cursor[32] = "0";
+    bool selected = copy->gateway.context == NULL;
+    do {
+        redisReply *page = require(copy, &copy->source,
+                                   ask(copy, &copy->source, "SCAN %s COUNT %d", cursor, PAGE_KEYS),
+                                   REDIS_REPLY_ARRAY);
+        if (page == NULL || page->elements != 2 || page->element[0]->str == NULL) {
+            stop(copy, &copy->source, KVCTL_EXIT_FAILURE, "it does not answer like Redis");
+            freeReplyObject(page);
+            return;
+        }
+        if (!selected && page->element[1]->elements > 0) {
+            freeReplyObject(require(copy, &copy->gateway,
+                                    ask(copy, &copy->gateway, "SELECT %ld", target),
+                                    REDIS_REPLY_STATUS));
+            selected = true;
+        }
+        copy_page(copy, page->element[1]);
+        snprintf(cursor, sizeof cursor, "%s", page->element[0]->str);
+        freeReplyObject(page);
+        kvctl_transfer_tell(&copy->progress, copy->copied, 0);
+        if (kvctl_interrupted()) {
+            stop(copy, &copy->source, KVCTL_EXIT_FAILURE, "interrupted; run the import again");
+        }
+    } while (copy->code == KVCTL_EXIT_OK && strcmp(cursor, "0") != 0);
+}
+
+static void copy_databases(struct copy *copy)
+{
+    const long given = copy->source.database;
+    for (copy->database = given < 0 ? 0 : given;
+         copy->code == KVCTL_EXIT_OK && copy->database <= (given < 0 ? DATABASES_MAX : given);
+         copy->database++) {
+        if (copy->database > 0) {
+            redisReply *reply = ask(copy, &copy->source, "SELECT %ld", copy->database);
+            const bool ends = given < 0 && reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+                              strncmp(reply->str, "NOPERM", strlen("NOPERM")) != 0;
+            freeReplyObject(ends ? reply : require(copy, &copy->source, reply, REDIS_REPLY_STATUS));
+            if (ends) {
+                return;
+            }
+        }
+        copy_database(copy);
+    }
+}
+
+static enum kvctl_exit report(const struct copy *copy)
+{
+    const struct kvctl_options *options = copy->options;
+    if (options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout,
+                         json_pack("{ss ss sI sI}", "op", "import", "status",
+                                   copy->failed == 0 ? "ok" : "failed", "stored",
+                                   (json_int_t)copy->copied, "failed", (json_int_t)copy->failed));
+    } else if (!kvctl_given(options, KVCTL_OPTION_QUIET)) {
+        printf("%s %" PRIu64 " key%s\n", copy->gateway.context == NULL ? "would store" : "stored",
+               copy->copied, copy->copied == 1 ? "" : "s");
+    }
+    return copy->failed == 0
+               ? KVCTL_EXIT_OK
+               : kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                            "import: keys that were not stored: %" PRIu64, copy->failed);
+}
+
+static enum kvctl_exit prepare(struct copy *copy, const char *source)
+{
+    const struct kvctl_options *options = copy->options;
+    if (!parse_url(source, &copy->source)) {
+        return kvctl_fail(
+            options, KVCTL_EXIT_USAGE,
+            "import: the source must be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; "
+            "TLS is not supported");
+    }
+    if (kvctl_given(options, KVCTL_OPTION_IF_ABSENT) || options->format != NULL ||
+        options->key_column != NULL || options->value_column != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "import: --if-absent, --format and the columns apply only to files");
+    }
+    const enum kvctl_exit code = kvctl_given(options, KVCTL_OPTION_DRY_RUN)
+                                     ? KVCTL_EXIT_OK
+                                     : find_gateway(options, &copy->gateway);
+    return code == KVCTL_EXIT_OK && copy->gateway.database >= 0 && copy->source.database < 0
+               ? kvctl_fail(options, KVCTL_EXIT_USAGE,
+                            "import: --gateway names a database, so the source must name one, too")
+               : code;
+}
+
+enum kvctl_exit kvctl_import_redis(const struct kvctl_options *options, const char *source)
+{
+    struct copy copy = {.options = options,
+                        .source.role = "the source",
+                        .gateway = {.role = "the gateway", .database = -1}};
+    copy.code = prepare(&copy, source);
+    kvctl_catch_signals();
+    kvctl_transfer_begin(&copy.progress, options, "import", 0);
+    if (copy.code == KVCTL_EXIT_OK) {
+        connect_to(&copy, &copy.source);
+    }
+    if (copy.code == KVCTL_EXIT_OK && copy.gateway.host != NULL) {
+        connect_to(&copy, &copy.gateway);
+    }
+    copy_databases(&copy);
+    kvctl_transfer_clear(&copy.progress);
+    const enum kvctl_exit code = copy.code == KVCTL_EXIT_OK ? report(&copy) : copy.code;
+    redisFree(copy.source.context);
+    redisFree(copy.gateway.context);
+    kv_buffer_close(&copy.words);
+    return kvctl_flush(options, code);
+}
