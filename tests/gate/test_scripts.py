@@ -63,7 +63,8 @@ class Scripts(Case):
         self.wire.send(pack("eval", "redis.call('set', 'k', 1) while true do pcall(string.find, ('a'):rep(999), ('.-'):rep(9) .. 'b') end", 0))
         self.assertEqual(ann.eval("return redis.call('incr', 'n')", 0), 2)
         self.assertRegex(self.wire.read(), b"^-ERR.*5 s; nothing was changed")
-        self.assertRegex(self.wire("eval", "redis.call('set', 'm', 1) local t = {} pcall(function() for i = 1, 80 do t[i] = ('x'):rep(2^20) .. i end end) return 1", 0), b"^-ERR.*64 MiB; nothing was changed")
+        greedy = "redis.call('set', 'm', 1) local t = {} pcall(function() for i = 1, 80 do t[i] = ('x'):rep(2^20) .. i end end) return 1"
+        self.assertRegex(self.wire("eval", greedy, 0), b"^-ERR.*64 MiB; nothing was changed")
         self.assertEqual(self.redis.eval("return redis.call('exists', 'k', 'm')", 0), 0)
 
     def processes(self):
