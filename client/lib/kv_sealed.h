@@ -12,8 +12,9 @@
 #include "multicast/wire/message.h"
 
 #define KV_SEALED_UNSUPPORTED                                                                      \
-    "a BFT service supports no locks, watches, moves or users; ttl, lease sessions and "           \
-    "procedures need replicas of version 0.3, and a client that has connected since their upgrade"
+    "a BFT service supports no locks, watches, moves, users, snapshots, range guards, atomic "     \
+    "range deletes, or reverse scans; ttl, lease sessions and procedures need "                    \
+    "replicas of version 0.3, and a client that has connected since their upgrade"
 
 struct kv_sealed;
 

@@ -125,6 +125,15 @@ static bool is_about_lease(const struct wire_command *command)
             command->number == 0);
 }
 
+/* Snapshots and ranges are not replicated here. Release 0.2 cannot decode any of these forms, so
+ * every replica has to give them the outcome of a command that cannot be decoded. */
+static bool has_newer_form(const struct wire_command *command)
+{
+    return command->ranges.count > 0 || wire_command_has_view(command) ||
+           wire_command_is_page(command) || command->trimmed_for.value != 0 ||
+           (command->op == WIRE_OP_MGET && command->number != 0);
+}
+
 /* [rule 22] What a session was once refused it is always refused, or a liar could replay a command
  * that its client takes for never executed. So only sessions after the first settings get more. */
 static bool is_served(const struct sealed_store *store, const struct sealed_call *call)
@@ -140,8 +149,7 @@ static bool is_served(const struct sealed_store *store, const struct sealed_call
     bool served =
         (wire_op_has(command->op, WIRE_TRAIT_BFT) || (more && command->op == WIRE_OP_CALL)) &&
         !command->exec && command->policy == WIRE_POLICY_EXCHANGE && command->home_count == 0 &&
-        !wire_command_has_token(command) && command->ranges.count == 0 &&
-        !wire_command_has_view(command) && !wire_command_is_page(command) &&
+        !wire_command_has_token(command) && !has_newer_form(command) &&
         (more || (command->ttl_ms == 0 && !wire_command_has_session(command)));
     for (uint32_t i = 0; i < steps; i++) {
         served = served && command->steps[i].kind != WIRE_STEP_END &&
