@@ -294,6 +294,81 @@ static void a_missing_procedure_file_decides_no_answer(void **unused)
     sealed_store_destroy(store);
 }
 
+/* Release 0.2 cannot decode these, so any other outcome would differ from that of its replicas. */
+static void snapshots_and_ranges_are_refused(void **unused)
+{
+    enum { VIEW, PAGE, VIEWED, STAMPED, VERSIONS, RANGE, TRIMMED, FORMS };
+    const struct member_application store = sealed_store_new();
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    configure(store);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    for (uint32_t form = 0; form < FORMS; form++) {
+        static const enum wire_op ops[FORMS] = {WIRE_OP_VIEW, WIRE_OP_SCAN, WIRE_OP_MGET,
+                                                WIRE_OP_MGET, WIRE_OP_MGET, WIRE_OP_TXN,
+                                                WIRE_OP_MPUT};
+        static const int64_t numbers[FORMS] = {[PAGE] = WIRE_SCAN_VERSIONS,
+                                               [STAMPED] = WIRE_MGET_STAMPED,
+                                               [VERSIONS] = WIRE_MGET_VERSIONS};
+        wire_command_begin(&command, ops[form]);
+        command.keys[0] = command.values[0] = kv_slice_of_text("a");
+        command.keys[1] = kv_slice_of_text("b");
+        command.key_count = form <= PAGE ? 2 : form != RANGE;
+        command.number = numbers[form];
+        command.limit = form == PAGE;
+        command.view.id = form == VIEWED;
+        command.ranges.count = form == RANGE;
+        command.ranges.of[0].use = WIRE_RANGE_DELETE_THEN;
+        command.ranges.of[0].range = wire_command_range(&command);
+        command.value_count = command.owner_count = form == TRIMMED;
+        command.owners[0] = 1;
+        command.trimmed_for.value = form == TRIMMED;
+        assert_int_equal(submit(store, session, form + 1).outcome, SEALED_UNSUPPORTED);
+    }
+    sealed_store_destroy(store);
+}
+
+/* Whether a follower in epoch 1 still waits for a packet after it was due to be forwarded. */
+static bool waits_for(struct sealed_packet packet)
+{
+    static struct member member;
+    struct kv_buffer bytes = {0};
+    member = (struct member){.application = sealed_store_new(),
+                             .trust.crypto = seal_sodium(),
+                             .list = {.era = 1,
+                                      .count = 3,
+                                      .faults = 1,
+                                      .members = {{.key = {{1}}}, {.key = {{2}}}, {.key = {{3}}}},
+                                      .client_count = 1,
+                                      .clients = {{{4}}}}};
+    member.core = sealed_new(&(struct sealed_settings){member.trust, 1, 1}, &member.list,
+                             &(struct counter_view){.key = {{3}}, .promised = seal_first_term(1)},
+                             NULL, member.now);
+    TAILQ_INIT(&member.requests);
+    sealed_code_packet(CODER_TO(&bytes), &packet);
+    member_hold(&member, kv_buffer_slice(&bytes), /* route */ 0, /* pass_after_us */ 0);
+    member_pass_requests(&member);
+    const bool waits = member_waiting_since(&member).us != KV_INSTANT_NEVER.us;
+    kv_free(TAILQ_FIRST(&member.requests));
+    sealed_store_destroy(member.application);
+    sealed_destroy(&member.core);
+    kv_buffer_close(&member.frame);
+    kv_buffer_close(&bytes);
+    return waits;
+}
+
+static void no_leader_is_blamed_for_a_packet_that_only_another_epoch_admits(void **unused)
+{
+    const kv_slice calls = kv_slice_of_text("calls");
+    (void)unused;
+    for (uint64_t era = 0; era <= 1; era++) {
+        const seal_digest vote = sealed_vote_pack((struct sealed_vote){.era = era});
+        assert_int_equal(waits_for((struct sealed_packet){.key = {{3}}, .instance = vote}), era);
+    }
+    assert_true(waits_for((struct sealed_packet){.key = {{4}}, .calls = calls}));
+    assert_false(waits_for((struct sealed_packet){.key = {{5}}, .calls = calls}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -302,6 +377,8 @@ int main(void)
         cmocka_unit_test(a_key_expires_never_early_and_what_was_refused_stays_so),
         cmocka_unit_test(a_replayed_renewal_does_not_extend_a_lease),
         cmocka_unit_test(a_missing_procedure_file_decides_no_answer),
+        cmocka_unit_test(snapshots_and_ranges_are_refused),
+        cmocka_unit_test(no_leader_is_blamed_for_a_packet_that_only_another_epoch_admits),
         cmocka_unit_test(an_image_counts_only_with_the_certified_rows)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -204,6 +204,18 @@ kv_instant member_waiting_since(struct member *member)
         member->next.era > member->list.era ? member->next_came : KV_INSTANT_NEVER);
 }
 
+/* A vote of an earlier epoch, or a packet of a client that is no longer listed. No leader takes it,
+ * so waiting for it would make this replica suspect each one in turn. */
+static bool is_outdated(const struct member *member, const struct member_request *request)
+{
+    struct sealed_packet packet;
+    sealed_code_packet(&(struct coder){.rest = bytes_of(request)}, &packet);
+    return packet.calls.size > 0
+               ? !sealed_list_admits(&member->trust, &member->list, &packet.key)
+               : seal_era(sealed_vote_mark(member->trust.crypto, packet.instance).term) !=
+                     member->list.era;
+}
+
 void member_pass_requests(struct member *member)
 {
     const struct sealed_status status = sealed_status(member->core);
@@ -211,10 +223,11 @@ void member_pass_requests(struct member *member)
     for (struct member_request *request = TAILQ_FIRST(&member->requests), *next; request != NULL;
          request = next) {
         const uint64_t waited_us = member->now.us - request->came.us;
+        const bool due = !request->committed && kv_instant_reached(request->pass_at, member->now);
         next = TAILQ_NEXT(request, link);
-        if (!status.serves) {
+        if (!status.serves || (due && is_outdated(member, request))) {
             member_drop_request(member, request);
-        } else if (!request->committed && kv_instant_reached(request->pass_at, member->now)) {
+        } else if (due) {
             /* Only who has it from the client tells all, or members would hand it around for ever. */
             const uint32_t to =
                 request->route != 0 && waited_us >= 2 * PASS_US ? SEALED_TO_ALL : leader;
