@@ -298,7 +298,8 @@ static const struct kvctl_command commands[] = {
     {"service verify", "RECEIPT", 1, 1,
      KVCTL_SET(KVCTL_WITH(ENDPOINTS), KVCTL_WITH(CLUSTER), KVCTL_WITH(ENCODING)),
      KVCTL_SERVICE_VERIFY, kvctl_run_service, "verify a receipt from 'get --receipt'",
-     "Works offline. Exit code 4 if the receipt cannot be verified with the service's key.\n"
+     "Works offline. Exit code 4 if the receipt cannot be verified with the service's key. It does "
+     "not check the threshold receipts of 'service receipt'; openssl does.\n"
      "\n"
      "  kvctl --cluster vault.kvs service verify a.receipt\n"},
 };

@@ -7,7 +7,8 @@
 #include "client/kvctl/service/service_probe.h"
 #include "partition/bft/bft_fact.h"
 
-#define PREFIX "kv-receipt-1:"
+#define PREFIX           "kv-receipt-1:"
+#define THRESHOLD_PREFIX "kv-receipt-2"
 
 /* The largest value in base64 and UTF-16. */
 #define RECEIPT_BYTES_MAX (4 * KV_VALUE_BYTES_MAX)
@@ -115,6 +116,13 @@ bool service_verify(struct service *service, const char *path)
     if (good) {
         (void)kvctl_input_whole(&text);
         kv_buffer_append(&text, "", 1);
+        good = strncmp((const char *)text.data, THRESHOLD_PREFIX, strlen(THRESHOLD_PREFIX)) != 0 ||
+               service_fail(service, KVCTL_EXIT_USAGE,
+                            "%s is a threshold receipt, which this command does not check; use "
+                            "'openssl pkeyutl -verify', as 'kvctl service receipt --help' shows",
+                            path);
+    }
+    if (good) {
         const char *at = strstr((const char *)text.data, PREFIX), *why = NULL;
         at = at != NULL ? at + strlen(PREFIX) : "";
         if (kvctl_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(at, strcspn(at, "\" \t\r\n")), &bytes,
