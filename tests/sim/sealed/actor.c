@@ -4,8 +4,17 @@
 
 void actor_crash(struct world *world, struct actor *actor)
 {
+    kv_slice lost = kv_buffer_slice(&actor->records);
+    struct sealed_item item;
+    const bool keeps_some = chance(world, 300);
     sealed_destroy(&actor->core);
-    actor->records.size = actor->synced = chance(world, 300) ? actor->records.size : actor->synced;
+    /* A crash can cut the log after any record that is not synced. */
+    while (actor->records.size - lost.size < actor->synced || (keeps_some && chance(world, 700))) {
+        if (!sealed_next_item(&lost, &item)) {
+            break;
+        }
+    }
+    actor->records.size = actor->synced = actor->records.size - lost.size;
 }
 
 static void load(struct actor *actor)

@@ -21,7 +21,7 @@ BUGS = [
     ("1: entries are refused for their content", "process", "sealed_tree.c", "missing[i].index == block->index",
      "@ && (block->body.data[0] != 0 || sealed_has_started(sealed))"),
     ("4: the counter before the log", "process", "actor.c", "actor->synced = actor->records.size;", "",
-     "actor.c", "return true;", "actor->synced = actor->records.size; @"),
+     "actor.c", ".seal = &seal}, NULL);", "@ actor->synced = actor->records.size;"),
     ("5: f counters commit", "process", "sealed_order.c", QUORUM, "@ - 1"),
     ("5: one counter counts twice", "process", "sealed_list.c", "seal->member > seal[-1].member", "true"),
     ("8: no evidence is asked for", "process", "sealed_term.c", "seal_era(last.term) < sealed->era.list.era", "true"),
