@@ -24,10 +24,10 @@
     X(certified_index, "gauge", "The entry of the last certified checkpoint.")                     \
     X(log_bytes, "gauge", "Committed entries held in memory.")                                     \
     X(queued_packets, "gauge", "Packets that wait for execution.")                                 \
-    X(queued_bytes, "gauge", "The size of those packets.")                                         \
+    X(queued_bytes, "gauge", "The size of the packets that wait for execution.")                   \
     X(late_packets_total, "counter", "Forwarded packets that the leader delayed too long.")        \
     X(syncs_total, "counter", "Syncs of the log and then the trusted counter.")                    \
-    X(sync_microseconds_total, "counter", "The time that those syncs took.")                       \
+    X(sync_microseconds_total, "counter", "Time spent on syncs of the log and the counter.")       \
     X(accused_replicas, "gauge", "Members that this replica has seen sign a false statement.")     \
     X(alarms_total, "counter", "ALARM lines in this replica's log.")                               \
     X(stalled, "gauge", "1 if a crashing or missing procedure stops execution.")                   \
