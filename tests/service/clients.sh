@@ -47,7 +47,7 @@ expect 0 ask create c 3
 expect 0 ask delete b
 expect 0 ask scan
 same "the rows" "a 6 c 3" "$(xargs <<<"$out")"
-for refused in "lock a -- true" "watch" "status"; do
+for refused in "lock a -- true" "watch" "status" "scan --reverse" "delete --prefix a --atomic"; do
     # shellcheck disable=SC2086 # words are wanted
     ask $refused 2>err && complain "$refused is served"
     has "$refused" "a BFT service supports" "$(cat err)"
@@ -94,7 +94,11 @@ cp older "$state"
 mv "$(home_of a)/kvd.sh" kvd.sh
 service deploy 2>/dev/null
 # A slow machine may have ordered the put twice. Then the copy is two steps old, and is refused.
-if grep -q "an old copy" "$(home_of b)/kvd.log"; then halt b kvcounter; cp newer "$state"; service deploy 2>/dev/null; fi
+has_recovered() {
+    if [ -f newer ] && grep "an old copy" "$(home_of b)/kvd.log"; then halt b kvcounter; mv newer "$state"; service deploy; fi
+    kvctl --timeout 5s get w
+}
+await 200 has_recovered
 expect 0 ask get w
 same "the value" new "$out"
 mv kvd.sh "$(home_of a)/kvd.sh"

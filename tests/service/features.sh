@@ -52,6 +52,8 @@ for key in a a a none; do
 done
 has "the receipt" "value: $(printf 1 | sha256sum | cut -d ' ' -f 1)" "$(cat proof-a.txt)"
 has "the receipt" "value: absent" "$(cat proof-none.txt)"
+expect 2 kvctl service verify proof-a.txt
+has "the refusal" "a threshold receipt, which this command does not check" "$err"
 sed -i s/absent/gone/ proof-none.txt
 expect 1 is_receipt proof-none
 
@@ -61,8 +63,9 @@ head -c 1000000 /dev/urandom >large
 expect 0 service backup first.kvb
 expect 0 ask put a 2
 expect 0 ask put timed 1 --ttl 1h
-expect 0 ask backup second.kvb
-has "the backup's warning" "the snapshot from a differs from the certified state" "$err"
+# A replica that is slow to report is not asked, so this may take more than one backup.
+is_noticed() { ask backup second.kvb 2>warning && grep "the snapshot from a differs from the certified state" warning; }
+await 200 is_noticed
 rm "$liar/lie-images"
 expect 0 ask mput large1 @large large2 @large
 lease=$(ask session open --ttl 1h)
@@ -95,10 +98,11 @@ for mode in order declared turns; do
     transfer
     [ $mode = order ] || await 120 is_parallel "$(figure 2 parallel_batches_total)"
 done
+is_accused() { figure_is 2 accused_replicas = 1 || { transfer; false; }; } # a replica that lags signs no answers
+await 120 is_accused
 same "the answers" "DECLINED ok" "$(jq -r '.error // .status' answers | sort -u | xargs)"
 same "the accounts" "$(jq -r 'select(.status == "ok").id' answers |
     awk '{ has[$1] -= $3; has[$2] += $3 } END { for (i = 0; i < 10; i++) print 100 + has[i] }')" "$(ask mget "${accounts[@]}" | cut -f 2)"
-await 120 figure_is 2 accused_replicas = 1
 expect 1 grep 'ALARM: the [^r]\|ALARM: the replica at [^a]' at/vault/[bcd]/*/kvd.log
 
 say "a new replica gets the procedures and a share, and the receipt key stays"
