@@ -42,6 +42,14 @@ class Scripts(Case):
         self.assertIn(b"read-only", self.wire("eval", "#!lua flags=no-writes\nredis.call('del', 'a')", 0))
         self.assertEqual(self.wire("eval", "return redis.call('get', KEYS[2])", 2, "", "a"), b"$x")
 
+    def test_a_script_whose_reply_is_too_large_writes_nothing(self):
+        self.redis.rpush("jobs", "job")
+        pop = "redis.call('lpop', 'jobs') local s, t = ('x'):rep(2^20), {} "
+        for rest in ["for i = 1, 33 do t[i] = s end return t",
+                     "for i = 1, 33 do redis.call('rpush', 'l', s) end redis.call('lpop', 'l', 33)"]:
+            self.assertRegex(self.wire("eval", pop + rest, 0), b"^-ERR.*32 MiB")
+            self.assertEqual(self.redis.lrange("jobs", 0, -1), [b"job"])
+
     def test_a_loaded_script_runs_at_every_gateway(self):
         other = Wire(self.another_gate("--timeout=30s").redis)
         sha = self.redis.script_load("return {KEYS[1], cjson.decode(ARGV[1]).a, cmsgpack.unpack(cmsgpack.pack({bit.bor(1, 2)}))}")
@@ -63,7 +71,7 @@ class Scripts(Case):
         self.wire.send(pack("eval", "redis.call('set', 'k', 1) while true do pcall(string.find, ('a'):rep(999), ('.-'):rep(9) .. 'b') end", 0))
         self.assertEqual(ann.eval("return redis.call('incr', 'n')", 0), 2)
         self.assertRegex(self.wire.read(), b"^-ERR.*5 s; nothing was changed")
-        greedy = "redis.call('set', 'm', 1) local t = {} pcall(function() for i = 1, 80 do t[i] = ('x'):rep(2^20) .. i end end) return 1"
+        greedy = "redis.call('set', 'm', 1) local s, t = ('x'):rep(2^20), {} pcall(function() for i = 1, 80 do t[i] = s .. i end end) return 1"
         self.assertRegex(self.wire("eval", greedy, 0), b"^-ERR.*64 MiB; nothing was changed")
         self.assertEqual(self.redis.eval("return redis.call('exists', 'k', 'm')", 0), 0)
 

@@ -34,6 +34,13 @@ void gate_script_forget(struct gate_batch *batch)
     redis_call_destroy(&batch->script.writes);
 }
 
+/* A reply that is lost may hold what the script has popped, so nothing may be committed. */
+static void fail_too_large(struct gate_batch *batch)
+{
+    batch->view.pager.error = REDIS_REPLY_TOO_LARGE;
+    gate_round_conclude(batch);
+}
+
 /* ---- redis.call ---- */
 
 static void answer(struct gate_batch *batch)
@@ -62,6 +69,10 @@ void gate_script_go_on(struct gate_batch *batch)
     struct redis_call *call = batch->script.asked;
     if (!redis_call_run(call, &batch->view)) {
         gate_round_conclude(batch);
+        return;
+    }
+    if (redis_command_writes(call->command) && redis_reply_is_too_large(&call->reply)) {
+        fail_too_large(batch);
         return;
     }
     if (call->command->keys == REDIS_KEYS_MESSAGES) {
@@ -157,6 +168,10 @@ static void on_frame(struct script_run *run, struct script_frame frame, kv_slice
         (void)redis_cache_add(batch->queue->options.scripts,
                               kv_slice_of(batch->script.sha, SCRIPT_SHA_BYTES), source_of(call),
                               /* pins */ NULL);
+    }
+    if ((frame.flags & SCRIPT_TOO_LARGE) != 0) {
+        fail_too_large(batch);
+        return;
     }
     kv_buffer_append(&call->reply.bytes, payload.data, payload.size);
     gate_round_go_on(batch);

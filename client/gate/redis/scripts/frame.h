@@ -31,7 +31,8 @@ enum {
     SCRIPT_RESP3 = 1,        /* RUN, CALL: the form of the reply */
     SCRIPT_ONLY_COMPILE = 2, /* RUN: reply with the SHA-1 */
     SCRIPT_READ_ONLY = 4,    /* CALL: the script has declared no-writes */
-    SCRIPT_COMPILED = 8      /* DONE */
+    SCRIPT_COMPILED = 8,     /* DONE */
+    SCRIPT_TOO_LARGE = 16    /* DONE: the reply exceeds its limit, and is left out */
 };
 
 struct script_frame {

@@ -281,10 +281,11 @@ static void serve(lua_State *lua)
     const bool compiled = run_script(lua, flags, payload);
     struct redis_reply *reply = begin_frame((flags & SCRIPT_RESP3) != 0);
     script_pop_reply(lua, (process.call_flags & SCRIPT_RESP3) != 0, reply);
-    if (redis_reply_is_too_large(reply)) {
-        redis_error(begin_frame(/* resp3 */ false), REDIS_REPLY_TOO_LARGE);
+    const bool too_large = redis_reply_is_too_large(reply);
+    if (too_large) {
+        (void)begin_frame(/* resp3 */ false);
     }
-    send_frame(SCRIPT_DONE, compiled ? SCRIPT_COMPILED : 0);
+    send_frame(SCRIPT_DONE, (compiled ? SCRIPT_COMPILED : 0) | (too_large ? SCRIPT_TOO_LARGE : 0));
     process.aborted = false;
     lua_sethook(lua, NULL, 0, 0);
     lua_settop(lua, RUN);
