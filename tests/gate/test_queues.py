@@ -1,6 +1,9 @@
 """Databases, the order of pipelines, blocking commands and PUBSUB, across gateways."""
 import json
+import select
+import socket
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from rig import Case, Wire, client, kvctl, pack, until
 
@@ -89,6 +92,40 @@ class Queues(Case):
         until(lambda: self.redis.info()["blocked_clients"] == 0)
         self.redis.rpush("jobs", 1)
         self.assertEqual(self.redis.pipeline().blpop("jobs").blpop("jobs").execute(), [(b"jobs", b"1"), None])
+
+    def test_a_client_that_goes_while_its_pop_is_delayed_takes_no_job(self):
+        gone = self.block("blpop", "held", "jobs", 0)
+        release = self.hold("held")
+        self.wire.send(pack("rpush", "jobs", 1))
+        self.let_the_gateway_run()
+        gone.socket.shutdown(socket.SHUT_WR)
+        self.let_the_gateway_run()
+        release()
+        self.assertNotIsInstance(gone.read(), list)
+        self.assertEqual((self.wire.read(), self.redis.llen("jobs")), (b":1", 1))
+
+    def let_the_gateway_run(self):
+        for i in range(30):
+            self.redis.set("unrelated", i)
+
+    def test_a_waiter_that_times_out_behind_a_lock_gets_one_reply(self):
+        address = self.another_gate("--timeout=300ms").redis
+        waiter, observer = Wire(address), client(address)
+
+        def waits():
+            """On a slow machine the first try may fail, or the wait may be over."""
+            return observer.info()["blocked_clients"] == 1 or select.select([waiter.socket], [], [], 0)[0]
+
+        def get_ahead(rival):
+            while not select.select([waiter.socket], [], [], 0)[0]:
+                rival("watch", "held")
+
+        waiter.send(pack("blpop", "held", 3.7) + pack("ping"))
+        until(waits)
+        release = self.hold("held")
+        list(ThreadPoolExecutor(6).map(get_ahead, [Wire(address) for _ in range(6)]))
+        release()
+        self.assertEqual([waiter.read(), waiter.read()][1], b"+PONG")
 
     def test_pubsub_counts_the_subscribers_of_all_gateways(self):
         channels = [f"c{i}" for i in range(2000)]

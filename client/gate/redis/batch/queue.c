@@ -264,6 +264,7 @@ void gate_queue_dispatch(struct gate_queue *queue)
             continue;
         }
         TAILQ_REMOVE(&queue->waiting, task, in_queue);
+        gate_task_forget(task); /* a waiter still has the reply of its last run */
         redis_error(&task->instead, "TRYAGAIN not executed: timed out behind other commands");
         end_task(queue, task);
     }

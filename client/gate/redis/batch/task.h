@@ -51,7 +51,7 @@ struct gate_task {
     uint32_t lane;              /* the partition of all its keys; 0: several, or not known */
     uint64_t deadline_us;       /* for beginning */
     struct gate_claim **claims; /* of its keys and its sequence; NULL: none */
-    const char *failure;        /* its script was killed, so its round goes on without it */
+    const char *failure;        /* its script was killed or its client has gone: rounds skip it */
     bool pardoned;              /* that has happened once */
 };
 

@@ -289,6 +289,9 @@ void door_waiters_check(struct door_connection *connection)
     if (connection->waiter->parked && !gate_account_is_valid(connection->tenant->account)) {
         gate_task_forget(task);
         redis_error(&task->instead, GATE_NO_AUTH);
+    } else if (task->calls->waited && gate_account_is_valid(connection->tenant->account)) {
+        /* Its next run may be in the queue, for as long as a lock or a failover lasts. */
+        task->failure = "TRYAGAIN not executed: the client has closed its connection";
     }
     expire(connection->waiter);
 }
