@@ -59,6 +59,13 @@ class Closed(Case):
         self.assertEqual([other("keys", "*"), other("select", 3), len(other("smembers", "dora/new"))], [[b"*"], b"+OK", 5001])
         self.assertEqual([dora("flushall"), dora("dbsize"), carl("scard", "carl/set")], [b"+OK", b":0", b":5000"])
 
+    def test_a_reader_can_load_a_script_but_stores_nothing(self):
+        add_user("rita", "reader")
+        rita = self.log_in("rita")
+        sha = rita("script", "load", "return 7")[1:]
+        self.assertEqual(rita("evalsha", sha, 0), b":7")
+        self.assertEqual(kvctl("scan", "--encoding=hex", "--prefix", (b"\0kvgate\0S" + sha).hex(), check=False), "")
+
     def test_roles_and_prefixes_hold(self):
         add_user("ann", "writer", "--prefix", "shop/")
         add_user("bob", "reader", "--prefix", "shop/")

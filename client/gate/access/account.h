@@ -37,6 +37,9 @@ bool gate_account_check(struct gate_account *account, const kv_client *client);
 /* On an open cluster everybody is one. */
 bool gate_account_is_admin(const struct gate_account *account);
 
+/* Whether its role allows no writes. */
+bool gate_account_is_reader(const struct gate_account *account);
+
 /* Whether its prefixes, if any, let it read the key through which PUBLISH travels. */
 bool gate_account_reads_messages(const struct gate_account *account);
 

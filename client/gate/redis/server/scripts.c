@@ -5,7 +5,7 @@
 
 #include "client/gate/redis/server/door_internal.h"
 
-/* Any user can store scripts, so they do not stay for ever. Clients load one again after NOSCRIPT. */
+/* Any writer can store scripts, so they do not stay for ever. Clients load one again after NOSCRIPT. */
 #define STORED_MS ((int64_t)30 * 24 * 3600 * 1000)
 
 /* Of the scripts that one command or transaction fetches. */
@@ -165,8 +165,10 @@ bool door_scripts_store(struct gate_task *task)
     if (call->command != &load_command) {
         return false;
     }
+    const struct door_connection *connection = task->owner;
     call->command = door_script_commands;
-    if (door_of(task)->gate->stopping || task->instead.bytes.size > 0 ||
+    if (gate_account_is_reader(connection->tenant->account) || /* must not fill the disks */
+        door_of(task)->gate->stopping || task->instead.bytes.size > 0 ||
         redis_reply_is_error(&call->reply, "")) {
         return false;
     }
