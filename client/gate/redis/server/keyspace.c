@@ -275,7 +275,9 @@ static void run_dbsize(struct redis_call *call)
     struct walk walk = walk_over(call, REDIS_OWN_KEY(""));
     const int64_t own = call->database == 0 ? count_keys(&walk) : 0;
     int64_t count = kv_result_number(walk.page) - own;
-    if (count <= 0 && !walk.failed) { /* a user with prefixes is not told the store's number */
+    /* A user with prefixes is not told the store's number. And the difference is off by the pages
+     * that were written or swept meanwhile, so a small database is counted itself. */
+    if (count <= KV_SCAN_ROWS_MAX && !walk.failed) {
         walk_close(&walk);
         walk = walk_of(call, call->database, (kv_slice){0});
         count = count_keys(&walk);
