@@ -80,6 +80,7 @@ class Import(Case):
     def test_wrong_ends_are_refused(self):
         for words, code, text in [(("redis://" + self.gate.redis,), 2, "it is a kvgate"), ((self.url, "--gateway", self.url), 2, "not a kvgate"),
                                   ((f"redis://127.0.0.1:{self.port}",), 1, "NOAUTH"), (("rediss://127.0.0.1",), 2, "TLS"),
+                                  ((self.url, "--gateway", "rediss://127.0.0.1"), 2, "TLS"),
                                   ((self.url + "/x",), 2, "must be"), ((self.url, "--if-absent"), 2, "only to files")]:
             found, errors = self.fails(*words)
             self.assertEqual(found, code, errors)

@@ -239,7 +239,8 @@ static enum kvctl_exit find_gateway(const struct kvctl_options *options, struct 
     return parse_url(options->gateway == NULL ? url : options->gateway, ret)
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                            "import: --gateway must be redis://[USER:PASSWORD@]HOST[:PORT]");
+                            "import: --gateway must be redis://[USER:PASSWORD@]HOST[:PORT]; "
+                            "TLS is not supported");
 }
 
 /* ---- Writing ---- */
@@ -570,8 +571,9 @@ static void copy_databases(struct copy *copy)
          copy->database++) {
         if (copy->database > 0) {
             redisReply *reply = ask(copy, &copy->source, "SELECT %ld", copy->database);
+            /* After NOPERM, BUSY or LOADING there may well be more databases. */
             const bool ends = given < 0 && reply != NULL && reply->type == REDIS_REPLY_ERROR &&
-                              strncmp(reply->str, "NOPERM", strlen("NOPERM")) != 0;
+                              strncmp(reply->str, "ERR", strlen("ERR")) == 0;
             freeReplyObject(ends ? reply : require(copy, &copy->source, reply, REDIS_REPLY_STATUS));
             if (ends) {
                 return;
