@@ -11,6 +11,16 @@ APPS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "apps")
 sys.path.append(APPS)
 
 
+def stop(worker):
+    """RQ stops by an exception from its signal handler, which Python ignores inside a destructor."""
+    worker.terminate()
+    try:
+        worker.wait(10)
+    except subprocess.TimeoutExpired:
+        worker.kill()
+        worker.wait()
+
+
 class App(Case):
     """Producers use the cluster's gateway, and workers another one."""
     doors = ("redis",)
@@ -25,8 +35,7 @@ class App(Case):
 
     def start_worker(self, *words):
         worker = subprocess.Popen(words, stdout=subprocess.DEVNULL, **self.options)
-        self.addCleanup(worker.wait)
-        self.addCleanup(worker.terminate)
+        self.addCleanup(stop, worker)
 
 
 class Quick(App):
