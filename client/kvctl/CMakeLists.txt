@@ -1,5 +1,7 @@
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
+# Its _FILE_OFFSET_BITS would rename the file calls of all that link this, and the simulator redirects calls by name.
+set_property(TARGET PkgConfig::HIREDIS PROPERTY INTERFACE_COMPILE_OPTIONS "")
 
 # All of kvctl but main, so that the tests can link it with a client of their own.
 kv_library(kvctl_commands

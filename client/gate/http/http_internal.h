@@ -8,7 +8,6 @@
 #include <microhttpd.h>
 #include <pthread.h>
 
-#include "client/format/flight.h"
 #include "client/format/listing.h"
 #include "client/gate/access/account.h"
 #include "client/gate/access/budget.h"
