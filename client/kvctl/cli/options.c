@@ -115,6 +115,11 @@ static const struct option abbreviations[] = {
     {"pa", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_PARTITIONS},
     {"re", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_REPLICAS},
     {"i", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_INTERVAL},
+    {"co", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_COUNT},
+    {"cou", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_COUNT},
+    {"coun", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_COUNT},
+    {"f", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_FROM},
+    {"key", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_KEYS},
     {NULL, 0, NULL, 0},
 };
 
