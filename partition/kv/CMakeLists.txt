@@ -3,7 +3,7 @@ kv_core(kv_machine kv_machine.c kv_direct.c kv_alone.c kv_read.c kv_step.c kv_br
   kv_pages.c kv_pause.c kv_ranges.c kv_views.c LIBS kv_calls kv_store kv_placement kv_engine)
 
 set(kv_tests ${PROJECT_SOURCE_DIR}/tests/unit/kv)
-foreach(test number operations kv_model)
+foreach(test number operations kv_model views)
   kv_test(unit kv_${test} ${kv_tests}/test_${test}.c ${kv_tests}/script.c LIBS kv_support kv_machine)
 endforeach()
 kv_test(unit kv_changes ${kv_tests}/test_changes.c LIBS kv_machine)

@@ -1,6 +1,7 @@
 # kvsim-node: the product's own objects on a simulated operating system (docs/simulator.md).
 set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hosts.c check_nodes.c faults.c
-  record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c)
+  record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c
+  serial.c transactions.c)
 add_library(kv_sim_node OBJECT ${sources})
 
 # The linker can redirect LMDB's calls only if it is linked statically. It comes first, so that the shared one is not used.
@@ -41,7 +42,9 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   add_test(NAME sim.node_few COMMAND kvsim-node --seeds 10 --first 1)
   add_test(NAME sim.node COMMAND kvsim-node --seeds 100 --first 11)
   add_test(NAME sim.node_planted COMMAND kvsim-node-planted --all-planted --first 1)
-  set_tests_properties(sim.node_few sim.node sim.node_planted PROPERTIES LABELS sim TIMEOUT 14400)
+  add_test(NAME sim.transactions COMMAND kvsim-node --transactions --seeds 60 --first 1)
+  add_test(NAME sim.transactions_planted COMMAND kvsim-node-planted --transactions --all-planted --seeds 100 --first 1)
+  set_tests_properties(sim.node_few sim.node sim.node_planted sim.transactions sim.transactions_planted PROPERTIES LABELS sim TIMEOUT 14400)
   kv_label(check sim.node_few)
   kv_script(sim node_same_trace same_trace.sh)
   set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_node_workers kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline

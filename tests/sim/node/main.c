@@ -35,9 +35,13 @@ enum planted planted_awake;
 static const struct {
     const char *name;
     uint64_t seeds;
-} bugs[PLANTED_COUNT] = {{"", 0},
-#define X(NAME, name, seeds) {name, seeds},
+    bool transactions;
+} bugs[PLANTED_COUNT] = {{"", 0, false},
+#define X(NAME, name, seeds) {name, seeds, false},
                          PLANTED_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, seeds, true},
+                             PLANTED_TRANSACTIONS_MAP(X)
 #undef X
 };
 
@@ -114,8 +118,9 @@ static bool judge(struct job *job, int ended, struct totals *totals)
     totals->digest ^= result->digest;
     if (result->report.failed && (totals->violations++ == 0 || !options.all_planted)) {
         printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  replay: %s --seed %" PRIu64
-               " --trace%s%s\n",
+               " --trace%s%s%s\n",
                job->seed, result->report.checker, result->report.text, options.program, job->seed,
+               world.transactions ? " --transactions" : "",
                planted_awake == PLANTED_NONE ? "" : " --planted ", bugs[planted_awake].name);
     }
     return true;
@@ -155,6 +160,10 @@ static int find_all_planted(struct job *jobs)
 {
     int status = EXIT_SUCCESS;
     for (planted_awake = PLANTED_NONE + 1; planted_awake < PLANTED_COUNT; planted_awake++) {
+        if (bugs[planted_awake].transactions != world.transactions ||
+            (options.seeds > 1 && bugs[planted_awake].seeds > options.seeds)) {
+            continue;
+        }
         const struct totals totals = run_seeds(jobs, bugs[planted_awake].seeds);
         printf("%s: %s %" PRIu64 " seeds\n", bugs[planted_awake].name,
                totals.violations > 0 ? "found within" : "NOT FOUND in", totals.seeds);
@@ -170,6 +179,7 @@ static _Noreturn void usage(FILE *to, int status)
         "       kvsim-node --seed SEED [--trace | --decisions]     run one, and tell all of it\n"
         "       kvsim-node-planted --all-planted                   find every planted bug\n"
         "       kvsim-node-planted --planted NAME ...              run with one of them\n"
+        "--transactions selects that profile and its bugs; with --seeds, only those found so soon\n"
         "exit status: 0 no violation (or all bugs found), 1 otherwise, 2 usage\n",
         to);
     exit(status);
@@ -197,12 +207,17 @@ static enum planted bug_named(const char *name)
 
 static void read_options(int argc, char **argv)
 {
-    static const struct option names[] = {
-        {"seed", required_argument, NULL, 'f'},    {"first", required_argument, NULL, 'f'},
-        {"seeds", required_argument, NULL, 'n'},   {"jobs", required_argument, NULL, 'j'},
-        {"planted", required_argument, NULL, 'p'}, {"all-planted", no_argument, NULL, 'a'},
-        {"trace", no_argument, NULL, 't'},         {"help", no_argument, NULL, 'h'},
-        {"decisions", no_argument, NULL, 'd'},     {NULL, 0, NULL, 0}};
+    static const struct option names[] = {{"seed", required_argument, NULL, 'f'},
+                                          {"first", required_argument, NULL, 'f'},
+                                          {"seeds", required_argument, NULL, 'n'},
+                                          {"jobs", required_argument, NULL, 'j'},
+                                          {"planted", required_argument, NULL, 'p'},
+                                          {"all-planted", no_argument, NULL, 'a'},
+                                          {"trace", no_argument, NULL, 't'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {"decisions", no_argument, NULL, 'd'},
+                                          {"transactions", no_argument, NULL, 'x'},
+                                          {NULL, 0, NULL, 0}};
     options.program = argv[0];
     options.first = kv_unix_us();
     for (int code; (code = getopt_long(argc, argv, "", names, NULL)) != -1;) {
@@ -221,6 +236,9 @@ static void read_options(int argc, char **argv)
             break;
         case 'a':
             options.all_planted = true;
+            break;
+        case 'x':
+            world.transactions = true;
             break;
         case 'd':
         case 't':

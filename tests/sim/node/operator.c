@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/transactions.h"
 
 #define TASKS_MAX 4
 
@@ -421,6 +422,10 @@ int operator_run(void *unused)
         host_enable(&world.hosts[i]);
     }
     faults_begin();
+    if (world.transactions) {
+        transactions_run();
+        os_finish();
+    }
     clients_begin();
     operator_await_health();
     if (world.level_held != 0) {

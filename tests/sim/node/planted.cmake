@@ -74,3 +74,139 @@ mutate(multicast/node/node_sync.c
 mutate(multicast/node/storage/node_writer.c
   "job == NODE_JOB_PREPARE) &&"
   "job == NODE_JOB_PREPARE) && !PLANTED(CHECKPOINT_AHEAD) &&")
+
+# ---- Snapshots and transactions (docs/protocol/snapshots.md) ----
+
+mutate(partition/kv/kv_views.c
+  "|| kv_map_get(kept, row->key, &had))"
+  "|| ((comes || !PLANTED(OVERWRITE_OLD_ROW)) && kv_map_get(kept, row->key, &had)))")
+
+mutate(partition/kv/kv_views.c
+  "kv_map_bury(kept, row->key);"
+  "kv_map_bury(kept, PLANTED(NO_TOMBSTONE) ? kv_slice_of_text(\"~\") : row->key);")
+
+mutate(partition/kv/kv_execute.c
+  "(void)store_remove(machine->rows, key);"
+  "const uint32_t views = machine->views.count; machine->views.count = PLANTED(MOVES_NOT_COPIED) ? 0 : views; (void)store_remove(machine->rows, key); machine->views.count = views;")
+
+mutate(partition/kv/kv_views.c
+  "views->last_id += views->last_id == UINT64_MAX ? 2 : 1;"
+  "views->last_id = PLANTED(VIEW_IDS_REUSED) && views->count == 0 ? 1 : views->last_id + (views->last_id == UINT64_MAX ? 2 : 1);")
+
+mutate(partition/kv/kv_views.c
+  "const uint64_t before = kv_map_bytes(kept);"
+  "if (PLANTED(TRIM_VIEW) && kv_map_entries(kept) > 1) { kv_map_clear(kept); } const uint64_t before = kv_map_bytes(kept);")
+
+mutate(partition/kv/kv_views.c
+  "if (view != NULL && view->bytes == 0 &&"
+  "if (view != NULL && PLANTED(VIEW_IS_RESET)) { kv_map_clear(view->kept[KV_VIEW_ROWS]); views->bytes -= view->bytes; view->bytes = 0; } if (view != NULL && view->bytes == 0 &&")
+
+mutate(client/lib/kv_snapshot.c
+  ".stale_ok = !leader}"
+  ".stale_ok = !leader || PLANTED(NO_READ_INDEX)}")
+mutate(oracle/kvd/replica/application.c
+  "application->command.number != WIRE_VIEW_CLOSE"
+  "application->command.number != WIRE_VIEW_CLOSE && (!PLANTED(NO_READ_INDEX) || application->command.number == WIRE_VIEW_RESUME || application->oracle.ops != NULL)")
+
+mutate(partition/engine/engine_scan.c
+  "if (!run->stuck && shows(view, run)) {"
+  "const bool settles = view->kind == MACHINE_VIEW_ROWS && view->keeps && (PLANTED(ALWAYS_SETTLED) ||
+     (PLANTED(ONLY_VOTED_UNSETTLE) && run->state == ENGINE_RUN_QUEUED) ||
+     (PLANTED(TOKEN_WRITE_SETTLED) && run->inside_count > 0));
+   if (!settles && !run->stuck && shows(view, run)) {")
+
+mutate(client/lib/kv_snapshot.c
+  "(has_view && number == view->id)"
+  "(has_view && (PLANTED(ONE_ROUND) || number == view->id))")
+
+mutate(client/lib/kv_snapshot.c
+  "round.stable = round.stable && snapshot->count == asked;"
+  "round.stable = (round.stable || (PLANTED(ROUNDS_OVERLAP) && confirmed == kv_group_set_up_to(asked).bits - 1)) && snapshot->count == asked;")
+mutate(client/lib/kv_snapshot.c
+  "const uint64_t number = (uint64_t)result->number;"
+  "const uint64_t number = (uint64_t)result->number; uint64_t *once = &snapshot->positions[0]; *once |= (uint64_t)(has_view && number == view->id) << g; confirmed = *once; if (PLANTED(ROUNDS_OVERLAP) && (*once >> g & 1) != 0) { continue; }")
+mutate(client/lib/kv_snapshot.c
+  "const uint32_t asked = snapshot->count;"
+  "const uint32_t asked = snapshot->count; uint64_t confirmed = 0;")
+mutate(client/lib/kv_snapshot.c
+  "for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) {"
+  "for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) { if (PLANTED(ROUNDS_OVERLAP) && (snapshot->positions[0] >> g & 1) != 0) { continue; }")
+
+mutate(client/lib/kv_snapshot.c
+  "if (result->hint > snapshot->count) {"
+  "if (result->hint > snapshot->count && !PLANTED(VIEW_MISSES_NEW_PARTITION)) {")
+
+mutate(client/lib/kv_snapshot.c
+  "lookup->sought[i] = !lookup->rows[i].present;"
+  "lookup->sought[i] = !lookup->rows[i].present && (touches || !PLANTED(GET_ASKS_OWNER_ONLY));")
+
+mutate(partition/engine/engine_scan.c
+  "run->stuck = !strict && is_stuck(run);"
+  "run->stuck = (!strict || PLANTED(WATCH_PAST_PARKED)) && is_stuck(run);")
+
+mutate(client/lib/kv_snapshot.c
+  "prefix, positions, snapshot->count,"
+  "prefix, positions, PLANTED(WATCH_FROM_NOW) ? 0 : snapshot->count,")
+
+mutate(client/lib/kv_tx.c
+  "if (tx->keys[i]->read) {"
+  "if (tx->keys[i]->read && !PLANTED(READS_NOT_RECHECKED)) {")
+
+mutate(client/lib/kv_tx.c
+  "bool overlaid = own != NULL &&"
+  "bool overlaid = !PLANTED(NO_OWN_WRITES) && own != NULL &&")
+
+mutate(client/lib/kv_tx.c
+  "if (key->read) {"
+  "if (key->read && (key->version_size > 0 || tx->op != NULL || !PLANTED(ABSENT_NOT_GUARDED))) {")
+
+mutate(client/lib/kv_tx.c
+  "return status == KV_CONFLICT ||"
+  "return (PLANTED(RETRY_IN_DOUBT) && status == KV_IN_DOUBT) || status == KV_CONFLICT ||")
+
+mutate(partition/placement/placement_ranges.c
+  "if (ranges->of[i].use == WIRE_RANGE_GUARD &&"
+  "if (!PLANTED(NO_RANGE_GUARD) && ranges->of[i].use == WIRE_RANGE_GUARD &&")
+
+mutate(partition/command/range.c
+  "return a.count == b.count && a.high == b.high && a.low == b.low;"
+  "return PLANTED(GUARD_NEWEST_VERSION) ? a.high == b.high : a.count == b.count && (PLANTED(GUARD_COUNT_ONLY) || (a.high == b.high && a.low == b.low));")
+mutate(partition/command/range.c
+  "(struct wire_digest){1, hash.high64, hash.low64}"
+  "(struct wire_digest){1, PLANTED(GUARD_NEWEST_VERSION) ? wire_digest_read(bytes).count : hash.high64, hash.low64}")
+mutate(partition/command/range.c
+  "sum->high += other.high;"
+  "sum->high = !PLANTED(GUARD_NEWEST_VERSION) ? sum->high + other.high : other.high > sum->high ? other.high : sum->high;")
+
+mutate(client/lib/kv_tx.c
+  "status = add_range(tx, covered, /* deletes */ false, digest);"
+  "uint8_t planted_room[KV_KEY_BYTES_MAX]; status = add_range(tx, PLANTED(GUARD_ENDS_AT_LAST_ROW) && !page->more && stored->count > 0 ? through(page, stored->rows[stored->count - 1].key, planted_room) : covered, false, digest);")
+
+mutate(partition/engine/engine_fence.c
+  "if (front != fence->run && (touches(fence, front) || fences_conflict(fence, front->fenced.fence))) {"
+  "const bool passes = fence->ranges.count > 0 && (front->lock != NULL ? PLANTED(FENCE_IGNORES_LOCK) : PLANTED(FENCE_PASSES_FRONT));
+   if (!passes && front != fence->run && (touches(fence, front) || (!PLANTED(FENCES_IGNORE_FENCES) && fences_conflict(fence, front->fenced.fence)))) {")
+
+mutate(partition/engine/engine_fence.c
+  "if (touches(fence, run)) {"
+  "if (touches(fence, run) && !(PLANTED(FENCE_IS_PASSED) && fence->ranges.count > 0)) {")
+
+mutate(partition/engine/engine_fence.c
+  ": write && key.size =="
+  ": !PLANTED(FENCE_IGNORES_HANDOVER) && write && key.size ==")
+
+mutate(partition/kv/kv_ranges.c
+  "> ranges->span) {"
+  "> ranges->span && !PLANTED(FENCE_MISSES_NEW_PARTITION)) {")
+
+mutate(partition/kv/kv_ranges.c
+  "kv_drop_stub(machine, key);"
+  "if (!PLANTED(CLEAR_KEEPS_STUBS)) { kv_drop_stub(machine, key); }")
+
+mutate(partition/placement/placement_ranges.c
+  "if (named == NULL ||"
+  "if (PLANTED(CLEAR_TAKES_NAMED_KEYS) || named == NULL ||")
+
+mutate(client/core/client_gather.c
+  "gather->round == ROUND_VALUES && !client_is_alone(operation)"
+  "gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(READ_ONCE)")

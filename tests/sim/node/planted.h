@@ -28,10 +28,46 @@
     X(ALARM_IGNORED, "alarm_ignored", 1000)                                                        \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 1000)
 
+/* The same for the profile of transactions.h. */
+#define PLANTED_TRANSACTIONS_MAP(X)                                                                \
+    X(OVERWRITE_OLD_ROW, "overwrite_old_row", 100)                                                 \
+    X(NO_TOMBSTONE, "no_tombstone", 100)                                                           \
+    X(MOVES_NOT_COPIED, "moves_not_copied", 100)                                                   \
+    X(VIEW_IDS_REUSED, "view_ids_reused", 600)                                                     \
+    X(TRIM_VIEW, "trim_view", 100)                                                                 \
+    X(VIEW_IS_RESET, "view_is_reset", 600)                                                         \
+    X(NO_READ_INDEX, "no_read_index", 100)                                                         \
+    X(ALWAYS_SETTLED, "always_settled", 600)                                                       \
+    X(ONLY_VOTED_UNSETTLE, "only_voted_unsettle", 600)                                             \
+    X(TOKEN_WRITE_SETTLED, "token_write_settled", 600)                                             \
+    X(ONE_ROUND, "one_round", 100)                                                                 \
+    X(ROUNDS_OVERLAP, "rounds_overlap", 100)                                                       \
+    X(VIEW_MISSES_NEW_PARTITION, "view_misses_new_partition", 600)                                 \
+    X(GET_ASKS_OWNER_ONLY, "get_asks_owner_only", 100)                                             \
+    X(WATCH_PAST_PARKED, "watch_past_parked", 600)                                                 \
+    X(WATCH_FROM_NOW, "watch_from_now", 100)                                                       \
+    X(READS_NOT_RECHECKED, "reads_not_rechecked", 600)                                             \
+    X(NO_OWN_WRITES, "no_own_writes", 100)                                                         \
+    X(ABSENT_NOT_GUARDED, "absent_not_guarded", 100)                                               \
+    X(RETRY_IN_DOUBT, "retry_in_doubt", 600)                                                       \
+    X(NO_RANGE_GUARD, "no_range_guard", 100)                                                       \
+    X(GUARD_COUNT_ONLY, "guard_count_only", 100)                                                   \
+    X(GUARD_NEWEST_VERSION, "guard_newest_version", 600)                                           \
+    X(GUARD_ENDS_AT_LAST_ROW, "guard_ends_at_last_row", 100)                                       \
+    X(FENCE_PASSES_FRONT, "fence_passes_front", 100)                                               \
+    X(FENCES_IGNORE_FENCES, "fences_ignore_fences", 600)                                           \
+    X(FENCE_IGNORES_LOCK, "fence_ignores_lock", 100)                                               \
+    X(FENCE_IS_PASSED, "fence_is_passed", 100)                                                     \
+    X(FENCE_IGNORES_HANDOVER, "fence_ignores_handover", 600)                                       \
+    X(FENCE_MISSES_NEW_PARTITION, "fence_misses_new_partition", 600)                               \
+    X(CLEAR_KEEPS_STUBS, "clear_keeps_stubs", 100)                                                 \
+    X(CLEAR_TAKES_NAMED_KEYS, "clear_takes_named_keys", 100)                                       \
+    X(READ_ONCE, "read_once", 2000)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
-    PLANTED_MAP(X)
+    PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X)
 #undef X
         PLANTED_COUNT
 };

@@ -83,6 +83,14 @@ static void on_complete(const struct client_completion *completion)
     }
 }
 
+/* The workload judges the others itself. */
+static bool is_recorded(const struct client_submit *submit)
+{
+    const struct wire_command *command = submit->command;
+    return command->op != WIRE_OP_SCAN && command->op != WIRE_OP_CALL && submit->aim == NULL &&
+           command->ranges.count == 0 && (command->op != WIRE_OP_MGET || command->number == 0);
+}
+
 OS_WRAP(client_step, enum status,
         (struct client * client, const struct client_event *event, struct client_effects *effects),
         (client, event, effects))
@@ -90,8 +98,7 @@ OS_WRAP(client_step, enum status,
     const uint32_t before = effects->count;
     const enum status status = __real_client_step(client, event, effects);
     if (status == STATUS_OK && event->kind == CLIENT_EVENT_SUBMIT &&
-        recorded[os.self->machine->number] == os.self &&
-        event->submit.command->op != WIRE_OP_SCAN && event->submit.command->op != WIRE_OP_CALL) {
+        recorded[os.self->machine->number] == os.self && is_recorded(&event->submit)) {
         on_submit(&event->submit);
     }
     for (uint32_t i = before; i < effects->count; i++) {

@@ -12,6 +12,7 @@
 #include "tests/sim/check_lives.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/record.h"
+#include "tests/sim/node/transactions.h"
 
 #define ERA_OPERATIONS 64
 #define BURST_MAX      4
@@ -275,6 +276,49 @@ static void run_scan(kv_client *client)
     kv_result_free(result);
 }
 
+static const kv_op all_accounts = {
+    .code = KV_OP_SCAN, .from = {"account", 7}, .to = {"accounu", 7}};
+
+/* Sum all accounts as one range, and then change two of them. */
+static kv_status transfer(kv_tx *tx, void *unused)
+{
+    struct request request = {0};
+    kv_result *result = NULL;
+    const bool scans = world.level_held == 0 && os_one_in(2);
+    on_accounts(&request);
+    kv_status status = scans ? kv_tx_execute(tx, &all_accounts, &result) : KV_OK;
+    check_sum(unused, scans ? status : KV_NOT_FOUND, result);
+    kv_result_free(result);
+    for (int64_t i = 0, money = (int64_t)os_between(1, 100); i < 2 && status == KV_OK;
+         i++, money = -money) {
+        kv_op op = {.code = KV_OP_GET, .key = request.keys[os_between(0, ACCOUNTS - 1)]};
+        (void)kv_tx_execute(tx, &op, &result); /* a failure stays with the transaction */
+        (void)snprintf(request.texts[0].of, sizeof request.texts[0].of, "%" PRId64,
+                       number_of(kv_result_value(result, 0)) + money);
+        kv_result_free(result);
+        op.code = KV_OP_PUT;
+        op.value = bytes_of(request.texts[0].of);
+        status = kv_tx_execute(tx, &op, NULL);
+    }
+    return status;
+}
+
+static void run_bank(kv_client *client)
+{
+    kv_snapshot *snapshot = NULL;
+    kv_result *result = NULL;
+    if (os_one_in(2)) {
+        (void)kv_transact(client, transfer, NULL, 0);
+    } else if (world.level_held == 0 && kv_snapshot_open(client, all_accounts.from, all_accounts.to,
+                                                         0, &snapshot) == KV_OK) {
+        (void)kv_client_run(client, (int)os_spread(1, 3000));
+        const kv_status status = kv_snapshot_execute(snapshot, &all_accounts, &result);
+        check_sum(NULL, status, result);
+    }
+    kv_result_free(result);
+    kv_snapshot_close(&snapshot);
+}
+
 /* A seed always has the first ALWAYS kinds, and half of the others. */
 #define ALWAYS 3
 
@@ -285,7 +329,7 @@ static const struct {
     {draw_get, NULL},      {draw_count, NULL}, {NULL, run_call},     {draw_put, NULL},
     {draw_append, NULL},   {draw_large, NULL}, {draw_several, NULL}, {draw_move, NULL},
     {draw_transfer, NULL}, {draw_brief, NULL}, {NULL, run_swap},     {NULL, run_locked},
-    {NULL, run_scan},
+    {NULL, run_scan},      {NULL, run_bank},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])
@@ -321,6 +365,10 @@ void workload_step(kv_client *client)
 void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
 {
     struct request accounts = {0};
+    if (world.transactions) {
+        transactions_mark_buckets(homes, ret);
+        return;
+    }
     on_accounts(&accounts);
     for (uint32_t i = 0; i < ACCOUNTS; i++) {
         ret[wire_bucket_in(homes, kv_slice_of_text(accounts.names[i].of))] = true;

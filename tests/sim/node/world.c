@@ -97,6 +97,12 @@ void world_run(void)
     world.workers = os_one_in(4) ? (uint32_t)os_between(1, 2) : 0;
     world.secure = world.level_held == 0 && os_one_in(4);
     world.procedures = os_one_in(5);
+    if (world.transactions) {
+        world.nodes = world.replicas = os_one_in(8) ? 1 : 3;
+        world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);
+        world.level_held = 0;
+        world.procedures = false;
+    }
     network.latency_us = os_spread(50, 10 * OS_MS);
     network.bloat = os_one_in(4) ? (uint32_t)os_spread(16, 512) : 1;
     draw_machines();

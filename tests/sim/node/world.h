@@ -55,6 +55,7 @@ extern struct world {
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
+    bool transactions;    /* the profile of transactions.h */
     bool tells_decisions; /* of the protocol cores, in the trace */
 } world;
 

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "partition/command/footprint.h"
 #include "tests/unit/engine/commands.h"
 
 #define SHORT_US 100000
@@ -156,6 +157,55 @@ static void a_scan_waits_for_a_write_that_is_queued_after_an_unrelated_one(void 
     run_for(together, SHORT_US);
     assert_int_equal(read_verdict(together, read), WIRE_VERDICT_OK);
     assert_int_equal(together->answer.row_count, 1);
+}
+
+/* [snapshots.md, SN5] In the next three, a former leader may have had the missing votes. */
+static void expect_that_a_scan_waits(struct together *together, uint32_t rows)
+{
+    apply_all(together, together_leader(together, 1));
+    const uint32_t read = scan(together, 1, "", "");
+    assert_int_equal(read_verdict(together, read), 0);
+    run_for(together, SHORT_US);
+    assert_int_equal(read_verdict(together, read), WIRE_VERDICT_OK);
+    assert_int_equal(together->answer.row_count, rows);
+}
+
+static void a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0);
+    (void)order_lock_two(together, next(together), key, 1, together_key(2, 0), 2);
+    order_put(together, next(together), key, 1, "runs if the lock is refused");
+    expect_that_a_scan_waits(together, 0);
+}
+
+static void a_scan_waits_for_a_write_behind_a_lock_that_is_being_released(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0), other = together_key(2, 0);
+    const kv_timestamp token = order_lock_two(together, next(together), key, 1, other, 2);
+    order_put(together, next(together), key, 1, "waits");
+    run_for(together, SHORT_US);
+    struct wire_command *command = command_begin(together, WIRE_OP_MGET); /* delays the release */
+    command_add_key(command, key, 1);
+    command_add_key(command, other, 2);
+    command->token = token;
+    order(together, next(together));
+    order_about(together, next(together), WIRE_OP_UNLOCK, token);
+    apply_all(together, together_leader(together, 0));
+    expect_that_a_scan_waits(together, 1);
+}
+
+static void a_scan_waits_for_a_bucket_that_may_have_arrived(void **state)
+{
+    struct together *together = *state;
+    order_level(together, WIRE_LEVEL_TRUST);
+    run_for(together, SHORT_US);
+    wire_command_begin_passage(&together->command, WIRE_OP_HANDOVER,
+                               (struct wire_passage){1, group_of(2), group_of(1)});
+    const kv_message_id id = command_id(together->message_count + 1, KV_ATTEMPT_OWN);
+    (void)together_order(together, id, kv_group_set_up_to(2));
+    expect_that_a_scan_waits(together, 0);
 }
 
 /* A follower has no gate: it executes the put and answers its resend. */
@@ -344,6 +394,9 @@ int main(void)
         TEST(a_move_that_waits_does_not_hold_back_the_arrival_of_other_rows),
         TEST(a_write_through_the_oracle_that_waits_does_not_hold_up_its_reads),
         TEST(a_scan_waits_for_a_write_that_is_queued_after_an_unrelated_one),
+        TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided),
+        TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_being_released),
+        TEST(a_scan_waits_for_a_bucket_that_may_have_arrived),
         TEST(a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed),
         TEST(a_watch_gives_the_changes_of_a_key_in_the_order_of_execution),
         TEST(a_replica_that_loaded_the_waiter_reports_a_gap),

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* serial: is a history of transactions on a few keys strictly serializable? Looks at nothing but
+ * what clients saw: it searches for an order in which each transaction happens at one moment
+ * between its beginning and its end, and reads what was written last. */
+#ifndef KV_SIM_NODE_SERIAL_H
+#define KV_SIM_NODE_SERIAL_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define SERIAL_KEYS           6
+#define SERIAL_OPERATIONS_MAX 1024
+#define SERIAL_COUNTS_MAX     4
+
+/* The end of a transaction that may have happened at any later time, or never. */
+#define SERIAL_UNKNOWN UINT64_MAX
+
+/* Sets of keys are bits. A value is a number that only one write has; 0 is an absent key. */
+struct serial_operation {
+    const char *what;
+    uint64_t began, ended;
+    unsigned reads, writes;
+    uint32_t read[SERIAL_KEYS], written[SERIAL_KEYS];
+    uint32_t count_count;
+    struct serial_count {
+        unsigned keys;
+        uint32_t present;
+    } counts[SERIAL_COUNTS_MAX];
+};
+
+/* The operation has seen this value. Fails the run if it saw another one before. */
+void serial_read(struct serial_operation *operation, uint32_t key, uint32_t value);
+
+/* It has seen that so many of these keys exist. */
+void serial_count(struct serial_operation *operation, unsigned keys, uint32_t present);
+
+/* Add it to the history, which ends the workload when it is nearly full. */
+void serial_add(const struct serial_operation *operation);
+uint32_t serial_size(void);
+
+/* Fails the run if there is no such order. A search that takes too long passes. */
+void serial_check(void);
+
+#endif

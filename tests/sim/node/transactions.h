@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* transactions: the profile of that name. A few clients use snapshots, list-then-watch, interactive
+ * transactions and ranges on six keys, with hardly a pause, beside locks, moves, a new partition
+ * and faults. serial.h judges what they saw, and a watch from the beginning judges their watches. */
+#ifndef KV_SIM_NODE_TRANSACTIONS_H
+#define KV_SIM_NODE_TRANSACTIONS_H
+
+#include "multicast/wire/directory.h"
+
+/* The operator's part, in a cluster that has been started. */
+void transactions_run(void);
+
+/* Set ret[b] for the buckets of its keys. */
+void transactions_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS]);
+
+#endif

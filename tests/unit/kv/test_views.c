@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Views keep their moment and their limits, and pauses keep their allowance. [snapshots.md] */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "multicast/base/prng.h"
+#include "partition/kv/kv_pause.h"
+#include "partition/kv/kv_views.h"
+#include "partition/store/store_walk.h"
+#include "tests/unit/kv/script.h"
+
+static struct kv_views views;
+static struct wire_command command;
+
+static int set_up(void **state)
+{
+    (void)state;
+    views = (struct kv_views){.stores = {store_new(), store_new()}, .bytes_max = 100000};
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    kv_views_clear(&views);
+    store_destroy(&views.stores[KV_VIEW_ROWS]);
+    store_destroy(&views.stores[KV_VIEW_BONDS]);
+    return 0;
+}
+
+static const struct wire_command *view_of(const char *from, const char *to, uint32_t user,
+                                          uint64_t id)
+{
+    wire_command_begin(&command, WIRE_OP_VIEW);
+    command.keys[command.key_count++] = kv_slice_of_text(from);
+    command.keys[command.key_count++] = kv_slice_of_text(to);
+    command.view = (struct wire_view){.id = id, .opener = 1, .user = user};
+    return &command;
+}
+
+static uint64_t open_view(const char *from, const char *to, uint32_t user)
+{
+    return kv_views_open(&views, view_of(from, to, user, 0), (struct machine_moment){0});
+}
+
+static struct kv_view *find(uint32_t user, uint64_t id)
+{
+    return kv_views_find(&views, view_of("", "", user, id));
+}
+
+static void put(const char *key, size_t size)
+{
+    static const uint8_t zeros[100000];
+    store_put(views.stores[KV_VIEW_ROWS], kv_slice_of(key, 1), kv_slice_of(zeros, size),
+              (kv_timestamp){0});
+}
+
+/* Keys are the letters; a value's size tells which write it is from, and 0 is an absent key. */
+static void change_some(struct kv_prng *prng, size_t sizes[26])
+{
+    for (uint64_t left = kv_prng_below(prng, 40); left > 0; left--) {
+        const char key = (char)('a' + kv_prng_below(prng, 26));
+        sizes[key - 'a'] = kv_prng_chance(prng, 1, 3) ? 0 : kv_prng_between(prng, 1, 99);
+        if (sizes[key - 'a'] > 0) {
+            put(&key, sizes[key - 'a']);
+        } else {
+            (void)store_remove(views.stores[KV_VIEW_ROWS], kv_slice_of(&key, 1));
+        }
+    }
+}
+
+static void a_view_shows_its_moment_in_both_directions(void **state)
+{
+    size_t now[26] = {0}, then[26];
+    struct kv_prng prng;
+    (void)state;
+    kv_prng_init(&prng, 1);
+    for (int round = 0; round < 200; round++) {
+        const uint64_t id = open_view("c", "x", 1);
+        memcpy(then, now, sizeof then);
+        change_some(&prng, now);
+        const struct kv_view *view = find(1, id);
+        struct store_walk walk = {.store = views.stores[KV_VIEW_ROWS],
+                                  .kept = view->kept[KV_VIEW_ROWS],
+                                  .from = view->range.from,
+                                  .to = view->range.to,
+                                  .backward = round % 2 == 1};
+        struct kv_map_row row;
+        store_walk_begin(&walk);
+        for (int step = 0; step < 'x' - 'c'; step++) {
+            const int key = walk.backward ? 'w' - step : 'c' + step;
+            if (then[key - 'a'] > 0) {
+                assert_true(store_walk_next(&walk, &row));
+                assert_int_equal(row.key.data[0], key);
+                assert_int_equal(row.value.size, then[key - 'a']);
+            }
+        }
+        assert_false(store_walk_next(&walk, &row));
+        kv_views_close(&views, view_of("", "", 1, id));
+    }
+    assert_int_equal(views.bytes, 0);
+}
+
+static void a_user_with_too_many_views_loses_her_own_idlest(void **state)
+{
+    (void)state;
+    const uint64_t other = open_view("", "", 2), read = open_view("", "", 1);
+    const uint64_t idle = open_view("", "", 1);
+    for (int i = 0; i < KV_VIEWS_MAX; i++) {
+        assert_non_null(find(1, read));
+        (void)open_view("", "", 1);
+    }
+    assert_int_equal(views.count, KV_VIEWS_MAX);
+    assert_null(find(1, idle));
+    assert_non_null(find(2, other));
+    assert_null(find(1, other));
+}
+
+static void the_largest_view_goes_when_memory_is_short(void **state)
+{
+    (void)state;
+    put("a", 10);
+    put("x", 60000);
+    put("y", 60000);
+    const uint64_t small = open_view("a", "b", 1), large = open_view("x", "", 1);
+    put("a", 1);
+    put("x", 1);
+    assert_non_null(find(1, large));
+    put("y", 1);
+    assert_null(find(1, large));
+    assert_non_null(find(1, small));
+}
+
+static void only_an_idle_view_gets_too_old(void **state)
+{
+    (void)state;
+    const uint64_t idle = open_view("", "", 1), read = open_view("", "", 1);
+    for (int i = 0; i < 3 * KV_VIEW_IDLE_SWEEPS; i++) {
+        assert_true(kv_views_sweep(&views));
+        assert_int_equal(views.count, i < KV_VIEW_IDLE_SWEEPS ? 2 : 1);
+        assert_non_null(find(1, read));
+    }
+    assert_null(find(1, idle));
+}
+
+/* Loading replaces rows unseen, so the view would show the present as the past. */
+static void loading_a_state_drops_all_views(void **state)
+{
+    struct script *script = script_new(1, 1);
+    struct kv_buffer saved = {0};
+    (void)state;
+    script->command = *view_of("", "", 1, 0);
+    assert_int_equal(script_read(script), WIRE_VERDICT_OK);
+    const struct wire_view view = {.id = (uint64_t)script->answer.number, .user = 1};
+    script_command(script, WIRE_OP_MGET);
+    script_key(script, kv_slice_of_text("a"));
+    script->command.view = view;
+    assert_int_equal(script_read(script), WIRE_VERDICT_OK);
+    script->machine.ops->save(script->machine.state, /* rows */ true, &saved);
+    assert_int_equal(
+        script->machine.ops->load(script->machine.state, kv_buffer_slice(&saved), NULL), STATUS_OK);
+    assert_int_equal(script_read(script), WIRE_VERDICT_TOO_OLD);
+    kv_buffer_close(&saved);
+    script_destroy(&script);
+}
+
+static void a_pause_holds_only_the_writers_of_its_range(void **state)
+{
+    struct kv_pause pause = {.longest_us = KV_PAUSE_US_DEFAULT};
+    (void)state;
+    assert_int_equal(kv_pause_begin(&pause, view_of("b", "d", 1, 0), (kv_instant){1}), 0);
+    for (const char *key = "abcd"; *key != '\0'; key++) {
+        wire_command_begin(&command, WIRE_OP_DELETE);
+        command.keys[command.key_count++] = kv_slice_of(key, 1);
+        assert_int_equal(kv_pause_holds(&pause, &command), *key == 'b' || *key == 'c');
+        command.op = WIRE_OP_GET;
+        assert_false(kv_pause_holds(&pause, &command));
+    }
+    kv_pause_close(&pause);
+}
+
+static void an_opener_that_never_resumes_gets_a_tenth_of_the_time(void **state)
+{
+    struct kv_pause pause = {.longest_us = KV_PAUSE_US_DEFAULT};
+    uint64_t paused_ms = 0;
+    (void)state;
+    for (kv_instant now = {1000000}; now.us < 101000000; now.us += 1000) {
+        (void)kv_pause_begin(&pause, view_of("", "", 1, 0), now);
+        kv_pause_tick(&pause, now);
+        paused_ms += pause.active;
+    }
+    assert_in_range(paused_ms, 9500, 10500);
+    kv_pause_close(&pause);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(a_view_shows_its_moment_in_both_directions),
+        TEST(a_user_with_too_many_views_loses_her_own_idlest),
+        TEST(the_largest_view_goes_when_memory_is_short),
+        TEST(only_an_idle_view_gets_too_old),
+        TEST(loading_a_state_drops_all_views),
+        TEST(a_pause_holds_only_the_writers_of_its_range),
+        TEST(an_opener_that_never_resumes_gets_a_tenth_of_the_time),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
