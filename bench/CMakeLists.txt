@@ -86,6 +86,7 @@ kv_test(unit bench_run ${tests}/test_bench_run.c ${tests}/scripted_client.c LIBS
 kv_test(unit bench_loop ${tests}/test_bench_loop.c ${tests}/scripted_client.c LIBS kv_bench_loop)
 
 kv_program(kvbare micro/bare.c)
+kv_program(kvsnapshots micro/snapshots.c LIBS kv_client Threads::Threads)
 
 # The cores and codecs of a put or a get, for counting instructions (budget.sh).
 kv_program(kvbudget micro/budget.c LIBS kv_client_core kv_node kv_machine)

@@ -3,6 +3,8 @@
 #include "bench/apps/bank.h"
 
 #include <inttypes.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -33,6 +35,16 @@ struct player {
     uint64_t begun_us;
 };
 
+/* An interactive client. */
+struct teller {
+    struct bank *bank;
+    pthread_t thread;
+    kv_client *client;
+    struct kv_prng prng;
+    struct bank_entry entries[BANK_ACCOUNTS_MAX];
+    uint32_t count; /* of the entries */
+};
+
 struct bank {
     const struct bank_settings *settings;
     kv_client *client;
@@ -44,6 +56,9 @@ struct bank {
     kv_bytes *keys;
     struct bank_entry *entries; /* scratch of an audit */
     struct player *players;
+    struct teller *tellers;
+    pthread_mutex_t lock; /* of the ledger and the tellers' series, while there are tellers */
+    atomic_bool closing;
     bool moving;
     uint64_t next_move_us;
 };
@@ -102,9 +117,8 @@ static bool note_audit(struct bank *bank, const kv_result *result, uint64_t begu
     return good;
 }
 
-static void on_done(void *context, kv_status status, kv_result *result)
+static void note_answer(struct player *player, kv_status status, const kv_result *result)
 {
-    struct player *player = context;
     struct bank *bank = player->bank;
     const uint64_t now = kv_now_us();
     player->busy = false;
@@ -124,6 +138,14 @@ static void on_done(void *context, kv_status status, kv_result *result)
         bank_ledger_add_unknown(bank->ledger);
     }
     bench_series_add(&bank->result->transfers, bench_outcome_of(status), now - player->begun_us);
+}
+
+static void on_done(void *context, kv_status status, kv_result *result)
+{
+    struct player *player = context;
+    pthread_mutex_lock(&player->bank->lock);
+    note_answer(player, status, result);
+    pthread_mutex_unlock(&player->bank->lock);
 }
 
 static void on_moved(void *context, kv_status status, kv_result *result)
@@ -216,6 +238,103 @@ static void maybe_move(struct bank *bank, uint64_t now)
     bank->moving = kv_submit(bank->client, &op, on_moved, bank) == KV_OK;
 }
 
+/* ---- Interactive clients ---- */
+
+/* The body of a transaction. entries[0] is the account that pays, and entries[1] the other one. */
+static kv_status transfer(kv_tx *tx, void *context)
+{
+    struct teller *teller = context;
+    struct bank_entry *entries = teller->entries;
+    const kv_bytes keys[] = {teller->bank->keys[entries[0].account],
+                             teller->bank->keys[entries[1].account]};
+    kv_result *result = NULL;
+    kv_status status =
+        kv_tx_execute(tx, &(kv_op){.code = KV_OP_MGET, .keys = keys, .count = 2}, &result);
+    for (uint32_t i = 0; i < 2 && status == KV_OK; i++) {
+        status = read_number(kv_result_value(result, i), &entries[i].number) ? KV_OK : KV_PROTOCOL;
+    }
+    kv_result_free(result);
+    entries[0].changed = entries[1].changed = bank_balance(entries[0].number) >= entries[1].added;
+    teller->count = entries[0].changed ? 2 : 1;
+    for (uint32_t i = 0; i < 2 && status == KV_OK && entries[i].changed; i++) {
+        char text[24];
+        entries[i].number += 1 + entries[i].added * BANK_UNIT;
+        const int size = snprintf(text, sizeof text, "%" PRId64, entries[i].number);
+        const kv_op op = {
+            .code = KV_OP_PUT, .key = keys[i], .value = kv_bytes_of(text, (size_t)size)};
+        status = kv_tx_execute(tx, &op, NULL);
+    }
+    return status;
+}
+
+static kv_status transfer_some(struct teller *teller)
+{
+    const uint32_t accounts = teller->bank->settings->accounts;
+    const uint32_t from = (uint32_t)kv_prng_below(&teller->prng, accounts);
+    const uint32_t to =
+        (from + (uint32_t)kv_prng_between(&teller->prng, 1, accounts - 1)) % accounts;
+    const int64_t amount = (int64_t)kv_prng_between(&teller->prng, 1, 100);
+    teller->entries[0] = (struct bank_entry){.account = from, .added = -amount};
+    teller->entries[1] = (struct bank_entry){.account = to, .added = amount};
+    return kv_transact(teller->client, transfer, teller, 0);
+}
+
+/* In four pages, between which transfers go on. */
+static kv_status audit_by_snapshot(struct teller *teller)
+{
+    const struct bank *bank = teller->bank;
+    const uint32_t accounts = bank->settings->accounts;
+    const kv_bytes last = bank->keys[accounts - 1];
+    kv_snapshot *snapshot = NULL;
+    /* The name ends with a zero byte, so this is the first key after it. */
+    kv_status status = kv_snapshot_open(teller->client, bank->keys[0],
+                                        kv_bytes_of(last.data, last.size + 1), 0, &snapshot);
+    for (teller->count = 0; teller->count < accounts && status == KV_OK;) {
+        const kv_op op = {
+            .code = KV_OP_SCAN, .from = bank->keys[teller->count], .limit = accounts / 4 + 1};
+        kv_result *page = NULL;
+        status = kv_snapshot_execute(snapshot, &op, &page);
+        const uint32_t rows = kv_result_count(page);
+        if (status == KV_OK && (rows == 0 || rows > accounts - teller->count)) {
+            status = KV_PROTOCOL;
+        }
+        for (uint32_t i = 0; i < rows && status == KV_OK; i++, teller->count++) {
+            struct bank_entry *entry = &teller->entries[teller->count];
+            *entry = (struct bank_entry){.account = teller->count};
+            status = read_number(kv_result_value(page, i), &entry->number) ? KV_OK : KV_PROTOCOL;
+        }
+        kv_result_free(page);
+    }
+    kv_snapshot_close(&snapshot);
+    return status;
+}
+
+static void *serve(void *context)
+{
+    struct teller *teller = context;
+    struct bank *bank = teller->bank;
+    for (bool audits = true; !atomic_load(&bank->closing);
+         audits = kv_prng_chance(&teller->prng, bank->settings->audits_percent, 100)) {
+        const uint64_t begun = kv_now_us();
+        const kv_status status = audits ? audit_by_snapshot(teller) : transfer_some(teller);
+        const uint64_t now = kv_now_us();
+        const enum bank_kind kind = audits               ? BANK_AUDIT
+                                    : teller->count == 2 ? BANK_TRANSFER
+                                                         : BANK_REFUSED;
+        pthread_mutex_lock(&bank->lock);
+        if (status == KV_OK) {
+            bank_ledger_add(bank->ledger, kind, begun, now, teller->entries, teller->count);
+        } else if (!audits && kv_status_in_doubt(status)) {
+            bank_ledger_add_unknown(bank->ledger);
+        }
+        bench_series_add(audits ? &bank->result->snapshots : &bank->result->transactions,
+                         status == KV_PROTOCOL ? BENCH_OUTCOME_CORRUPT : bench_outcome_of(status),
+                         now - begun);
+        pthread_mutex_unlock(&bank->lock);
+    }
+    return NULL;
+}
+
 /* ---- Beginning and end ---- */
 
 static kv_status open_accounts(struct bank *bank)
@@ -275,6 +394,12 @@ static void play(struct bank *bank, const volatile sig_atomic_t *interrupt)
     const uint64_t begun = kv_now_us(), end = begun + bank->settings->seconds * 1000000;
     uint64_t shown = begun, now = begun;
     bool stop = false;
+    uint32_t tellers = 0;
+    while (tellers < bank->settings->interactive &&
+           pthread_create(&bank->tellers[tellers].thread, NULL, serve, &bank->tellers[tellers]) ==
+               0) {
+        tellers++;
+    }
     while (!stop || is_playing(bank)) {
         now = kv_now_us();
         stop = stop || now >= end || *interrupt != 0;
@@ -293,6 +418,10 @@ static void play(struct bank *bank, const volatile sig_atomic_t *interrupt)
         kv_client_run(bank->client, TURN_MS);
     }
     bank->result->runtime_us = kv_now_us() - begun;
+    atomic_store(&bank->closing, true);
+    while (tellers > 0) {
+        pthread_join(bank->tellers[--tellers].thread, NULL);
+    }
 }
 
 static void take_usage(struct bank *bank, const struct bench_usage *before)
@@ -320,13 +449,23 @@ static kv_status open_bank(struct bank *bank, const char *endpoints, const char 
         bank->players[i].bank = bank;
     }
     kv_prng_init(&bank->prng, settings->seed);
-    const kv_status status = kv_client_open(endpoints, &options, &bank->client);
+    bank->tellers = kv_alloc_zero(settings->interactive + 1, sizeof *bank->tellers);
+    kv_status status = kv_client_open(endpoints, &options, &bank->client);
+    for (uint32_t i = 0; i < settings->interactive && status == KV_OK; i++) {
+        bank->tellers[i].bank = bank;
+        kv_prng_init(&bank->tellers[i].prng, settings->seed + 1 + i);
+        status = kv_client_open(endpoints, &options, &bank->tellers[i].client);
+    }
     return status == KV_OK ? open_accounts(bank) : status;
 }
 
 static void close_bank(struct bank *bank)
 {
     kv_client_close(&bank->client);
+    for (uint32_t i = 0; i < bank->settings->interactive; i++) {
+        kv_client_close(&bank->tellers[i].client);
+    }
+    kv_free(bank->tellers);
     bank_ledger_close(&bank->ledger);
     kv_free(bank->names);
     kv_free(bank->keys);
@@ -355,7 +494,7 @@ enum bench_end bank_run(const struct bank_settings *settings, const char *endpoi
                         struct bank_result *ret, char error[BENCH_RUN_ERROR_BYTES])
 {
     static struct bench_usage before;
-    struct bank bank = {.settings = settings, .result = ret};
+    struct bank bank = {.settings = settings, .result = ret, .lock = PTHREAD_MUTEX_INITIALIZER};
     enum bench_end end = BENCH_END_OK;
     const kv_status status = open_bank(&bank, endpoints, cluster);
     if (status != KV_OK || bench_usage_read(bank.client, STATUS_TIMEOUT_MS, &before) != KV_OK) {

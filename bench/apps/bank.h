@@ -8,7 +8,7 @@
  * 3. Every answer is written into a ledger (bank_ledger.h), which is checked at the end: the total of every audit, the chain of
  *    versions of each account, and whether one order of everything agrees with all of it and with real time.
  *
- * Closed loop in one thread, with one kv_client. */
+ * Closed loop in one thread, with one kv_client. Each interactive client blocks, so it has a thread and a kv_client of its own. */
 #ifndef KV_BENCH_BANK_H
 #define KV_BENCH_BANK_H
 
@@ -26,6 +26,8 @@
     X(CLIENTS, "clients", 'c', "N",                                                                \
       "virtual clients, each with one operation in flight; default: 16")                           \
     X(AUDITS, "audits", 0, "PERCENT", "percentage of operations that are audits; default: 5")      \
+    X(INTERACTIVE, "interactive", 0, "N",                                                          \
+      "further clients that audit by snapshots and transfer by kv_transact; default: 0")           \
     X(MOVES, "moves", 0, "N", "accounts moved per second; default: 10")                            \
     X(POLICY, "policy", 0, "NAME", "policy for transfers: exchange (default), move or borrow")     \
     X(PAIRS, "pairs", 0, NULL, "each client transfers only between its own two accounts")          \
@@ -41,13 +43,14 @@
 
 #define BANK_ACCOUNTS_MAX     1000 /* an audit is one command: KV_COMMAND_KEYS_MAX keys */
 #define BANK_CLIENTS_MAX      1000
+#define BANK_INTERACTIVE_MAX  64
 
 #define BANK_PREFIX_BYTES_MAX 40
 
 struct bank_settings {
     uint32_t accounts;
     uint64_t seconds;
-    uint32_t clients;
+    uint32_t clients, interactive;
     uint32_t audits_percent;
     uint32_t moves_per_second;
     kv_policy policy;
@@ -64,6 +67,7 @@ struct bank_settings {
 
 struct bank_result {
     struct bench_series transfers, audits;
+    struct bench_series transactions, snapshots; /* the same, of the interactive clients */
     uint64_t moves, moved, move_failures;
     uint64_t refused;            /* transfers of accounts that had not enough */
     uint64_t partitions_touched; /* by transfers, added up */

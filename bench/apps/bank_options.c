@@ -45,6 +45,10 @@ static const char *set(void *context, int option, const char *text)
         return bench_option_u32(text, 1, BANK_CLIENTS_MAX, &settings->clients)
                    ? NULL
                    : "a number from 1 to 1000";
+    case BANK_OPTION_INTERACTIVE:
+        return bench_option_u32(text, 0, BANK_INTERACTIVE_MAX, &settings->interactive)
+                   ? NULL
+                   : "a number up to 64";
     case BANK_OPTION_AUDITS:
         return bench_option_u32(text, 0, 100, &settings->audits_percent) ? NULL
                                                                          : "a number up to 100";

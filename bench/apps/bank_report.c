@@ -49,6 +49,10 @@ static void report_plain(FILE *out, const struct bank_settings *settings,
             settings->accounts, settings->clients, (double)result->runtime_us / 1e6);
     report_series(out, "transfers", &result->transfers);
     report_series(out, "audits", &result->audits);
+    if (settings->interactive > 0) {
+        report_series(out, "transact", &result->transactions);
+        report_series(out, "snapshots", &result->snapshots);
+    }
     fprintf(out,
             "%-10s %10" PRIu64 " accounts in %" PRIu64 " operations, %" PRIu64 " of them failed\n",
             "moved", result->moved, result->moves, result->move_failures);
@@ -101,6 +105,8 @@ static void report_json(FILE *out, const struct bank_settings *settings,
     json_object_set_new(json, "transfers", series_json(&result->transfers));
     json_object_set_new(json, "refused", json_integer((json_int_t)result->refused));
     json_object_set_new(json, "audits", series_json(&result->audits));
+    json_object_set_new(json, "transactions", series_json(&result->transactions));
+    json_object_set_new(json, "snapshots", series_json(&result->snapshots));
     json_object_set_new(json, "moved", json_integer((json_int_t)result->moved));
     json_object_set_new(json, "move_failures", json_integer((json_int_t)result->move_failures));
     json_object_set_new(json, "partitions_per_transfer",

@@ -8,7 +8,7 @@ pause="${KV_BANK_PAUSE:-3}"
 
 say "a bank on four partitions of three nodes, for $seconds s"
 start --nodes 3 --partitions 4
-kvbench bank --accounts 40 --clients 8 --moves 20 --seconds "$seconds" --timeout 10s --history "$work/history" \
+kvbench bank --accounts 40 --clients 8 --interactive 2 --audits 20 --moves 20 --seconds "$seconds" --timeout 10s --history "$work/history" \
     -o json >"$work/bank.json" 2>"$work/bank.err" &
 bank=$!
 
@@ -29,6 +29,8 @@ jq -r '"  \(.transfers.ok) transfers, \(.audits.ok) audits, \(.moved) accounts m
 echo "  $kills times a node was killed and started again"
 checks=$((checks + 1))
 [ "$(jq .transfers.ok "$work/bank.json")" -gt 0 ] || complain "no transfer was done"
+same "snapshots and transactions took part, and none had a row too few" true \
+    "$(jq '[.snapshots, .transactions] | all(.ok > 0 and .CORRUPT == null)' "$work/bank.json")"
 checks=$((checks + 1))
 [ "$(jq .moved "$work/bank.json")" -gt 0 ] || complain "no account was moved"
 checks=$((checks + 1))

@@ -8,7 +8,7 @@ banks() {
     local round=0
     while [ -d "$work" ] && [ ! -e "$work/over" ]; do
         round=$((round + 1))
-        kvbench bank --accounts 100 --clients 2 --moves "$((round == 1 ? 20 : 0))" --seconds "${KV_BANK_SECONDS:-10}" --timeout 30s \
+        kvbench bank --accounts 100 --clients 2 --interactive 1 --moves "$((round == 1 ? 20 : 0))" --seconds "${KV_BANK_SECONDS:-10}" --timeout 30s \
             --prefix "bank$round:" -o json >"$work/bank$round.json" 2>>"$work/bank.err" || return 1
     done
 }
@@ -46,6 +46,8 @@ touch "$work/over"
 wait "$bank"
 same "the banks end well" "0 " "$? $(cat "$work/bank.err")"
 same "all answers can be true" true "$(jq -s 'all(.correct) and all(.transfers.ok > 0)' "$work"/bank*.json)"
+same "snapshots and transactions took part, and none had a row too few" true \
+    "$(jq -s 'any(.snapshots.ok > 0) and any(.transactions.ok > 0) and all(.snapshots.CORRUPT == null)' "$work"/bank*.json)"
 jq -rs '"  \(map(.transfers.ok) | add) transfers, \(map(.audits.ok) | add) audits, \(map(.unknown) | add) unknown"' "$work"/bank*.json
 expect 0 kvctl partition list -o json
 same "buckets" "[0,1366,1365,0,1365]" "$(jq -c '.result | map(.buckets)' <<<"$out")"
