@@ -94,6 +94,8 @@ if(KV_TESTS)
     target_link_options(client_hello PRIVATE -fsanitize=${KV_SANITIZE})
   endif()
   add_dependencies(test_unit_client_lib client_hello)
+  kv_program(transfer ${PROJECT_SOURCE_DIR}/docs/examples/transfer.c LIBS kv_client)
+  target_include_directories(transfer PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
   target_compile_definitions(test_unit_client_lib PRIVATE CLIENT_HELLO="$<TARGET_FILE:client_hello>")
   if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # whose libraries other programs would need, too
     add_test(NAME unit.client_installed COMMAND ${tests}/installed.sh ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR})

@@ -42,6 +42,14 @@ expect 8 ctl scan --at "$at"
 gives "$(code "/v1/keys?snapshot=$at")" 410 "a closed snapshot"
 expect 2 ctl scan --at "${at%????}"
 
+say "the manual's example"
+expect 0 ctl mput acct:ann 70 acct:bob 30
+node="$(ctl status -o json | jq -r '.nodes[0].endpoint')"
+expect 0 transfer "$node" acct:ann acct:cy 50
+gives "$out" "paid; all accounts have 100" "a transfer"
+expect 1 transfer "$node" acct:ann acct:cy 50
+gives "$(ctl scan --prefix acct: | joined)" "acct:ann=20 acct:bob=30 acct:cy=50 " "the accounts"
+
 say "pages of one snapshot fit together, in both directions"
 fill p: 2500
 gives "$(ctl scan --snapshot --prefix p: --reverse | cut -f1 | tac | md5sum)" "$(seq -f p:%05g 2500 | md5sum)" "all pages"

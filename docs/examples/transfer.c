@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Moves money in an interactive transaction, and adds up all accounts in a snapshot.
+ * usage: transfer HOST:PORT FROM TO AMOUNT */
+#include <kv.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct transfer {
+    kv_bytes accounts[2];
+    long amount;
+};
+
+/* Values do not end with a zero byte. An absent account has 0. */
+static long balance_of(kv_bytes value)
+{
+    char text[24] = "";
+    if (value.size > 0 && value.size < sizeof text) {
+        memcpy(text, value.data, value.size);
+    }
+    return strtol(text, NULL, 10);
+}
+
+static kv_status put_balance(kv_tx *tx, kv_bytes account, long balance)
+{
+    char text[24];
+    const int size = snprintf(text, sizeof text, "%ld", balance);
+    const kv_op put = {.code = KV_OP_PUT, .key = account, .value = {text, (size_t)size}};
+    return kv_tx_execute(tx, &put, NULL);
+}
+
+/* This may run several times, so it changes nothing outside of the transaction. */
+static kv_status pay(kv_tx *tx, void *context)
+{
+    const struct transfer *transfer = context;
+    const kv_op get = {.code = KV_OP_MGET, .keys = transfer->accounts, .count = 2};
+    kv_result *read = NULL;
+    kv_status status = kv_tx_execute(tx, &get, &read);
+    const long from = balance_of(kv_result_value(read, 0)) - transfer->amount;
+    const long to = balance_of(kv_result_value(read, 1)) + transfer->amount;
+    kv_result_free(read);
+    if (status != KV_OK || from < 0) {
+        return status != KV_OK ? status : KV_MISMATCH;
+    }
+    status = put_balance(tx, transfer->accounts[0], from);
+    return status == KV_OK ? put_balance(tx, transfer->accounts[1], to) : status;
+}
+
+static kv_status add_up(kv_client *client, long *total)
+{
+    kv_snapshot *snapshot = NULL;
+    char after[481]; /* the longest key, and a zero byte */
+    kv_op scan = {.code = KV_OP_SCAN};
+    kv_status status =
+        kv_snapshot_open(client, kv_bytes_of("acct:", 5), kv_bytes_of("acct;", 5), 0, &snapshot);
+    for (bool more = status == KV_OK; more;) {
+        kv_result *page = NULL;
+        status = kv_snapshot_execute(snapshot, &scan, &page);
+        for (uint32_t row = 0; row < kv_result_count(page); row++) {
+            const kv_bytes key = kv_result_key(page, row);
+            *total += balance_of(kv_result_value(page, row));
+            memcpy(after, key.data, key.size);
+            after[key.size] = '\0';
+            scan.from = kv_bytes_of(after, key.size + 1);
+        }
+        more = kv_result_more(page);
+        kv_result_free(page);
+    }
+    kv_snapshot_close(&snapshot);
+    return status;
+}
+
+int main(int argc, char **argv)
+{
+    kv_client *client = NULL;
+    if (argc != 5 || strcmp(argv[2], argv[3]) == 0 ||
+        kv_client_open(argv[1], NULL, &client) != KV_OK) {
+        fputs("usage: transfer HOST:PORT FROM TO AMOUNT, with two different accounts\n", stderr);
+        return 2;
+    }
+    struct transfer transfer = {{{argv[2], strlen(argv[2])}, {argv[3], strlen(argv[3])}},
+                                strtol(argv[4], NULL, 10)};
+    long total = 0;
+    kv_status status = kv_transact(client, pay, &transfer, 0);
+    status = status == KV_OK ? add_up(client, &total) : status;
+    if (status == KV_OK) {
+        printf("paid; all accounts have %ld\n", total);
+    } else {
+        puts(status == KV_MISMATCH ? "not enough money" : kv_status_text(status));
+    }
+    kv_client_close(&client);
+    return status != KV_OK;
+}

@@ -1,0 +1,84 @@
+#!/usr/bin/env bash
+# kvctl export and import: the round trip, files as spreadsheets save them, and rows that fail.
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/../system/lib.sh"
+export KVD_OPTIONS=--unsafe-no-sync
+
+ctl() { kvctl --timeout 30s "$@"; }
+all() { ctl scan --snapshot --encoding hex | md5sum; }
+wipe() { expect 0 ctl delete --prefix "$1" --atomic; }
+
+start --nodes 1 --partitions 3
+
+say "any bytes and both kinds of expiry survive the round trip, and no cell is a formula"
+expect 0 ctl mput --literal -- '=1+1' '=cmd()' plus '+1' minus ' -2' at '@x' quote "'=a" zeros 007 empty '' \
+    split 'a;=b' text 'a "b", c\d' "'" $'two\r\nlines\t'
+expect 0 ctl put --encoding hex 00ff0a efbbbf80fe
+expect 0 ctl put brief 1 --ttl 1h
+before="$(all)"
+for file in "$work/all.jsonl" "$work/all.csv"; do
+    expect 0 ctl export "$file"
+    expect 0 ctl txn <<<$'then\ndelete-range "" ""'
+    same "the cluster is empty" 0 "$(ctl scan --count-only)"
+    expect 0 ctl import "$file"
+    same "the count" "stored 12 rows, 0 failed" "$out"
+    same "the rows of $file" "$before" "$(all)"
+    same "the expiry" true "$(ctl export -q --prefix brief | jq '.ttl_ms > 3000000 and .ttl_ms <= 3600000')"
+done
+same "cells that begin a formula" 0 "$(grep -caE "(^|[,;])[\" ]*[-=+@]" "$work/all.csv")"
+dated='{"key":"dated","value":"1","expires_at_ms":4102444800000}'
+expect 0 ctl import - <<<"$dated"
+same "the date" "$dated" "$(ctl export -q --prefix dated)"
+
+say "a file as users save it gives the same rows"
+reads() { # WHAT OPTION..., with the file on stdin
+    wipe t:
+    expect 0 ctl import - "${@:2}"
+    same "$1" '[["t:1","007"],["t:2","é, \"b\";c"]]' "$(ctl export -q --prefix t: | jq -cs 'map([.key, .value])')"
+}
+row='"é, ""b"";c"'
+reads CSV < <(printf 'key,value\nt:1,007\nt:2,%s' "$row")
+reads "a title, BOM, CRLF, semicolons and empty rows" \
+    < <(printf '\xef\xbb\xbfMy keys;;\r\n;;\r\nNote;VALUE;Key\r\nx;007;t:1\r\n;;\r\n\r\ny;%s;t:2\r\n' "$row")
+reads "TSV in UTF-16" < <(printf 'key\tvalue\r\nt:1\t007\r\nt:2\t%s\r\n' "$row" | iconv -f UTF-8 -t UTF-16)
+reads "named columns" --key-column id --value-column name < <(printf 'name,id\n007,t:1\n%s,t:2\n' "$row")
+reads "numbered columns" --key-column 1 --value-column 2 < <(printf 't:1,007\nt:2,%s\n' "$row")
+reads "the last row of a key" < <(printf 'key,value\nt:1,a\nt:2,%s\nt:1,007\n' "$row")
+rows='[{"key":"t:1","value":"007"},{"key":"t:2","value":"é, \"b\";c"}]'
+reads "a JSON array" < <(jq . <<<"$rows")
+reads etcdctl < <(jq -c '{header: {cluster_id: 1}, kvs: map(map_values(@base64) + {version: 1}), count: 2}' <<<"$rows")
+expect 0 ctl import - <<<'{"key":"n","value":1.50}'
+same "a JSON number" 1.50 "$(ctl get n)"
+
+say "a file that could mean two things is refused, with the cause"
+expect 2 ctl import - <<<$'id,name\na,b'
+has "the advice" --key-column "$err"
+expect 2 ctl import - <<<$'key,value,Value\na,b,c'
+has "the cause" "two columns of one name" "$err"
+expect 2 ctl import - --key-column 1 --value-column 2 <<<'a,b;c'
+has "the cause" "more than one separator" "$err"
+
+say "a row that is not stored is named by its line, and the others are stored"
+expect 1 ctl import - -o json < <(printf 'key,value\nr:1,"1\n1"\n,2\nr:%0600d,3\nr:4,4,4\nr:5,5\n' 0)
+same "the counts" "2 3" "$(jq -r '"\(.stored) \(.failed)"' <<<"$out")"
+for line in 4 5 6; do has "the message" "line $line:" "$err"; done
+expect 1 ctl import - <<<'[{"key":"r:6","value":"6"},{"key":"r:7"'
+has "the message" "cut short" "$err"
+token="$(ctl lock r:5 --ttl 10m)"
+expect 1 kvctl import - --timeout 2s <<<$'key,value\nr:5,new\nr:8,8'
+has "the message" "line 2: the key stayed locked" "$err"
+expect 0 ctl unlock "$token"
+same "the keys" "r:1 r:5 r:6 r:8" "$(ctl scan --prefix r: -o json | jq -r '.result[][0]' | xargs)"
+
+say "--dry-run stores nothing, and --if-absent changes nothing"
+expect 0 ctl import - --dry-run <<<$'key,value\nr:9,9'
+expect 3 ctl get r:9
+expect 0 ctl import - --if-absent <<<$'key,value\nr:5,new\nr:9,9'
+same "the counts" "stored 1 row, kept 1 that existed, 0 failed" "$out"
+same "the key that existed" 5 "$(ctl get r:5)"
+
+say "a file of several windows keeps its order, and an export that cannot be written fails"
+expect 0 ctl import - < <(echo key,value; seq -f 'w:%05g,old' 20000; seq -f 'w:%05g,new' 20000)
+same "the rows" "20000 new" "$(ctl export -q --prefix w: | jq -r .value | uniq -c | xargs)"
+expect 1 ctl export /dev/full
+done_
