@@ -279,16 +279,24 @@ static void run_scan(kv_client *client)
 static const kv_op all_accounts = {
     .code = KV_OP_SCAN, .from = {"account", 7}, .to = {"accounu", 7}};
 
-/* Sum all accounts as one range, and then change two of them. */
+/* The history has no commands with ranges, so this writes a key that nobody reads. */
+static kv_status audit(kv_tx *tx, void *unused)
+{
+    static const kv_op note = {.code = KV_OP_PUT, .key = {"audited", 7}};
+    kv_result *result = NULL;
+    const kv_status status = kv_tx_execute(tx, &all_accounts, &result);
+    check_sum(unused, status, result);
+    kv_result_free(result);
+    return status == KV_OK ? kv_tx_execute(tx, &note, NULL) : status;
+}
+
 static kv_status transfer(kv_tx *tx, void *unused)
 {
     struct request request = {0};
     kv_result *result = NULL;
-    const bool scans = world.level_held == 0 && os_one_in(2);
+    kv_status status = KV_OK;
+    (void)unused;
     on_accounts(&request);
-    kv_status status = scans ? kv_tx_execute(tx, &all_accounts, &result) : KV_OK;
-    check_sum(unused, scans ? status : KV_NOT_FOUND, result);
-    kv_result_free(result);
     for (int64_t i = 0, money = (int64_t)os_between(1, 100); i < 2 && status == KV_OK;
          i++, money = -money) {
         kv_op op = {.code = KV_OP_GET, .key = request.keys[os_between(0, ACCOUNTS - 1)]};
@@ -308,7 +316,8 @@ static void run_bank(kv_client *client)
     kv_snapshot *snapshot = NULL;
     kv_result *result = NULL;
     if (os_one_in(2)) {
-        (void)kv_transact(client, transfer, NULL, 0);
+        (void)kv_transact(client, world.level_held == 0 && os_one_in(2) ? audit : transfer, NULL,
+                          0);
     } else if (world.level_held == 0 && kv_snapshot_open(client, all_accounts.from, all_accounts.to,
                                                          0, &snapshot) == KV_OK) {
         (void)kv_client_run(client, (int)os_spread(1, 3000));
