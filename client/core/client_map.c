@@ -419,7 +419,9 @@ uint64_t client_welcomes(const struct client *client)
 
 void client_ask_map(struct client *client, uint64_t age_us)
 {
-    if (client->hello_at.us == KV_INSTANT_NEVER.us && !client->closed &&
+    /* One that client_refresh has only planned is not under way. */
+    const bool planned = client->hello_at.us == client->hello_last.us + CLIENT_REFRESH_US;
+    if ((client->hello_at.us == KV_INSTANT_NEVER.us || planned) && !client->closed &&
         client->now.us - client->hello_last.us >= age_us) {
         client->hello_at = client->now;
         client_wake_at(client, client->hello_at);

@@ -428,6 +428,21 @@ static void a_no_that_teaches_nothing_makes_it_ask_for_the_map(void **state)
     assert_int_equal(bench_expect_send(bench).kind, WIRE_MESSAGE_HELLO);
 }
 
+static void a_planned_refresh_does_not_delay_a_question_for_the_map(void **state)
+{
+    struct bench *bench = *state;
+    bench_begin(bench, 2);
+    assert_int_equal(bench_submit(bench, 1, WIRE_OP_PUT, bench_key_on(1, 2, 0), 20 * SECOND),
+                     STATUS_OK);
+    (void)bench_open_session(bench);
+    const struct bench_send first = bench_expect_send(bench);
+    bench_answer(bench, &first, WIRE_VERDICT_STALE);
+    (void)bench_expect_send(bench);
+    client_ask_map(bench->client, 0);
+    bench_advance(bench, 1);
+    assert_int_equal(bench_expect_send(bench).kind, WIRE_MESSAGE_HELLO);
+}
+
 /* What one node knows of a group may be old for ever: it may have left it. */
 static void the_map_is_asked_of_all_nodes_in_turn(void **state)
 {
@@ -702,6 +717,7 @@ int main(void)
         TEST(a_busy_group_is_asked_again_after_growing_pauses),
         TEST(a_stale_read_may_go_to_any_member),
         TEST(a_no_that_teaches_nothing_makes_it_ask_for_the_map),
+        TEST(a_planned_refresh_does_not_delay_a_question_for_the_map),
         TEST(the_map_is_asked_of_all_nodes_in_turn),
         TEST(the_rows_of_a_txn_carry_the_keys_of_their_steps),
         TEST(what_makes_no_sense_is_counted_and_changes_nothing),
