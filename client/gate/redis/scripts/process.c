@@ -319,7 +319,9 @@ static bool limit_memory(void)
 
 static bool confine(void)
 {
-    const int allowed[] = {SCMP_SYS(brk), SCMP_SYS(munmap), SCMP_SYS(mremap), SCMP_SYS(exit_group)};
+    /* AddressSanitizer calls sigaltstack at every longjmp, and so at every error of a script. */
+    const int allowed[] = {SCMP_SYS(brk), SCMP_SYS(munmap), SCMP_SYS(mremap), SCMP_SYS(exit_group),
+                           SCMP_SYS(sigaltstack)};
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(EPERM));
     int failed = filter == NULL;
     for (size_t i = 0; i < sizeof allowed / sizeof *allowed && !failed; i++) {
