@@ -10,6 +10,7 @@
 #include "tests/sim/node/serial.h"
 #include "tests/sim/node/world.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -242,6 +243,8 @@ static void run_snapshot(kv_client *client)
 static void note_change(struct watched *watched, const kv_change *change)
 {
     const uint32_t key = change->kind == KV_CHANGE_GAP ? 0 : index_of(change->key);
+    os_trace("watch %d: c%u=%u at %u:%" PRIu64, (int)(watched - run.watches), key,
+             number_of(change->value), change->group, change->index);
     watched->gap =
         watched->gap || change->kind == KV_CHANGE_GAP || watched->count[key] == CHANGES_MAX;
     if (!watched->gap) {
@@ -548,6 +551,8 @@ void transactions_run(void)
         run.watches[0].count[key] = 1; /* absent */
     }
     operator_settle();
+    /* A watch keeps a key's order only once its client has heard of feature level 9. */
+    os_sleep(2 * OS_SECOND);
     struct os_process *watcher = spawn(CLIENTS_MAX, watch_all, &stop);
     for (uint32_t i = 0; i < count; i++) {
         clients[i] = spawn(i, work, NULL);
