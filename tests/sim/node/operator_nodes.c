@@ -164,7 +164,7 @@ bool operator_add_node(void)
 bool operator_remove_node(void)
 {
     struct host *host = hosts_any();
-    if (hosts_count() <= replicas_now()) {
+    if (replicas_now() == 0 /* no node is up to tell */ || hosts_count() <= replicas_now()) {
         return false;
     }
     operator_insist(world_format("node remove %u", (unsigned)host->node).of);
