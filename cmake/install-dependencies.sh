@@ -6,9 +6,10 @@ set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
 libjansson-dev libbsd-dev libev-dev libmicrohttpd-dev libedit-dev uthash-dev libgnutls28-dev libsodium-dev
-liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev libhiredis-dev"
+liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev libhiredis-dev zlib1g-dev"
 tests="libcmocka-dev git jq libnghttp2-dev
-redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl"
+redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl
+etcd-server etcd-client python3-jsonschema"
 checks="clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl"
 packages="debhelper"
 redis_apps="python3-django-redis python3-channels-redis python3-celery ruby-sidekiq php-cli php-redis"
@@ -41,8 +42,11 @@ $as_root apt-get install -y -qq --no-install-recommends $missing >/dev/null
 
 # The tests start their own servers.
 for package in $missing; do
-    case "$package" in prometheus | redis-server)
-        $as_root service "$package" stop >/dev/null 2>&1 || true
-        $as_root systemctl disable "$package" >/dev/null 2>&1 || true ;;
+    case "$package" in
+    prometheus | redis-server) service="$package" ;;
+    etcd-server) service=etcd ;;
+    *) continue ;;
     esac
+    $as_root service "$service" stop >/dev/null 2>&1 || true
+    $as_root systemctl disable "$service" >/dev/null 2>&1 || true
 done

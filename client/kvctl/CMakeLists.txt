@@ -1,4 +1,5 @@
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
+pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 # Its _FILE_OFFSET_BITS would rename the file calls of all that link this, and the simulator redirects calls by name.
 set_property(TARGET PkgConfig::HIREDIS PROPERTY INTERFACE_COMPILE_OPTIONS "")
@@ -20,7 +21,7 @@ kv_library(kvctl_commands
   admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
   backup/backup.c backup/backup_commands.c backup/backup_series.c backup/restore.c backup/salvage.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)
-target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey)
+target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey PkgConfig::ZLIB)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
 # `kvctl procedures new` writes this header.
