@@ -2,7 +2,10 @@
 /* flight: see the header. */
 #include "client/format/flight.h"
 
+#include <string.h>
+
 #include "client/format/input.h"
+#include "client/format/range_answer.h"
 
 /* Of the rows of one answer, beyond which a scan takes no further page: the answer is held whole. */
 #define SCAN_BYTES_MAX (16 * 1024 * 1024)
@@ -18,9 +21,11 @@ struct flight {
     uint32_t rows_left;
     size_t bytes; /* of its rows so far */
     bool stale_ok;
+    bool skips_reserved;
     uint64_t deadline_us;
     struct kv_buffer to;
     json_t *pages;
+    uint32_t continued[KVCTL_TXN_PARTS]; /* as in struct kvctl_txn */
 };
 
 /* The id first, then the rest, which is freed. */
@@ -45,20 +50,44 @@ static void flight_free(struct flight *flight)
 
 static void on_done(void *context, kv_status status, kv_result *result);
 
-/* False: the scan ends with this page, whose "more" says whether there are rows behind it. */
-static bool ask_next_page(struct flight *flight, const kv_result *page)
+/* Remove the rows that the scan leaves out from the answer to a page. Returns how many stay. */
+static uint32_t remove_reserved(struct flight *flight, const kv_result *page, json_t *answer)
+{
+    json_t *rows = json_object_get(answer, "result");
+    for (uint32_t row = kv_result_count(page); row-- > 0;) {
+        const kv_bytes key = kv_result_key(page, row);
+        if (flight->skips_reserved && kvctl_is_reserved(key)) {
+            json_array_remove(rows, row);
+        } else {
+            flight->bytes += key.size + kv_result_value(page, row).size;
+        }
+    }
+    return (uint32_t)json_array_size(rows);
+}
+
+/* False: the scan ends with this page, whose "more" says whether there are rows behind it. `kept`
+ * of the page's rows are in the answer. */
+static bool ask_next_page(struct flight *flight, const kv_result *page, uint32_t kept)
 {
     const uint32_t count = kv_result_count(page);
     struct kv_buffer from = {0};
-    for (uint32_t i = 0; i < count; i++) {
-        flight->bytes += kv_result_key(page, i).size + kv_result_value(page, i).size;
-    }
-    if (count == 0 || count >= flight->rows_left || !kv_result_more(page) ||
-        flight->bytes >= SCAN_BYTES_MAX ||
-        !kvctl_key_after(kv_result_key(page, count - 1), &from)) {
+    if (count == 0 || !kv_result_more(page)) {
         return false;
     }
-    flight->rows_left -= count;
+    if (flight->rows_left == 0 && kept < count) { /* A scan without a limit still gets a page. */
+        flight->rows_left = KV_SCAN_ROWS_MAX;
+    }
+    if (kept >= flight->rows_left || flight->bytes >= SCAN_BYTES_MAX) {
+        return false;
+    }
+    const kv_bytes last = kv_result_key(page, count - 1);
+    if (flight->skips_reserved && kvctl_is_reserved(last)) {
+        const kv_slice end = kvctl_reserved_range().to;
+        kv_buffer_append(&from, end.data, end.size);
+    } else if (!kvctl_key_after(last, &from)) {
+        return false;
+    }
+    flight->rows_left -= kept;
     const kv_op op = {.code = KV_OP_SCAN,
                       .from = kv_bytes_of(from.data, from.size),
                       .to = kv_bytes_of(flight->to.data, flight->to.size),
@@ -75,11 +104,13 @@ static void on_done(void *context, kv_status status, kv_result *result)
     struct flight *flight = context;
     json_t *json = kvctl_answer_json(flight->code, status, result, KVCTL_ENCODING_UTF8, true);
     if (flight->code == KV_OP_SCAN) {
+        const uint32_t kept = status == KV_OK ? remove_reserved(flight, result, json) : 0;
         flight->pages = json = kvctl_pages_join(flight->pages, json);
-        if (status == KV_OK && ask_next_page(flight, result)) {
+        if (status == KV_OK && ask_next_page(flight, result, kept)) {
             return;
         }
     }
+    kvctl_txn_join_rows(flight->continued, result, KVCTL_ENCODING_UTF8, json);
     if (status == KV_TOO_LARGE || status == KV_REFUSED ||
         (status == KV_INVALID && flight->code == KV_OP_CALL)) {
         json_object_set_new(
@@ -108,6 +139,8 @@ bool kvctl_flight_start(kv_client *client, struct kvctl_operation *operation, kv
                               .rows_left = operation->op.limit,
                               .stale_ok = operation->op.stale_ok,
                               .deadline_us = operation->op.deadline_us};
+    flight->skips_reserved = !operation->all && kvctl_skips_reserved(operation->op.from);
+    memcpy(flight->continued, operation->txn.continued, sizeof flight->continued);
     kv_buffer_append(&flight->to, operation->op.to.data, operation->op.to.size);
     const kv_status status = kv_submit(client, &operation->op, on_done, flight);
     if (status == KV_BUSY && kv_client_outstanding(client) > 0) {

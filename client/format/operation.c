@@ -23,7 +23,7 @@
     X(APPEND, "append", "key value")                                                               \
     X(MGET, "mget", "keys policy on")                                                              \
     X(MPUT, "mput", "pairs policy on")                                                             \
-    X(SCAN, "scan", "from to limit")                                                               \
+    X(SCAN, "scan", "from to limit all")                                                           \
     X(TXN, "txn", "guards ops else policy on")                                                     \
     X(CREATE, "create", "key value on")                                                            \
     X(MOVE, "move", "key keys to")                                                                 \
@@ -232,6 +232,7 @@ static bool scan_parse(struct kvctl_operation *operation)
          !operation_bytes(operation, "to", to, &operation->op.to))) {
         return false;
     }
+    operation->all = json_is_true(json_object_get(operation->request, "all"));
     return limit_parse(operation);
 }
 

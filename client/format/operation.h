@@ -37,6 +37,7 @@ struct kvctl_operation {
     kv_bytes *keys, *values;
     struct kvctl_txn txn;
     int64_t timeout_ms; /* 0: the default; the caller turns it into a deadline */
+    bool all;           /* a scan also lists the gateway's reserved keys */
     char error[160];    /* why it is not a request */
 };
 

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <ctype.h>
 
+#include "client/format/reserved.h"
 #include "multicast/base/limits.h"
 
 #define X(code, word, operands, synopsis, text)                                                    \
@@ -76,7 +77,7 @@ const char *kvctl_step_hex(enum kvctl_operands operands, kv_bytes text, struct k
     return decoded && ret->size == KV_DIGEST_BYTES ? NULL : "a digest is 48 hex digits";
 }
 
-bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
+static bool add_step(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
 {
     const uint32_t all =
         txn->counts[KVCTL_TXN_GUARDS] + txn->counts[KVCTL_TXN_THEN] + txn->counts[KVCTL_TXN_ELSE];
@@ -87,6 +88,26 @@ bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_ste
         kv_realloc(txn->steps[part], (txn->counts[part] + 1) * sizeof(*txn->steps[part]));
     txn->steps[part][txn->counts[part]++] = *step;
     return true;
+}
+
+bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step)
+{
+    const uint32_t row = txn->counts[part];
+    kv_step halves[2];
+    /* libkv refuses a range delete at any later place. */
+    if (step->code != KV_STEP_DELETE_RANGE || row >= WIRE_RANGES_MAX) {
+        return add_step(txn, part, step);
+    }
+    if (kvctl_split_range_delete(step, halves) == 1) {
+        return add_step(txn, part, &halves[0]);
+    }
+    txn->continued[part] |= UINT32_C(1) << row;
+    return add_step(txn, part, &halves[0]) && add_step(txn, part, &halves[1]);
+}
+
+bool kvctl_txn_is_continued(uint32_t continued, uint32_t row)
+{
+    return row < WIRE_RANGES_MAX && (continued & UINT32_C(1) << row) != 0;
 }
 
 void kvctl_txn_fill(const struct kvctl_txn *txn, kv_op *op)

@@ -95,13 +95,18 @@ enum kvctl_txn_part {
 struct kvctl_txn {
     kv_step *steps[KVCTL_TXN_PARTS];
     uint32_t counts[KVCTL_TXN_PARTS];
-    bool has_else; /* also if it is empty */
+    uint32_t continued[KVCTL_TXN_PARTS]; /* bit N: step N + 1 is the second half of step N */
+    bool has_else;                       /* also if it is empty */
     struct kv_buffer bytes;
     char error[240]; /* why it is none */
 };
 
-/* Append a guard or step, whose bytes are borrowed. False: there are too many. */
+/* Append a guard or step, whose bytes are borrowed. False: there are too many. A range delete may
+ * become two steps (reserved.h), whose rows are shown as one. */
 bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_step *step);
+
+/* Whether the row after this one belongs to the same step; `continued` is that of the branch. */
+bool kvctl_txn_is_continued(uint32_t continued, uint32_t row);
 
 /* Read a text, with keys and values in an encoding. False: error says why, with the line. Close it
  * in any case. */

@@ -13,6 +13,7 @@ kv_library(kvctl_commands
   data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/pipe_requests.c data/range.c data/request.c
   data/request_report.c data/session.c data/snapshot.c data/trace.c data/txn_command.c data/watch.c
   data/export.c data/import.c data/import_redis.c data/rows.c data/rows_csv.c data/rows_json.c data/transfer.c
+  data/export_walk.c data/import_paged.c data/paged.c
   local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c
   local/cluster_remove.c local/cluster_secure.c local/cluster_wait.c local/demo.c local/keygen.c
   local/local_commands.c local/process.c
@@ -21,7 +22,7 @@ kv_library(kvctl_commands
   admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
   backup/backup.c backup/backup_commands.c backup/backup_series.c backup/restore.c backup/salvage.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)
-target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey PkgConfig::ZLIB)
+target_link_libraries(kvctl_commands PUBLIC kv_scout kv_survey gate_pages PkgConfig::ZLIB)
 target_compile_definitions(kvctl_commands PRIVATE KVCTL_VERSION="${PROJECT_VERSION}")
 
 # `kvctl procedures new` writes this header.

@@ -149,6 +149,9 @@ static void offer_keys(struct prompt *prompt)
     kv_result *page = NULL;
     kvctl_prefix_end(op.from, &text);
     op.to = kv_bytes_of(text.data, text.size);
+    if (op.from.size == 0) { /* The gateway's reserved keys come first, and cannot be typed. */
+        op.from = kv_bytes_of(" ", 1);
+    }
     if (kvctl_connect_any(&silent, &client) == KVCTL_EXIT_OK) {
         (void)kvctl_execute(&client, &op, &page);
     }

@@ -6,6 +6,7 @@ import subprocess
 import time
 from urllib.parse import quote
 
+import openapi
 from rig import PATIENCE_S, Case, Gate, Wire, client, kvctl, place, program, until
 
 JSON = {"Content_Type": "application/json"}
@@ -15,7 +16,7 @@ class Http(Case):
     def ask(self, method, path, body=None, gate=None, **headers):
         connection = http.client.HTTPConnection(*place((gate or self.gate).http), timeout=PATIENCE_S)
         connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
-        return connection.getresponse()
+        return openapi.checked(method, path, body, connection.getresponse())
 
     def expect(self, status, *request, **headers):
         response = self.ask(*request, **headers)
@@ -188,6 +189,28 @@ class Http(Case):
         for door in ("--redis", "--http", "--zeromq"):
             refused = subprocess.run([program("kvgate"), door, "0.0.0.0:0"], capture_output=True, timeout=PATIENCE_S)
             self.assertEqual((refused.returncode, b"loopback" in refused.stderr), (1, True))
+
+    def test_openapi_describes_every_guard_step_and_range_request(self):
+        described = json.load(self.ask("GET", "/v1/openapi.json"))
+        example = described["paths"]["/v1/txn"]["post"]["requestBody"]["content"]["application/json"]["example"]
+        self.expect(200, "POST", "/v1/txn", json.dumps(example), **JSON)
+        kvctl("put", "o:1", "1")
+        page = json.load(self.expect(200, "GET", "/v1/keys?prefix=o:&snapshot=new"))
+        self.expect(200, "GET", "/v1/keys?prefix=o:&count=true&snapshot=" + page["snapshot"])
+        self.expect(204, "DELETE", "/v1/snapshots/" + page["snapshot"])
+        self.expect(410, "GET", "/v1/keys/o:1?snapshot=" + page["snapshot"])
+        guards = [["exists", "o:1"], ["absent", {"hex": "6fff"}], ["eq", "o:1", "1"], ["ne", "o:1", "2"], ["lt", "o:1", "2"], ["gt", "o:1", "0"],
+                  ["at-least", "o:1", 1], ["at-most", "o:1", 1], ["version", "o:1", page["versions"][0]], ["range", "o:", "o;", page["digest"]]]
+        steps = [["delete-range", "o:8", "o:9"], ["get", "o:1"], ["put", "o:2", "a"], ["put-if-absent", "o:3", "a"], ["delete", "o:3"],
+                 ["cas", "o:2", "a", "b"], ["incr", "o:1"], ["append", "o:2", "c"]]
+        txn = {"guards": guards, "ops": steps, "else": [["get", "o:1"]], "ttl": "1h", "id": 7}
+        self.assertTrue(json.load(self.expect(200, "POST", "/v1/txn", json.dumps(txn), **JSON))["guards_held"])
+        for name, used in (("Guard", guards), ("Step", steps)):
+            words = described["components"]["schemas"][name]["description"].rstrip(".").split(": ")[1].split(", ")
+            self.assertCountEqual([word.split()[0] for word in words], [step[0] for step in used])
+        self.expect(409, "POST", "/v1/txn", '{"ops":[["cas","o:2","x","y"]]}', **JSON)
+        self.expect(200, "DELETE", "/v1/keys?prefix=o:")
+        self.ask("POST", "/v1/call", '{"tag":"{o}","procedure":"none","argument":{"hex":"ff"}}', **JSON)
 
     def test_openapi_has_the_routes_and_their_parameters(self):
         described = [{"method": method.upper(), "path": path,

@@ -59,6 +59,28 @@ class Closed(Case):
         self.assertEqual([other("keys", "*"), other("select", 3), len(other("smembers", "dora/new"))], [[b"*"], b"+OK", 5001])
         self.assertEqual([dora("flushall"), dora("dbsize"), carl("scard", "carl/set")], [b"+OK", b":0", b":5000"])
 
+    def test_an_export_names_the_collection_whose_pages_the_user_cannot_read(self):
+        add_user("eve", "writer", "--prefix", "eve/")
+        kvctl("keygen", "user", "eve")
+        identity = os.environ["KV_CLUSTER"] + "/keys/user-eve.pem"
+        eve = client(self.started["redis"], username="eve", password="secret")
+        path = self.work + "/eve.jsonl"
+
+        def as_eve(*words):
+            return subprocess.run([program("kvctl"), *words, "--timeout=30s", "--identity", identity], capture_output=True, text=True)
+
+        eve.rpush("eve/list", *range(9000))
+        done = as_eve("export", "--prefix=eve/", path)
+        self.assertRegex(done.stderr, "key 'eve/list'.*user with prefixes")
+        self.assertEqual((done.returncode != 0, os.path.exists(path)), (True, False))
+        kvctl("export", "-q", "--prefix=eve/", path)
+        eve.delete("eve/list")
+        client(self.started["redis"], username="eve", password="secret", db=2).set("eve/two", 2)
+        done = as_eve("export", "--prefix=eve/")
+        self.assertEqual((done.returncode, "database 2" in done.stderr), (0, True))
+        self.assertEqual((as_eve("import", path).returncode, eve.lindex("eve/list", 4500)), (0, b"4500"))
+        eve.flushall()
+
     def test_a_reader_can_load_a_script_but_stores_nothing(self):
         add_user("rita", "reader")
         rita = self.log_in("rita")

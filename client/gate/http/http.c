@@ -34,7 +34,7 @@ struct http_route {
     void (*handle)(struct http_request *request);
     enum access access;
     size_t body_bytes_max;
-    const char *parameters[8]; /* up to a NULL */
+    const char *parameters[9]; /* up to a NULL */
 };
 
 static void on_index(struct http_request *request);
@@ -56,7 +56,7 @@ static const struct http_route routes[] = {
      http_on_list,
      ACCESS_USER,
      0,
-     {"prefix", "from", "to", "limit", "snapshot", "reverse", "count"}},
+     {"prefix", "from", "to", "limit", "snapshot", "reverse", "count", "all"}},
     {"DELETE", "/v1/keys", http_on_delete_range, ACCESS_USER, 0, {"prefix", "from", "to", "all"}},
     {"GET", "/v1/keys/{key}", http_on_get, ACCESS_KEY, 0, {"snapshot"}},
     {"PUT", "/v1/keys/{key}", http_on_put, ACCESS_KEY, KV_VALUE_BYTES_MAX, {"ttl"}},
@@ -65,7 +65,7 @@ static const struct http_route routes[] = {
     {"POST", "/v1/txn", http_on_txn, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"POST", "/v1/call", http_on_call, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
     {"POST", "/v1/pipe", http_on_pipe, ACCESS_USER, KVCTL_LINE_BYTES_MAX, {NULL}},
-    {"GET", "/v1/watch", http_on_watch, ACCESS_USER, 0, {"prefix", "from", "list"}},
+    {"GET", "/v1/watch", http_on_watch, ACCESS_USER, 0, {"prefix", "from", "list", "all"}},
     {"GET", "/livez", http_on_livez, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/readyz", http_on_readyz, ACCESS_PROBE, 0, {NULL}},
     {"GET", "/metrics", http_on_metrics, ACCESS_OPEN, 0, {NULL}},

@@ -50,6 +50,7 @@ struct http_request {
     bool broken; /* it ends before it is complete, and the reader must notice */
     size_t output_sent, body_taken;
     kv_watch *watch;
+    bool skips_reserved;          /* the watch leaves the gateway's own keys out */
     struct kvctl_listing listing; /* comes before the changes of that watch */
 };
 

@@ -2,6 +2,7 @@
 /* http_lines: the routes whose requests and answers are those of kvctl pipe and kvctl watch. */
 #include <string.h>
 
+#include "client/format/reserved.h"
 #include "client/gate/http/http_internal.h"
 #include "client/format/change.h"
 #include "client/format/input.h"
@@ -194,6 +195,12 @@ static void add_event(struct http_request *request, json_t *data)
     json_decref(positions);
 }
 
+static bool is_left_out(const struct http_request *request, const kv_change *change)
+{
+    return request->skips_reserved && change->kind != KV_CHANGE_GAP &&
+           kvctl_is_reserved(change->key);
+}
+
 /* The next event of the listing. False: the stream ends. */
 static bool more_listed(struct http_request *request)
 {
@@ -202,6 +209,10 @@ static bool more_listed(struct http_request *request)
     switch (listed) {
     case KVCTL_LISTED_ROW:
     case KVCTL_LISTED_CHANGE:
+        if (is_left_out(request, &change)) {
+            add_event(request, /* data */ NULL);
+            break;
+        }
         if (!gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
             return false;
         }
@@ -235,6 +246,7 @@ static bool more_events(struct http_request *request)
          ms += GATE_LOOK_MS) {
         changed = kv_watch_next(request->watch, GATE_LOOK_MS, &change);
     }
+    changed = changed && !is_left_out(request, &change);
     /* Without room the stream ends, and the watcher resumes from its last event. */
     if (changed && !gate_share_add_event(&request->share, EVENT_COPIES * change.value.size)) {
         return false;
@@ -253,13 +265,14 @@ void http_on_watch(struct http_request *request)
     last = last != NULL && last[0] == '\0' ? NULL : last;
     last = last == NULL && http_parameter(request, "from", &from) ? (const char *)from.data : last;
     (void)http_parameter(request, "prefix", &prefix);
-    bool lists = false;
+    bool lists = false, all = false;
     if (last != NULL && !kvctl_positions_parse(last, positions, &count)) {
         http_send_bad(request, "Last-Event-ID and from must be an event id, such as 1:2048,2:4096");
-    } else if (http_flag(request, "list", &lists) &&
+    } else if (http_flag(request, "list", &lists) && http_flag(request, "all", &all) &&
                (!lists || last != NULL || http_reserve(request, LISTING_BYTES))) {
         const kv_bytes watched = kv_bytes_of(prefix.data, prefix.size);
         lists = lists && last == NULL; /* who resumes has had the rows */
+        request->skips_reserved = !all && prefix.size == 0;
         request->flying_bytes = lists ? LISTING_BYTES : 0;
         const kv_status status =
             lists ? kvctl_listing_open(&request->listing, request->client, watched,

@@ -4,6 +4,7 @@
 #include "client/format/flight.h"
 #include "client/format/operation.h"
 #include "client/format/parse.h"
+#include "client/format/range_answer.h"
 #include "client/gate/http/http_internal.h"
 
 #include <string.h>
@@ -74,22 +75,35 @@ static void on_listed(void *request, kv_status status, bool in_doubt, json_t *an
     http_send_answer(request, status, in_doubt, answer);
 }
 
-/* One page or count. `name` is that of a snapshot, "new", or NULL; a count always has a snapshot. */
-static void send_page(struct http_request *request, const kv_op *op, const char *name)
+static kv_status read_snapshot(void *snapshot, const kv_op *op, kv_result **ret)
 {
+    return kv_snapshot_execute(snapshot, op, ret);
+}
+
+static kv_status read_cluster(void *request, const kv_op *op, kv_result **ret)
+{
+    return http_execute(request, op, ret);
+}
+
+/* One page or count. `name` is that of a snapshot, "new", or NULL; a count always has a snapshot. */
+static void send_page(struct http_request *request, const kv_op *op, const char *name, bool all)
+{
+    const bool skips = !all && kvctl_skips_reserved(op->from);
     kv_snapshot *snapshot = NULL;
-    kv_result *page = NULL;
+    struct kvctl_range_answer page = {0};
     kv_status status = KV_OK;
     const bool opens = name == NULL ? op->code == KV_OP_COUNT : strcmp(name, "new") == 0;
     if (opens || name != NULL) {
         status = opens ? kv_snapshot_open(request->client, op->from, op->to, 0, &snapshot)
                        : kv_snapshot_attach(request->client, name, &snapshot);
-        status = status == KV_OK ? kv_snapshot_execute(snapshot, op, &page) : status;
+        if (status == KV_OK) {
+            status = kvctl_range_read(read_snapshot, snapshot, op, skips, &page);
+        }
     } else {
-        status = http_execute(request, op, &page);
+        status = kvctl_range_read(read_cluster, request, op, skips, &page);
     }
     if (status == KV_OK) {
-        json_t *answer = kvctl_answer_json(op->code, status, page, KVCTL_ENCODING_UTF8, false);
+        json_t *answer = kvctl_range_answer_json(&page, KVCTL_ENCODING_UTF8);
         add_next(answer, op->code == KV_OP_SCAN_REVERSE);
         if (name != NULL) {
             json_object_set_new(answer, "snapshot", json_string(kv_snapshot_name(snapshot)));
@@ -98,7 +112,7 @@ static void send_page(struct http_request *request, const kv_op *op, const char 
     } else {
         http_send_failure(request, status, /* wrote */ false);
     }
-    kv_result_free(page);
+    kvctl_range_answer_close(&page);
     if (opens && (name == NULL || status != KV_OK)) {
         kv_snapshot_close(&snapshot);
     }
@@ -109,14 +123,15 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
 {
     kv_op op = range_of(request, texts);
     const bool named = http_parameter(request, "snapshot", &texts[SNAPSHOT]);
-    bool reverse = false, count = false;
+    bool reverse = false, count = false, all = false;
     uint64_t limit = 0;
     if (http_parameter(request, "limit", &texts[LIMIT]) &&
         (!kvctl_number_parse((const char *)texts[LIMIT].data, UINT32_MAX, &limit) || limit == 0)) {
         http_send_bad(request, "limit must be a number of rows, at least 1");
         return;
     }
-    if (!http_flag(request, "reverse", &reverse) || !http_flag(request, "count", &count)) {
+    if (!http_flag(request, "reverse", &reverse) || !http_flag(request, "count", &count) ||
+        !http_flag(request, "all", &all)) {
         return;
     }
     const bool plain = !named && !reverse && !count;
@@ -126,9 +141,9 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
     }
     op.code = count ? KV_OP_COUNT : reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN;
     if (plain) {
-        http_fly(request, &(struct kvctl_operation){.op = op}, on_listed);
+        http_fly(request, &(struct kvctl_operation){.op = op, .all = all}, on_listed);
     } else {
-        send_page(request, &op, named ? (const char *)texts[SNAPSHOT].data : NULL);
+        send_page(request, &op, named ? (const char *)texts[SNAPSHOT].data : NULL, all);
     }
 }
 
@@ -139,26 +154,39 @@ void http_on_list(struct http_request *request)
     close_texts(texts);
 }
 
+/* A range that has keys on both sides of the reserved ones takes a transaction of two steps. */
+static void delete_range(struct http_request *request, const kv_op *range)
+{
+    const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, range->from, range->to);
+    kv_step steps[2];
+    const uint32_t count = kvctl_split_range_delete(&asked, steps);
+    const kv_op whole = {.code = KV_OP_DELETE_RANGE, .from = steps[0].key, .to = steps[0].value};
+    const kv_op halves = {.code = KV_OP_TXN, .steps = steps, .step_count = count};
+    kv_result *result = NULL;
+    const kv_status status = http_execute(request, count == 1 ? &whole : &halves, &result);
+    if (status == KV_OK) {
+        json_t *answer = kvctl_answer_json(whole.code, status, result, KVCTL_ENCODING_UTF8, false);
+        if (count > 1) {
+            json_object_set_new(answer, "result",
+                                json_integer(kvctl_deleted_count(result, 0, count)));
+        }
+        http_send_answer(request, status, /* in_doubt */ false, answer);
+    } else {
+        http_send_failure(request, status, /* wrote */ true);
+    }
+    kv_result_free(result);
+}
+
 void http_on_delete_range(struct http_request *request)
 {
     struct kv_buffer texts[TEXTS] = {0};
-    kv_op op = range_of(request, texts);
+    const kv_op op = range_of(request, texts);
     bool all = false;
-    op.code = KV_OP_DELETE_RANGE;
     if (http_flag(request, "all", &all) &&
         (all || op.from.size > 0 || op.to.size > 0 ||
          http_send_bad(request,
                        "an empty prefix matches all keys; add all=true if you mean that"))) {
-        kv_result *result = NULL;
-        const kv_status status = http_execute(request, &op, &result);
-        if (status == KV_OK) {
-            http_send_answer(
-                request, status, /* in_doubt */ false,
-                kvctl_answer_json(op.code, status, result, KVCTL_ENCODING_UTF8, false));
-        } else {
-            http_send_failure(request, status, /* wrote */ true);
-        }
-        kv_result_free(result);
+        delete_range(request, &op);
     }
     close_texts(texts);
 }

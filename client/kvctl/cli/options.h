@@ -52,6 +52,7 @@
     X(AT, "at", 0, "SNAPSHOT", TEXT(at), "read from this snapshot; see 'kvctl snapshot open'")     \
     X(REVERSE, "reverse", 0, NULL, SWITCH, "list the last key first")                              \
     X(COUNT_ONLY, "count-only", 0, NULL, SWITCH, "print only the number of keys")                  \
+    X(ALL, "all", 0, NULL, SWITCH, "also show the keys that the gateway has reserved")             \
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
     X(FORMAT, "format", 0, "NAME", TEXT(format),                                                   \

@@ -131,7 +131,7 @@ static const struct kvctl_command commands[] = {
     {"scan", "[FROM [TO]]", 0, 2,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE), KVCTL_WITH(LIMIT),
                KVCTL_WITH(PREFIX), KVCTL_WITH(AFTER), KVCTL_WITH(SNAPSHOT), KVCTL_WITH(AT),
-               KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY)),
+               KVCTL_WITH(REVERSE), KVCTL_WITH(COUNT_ONLY), KVCTL_WITH(ALL)),
      KV_OP_SCAN, kvctl_run_scan, "list keys and values in key order",
      "Scans all partitions from FROM (inclusive) to TO (exclusive). Each partition's part of a "
      "page (up to 1000 rows) is linearizable, but the scan as a whole is not a snapshot. "
@@ -140,6 +140,8 @@ static const struct kvctl_command commands[] = {
      "With --snapshot or --at, all rows are of one moment, and there is no default limit. "
      "--count-only always counts a snapshot. With -o json these also print the digest and the "
      "versions, for the guards of 'kvctl txn'.\n"
+     "Without FROM or --all, the gateway's reserved keys are left out: the pages of Redis "
+     "collections, and databases 1 to 15.\n"
      "\n"
      "  kvctl scan\n"
      "  kvctl scan user:1 user:2 --limit 10\n"
@@ -170,7 +172,7 @@ static const struct kvctl_command commands[] = {
      "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n"},
     {"watch", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FROM), KVCTL_WITH(COUNT),
-               KVCTL_WITH(LIST)),
+               KVCTL_WITH(LIST), KVCTL_WITH(ALL)),
      0, kvctl_run_watch, "print changes to keys as they happen",
      "Prints one tab-separated line per change: GROUP:INDEX, 'put' or 'deleted', key, "
      "timestamp and, for put, the value. Each change appears once, in its partition's order. "

@@ -2,11 +2,10 @@
 /* export: 'kvctl export' writes one snapshot as JSON lines or CSV, page by page. A file is written
  * under another name and renamed at the end, so that a failed export leaves no part of one. */
 #include "client/format/json.h"
-#include "client/format/operation.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
-#include "client/kvctl/data/request.h"
+#include "client/kvctl/data/export_walk.h"
 #include "client/kvctl/data/rows.h"
 #include "client/kvctl/data/transfer.h"
 
@@ -19,8 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The ttl of a row that lasts as long as a lease. */
-#define TTL_LEASE (-2)
+/* Rows are collected up to this size before they are written. */
+#define WRITE_BYTES ((size_t)256 * 1024)
 
 struct export
 {
@@ -31,23 +30,8 @@ struct export
         partial[PATH_MAX + sizeof ".partial-XXXXXX"]; /* empty: it is written directly */
     struct kv_buffer text;
     uint64_t rows, bytes;
+    struct kvctl_transfer progress;
 };
-
-struct life {
-    int64_t ttl_ms, expires_at_ms; /* 0: none */
-    bool lease;
-};
-
-static struct life life_of(const kv_result *page, uint32_t row)
-{
-    const int64_t end = kv_result_end(page, row), ttl = kv_result_ttl(page, row);
-    /* A key at the very end of its ttl must not become one without any. */
-    return (struct life){.expires_at_ms = end,
-                         .ttl_ms = end != 0 || ttl < 0 ? 0
-                                   : ttl > 0           ? ttl
-                                                       : 1,
-                         .lease = ttl == TTL_LEASE};
-}
 
 static void add(struct kv_buffer *text, const char *piece)
 {
@@ -78,7 +62,8 @@ static void add_json(struct kv_buffer *text, const char *before, kv_bytes bytes)
     json_decref(json);
 }
 
-static void add_json_row(struct kv_buffer *text, kv_bytes key, kv_bytes value, struct life life)
+static void add_json_row(struct kv_buffer *text, kv_bytes key, kv_bytes value,
+                         struct kvctl_life life)
 {
     add_json(text, "{\"key\":", key);
     add_json(text, ",\"value\":", value);
@@ -143,7 +128,8 @@ static void add_cell(struct kv_buffer *text, kv_bytes bytes, enum escape escape)
     add(text, "\",");
 }
 
-static void add_csv_row(struct kv_buffer *text, kv_bytes key, kv_bytes value, struct life life)
+static void add_csv_row(struct kv_buffer *text, kv_bytes key, kv_bytes value,
+                        struct kvctl_life life)
 {
     static const char *const names[] = {"\n", "apostrophe\n", "backslash\n"};
     const enum escape of_key = escape_for(key), of_value = escape_for(value);
@@ -159,42 +145,43 @@ static void add_csv_row(struct kv_buffer *text, kv_bytes key, kv_bytes value, st
 
 /* ---- The command ---- */
 
-static void write_page(struct export *export, const kv_result *page)
+static void write_text(struct export *export)
 {
-    for (uint32_t i = 0; i < kv_result_count(page); i++) {
-        (export->csv ? add_csv_row : add_json_row)(&export->text, kv_result_key(page, i),
-                                                   kv_result_value(page, i), life_of(page, i));
-    }
-    export->rows += kv_result_count(page);
     if (export->text.size > 0) {
         export->bytes += fwrite(export->text.data, 1, export->text.size, export->file);
     }
     kv_buffer_clear(&export->text);
 }
 
-static kv_status write_rows(struct export *export, kv_snapshot *snapshot)
+static bool take_row(void *context, kv_bytes key, kv_bytes value, struct kvctl_life life)
 {
-    struct kvctl_transfer progress;
-    struct kv_buffer from = {0};
-    kv_status status = KV_OK;
-    kvctl_transfer_begin(&progress, export->options, "export", 0);
-    progress.what = isatty(fileno(export->file)) == 1 ? NULL : progress.what;
-    add(&export->text, export->csv ? "key,value," ROWS_TTL "," ROWS_EXPIRES "," ROWS_LEASE
-                                     "," ROWS_ESCAPE "\n"
-                                   : "");
-    for (bool more = true; more && !kvctl_interrupted() && !ferror(export->file);) {
-        kv_result *page = NULL;
-        status = kv_snapshot_execute(
-            snapshot, &(kv_op){.code = KV_OP_SCAN, .from = {from.data, from.size}}, &page);
-        write_page(export, page);
-        more = kv_result_more(page) &&
-               kvctl_key_after(kv_result_key(page, kv_result_count(page) - 1), &from);
-        kv_result_free(page);
-        kvctl_transfer_tell(&progress, export->rows, export->bytes);
+    struct export *export = context;
+    (export->csv ? add_csv_row : add_json_row)(&export->text, key, value, life);
+    export->rows++;
+    if (export->text.size < WRITE_BYTES) {
+        return true;
     }
-    kvctl_transfer_clear(&progress);
-    kv_buffer_close(&from);
-    return status;
+    write_text(export);
+    kvctl_transfer_tell(&export->progress, export->rows, export->bytes);
+    return !ferror(export->file);
+}
+
+static enum kvctl_exit write_rows(struct export *export, kv_client *client, kv_bytes prefix,
+                                  uint64_t *ret_damaged)
+{
+    kvctl_transfer_begin(&export->progress, export->options, "export", 0);
+    if (isatty(fileno(export->file)) == 1) {
+        export->progress.what = NULL;
+    }
+    if (export->csv) {
+        add(&export->text,
+            "key,value," ROWS_TTL "," ROWS_EXPIRES "," ROWS_LEASE "," ROWS_ESCAPE "\n");
+    }
+    const enum kvctl_exit code =
+        kvctl_export_walk(export->options, client, prefix, take_row, export, ret_damaged);
+    write_text(export);
+    kvctl_transfer_clear(&export->progress);
+    return code;
 }
 
 /* A device or a pipe is written directly, and a link is followed. False: see errno. */
@@ -234,12 +221,12 @@ static bool close_file(struct export *export, bool whole)
     return written;
 }
 
-static enum kvctl_exit run(struct export *export, const kv_op *range, const char *path)
+static enum kvctl_exit run(struct export *export, kv_bytes prefix, const char *path)
 {
     const struct kvctl_options *options = export->options;
     const bool is_stdout = strcmp(path, "-") == 0;
     kv_client *client = NULL;
-    kv_snapshot *snapshot = NULL;
+    uint64_t damaged = 0;
     export->file = stdout;
     if (!is_stdout && !open_file(export, path)) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE, "export: cannot write %s: %s", path,
@@ -247,19 +234,19 @@ static enum kvctl_exit run(struct export *export, const kv_op *range, const char
     }
     enum kvctl_exit code = kvctl_connect_any(options, &client);
     if (code == KVCTL_EXIT_OK) {
-        kv_status status = kv_snapshot_open(client, range->from, range->to, 0, &snapshot);
-        status = status == KV_OK ? write_rows(export, snapshot) : status;
-        code = kvctl_interrupted() ? kvctl_fail(options, KVCTL_EXIT_INTERRUPTED,
-                                                "export: interrupted; it is not complete")
-               : status != KV_OK   ? kvctl_fail_status(options, client, status, "export")
-                                   : code;
+        code = write_rows(export, client, prefix, &damaged);
     }
     if (!close_file(export, code == KVCTL_EXIT_OK) && code == KVCTL_EXIT_OK) {
         code = kvctl_fail(options, KVCTL_EXIT_FAILURE, "export: cannot write %s: %s",
                           is_stdout ? "stdout" : path, strerror(errno));
     }
-    kv_snapshot_close(&snapshot);
     kv_client_close(&client);
+    if (code == KVCTL_EXIT_OK && damaged > 0) {
+        return kvctl_fail(options, KVCTL_EXIT_FAILURE,
+                          "export: collections that lack pages: %" PRIu64
+                          "; all other keys were written",
+                          damaged);
+    }
     if (code == KVCTL_EXIT_OK && !is_stdout && options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, json_pack("{ss ss sI}", "op", "export", "status", "ok", "rows",
                                            (json_int_t) export->rows));
@@ -268,6 +255,38 @@ static enum kvctl_exit run(struct export *export, const kv_op *range, const char
                    export->rows == 1 ? "" : "s");
     }
     return code;
+}
+
+static bool is_among(const char *ending, const char *const *endings)
+{
+    for (; ending != NULL && *endings != NULL; endings++) {
+        if (strcasecmp(ending, *endings) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The file's name may promise a format that the export does not write. `ending` may be NULL. */
+static void warn_of_ending(const struct export *export, const char *ending)
+{
+    static const char *const compressed[] = {".gz",  ".gzip", ".tgz", ".xz", ".bz2",
+                                             ".zst", ".lz4",  ".zip", ".7z", NULL};
+    static const char *const other[] = {".tsv", ".tab",  ".xls",     ".xlsx", ".ods",
+                                        ".xml", ".yaml", ".yml",     ".toml", ".html",
+                                        ".sql", ".rdb",  ".parquet", NULL};
+    const char *written = export->csv ? "CSV" : "JSON lines";
+    if (is_among(ending, compressed)) {
+        kvctl_warn(export->options,
+                   "export: the file's name ends in %s, but it will hold %s that are not "
+                   "compressed; to compress, use: kvctl export --format %s | gzip >FILE",
+                   ending, export->csv ? "CSV rows" : written, export->csv ? "csv" : "json");
+    } else if (is_among(ending, other) && export->options->format == NULL) {
+        kvctl_warn(export->options,
+                   "export: the file's name ends in %s, but it will hold %s; the formats are "
+                   "json and csv, and --format chooses one",
+                   ending, written);
+    }
 }
 
 enum kvctl_exit kvctl_run_export(const struct kvctl_command *command,
@@ -280,7 +299,7 @@ enum kvctl_exit kvctl_run_export(const struct kvctl_command *command,
                          : ending != NULL && strcasecmp(ending, ".csv") == 0 ? "csv"
                                                                              : "json";
     struct export export = {.options = options, .csv = strcasecmp(format, "csv") == 0};
-    struct kv_buffer prefix = {0}, end = {0};
+    struct kv_buffer prefix = {0};
     const char *why = "";
     enum kvctl_exit code;
     if (!export.csv && strcasecmp(format, "json") != 0 && strcasecmp(format, "jsonl") != 0) {
@@ -289,16 +308,14 @@ enum kvctl_exit kvctl_run_export(const struct kvctl_command *command,
     if (options->prefix == NULL ||
         kvctl_decode(options->encoding, kv_bytes_of(options->prefix, strlen(options->prefix)),
                      &prefix, &why)) {
-        kvctl_prefix_end(kv_bytes_of(prefix.data, prefix.size), &end);
+        warn_of_ending(&export, ending);
         kvctl_catch_signals();
-        code = run(&export,
-                   &(kv_op){.from = {prefix.data, prefix.size}, .to = {end.data, end.size}}, path);
+        code = run(&export, kv_bytes_of(prefix.data, prefix.size), path);
     } else {
         code = kvctl_fail(options, KVCTL_EXIT_USAGE, "export: --prefix is not valid %s: %s",
                           kvctl_encoding_name(options->encoding), why);
     }
     kv_buffer_close(&prefix);
-    kv_buffer_close(&end);
     kv_buffer_close(&export.text);
     return code;
 }

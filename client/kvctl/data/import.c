@@ -4,10 +4,11 @@
  * Rows are collected in a window. While one window is being stored the next is read, and it is sent
  * only when the first is done; so the last row of a key wins, as if they were stored one by one.
  * Rows without expiry go as one MPUT for each partition. If that is refused they are tried singly,
- * so that only the rows at fault fail. */
+ * so that only the rows at fault fail. Paged Redis collections are stored last (import_paged.h). */
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/import_paged.h"
 #include "client/kvctl/data/import_redis.h"
 #include "client/kvctl/data/rows.h"
 #include "client/kvctl/data/transfer.h"
@@ -59,6 +60,7 @@ struct import {
     kv_client *client; /* NULL: a dry run */
     bool if_absent;
     struct rows rows;
+    struct paged_import collections;
     struct kvctl_transfer progress;
     struct window *filling, *flying;
     uint64_t stored, kept, failed;
@@ -323,6 +325,28 @@ static void add_row(struct import *import, const struct rows_row *row)
 
 /* ---- The command ---- */
 
+static void store_collections(struct import *import)
+{
+    struct paged_outcome outcome;
+    *(import->if_absent ? &import->kept : &import->stored) += import->collections.replaced;
+    while (import->stop == KV_OK && !kvctl_interrupted() &&
+           paged_import_store_next(&import->collections, &outcome)) {
+        if (outcome.status == KV_INVALID) {
+            fail_row(import, outcome.line, outcome.item, outcome.why);
+        } else {
+            count_entry(import, &(struct entry){.line = outcome.line,
+                                                .item = outcome.item,
+                                                .status = outcome.status});
+        }
+        uint64_t *count = outcome.status == KV_OK       ? &import->stored
+                          : outcome.status == KV_EXISTS ? &import->kept
+                                                        : &import->failed;
+        *count += outcome.rows - 1; /* The record and the pages share the fate of their head. */
+        kvctl_transfer_tell(&import->progress, import->stored + import->kept,
+                            import->rows.bytes_read);
+    }
+}
+
 /* Returns how the reading ended; ROWS_ROW: before the end of the file. */
 static enum rows_found read_all(struct import *import)
 {
@@ -332,6 +356,8 @@ static enum rows_found read_all(struct import *import)
            ((found = rows_next(rows)) == ROWS_ROW || found == ROWS_BAD_ROW)) {
         if (found == ROWS_BAD_ROW) {
             fail_row(import, rows->row.line, rows->row.item, rows->why);
+        } else if (paged_import_take(&import->collections, &rows->row)) {
+            /* It is counted with its collection. */
         } else if (import->client == NULL) {
             import->stored++;
         } else {
@@ -341,8 +367,15 @@ static enum rows_found read_all(struct import *import)
         found = ROWS_ROW;
     }
     flush_all(import);
+    store_collections(import);
     tell_failures(import);
     kvctl_transfer_clear(&import->progress);
+    if (import->collections.unused > 0 && import->collections.heads == NULL) {
+        kvctl_note(import->options,
+                   "import: rows of the gateway that were skipped: %" PRIu64
+                   "; they are messages, cursors, or pages that no collection uses",
+                   import->collections.unused);
+    }
     return found;
 }
 
@@ -373,9 +406,10 @@ static enum kvctl_exit run(struct import *import)
     const enum rows_found found = read_all(import);
     const struct window *unsent = import->filling;
     const uint64_t line = unsent->count > 0 ? unsent->entries[0].line : import->rows.line;
+    const bool collections_left = import->collections.heads != NULL;
     const bool began = import->stored + import->kept + import->failed > 0;
     if (found != ROWS_BAD_FILE || began) {
-        print_counts(import, found == ROWS_END && unsent->count == 0);
+        print_counts(import, found == ROWS_END && unsent->count == 0 && !collections_left);
     }
     if (kvctl_interrupted()) {
         return kvctl_fail(
@@ -385,8 +419,9 @@ static enum kvctl_exit run(struct import *import)
     if (import->stop != KV_OK) {
         return kvctl_fail(options, kvctl_exit_of(import->stop, /* is_write */ true),
                           "import: %s; nothing was sent from line %" PRIu64
-                          " on; see 'kvctl status', then run the same command again",
-                          kv_client_error(import->client), line);
+                          " on%s; see 'kvctl status', then run the same command again",
+                          kv_client_error(import->client), line,
+                          collections_left ? ", and large Redis collections are missing" : "");
     }
     if (found == ROWS_BAD_FILE) {
         return began ? kvctl_fail(options, KVCTL_EXIT_FAILURE,
@@ -445,7 +480,12 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
                          S_ISREG(file.st_mode) ? (uint64_t)file.st_size : 0);
     enum kvctl_exit code =
         kvctl_given(options, KVCTL_OPTION_DRY_RUN) ? KVCTL_EXIT_OK : connect_to(&import);
+    import.collections =
+        (struct paged_import){.client = import.client,
+                              .if_absent = import.if_absent,
+                              .timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT)};
     code = code == KVCTL_EXIT_OK ? run(&import) : code;
+    paged_import_close(&import.collections);
     kv_client_close(&import.client);
     rows_close(&import.rows);
     kv_buffer_close(&import.filling->bytes);

@@ -7,6 +7,7 @@
 #include "client/format/operation.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
+#include "client/format/range_answer.h"
 #include "client/format/shown.h"
 #include "client/kvctl/cli/target.h"
 
@@ -16,18 +17,37 @@ struct range {
     kv_snapshot *snapshot; /* NULL: each page is of its own moment */
     struct kv_buffer last; /* the key up to which it has come; empty: none */
     bool more;
+    bool skips_reserved;
     struct kvctl_table table;
     json_t *json; /* the answer, with the rows of all pages */
     uint64_t deleted;
 };
 
-typedef enum kvctl_exit (*take_page)(struct range *range, const kv_result *page);
+typedef enum kvctl_exit (*take_page)(struct range *range, const struct kvctl_range_answer *page);
 
-static kv_status read_page(struct range *range, const kv_op *op, kv_result **ret)
+static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
+    struct range *range = context;
     return range->snapshot == NULL ? kvctl_execute(&range->client, op, ret)
            : kvctl_interrupted()   ? KV_CLOSED
                                    : kv_snapshot_execute(range->snapshot, op, ret);
+}
+
+/* Remember the last key of a page, and return the number of its rows. */
+static uint32_t note_last_key(struct range *range, const struct kvctl_range_answer *page)
+{
+    uint32_t rows = 0;
+    kv_buffer_clear(&range->last);
+    for (uint32_t i = 0; i < page->page_count; i++) {
+        const uint32_t count = kv_result_count(page->pages[i]);
+        if (count > 0) {
+            const kv_bytes last = kv_result_key(page->pages[i], count - 1);
+            kv_buffer_clear(&range->last);
+            kv_buffer_append(&range->last, last.data, last.size);
+        }
+        rows += count;
+    }
+    return rows;
 }
 
 /* Give the pages of up to `limit` rows to `take`. A failure has been reported. */
@@ -43,27 +63,24 @@ static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
     enum kvctl_exit code = KVCTL_EXIT_OK;
     range->more = true;
     while (code == KVCTL_EXIT_OK && range->more && limit > 0 && !ferror(stdout)) {
-        kv_result *page = NULL;
+        struct kvctl_range_answer page;
         const uint64_t start_us = kv_now_us();
         op.limit = limit < KV_SCAN_ROWS_MAX ? (uint32_t)limit : KV_SCAN_ROWS_MAX;
-        const kv_status status = read_page(range, &op, &page);
-        const uint32_t count = kv_result_count(page);
-        code = status == KV_OK ? take(range, page)
-                               : kvctl_request_fail(range->request, range->client, status, page);
-        kvctl_request_tell(range->request, page, start_us);
+        const kv_status status =
+            kvctl_range_read(read_page, range, &op, range->skips_reserved, &page);
+        code = status == KV_OK ? take(range, &page)
+                               : kvctl_request_fail(range->request, range->client, status, NULL);
+        kvctl_request_tell(range->request, page.pages[0], start_us);
         if (code == KVCTL_EXIT_OK) {
-            const kv_bytes last =
-                count == 0 ? kv_bytes_of(NULL, 0) : kv_result_key(page, count - 1);
-            kv_buffer_clear(&range->last);
-            kv_buffer_append(&range->last, last.data, last.size);
-            range->more =
-                count > 0 && kv_result_more(page) && (reverse || kvctl_key_after(last, &from));
+            const uint32_t count = note_last_key(range, &page);
+            const kv_bytes last = kv_bytes_of(range->last.data, range->last.size);
+            range->more = count > 0 && page.more && (reverse || kvctl_key_after(last, &from));
             *(reverse ? &op.to : &op.from) = reverse
                                                  ? kv_bytes_of(range->last.data, range->last.size)
                                                  : kv_bytes_of(from.data, from.size);
             limit -= count;
         }
-        kv_result_free(page);
+        kvctl_range_answer_close(&page);
     }
     kv_buffer_close(&from);
     return code;
@@ -84,20 +101,26 @@ static enum kvctl_exit run(const struct kvctl_command *command, const struct kvc
 
 /* ---- scan ---- */
 
-static enum kvctl_exit print_page(struct range *range, const kv_result *page)
+static json_t *answer_json(const struct range *range, const struct kvctl_range_answer *answer)
 {
-    const struct kvctl_options *options = range->request->options;
-    switch (options->output) {
-    case KVCTL_OUTPUT_JSON:
-        range->json =
-            kvctl_pages_join(range->json, kvctl_request_json(range->request, KV_OK, page));
-        break;
-    case KVCTL_OUTPUT_TABLE:
-        kvctl_table_add_rows(&range->table, range->request, page);
-        break;
-    case KVCTL_OUTPUT_PLAIN:
-        kvctl_print_pairs(range->request, page);
-        break;
+    json_t *json = kvctl_range_answer_json(answer, range->request->options->encoding);
+    json_object_update_missing_new(json, kvctl_request_json(range->request, KV_OK, NULL));
+    return json;
+}
+
+static enum kvctl_exit print_page(struct range *range, const struct kvctl_range_answer *page)
+{
+    const enum kvctl_output output = range->request->options->output;
+    if (output == KVCTL_OUTPUT_JSON) {
+        range->json = kvctl_pages_join(range->json, answer_json(range, page));
+        return KVCTL_EXIT_OK;
+    }
+    for (uint32_t i = 0; i < page->page_count; i++) {
+        if (output == KVCTL_OUTPUT_TABLE) {
+            kvctl_table_add_rows(&range->table, range->request, page->pages[i]);
+        } else {
+            kvctl_print_pairs(range->request, page->pages[i]);
+        }
     }
     return KVCTL_EXIT_OK;
 }
@@ -150,6 +173,7 @@ static void advise(const struct range *range)
             options->output == KVCTL_OUTPUT_TABLE ? " -o table" : "",
             range->request->op.stale_ok ? " --stale" : "");
     fputs(kvctl_given(options, KVCTL_OPTION_REVERSE) ? " --reverse" : "", stderr);
+    fputs(kvctl_given(options, KVCTL_OPTION_ALL) ? " --all" : "", stderr);
     advise_text("--at", range->snapshot == NULL ? NULL : kv_snapshot_name(range->snapshot));
     advise_text("--cluster", options->cluster);
     advise_text("--endpoints", options->endpoints);
@@ -194,17 +218,29 @@ static enum kvctl_exit list(struct range *range)
 static enum kvctl_exit count_keys(struct range *range)
 {
     struct kvctl_request *request = range->request;
-    kv_result *result = NULL;
+    struct kvctl_range_answer answer;
     request->op.code = KV_OP_COUNT;
-    const kv_status status = read_page(range, &request->op, &result);
+    const kv_status status =
+        kvctl_range_read(read_page, range, &request->op, range->skips_reserved, &answer);
     if (status == KV_OK && request->options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, kvctl_request_json(request, status, result));
+        kvctl_print_json(stdout, answer_json(range, &answer));
     } else if (status == KV_OK) {
-        printf("%lld\n", (long long)kv_result_number(result));
+        printf("%lld\n", (long long)answer.count);
     }
-    kv_result_free(result);
+    kvctl_range_answer_close(&answer);
     return status == KV_OK ? KVCTL_EXIT_OK
                            : kvctl_request_fail(request, range->client, status, NULL);
+}
+
+/* --after only continues a scan, so it does not count as a lower bound. */
+static bool skips_reserved(const struct kvctl_request *request)
+{
+    const struct kvctl_arguments bounds = kvctl_arguments_of(request->command, request->options);
+    const bool has_from = bounds.count > 0 && bounds.words[0][0] != '\0';
+    if (kvctl_given(request->options, KVCTL_OPTION_ALL)) {
+        return false;
+    }
+    return kvctl_skips_reserved(has_from ? request->op.from : request->prefix);
 }
 
 static enum kvctl_exit scan(struct range *range)
@@ -213,6 +249,7 @@ static enum kvctl_exit scan(struct range *range)
     const char *at = request->options->at;
     const bool counts = kvctl_given(request->options, KVCTL_OPTION_COUNT_ONLY);
     kv_status status = KV_OK;
+    range->skips_reserved = skips_reserved(request);
     if (at != NULL) {
         status = kv_snapshot_attach(range->client, at, &range->snapshot);
     } else if (counts || kvctl_given(request->options, KVCTL_OPTION_SNAPSHOT)) {
@@ -248,8 +285,9 @@ enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
 
 _Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
 
-static enum kvctl_exit delete_page(struct range *range, const kv_result *page)
+static enum kvctl_exit delete_page(struct range *range, const struct kvctl_range_answer *answer)
 {
+    const kv_result *page = answer->pages[0]; /* A prefix is read in one part. */
     struct kvctl_request *request = range->request;
     kv_op op = request->op;
     kv_result *result = NULL;

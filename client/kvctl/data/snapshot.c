@@ -3,6 +3,7 @@
  * transaction on the lines of stdin. */
 #include "client/format/input.h"
 #include "client/format/operation.h"
+#include "client/format/range_answer.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
@@ -108,6 +109,61 @@ static void print_answer(const struct conversation *talk, kv_status status, cons
     }
 }
 
+static kv_status read_tx(void *tx, const kv_op *op, kv_result **ret)
+{
+    return kv_tx_execute(tx, op, ret);
+}
+
+/* A scan or count that leaves the gateway's reserved keys out. */
+static kv_status read_sides(const struct conversation *talk)
+{
+    const struct kvctl_options *options = talk->request->options;
+    struct kvctl_range_answer answer;
+    const kv_status status = kvctl_range_read_sides(read_tx, talk->tx, &talk->request->op, &answer);
+    if (status == KV_OK && options->output == KVCTL_OUTPUT_JSON) {
+        kvctl_print_json(stdout, kvctl_range_answer_json(&answer, options->encoding));
+    } else if (status == KV_OK && answer.code == KV_OP_COUNT) {
+        printf("%lld\n", (long long)answer.count);
+    } else if (status == KV_OK) {
+        kvctl_print_pairs(talk->request, answer.pages[0]);
+        kvctl_print_pairs(talk->request, answer.pages[1]);
+    }
+    (void)fflush(stdout);
+    if (status == KV_OK && answer.more) {
+        kvctl_note(options, "begin: there are more rows after these");
+    }
+    kvctl_range_answer_close(&answer);
+    return status;
+}
+
+/* Execute the line's operation, and print its answer. */
+static kv_status execute(const struct conversation *talk)
+{
+    kv_op op = talk->request->op;
+    kv_result *result = NULL;
+    kv_status status = KV_OK;
+    if ((op.code == KV_OP_SCAN || op.code == KV_OP_COUNT) && kvctl_skips_reserved(op.from)) {
+        return read_sides(talk);
+    }
+    if (op.code == KV_OP_DELETE_RANGE) {
+        const kv_step asked = kv_step_of(KV_STEP_DELETE_RANGE, op.from, op.to);
+        kv_step parts[2];
+        const uint32_t count = kvctl_split_range_delete(&asked, parts);
+        for (uint32_t i = 0; i < count && status == KV_OK; i++) {
+            op.from = parts[i].key;
+            op.to = parts[i].value;
+            status = kv_tx_execute(talk->tx, &op, NULL);
+        }
+    } else {
+        status = kv_tx_execute(talk->tx, &op, &result);
+    }
+    if (status == KV_OK || status == KV_NOT_FOUND) {
+        print_answer(talk, status, result);
+    }
+    kv_result_free(result);
+    return status;
+}
+
 static enum kvctl_exit run_words(struct conversation *talk, const char **words, int count)
 {
     const struct kvctl_options *options = talk->request->options;
@@ -130,15 +186,9 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
         }
         given[i - 1] = kv_bytes_of(bytes->data, bytes->size);
     }
-    kv_op *op = &talk->request->op;
-    kv_result *result = NULL;
-    *op = (kv_op){
+    talk->request->op = (kv_op){
         .code = form->code, .key = given[0], .value = given[1], .from = given[0], .to = given[1]};
-    const kv_status status = kv_tx_execute(talk->tx, op, &result);
-    if (status == KV_OK || status == KV_NOT_FOUND) {
-        print_answer(talk, status, result);
-    }
-    kv_result_free(result);
+    const kv_status status = execute(talk);
     return status == KV_OK || status == KV_NOT_FOUND
                ? KVCTL_EXIT_OK
                : kvctl_fail_status(options, talk->client, status, "begin");

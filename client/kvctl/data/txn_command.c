@@ -2,6 +2,7 @@
 /* txn_command: kvctl txn: its result to stdout. */
 #include <stdio.h>
 
+#include "client/format/range_answer.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
 
@@ -20,7 +21,14 @@ static void print_text(const struct kvctl_request *request, bool held, const kv_
     }
     for (uint32_t i = 0; i < count; i++) {
         const bool present = kv_result_present(result, i);
-        const kv_bytes value = present ? kv_result_value(result, i) : kv_bytes_of(NULL, 0);
+        char room[KVCTL_DELETED_TEXT_BYTES];
+        kv_bytes value = present ? kv_result_value(result, i) : kv_bytes_of(NULL, 0);
+        if (i > 0 && kvctl_txn_is_continued(request->txn.continued[part], i - 1)) {
+            continue;
+        }
+        if (kvctl_txn_is_continued(request->txn.continued[part], i)) {
+            value = kvctl_deleted_text(result, i, room);
+        }
         if (options->output == KVCTL_OUTPUT_TABLE) {
             const bool known = i < request->txn.counts[part];
             kvctl_table_add(&table, "%s",
@@ -47,7 +55,9 @@ static enum kvctl_exit print_result(const struct kvctl_request *request, kv_stat
 {
     const bool held = kv_result_number(result) != 0;
     if (request->options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, kvctl_request_json(request, status, result));
+        json_t *json = kvctl_request_json(request, status, result);
+        kvctl_txn_join_rows(request->txn.continued, result, request->options->encoding, json);
+        kvctl_print_json(stdout, json);
     } else {
         print_text(request, held, result);
     }

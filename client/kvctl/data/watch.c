@@ -7,6 +7,7 @@
 
 #include "client/format/change.h"
 #include "client/format/listing.h"
+#include "client/format/reserved.h"
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/data/data_commands.h"
 #include "client/kvctl/data/request.h"
@@ -98,6 +99,14 @@ static bool is_refused(kv_client *client)
     return kv_execute(client, &probe, NULL) == KV_REFUSED;
 }
 
+/* A watch without a prefix leaves the gateway's reserved keys out. Its first word is "watch". */
+static bool is_left_out(const struct kvctl_options *options, const kv_change *change)
+{
+    const bool has_prefix = options->argument_count > 1 && options->arguments[1][0] != '\0';
+    return !has_prefix && !kvctl_given(options, KVCTL_OPTION_ALL) &&
+           change->kind != KV_CHANGE_GAP && kvctl_is_reserved(change->key);
+}
+
 /* Print the rows, and the changes that were collected meanwhile; *seen counts those. */
 static enum kvctl_exit list(const struct kvctl_options *options, kv_client *client,
                             struct kvctl_listing *listing, uint64_t *seen)
@@ -108,6 +117,9 @@ static enum kvctl_exit list(const struct kvctl_options *options, kv_client *clie
         switch (kvctl_listing_next(listing, &change)) {
         case KVCTL_LISTED_ROW:
         case KVCTL_LISTED_CHANGE:
+            if (is_left_out(options, &change)) {
+                break;
+            }
             print_change(options, &change);
             *seen += change.group != 0 && change.kind != KV_CHANGE_GAP;
             break;
@@ -122,6 +134,18 @@ static enum kvctl_exit list(const struct kvctl_options *options, kv_client *clie
         }
     }
     return KVCTL_EXIT_OK;
+}
+
+static bool is_idle(const struct kvctl_options *options, uint64_t since_us)
+{
+    return options->timeout_ms > 0 && kv_now_us() - since_us >= options->timeout_ms * 1000;
+}
+
+static enum kvctl_exit fail_idle(const struct kvctl_options *options, uint64_t silent)
+{
+    return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE, "watch: nothing has %s for %llu ms",
+                      silent == 0 ? "changed" : "been received",
+                      (unsigned long long)options->timeout_ms);
 }
 
 /* Until there were enough, or none for long, or somebody wants it to end. */
@@ -146,15 +170,17 @@ static enum kvctl_exit follow(const struct kvctl_options *options, kv_client *cl
                 return kvctl_fail_status(options, client, KV_REFUSED, "watch");
             }
             if (!kv_watch_next(watch, WATCH_LOOK_MS, &change)) {
-                if (options->timeout_ms > 0 &&
-                    kv_now_us() - idle_since_us >= options->timeout_ms * 1000) {
-                    return kvctl_fail(options, KVCTL_EXIT_UNAVAILABLE,
-                                      "watch: nothing has %s for %llu ms",
-                                      silent == 0 ? "changed" : "been received",
-                                      (unsigned long long)options->timeout_ms);
+                if (is_idle(options, idle_since_us)) {
+                    return fail_idle(options, silent);
                 }
                 continue;
             }
+        }
+        if (is_left_out(options, &change)) {
+            if (is_idle(options, idle_since_us)) {
+                return fail_idle(options, silent);
+            }
+            continue;
         }
         print_change(options, &change);
         idle_since_us = kv_now_us();

@@ -5,7 +5,7 @@
  * is too much, or the round has a lock, whose token covers no page, the commit is staged: the new
  * pages go first, in TXNs that change nothing anybody sees, and the old ones are left to the sweeper. */
 #include "client/gate/redis/batch/batch.h"
-#include "client/gate/redis/batch/record.h"
+#include "client/gate/redis/pages/record.h"
 
 /* Of one TXN with pages, and of all staged pages. */
 #define TXN_BYTES_MAX    (3 * 1024 * 1024)

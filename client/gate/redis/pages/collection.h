@@ -56,6 +56,9 @@ enum redis_kind redis_kind_of(kv_slice bytes);
 const char *redis_kind_name(enum redis_kind kind);
 bool redis_is_head(kv_slice bytes);
 
+/* Make the bytes of a head refer to the pages of another generation. */
+void redis_head_set_generation(uint8_t *head, uint64_t generation);
+
 /* Whether bytes begin as no string may. */
 bool redis_is_reserved(kv_slice bytes);
 

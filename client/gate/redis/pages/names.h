@@ -16,7 +16,10 @@
 #define REDIS_OWN_PREFIX    "\0kvgate\0"
 #define REDIS_OWN_KEY(name) kv_slice_of(REDIS_OWN_PREFIX name, sizeof(REDIS_OWN_PREFIX name) - 1)
 
-#define REDIS_DATABASES     16
+/* The lowest key above those that begin with the prefix. */
+#define REDIS_OWN_END   "\0kvgate\1"
+
+#define REDIS_DATABASES 16
 
 /* Bytes in front of the user's key. A page id is an epoch, a nonce and an index. */
 enum {

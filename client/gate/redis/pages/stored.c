@@ -37,6 +37,11 @@ bool redis_is_head(kv_slice bytes)
     return bytes.size >= HEAD_FRONT && redis_is_reserved(bytes) && bytes.data[KIND_AT] == HEAD;
 }
 
+void redis_head_set_generation(uint8_t *head, uint64_t generation)
+{
+    redis_store_64(head + GENERATION_AT, generation);
+}
+
 enum redis_kind redis_kind_of(kv_slice bytes)
 {
     const int kind = bytes.size >= FLAT_FRONT && redis_is_reserved(bytes)

@@ -13,7 +13,7 @@
 
 #include "client/format/operation.h"
 #include "client/gate/redis/batch/fetch.h"
-#include "client/gate/redis/batch/record.h"
+#include "client/gate/redis/pages/record.h"
 #include "client/gate/redis/server/door_internal.h"
 #include "multicast/base/assert.h"
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* record: the value under redis_record_name, by which writers and sweepers agree on what may be
  * deleted. It is a state and a number. [gate.md, R35, R36] */
-#ifndef CLIENT_GATE_BATCH_RECORD_H
-#define CLIENT_GATE_BATCH_RECORD_H
+#ifndef CLIENT_GATE_REDIS_RECORD_H
+#define CLIENT_GATE_REDIS_RECORD_H
 
-#include "client/gate/access/gate.h"
 #include "client/gate/redis/pages/names.h"
+#include "client/lib/kv.h"
 
 enum gate_record_state {
     GATE_RECORD_STAGING = 'S', /* its first head may yet come; the Unix ms at which that began */

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reserved: see the header. */
+#include "client/format/reserved.h"
+
+#include <string.h>
+
+#include "client/gate/redis/pages/names.h"
+
+struct wire_range kvctl_reserved_range(void)
+{
+    return (struct wire_range){REDIS_OWN_KEY(""),
+                               kv_slice_of(REDIS_OWN_END, sizeof REDIS_OWN_END - 1)};
+}
+
+bool kvctl_is_reserved(kv_bytes key)
+{
+    return wire_range_has(kvctl_reserved_range(), kvctl_slice(key));
+}
+
+bool kvctl_skips_reserved(kv_bytes from)
+{
+    const kv_slice prefix = kvctl_reserved_range().from;
+    if (from.size == 0) {
+        return true;
+    }
+    const size_t common = from.size < prefix.size ? from.size : prefix.size;
+    return memcmp(from.data, prefix.data, common) < 0;
+}
+
+struct wire_range kvctl_below_reserved(struct wire_range range)
+{
+    return wire_range_common(range, (struct wire_range){.to = kvctl_reserved_range().from});
+}
+
+struct wire_range kvctl_above_reserved(struct wire_range range)
+{
+    return wire_range_common(range, (struct wire_range){.from = kvctl_reserved_range().to});
+}
+
+uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2])
+{
+    const struct wire_range range = {kvctl_slice(step->key), kvctl_slice(step->value)};
+    const bool is_everything = range.from.size == 0 && range.to.size == 0;
+    ret[0] = *step;
+    if (is_everything || !kvctl_skips_reserved(step->key)) {
+        return 1;
+    }
+    ret[0].value = kvctl_bytes(kvctl_below_reserved(range).to);
+    const struct wire_range above = kvctl_above_reserved(range);
+    if (wire_range_is_empty(above)) {
+        return 1;
+    }
+    ret[1] = kv_step_of(KV_STEP_DELETE_RANGE, kvctl_bytes(above.from), kvctl_bytes(above.to));
+    return 2;
+}

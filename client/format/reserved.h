@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* reserved: ranges that leave the gateway's reserved keys alone. [gate.md, R4]
+ *
+ * The gateway keeps databases 1 to 15 and the pages of collections under one prefix. That prefix
+ * sorts before all text, but after some binary keys. A range that begins below it therefore has
+ * three parts: the keys below, the reserved keys, and the keys above. kvctl and kvgate list, count
+ * and delete only the outer two. Pure; ranges borrow their bounds. */
+#ifndef CLIENT_FORMAT_RESERVED_H
+#define CLIENT_FORMAT_RESERVED_H
+
+#include "client/format/encoding.h"
+#include "partition/command/range.h"
+
+/* libkv and the cores each have their own type for borrowed bytes. */
+static inline kv_slice kvctl_slice(kv_bytes bytes)
+{
+    return kv_slice_of(bytes.data, bytes.size);
+}
+
+static inline kv_bytes kvctl_bytes(kv_slice slice)
+{
+    return kv_bytes_of(slice.data, slice.size);
+}
+
+/* The range of the reserved keys. Its bounds are static. */
+struct wire_range kvctl_reserved_range(void);
+
+bool kvctl_is_reserved(kv_bytes key);
+
+/* The parts of a range on each side of them, which may be empty. */
+struct wire_range kvctl_below_reserved(struct wire_range range);
+struct wire_range kvctl_above_reserved(struct wire_range range);
+
+/* Whether a range with this lower bound leaves the reserved keys out. It does if it has none. It
+ * also does if it begins at a binary key below them, as the later pages of such a range may. A bound
+ * that is a beginning of the reserved prefix asks for those keys. */
+bool kvctl_skips_reserved(kv_bytes from);
+
+/* Split a KV_STEP_DELETE_RANGE into the steps that spare the reserved keys, and return their number.
+ * A step without any bound asks for everything, and stays as it is. */
+uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2]);
+
+#endif

@@ -1,0 +1,353 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* export_walk: a snapshot covers one range, and the gateway's keys sort far from a user's prefix.
+ * The walk first opens a snapshot of the prefix alone. It replaces that with one that reaches the
+ * gateway's keys only if some of them belong to the prefix, because writes to a wider range pause
+ * for it and use up its memory. */
+#include "client/kvctl/data/export_walk.h"
+
+#include <string.h>
+
+#include "client/format/operation.h"
+#include "client/format/reserved.h"
+#include "client/gate/redis/pages/record.h"
+#include "client/kvctl/cli/report.h"
+#include "client/kvctl/cli/target.h"
+#include "client/kvctl/data/paged.h"
+
+/* The ttl of a row that lasts as long as a lease. */
+#define TTL_LEASE (-2)
+
+enum reach {
+    REACH_PREFIX,  /* nothing of the gateway's belonged to the prefix when the snapshot opened */
+    REACH_GATEWAY, /* the snapshot has the databases and the pages */
+    REACH_REFUSED  /* the user's rights allow no such snapshot */
+};
+
+struct walk {
+    const struct kvctl_options *options;
+    kv_client *client;
+    kv_slice prefix;
+    kvctl_export_sink sink;
+    void *context;
+    kv_snapshot *snapshot;
+    enum reach reach;
+    kv_status status;     /* not OK: a read has failed */
+    enum kvctl_exit code; /* not OK: it has stopped, and said why */
+    bool sink_stopped;
+    uint64_t damaged;
+    kv_result *fetched; /* the last inner page */
+};
+
+/* The pages of the keys with one prefix. Zero-initialise it. */
+struct cursor {
+    struct kv_buffer from, to;
+    kv_result *page;
+    bool ended;
+};
+
+static bool has_prefix(kv_slice key, kv_slice prefix)
+{
+    return prefix.size == 0 ||
+           (key.size >= prefix.size && memcmp(key.data, prefix.data, prefix.size) == 0);
+}
+
+static bool goes_on(const struct walk *walk)
+{
+    return walk->status == KV_OK && walk->code == KVCTL_EXIT_OK && !walk->sink_stopped &&
+           !kvctl_interrupted();
+}
+
+/* ---- Reading ---- */
+
+static void cursor_open(struct cursor *cursor, kv_slice prefix)
+{
+    *cursor = (struct cursor){.ended = prefix.size > KV_KEY_BYTES_MAX};
+    kv_buffer_append(&cursor->from, prefix.data, prefix.size);
+    kvctl_prefix_end(kvctl_bytes(prefix), &cursor->to);
+}
+
+/* A KV_OP_SCAN reads the snapshot, and a KV_OP_KEYS the present. False: there is no page. */
+static bool cursor_next(struct walk *walk, struct cursor *cursor, kv_op_code code)
+{
+    const kv_op op = {.code = code,
+                      .from = kvctl_bytes(kv_buffer_slice(&cursor->from)),
+                      .to = kvctl_bytes(kv_buffer_slice(&cursor->to))};
+    kv_result_free(cursor->page);
+    cursor->page = NULL;
+    if (cursor->ended || !goes_on(walk)) {
+        return false;
+    }
+    walk->status = code == KV_OP_SCAN ? kv_snapshot_execute(walk->snapshot, &op, &cursor->page)
+                                      : kv_execute(walk->client, &op, &cursor->page);
+    const uint32_t count = kv_result_count(cursor->page);
+    cursor->ended = count == 0 || !kv_result_more(cursor->page) ||
+                    !kvctl_key_after(kv_result_key(cursor->page, count - 1), &cursor->from);
+    return walk->status == KV_OK;
+}
+
+static void cursor_close(struct cursor *cursor)
+{
+    kv_buffer_close(&cursor->from);
+    kv_buffer_close(&cursor->to);
+    kv_result_free(cursor->page);
+}
+
+static void emit(struct walk *walk, kv_bytes key, kv_bytes value, struct kvctl_life life)
+{
+    if (goes_on(walk)) {
+        walk->sink_stopped = !walk->sink(walk->context, key, value, life);
+    }
+}
+
+/* ---- Collections ---- */
+
+static bool fetch_page(void *context, kv_slice name, kv_slice *ret)
+{
+    struct walk *walk = context;
+    const kv_op op = {.code = KV_OP_GET, .key = kvctl_bytes(name)};
+    kv_result_free(walk->fetched);
+    walk->fetched = NULL;
+    const kv_status status = kv_snapshot_execute(walk->snapshot, &op, &walk->fetched);
+    walk->status = status == KV_NOT_FOUND ? KV_OK : status;
+    *ret = kvctl_slice(kv_result_value(walk->fetched, 0));
+    return status == KV_OK && kv_result_present(walk->fetched, 0);
+}
+
+/* Returns how many were written. Without a list, all pages of the generation are kept. */
+static size_t emit_pages(struct walk *walk, kv_slice key, const struct kvctl_paged *paged,
+                         bool listed)
+{
+    static const uint8_t any_id[REDIS_PAGE_ID_BYTES];
+    struct redis_name room;
+    const kv_slice sample =
+        redis_page_name(key, paged->generation, kv_slice_of(any_id, sizeof any_id), &room);
+    const kv_slice user_key = redis_user_key(key);
+    struct cursor cursor;
+    size_t count = 0;
+    cursor_open(&cursor, kv_slice_of(sample.data, REDIS_RECORD_FRONT));
+    while (cursor_next(walk, &cursor, KV_OP_SCAN)) {
+        for (uint32_t row = 0; row < kv_result_count(cursor.page); row++) {
+            const kv_slice name = kvctl_slice(kv_result_key(cursor.page, row));
+            const bool is_own =
+                name.size == sample.size &&
+                memcmp(name.data + REDIS_PAGE_FRONT, user_key.data, user_key.size) == 0;
+            if (is_own && (!listed || kvctl_paged_has(paged, name.data + REDIS_RECORD_FRONT))) {
+                emit(walk, kvctl_bytes(name), kv_result_value(cursor.page, row),
+                     (struct kvctl_life){0});
+                count++;
+            }
+        }
+    }
+    cursor_close(&cursor);
+    return count;
+}
+
+static void fail_unreachable(struct walk *walk, kv_slice key)
+{
+    const struct kvctl_key_text name = kvctl_key_text_of(key);
+    const kv_op probe = {.code = KV_OP_GET, .key = kvctl_bytes(REDIS_OWN_KEY(""))};
+    if (kv_execute(walk->client, &probe, NULL) == KV_REFUSED) {
+        walk->code = kvctl_fail(walk->options, kvctl_exit_of(KV_REFUSED, /* is_write */ false),
+                                "export: key %s is a large Redis collection, and a user with "
+                                "prefixes cannot take a snapshot of its pages; export as a user "
+                                "without prefixes",
+                                name.text);
+    } else {
+        walk->code = kvctl_fail(walk->options, KVCTL_EXIT_FAILURE,
+                                "export: key %s is a large Redis collection, but its pages were "
+                                "not found; try again, and if that fails too, delete the key",
+                                name.text);
+    }
+}
+
+/* Write the record and the pages that belong to a head. */
+static void emit_collection(struct walk *walk, kv_slice key, kv_slice head)
+{
+    struct kvctl_paged paged;
+    struct redis_name name;
+    struct gate_record record;
+    if (walk->reach != REACH_GATEWAY) {
+        fail_unreachable(walk, key);
+        return;
+    }
+    const bool listed = kvctl_paged_list(key, head, fetch_page, walk, &paged);
+    emit(walk, kvctl_bytes(redis_record_name(key, paged.generation, &name)),
+         gate_record_of(GATE_RECORD_LIVE, paged.epoch, &record), (struct kvctl_life){0});
+    const size_t count = emit_pages(walk, key, &paged, listed);
+    if (goes_on(walk) && (!listed || count != kvctl_paged_count(&paged))) {
+        walk->damaged++;
+        kvctl_warn(walk->options,
+                   "export: key %s is a Redis collection that lacks pages in the cluster, so it "
+                   "cannot be imported; delete it, or restore it from a backup",
+                   kvctl_key_text_of(key).text);
+    }
+    kv_buffer_close(&paged.ids);
+}
+
+/* ---- Rows ---- */
+
+static struct kvctl_life life_of(const kv_result *page, uint32_t row)
+{
+    const int64_t ttl_ms = kv_result_ttl(page, row);
+    struct kvctl_life life = {.expires_at_ms = kv_result_end(page, row),
+                              .lease = ttl_ms == TTL_LEASE};
+    if (life.expires_at_ms == 0 && ttl_ms >= 0) {
+        /* A key at the very end of its ttl must not become one without any. */
+        life.ttl_ms = ttl_ms > 0 ? ttl_ms : 1;
+    }
+    return life;
+}
+
+/* Records and pages are read with their heads, so the walk need not read them here. */
+static void skip_pages(struct cursor *cursor)
+{
+    const kv_slice from = kv_buffer_slice(&cursor->from);
+    if (has_prefix(from, REDIS_OWN_KEY("G")) || has_prefix(from, REDIS_OWN_KEY("P"))) {
+        const kv_slice next =
+            has_prefix(from, REDIS_OWN_KEY("G")) ? REDIS_OWN_KEY("H") : REDIS_OWN_KEY("Q");
+        kv_buffer_clear(&cursor->from);
+        kv_buffer_append(&cursor->from, next.data, next.size);
+    }
+}
+
+static void emit_prefix(struct walk *walk, kv_slice prefix)
+{
+    struct cursor cursor;
+    cursor_open(&cursor, prefix);
+    while (cursor_next(walk, &cursor, KV_OP_SCAN)) {
+        for (uint32_t row = 0; row < kv_result_count(cursor.page) && goes_on(walk); row++) {
+            const kv_bytes key = kv_result_key(cursor.page, row);
+            const kv_bytes value = kv_result_value(cursor.page, row);
+            const enum kvctl_row_kind kind =
+                kvctl_row_kind_of(kvctl_slice(key), kvctl_slice(value));
+            if (kind == KVCTL_ROW_HEAD) {
+                emit_collection(walk, kvctl_slice(key), kvctl_slice(value));
+            }
+            if (kind == KVCTL_ROW_HEAD || kind == KVCTL_ROW_PLAIN) {
+                emit(walk, key, value, life_of(cursor.page, row));
+            }
+        }
+        skip_pages(&cursor);
+    }
+    cursor_close(&cursor);
+}
+
+/* ---- The snapshot ---- */
+
+/* Whether the prefix is looked up in databases 1 to 15. One that meets the reserved keys is not. */
+static bool names_user_keys(kv_slice prefix)
+{
+    return !has_prefix(REDIS_OWN_KEY(""), prefix) && !redis_is_own_key(prefix) &&
+           REDIS_DATABASE_FRONT + prefix.size <= KV_KEY_BYTES_MAX;
+}
+
+/* The first of databases 1 to 15 that has a key with the prefix, or 0. */
+static uint32_t find_database(struct walk *walk)
+{
+    for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
+        struct redis_name room;
+        struct cursor cursor;
+        cursor_open(&cursor, redis_stored_key(database, walk->prefix, &room));
+        const bool found =
+            cursor_next(walk, &cursor, KV_OP_KEYS) && kv_result_count(cursor.page) > 0;
+        cursor_close(&cursor);
+        if (found) {
+            return database;
+        }
+    }
+    return 0;
+}
+
+/* Whether a paged collection has the prefix. A user with prefixes sees no record. */
+static bool finds_record(struct walk *walk)
+{
+    struct cursor cursor;
+    bool found = false;
+    cursor_open(&cursor, REDIS_OWN_KEY("G"));
+    while (!found && cursor_next(walk, &cursor, KV_OP_KEYS)) {
+        for (uint32_t row = 0; row < kv_result_count(cursor.page) && !found; row++) {
+            const kv_slice name = kvctl_slice(kv_result_key(cursor.page, row));
+            found = name.size >= REDIS_RECORD_FRONT &&
+                    has_prefix(
+                        kv_slice_of(name.data + REDIS_RECORD_FRONT, name.size - REDIS_RECORD_FRONT),
+                        walk->prefix);
+        }
+    }
+    cursor_close(&cursor);
+    return found;
+}
+
+/* Replace the snapshot with one that also covers the reserved keys, if the user may open that. */
+static void widen(struct walk *walk, struct wire_range range)
+{
+    const struct wire_range reserved = kvctl_reserved_range();
+    kv_snapshot *wide = NULL;
+    if (kv_slice_compare(reserved.from, range.from) < 0) {
+        range.from = reserved.from;
+    }
+    if (range.to.size > 0 && kv_slice_compare(reserved.to, range.to) > 0) {
+        range.to = reserved.to;
+    }
+    const kv_status status =
+        kv_snapshot_open(walk->client, kvctl_bytes(range.from), kvctl_bytes(range.to), 0, &wide);
+    if (status == KV_REFUSED) {
+        walk->reach = REACH_REFUSED;
+        return;
+    }
+    kv_snapshot_close(&walk->snapshot);
+    walk->snapshot = wide;
+    walk->status = status;
+    walk->reach = REACH_GATEWAY;
+}
+
+static void open_snapshot(struct walk *walk, struct wire_range range)
+{
+    walk->status = kv_snapshot_open(walk->client, kvctl_bytes(range.from), kvctl_bytes(range.to), 0,
+                                    &walk->snapshot);
+    if (walk->status != KV_OK || wire_range_is_within(kvctl_reserved_range(), range)) {
+        walk->reach = REACH_GATEWAY;
+        return;
+    }
+    const uint32_t database = names_user_keys(walk->prefix) ? find_database(walk) : 0;
+    if (database != 0 || redis_is_own_key(walk->prefix) || finds_record(walk)) {
+        widen(walk, range);
+    }
+    if (database != 0 && walk->reach == REACH_REFUSED) {
+        kvctl_warn(walk->options,
+                   "export: Redis database %u also has keys with this prefix, but a user with "
+                   "prefixes can export only database 0; export as a user without prefixes",
+                   database);
+    }
+}
+
+enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client *client,
+                                  kv_bytes prefix, kvctl_export_sink sink, void *context,
+                                  uint64_t *ret_damaged)
+{
+    struct walk walk = {.options = options,
+                        .client = client,
+                        .prefix = kvctl_slice(prefix),
+                        .sink = sink,
+                        .context = context};
+    struct kv_buffer end = {0};
+    kvctl_prefix_end(prefix, &end);
+    open_snapshot(&walk, (struct wire_range){walk.prefix, kv_buffer_slice(&end)});
+    if (walk.reach == REACH_GATEWAY && names_user_keys(walk.prefix)) {
+        for (uint32_t database = 1; database < REDIS_DATABASES; database++) {
+            struct redis_name room;
+            emit_prefix(&walk, redis_stored_key(database, walk.prefix, &room));
+        }
+    }
+    emit_prefix(&walk, walk.prefix);
+    if (kvctl_interrupted()) {
+        walk.code =
+            kvctl_fail(options, KVCTL_EXIT_INTERRUPTED, "export: interrupted; it is not complete");
+    } else if (walk.status != KV_OK) {
+        walk.code = kvctl_fail_status(options, client, walk.status, "export");
+    }
+    kv_snapshot_close(&walk.snapshot);
+    kv_result_free(walk.fetched);
+    kv_buffer_close(&end);
+    *ret_damaged = walk.damaged;
+    return walk.code;
+}

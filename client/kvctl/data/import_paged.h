@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* import_paged: stores the paged Redis collections of a file, each whole or not at all.
+ * [gate.md, R35, R40]
+ *
+ * The rows of a collection may stand anywhere in the file, and a sweeper deletes pages whose head
+ * is not there. So they wait in a temporary file until the input has ended. Each collection is then
+ * written as a gateway writes a new one: under a new generation, staged, and with its head last.
+ *
+ * Memory grows by about 50 bytes for each page, and by its key and 100 bytes for each collection. */
+#ifndef CLIENT_KVCTL_DATA_IMPORT_PAGED_H
+#define CLIENT_KVCTL_DATA_IMPORT_PAGED_H
+
+#include <stdio.h>
+
+#include "client/kvctl/data/rows.h"
+#include "client/lib/kv.h"
+
+/* Zero-initialise it, and set the first three fields. */
+struct paged_import {
+    kv_client *client; /* NULL: collections are only checked */
+    bool if_absent;
+    uint64_t timeout_ms; /* for a key that is locked */
+
+    uint64_t replaced; /* rows that lost to another row of their key */
+    uint64_t unused;   /* transient rows, and the records and pages that no head has used so far */
+
+    FILE *spool;
+    uint64_t spool_bytes;
+    int error;              /* the errno of the temporary file, or 0 */
+    struct kv_buffer pages; /* where each page and record is */
+    bool sorted;
+    struct paged_head *heads; /* a hash table by key, in the order of the file */
+};
+
+/* True: the row was taken, and the caller must not store it. */
+bool paged_import_take(struct paged_import *import, const struct rows_row *row);
+
+struct paged_outcome {
+    uint64_t line, item; /* of the head */
+    uint64_t rows;       /* the head, and the record and the pages that it has used */
+    /* KV_OK, KV_EXISTS with if_absent, or the cluster's failure. KV_INVALID: `why` has the cause. */
+    kv_status status;
+    char why[400];
+};
+
+/* Store the next collection, once all rows are taken. This blocks. False: there is none left. */
+bool paged_import_store_next(struct paged_import *import, struct paged_outcome *ret);
+
+void paged_import_close(struct paged_import *import);
+
+#endif

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* paged: what export and import know about the gateway's keys. [gate.md, R30 to R32, R39]
+ *
+ * A large Redis collection is a head under its own key, a record, and the pages that the head
+ * reaches. These rows are exported and imported together or not at all. One thread at a time. */
+#ifndef CLIENT_KVCTL_DATA_PAGED_H
+#define CLIENT_KVCTL_DATA_PAGED_H
+
+#include "client/gate/redis/pages/names.h"
+
+enum kvctl_row_kind {
+    KVCTL_ROW_PLAIN,    /* it stands for itself */
+    KVCTL_ROW_HEAD,     /* of a paged collection, in any database */
+    KVCTL_ROW_RECORD,   /* its name has at least REDIS_RECORD_FRONT bytes */
+    KVCTL_ROW_PAGE,     /* its name has at least REDIS_PAGE_FRONT bytes */
+    KVCTL_ROW_TRANSIENT /* published messages, subscriptions or a SCAN cursor */
+};
+
+enum kvctl_row_kind kvctl_row_kind_of(kv_slice key, kv_slice value);
+
+/* Gives the bytes of a page, which must stay valid until the next call. False: it is not there. */
+typedef bool (*kvctl_page_source)(void *context, kv_slice name, kv_slice *ret);
+
+struct kvctl_paged {
+    uint64_t generation, epoch;
+    struct kv_buffer ids; /* of its pages, ascending, REDIS_PAGE_ID_BYTES each */
+};
+
+/* List the pages of a KVCTL_ROW_HEAD. Only inner pages are read, so the caller must check that the
+ * listed ones exist. False: an inner page is missing or corrupt, and the list is empty. The caller
+ * closes ret->ids in both cases. */
+bool kvctl_paged_list(kv_slice key, kv_slice head, kvctl_page_source source, void *context,
+                      struct kvctl_paged *ret);
+
+static inline size_t kvctl_paged_count(const struct kvctl_paged *paged)
+{
+    return paged->ids.size / REDIS_PAGE_ID_BYTES;
+}
+
+/* Whether the list has the page with this id of REDIS_PAGE_ID_BYTES. */
+bool kvctl_paged_has(const struct kvctl_paged *paged, const uint8_t *id);
+
+/* A stored key for a message, as in "'work:queue' of database 3". A long key is cut short. */
+struct kvctl_key_text {
+    char text[200];
+};
+struct kvctl_key_text kvctl_key_text_of(kv_slice stored);
+
+#endif
