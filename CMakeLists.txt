@@ -1,10 +1,14 @@
 cmake_minimum_required(VERSION 3.22)
-project(kv VERSION 0.3.0 LANGUAGES C)
+project(kv VERSION 0.4.0 LANGUAGES C)
 
 # Inside of another project (FetchContent, add_subdirectory) this is the libraries, kv::kv and kv::multicast.
 option(KV_PROGRAMS "build kvd, kvctl, kvgate, kvbench and the simulator, not only the client library" ${PROJECT_IS_TOP_LEVEL})
 set(KV_TESTS AUTO CACHE STRING "build the tests: ON, OFF, or AUTO: if cmocka is there")
 option(KV_FUZZ "build the fuzzers (clang)" OFF)
+option(KV_WERROR "treat the compiler's warnings as errors, for development and CI" OFF)
+if(PROJECT_IS_TOP_LEVEL AND DEFINED ENV{KV_WERROR}) # reaches the builds that make and the tests start
+  set(KV_WERROR $ENV{KV_WERROR} CACHE BOOL "" FORCE)
+endif()
 option(KV_COVERAGE "measure coverage" OFF)
 set(KV_SANITIZE "" CACHE STRING "sanitizers, e.g. address,undefined or thread")
 

@@ -15,7 +15,7 @@ target_compile_options(kv_flags INTERFACE
   -Wall -Wextra -Wconversion -Wshadow -Wswitch-enum -Wstrict-prototypes -Wmissing-prototypes
   -Wpointer-arith -Wundef -Wvla -fno-strict-aliasing
   -fno-semantic-interposition) # else gcc inlines no function of a library that is not static
-if(PROJECT_IS_TOP_LEVEL) # other projects may have other compilers, with other warnings
+if(KV_WERROR) # a warning of a future compiler must not stop a user's build
   target_compile_options(kv_flags INTERFACE -Werror)
 endif()
 if(KV_SANITIZE)
@@ -36,7 +36,12 @@ pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(ZMQ REQUIRED IMPORTED_TARGET libzmq)
 pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
-pkg_check_modules(MSGPACK REQUIRED IMPORTED_TARGET msgpack)
+# msgpack-c 6 has another name, and the CMake of Debian 13 refuses its pkg-config file.
+find_library(KV_MSGPACK_LIBRARY NAMES msgpack-c msgpackc REQUIRED)
+find_path(KV_MSGPACK_INCLUDE msgpack/pack_template.h REQUIRED)
+add_library(kv_msgpack INTERFACE IMPORTED)
+target_include_directories(kv_msgpack INTERFACE ${KV_MSGPACK_INCLUDE})
+target_link_libraries(kv_msgpack INTERFACE ${KV_MSGPACK_LIBRARY})
 if(KV_PROGRAMS)
   pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
   pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
@@ -81,6 +86,10 @@ function(kv_program name)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
 endfunction()
 
+if(KV_TESTS)
+  add_custom_target(kv_unit_tests)
+endif()
+
 function(kv_test ring name)
   if(NOT KV_TESTS)
     return()
@@ -90,6 +99,9 @@ function(kv_test ring name)
   target_link_libraries(test_${ring}_${name} PRIVATE kv_flags ${KV_LIBS} PkgConfig::CMOCKA)
   set_target_properties(test_${ring}_${name} PROPERTIES
     RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests/${ring})
+  if(ring STREQUAL "unit")
+    add_dependencies(kv_unit_tests test_${ring}_${name})
+  endif()
   add_test(NAME ${ring}.${name} COMMAND test_${ring}_${name})
   set_tests_properties(${ring}.${name} PROPERTIES LABELS ${ring} TIMEOUT 300
     ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Install what building, testing and the demo need on Debian 12; does nothing, and needs no root, when all is there.
+# Install what building, testing and the demo need on Debian 12 or 13; does nothing, and needs no root, when all is there.
+# Without apt it only says what the build lacks. With --list as the second argument, it prints the packages.
 # --programs: only what building the programs and the library needs. --demo: that, the drivers of kvbench, and jq. --checks: what all checks need, too.
-# --packages: what `make deb` needs. --first-week and --redis-apps: what the make targets of those names need.
+# --packages: what `make deb` needs. --ci, --first-week and --redis-apps: what the make targets of those names need.
 set -euo pipefail
 
 programs="gcc g++ libc6-dev make cmake ninja-build pkg-config libzmq3-dev libmsgpack-dev liblmdb-dev libxxhash-dev libyaml-dev
@@ -20,11 +21,21 @@ case "${1:-}" in
 --programs) wanted="$programs" ;;
 --demo) wanted="$programs libnghttp2-dev jq" ;;
 --checks) wanted="$programs $tests $checks $packages $operating" ;;
+--ci) wanted="$programs $tests $checks $packages $operating mmdebstrap libclang-rt-dev" ;;
 --redis-apps) wanted="$programs $tests $redis_apps" ;;
 --packages) wanted="$programs $packages" ;;
 --first-week) wanted="$programs $tests $checks $packages $operating lintian mmdebstrap zsh fish" ;;
 *) wanted="$programs $tests" ;;
 esac
+
+if [ "${2:-}" = --list ]; then
+    echo "$wanted"
+    exit 0
+fi
+if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
+    case "${1:-}" in --programs | --demo | --packages) scope=--programs ;; *) scope=--tests ;; esac
+    exec "$(dirname "$0")/check-dependencies.sh" "$scope"
+fi
 
 missing=""
 for package in $wanted; do
@@ -35,6 +46,10 @@ done
 echo "installing:$missing" >&2
 as_root=""
 [ "$(id -u)" = 0 ] || as_root="sudo"
+if [ -n "$as_root" ] && ! command -v sudo >/dev/null; then
+    echo "cannot install these packages without sudo; as root, run: apt-get install$missing" >&2
+    exit 1
+fi
 export DEBIAN_FRONTEND=noninteractive
 $as_root apt-get update -qq
 # shellcheck disable=SC2086

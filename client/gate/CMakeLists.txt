@@ -34,7 +34,7 @@ kv_library(gate_doors
   redis/server/keyspace.c redis/server/procedures.c redis/server/server.c redis/server/session.c
   http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   LIBS gate_redis kv_endpoints kv_file kv_format kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
-  PkgConfig::LUA PkgConfig::MSGPACK PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
+  PkgConfig::LUA kv_msgpack PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
 target_compile_definitions(gate_doors PUBLIC GATE_VERSION="${PROJECT_VERSION}")
 target_include_directories(gate_doors PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 

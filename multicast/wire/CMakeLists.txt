@@ -2,7 +2,7 @@ kv_core(kv_wire
   directory.c entry.c level.c message.c reader.c
   entry_codec.c codec.c codec_order.c codec_raft.c codec_roll.c codec_client.c codec_status.c codec_backup.c codec_watch.c
   codec_access.c codec_inspect.c users.c
-  LIBS kv_base PkgConfig::MSGPACK PkgConfig::XXHASH)
+  LIBS kv_base kv_msgpack PkgConfig::XXHASH)
 
 set(tests ${PROJECT_SOURCE_DIR}/tests/unit/wire)
 kv_test(unit wire_reader ${tests}/test_reader.c LIBS kv_wire)

@@ -24,7 +24,10 @@ static inline int wire_pack_raw(struct kv_buffer *buffer, const void *bytes, siz
 #define msgpack_pack_inline_func(name)                  static inline int wire_msgpack##name
 #define msgpack_pack_user                               struct kv_buffer *
 #define msgpack_pack_append_buffer(buffer, bytes, size) return wire_pack_raw(buffer, bytes, size)
+/* The template's timestamp function names the packer of msgpack.h, which takes another type. */
+#define msgpack_pack_ext wire_msgpack_ext
 #include <msgpack/pack_template.h>
+#undef msgpack_pack_ext
 
 static inline void wire_pack_uint(struct kv_buffer *packer, uint64_t value)
 {

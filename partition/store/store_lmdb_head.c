@@ -62,8 +62,7 @@ enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
 {
     const struct store_lmdb_options *options = &lmdb->options;
     struct head_bytes bytes = {
-        .fixed = {.magic = HEAD_MAGIC,
-                  .version = htole32(HEAD_VERSION),
+        .fixed = {.version = htole32(HEAD_VERSION),
                   .tables = htole32(options->table_count + 1),
                   .cluster = htole64(options->cluster.value),
                   .group = htole16(options->group.value),
@@ -71,6 +70,7 @@ enum status store_lmdb_head_put(const struct store_lmdb *lmdb, MDB_txn *txn, MDB
                   .generation = htole64(head->generation),
                   .transaction = htole64((uint64_t)mdb_txn_id(txn))},
     };
+    memcpy(bytes.fixed.magic, HEAD_MAGIC, sizeof bytes.fixed.magic);
     for (uint32_t t = 0; t <= options->table_count; t++) {
         strcpy(bytes.tables[t].name, head_table_name(lmdb, t));
         bytes.tables[t].count = htole64(head->sums[t].count);

@@ -65,9 +65,12 @@ class Http(Case):
 
     def test_a_head_that_could_be_misread_changes_nothing(self):
         kvctl("put", "whole", "0123456789")
+        # From 1.0 on, libmicrohttpd refuses an unknown coding itself, before the gateway sees the request.
+        refuses_first = subprocess.run(["pkg-config", "--atleast-version=1.0", "libmicrohttpd"]).returncode == 0
+        unknown_coding = 400 if refuses_first else 501
         for status, head in [(400, "Content-Range: bytes 6-9/10|Content-Length: 4"), (400, "Content-Length: 4|Content-Length: 5"),
                              (400, "Content-Length : 4"), (400, "Transfer-Encoding: chunked|Content-Length: 4"), (400, "Host: example.org"),
-                             (501, "Transfer-Encoding: gzip, chunked"), (400, "Transfer-Encoding: gzip"), (417, "Expect: more"),
+                             (unknown_coding, "Transfer-Encoding: gzip, chunked"), (400, "Transfer-Encoding: gzip"), (417, "Expect: more"),
                              (415, "Content-Encoding: identity|Content-Encoding: gzip"), (401, "Authorization: Basic !"),
                              (401, "Authorization: basic eDp5")]:
             request = f"PUT /v1/keys/whole HTTP/1.1|Host: localhost|{head}||".replace("|", "\r\n")

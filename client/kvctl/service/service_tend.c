@@ -154,8 +154,12 @@ static void print_options(const struct kvctl_options *options)
         fputs(" --kvd ", stdout);
         print_word(realpath(options->kvd, kvd) != NULL ? kvd : options->kvd);
     }
-    printf(options->interval_ms != 0 ? " --interval %" PRIu64 "ms" : "", options->interval_ms);
-    printf(options->timeout_ms != 0 ? " --timeout %" PRIu64 "ms" : "", options->timeout_ms);
+    if (options->interval_ms != 0) {
+        printf(" --interval %" PRIu64 "ms", options->interval_ms);
+    }
+    if (options->timeout_ms != 0) {
+        printf(" --timeout %" PRIu64 "ms", options->timeout_ms);
+    }
     fputs(kvctl_given(options, KVCTL_OPTION_ANYWAY) ? " --anyway" : "", stdout);
 }
 
