@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <string.h>
 
 #include "multicast/base/assert.h"
 
@@ -68,6 +69,11 @@ void *zeromq_socket_new(void *context, int type)
     int failed = zmq_setsockopt(socket, ZMQ_MAXMSGSIZE, &frame_bytes_max, sizeof frame_bytes_max);
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
         failed |= zeromq_socket_set(socket, options[i].option, options[i].value);
+    }
+    /* libzmq takes any junk for ZMTP 1.0, and from 4.3.5 on keeps that connection open. It refuses
+     * ZMTP before 3.0 on a socket with a ZAP domain, which needs no handler. */
+    if (type == ZMQ_ROUTER) {
+        failed |= zmq_setsockopt(socket, ZMQ_ZAP_DOMAIN, "kv", strlen("kv"));
     }
     KV_ASSERT(failed == 0); /* constants that every libzmq since 4.2 accepts */
     return socket;
