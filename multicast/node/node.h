@@ -166,8 +166,8 @@ struct node_application_ops {
     void (*sizes)(const void *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes);
     /* Rows written or deleted since the last freeze. */
     uint64_t (*changed_rows)(const void *state);
-    /* [as write] Replace that file, durably, by a packed copy. NO_SPACE, FULL: nothing has changed.
-     * After OK the node calls use_packed, between two turns, and then sweep. */
+    /* [as write] Replace that file, durably, by a packed copy. NO_SPACE, FULL, UNAVAILABLE:
+     * nothing has changed. After OK the node calls use_packed, between two turns, and then sweep. */
     enum status (*pack)(void *state);
     void (*use_packed)(void *state);
     /* [as write] Read all of the last checkpoint and compare it with its checksums. */

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "multicast/file/file.h"
@@ -17,6 +18,7 @@ enum status store_lmdb_status(int code)
     case MDB_MAP_FULL:
     case MDB_TXN_FULL:
     case MDB_READERS_FULL:
+    case ENOMEM: /* the address space */
         return STATUS_FULL;
     case MDB_VERSION_MISMATCH:
         return STATUS_VERSION;
@@ -65,25 +67,59 @@ static void copy_options(struct store_lmdb *lmdb, const struct store_lmdb_option
     }
 }
 
-static enum status open_path(const struct store_lmdb_options *options, const char *path,
-                             unsigned flags, MDB_env **ret)
+/* LMDB raises map_bytes to the size of the file. Returns its code. */
+static int open_mapped(const struct store_lmdb_options *options, const char *path, unsigned flags,
+                       uint64_t map_bytes, MDB_env **ret)
 {
     flags |= MDB_NOLOCK | MDB_NOTLS | MDB_NORDAHEAD | (options->read_only ? MDB_RDONLY : 0u);
     MDB_env *env;
     *ret = NULL;
     int code = mdb_env_create(&env);
     if (code != 0) {
-        return store_lmdb_status(code);
+        return code;
     }
-    code = mdb_env_set_mapsize(env, options->map_bytes);
+    code = mdb_env_set_mapsize(env, map_bytes);
     code = code != 0 ? code : mdb_env_set_maxdbs(env, STORE_LMDB_SUMS_MAX + 1);
     code = code != 0 ? code : mdb_env_open(env, path, flags, 0600);
     if (code != 0) {
         mdb_env_close(env);
-        return store_lmdb_status(code);
+        return code;
     }
     *ret = env;
-    return STATUS_OK;
+    return 0;
+}
+
+/* A write does not know how much it will add, so it maps all that it may use, or as much of it as
+ * there is room for. The rest of the process must be left some room too, which one more halving
+ * ensures. */
+static enum status open_path(const struct store_lmdb_options *options, const char *path,
+                             unsigned flags, MDB_env **ret)
+{
+    uint64_t bytes = options->map_bytes;
+    int code = open_mapped(options, path, flags, bytes, ret);
+    while (code == ENOMEM && bytes / 2 >= STORE_LMDB_MAP_BYTES_MIN) {
+        bytes = bytes / 2 / STORE_LMDB_MAP_BYTES_MIN * STORE_LMDB_MAP_BYTES_MIN;
+        code = open_mapped(options, path, flags, bytes, ret);
+    }
+    if (code == 0 && bytes < options->map_bytes) {
+        mdb_env_close(*ret);
+        code = open_mapped(options, path, flags, bytes / 2, ret);
+    }
+    return store_lmdb_status(code);
+}
+
+/* Readers keep their map for long, and a node has one for each group, so it follows the file. */
+static int open_for_readers(const struct store_lmdb *lmdb, MDB_env **ret)
+{
+    struct file_path path;
+    struct stat file = {0};
+    if (file_path_join(&path, lmdb->directory, "data.mdb", NULL) == STATUS_OK) {
+        (void)stat(path.text, &file); /* LMDB reports what is wrong with it */
+    }
+    const uint64_t steps = 2 * (uint64_t)file.st_size / STORE_LMDB_MAP_BYTES_MIN + 1;
+    const uint64_t wanted = steps * STORE_LMDB_MAP_BYTES_MIN;
+    const uint64_t most = lmdb->options.map_bytes;
+    return open_mapped(&lmdb->options, lmdb->directory, 0, wanted < most ? wanted : most, ret);
 }
 
 enum status store_lmdb_env_open(const struct store_lmdb_options *options, const char *directory,
@@ -205,8 +241,10 @@ static enum status make_file(struct store_lmdb *lmdb)
     }
     status = file_path_join(&making, lmdb->directory, "data.mdb.new", NULL);
     if (status == STATUS_OK) {
+        MDB_env *env;
         (void)file_unlink(NULL, making.text, NULL);
-        status = open_path(&lmdb->options, making.text, MDB_NOSUBDIR, &lmdb->env);
+        status = open_path(&lmdb->options, making.text, MDB_NOSUBDIR, &env);
+        lmdb->env = env;
     }
     if (status == STATUS_OK) {
         status = open_generation(lmdb);
@@ -218,7 +256,9 @@ static enum status make_file(struct store_lmdb *lmdb)
 
 static enum status open_file(struct store_lmdb *lmdb)
 {
-    enum status status = store_lmdb_env_open(&lmdb->options, lmdb->directory, &lmdb->env);
+    MDB_env *env;
+    enum status status = store_lmdb_status(open_for_readers(lmdb, &env));
+    lmdb->env = env;
     status = status != STATUS_OK ? status : store_lmdb_file_check(lmdb);
     status = status != STATUS_OK ? status : open_generation(lmdb);
     if (lmdb->options.read_only) {
@@ -253,6 +293,9 @@ void store_lmdb_close(struct store_lmdb **lmdb)
     if ((*lmdb)->env != NULL) {
         mdb_env_close((*lmdb)->env);
     }
+    for (uint32_t i = 0; i < (*lmdb)->outgrown_count; i++) {
+        mdb_env_close((*lmdb)->outgrown[i]);
+    }
     pthread_mutex_destroy(&(*lmdb)->writing);
     pthread_mutex_destroy(&(*lmdb)->reading);
     kv_free((*lmdb)->directory);
@@ -260,10 +303,56 @@ void store_lmdb_close(struct store_lmdb **lmdb)
     *lmdb = NULL;
 }
 
+/* The tables are opened in the same order as before, so that they have the same handles. */
+static int open_same_handles(const struct store_lmdb *lmdb, MDB_env *env)
+{
+    struct store_lmdb_handles handles = {0};
+    MDB_txn *txn;
+    const int code = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
+    if (code != 0) {
+        return code;
+    }
+    if (store_lmdb_handles_open(lmdb, txn, &handles) != STATUS_OK) {
+        mdb_txn_abort(txn);
+        return MDB_CORRUPTED;
+    }
+    KV_ASSERT(memcmp(&handles, &lmdb->handles, sizeof handles) == 0);
+    return mdb_txn_commit(txn);
+}
+
+/* LMDB cannot resize a map that views use, so later readers get a new one. */
+static int grow_map(struct store_lmdb *lmdb)
+{
+    MDB_env *env;
+    int code = lmdb->outgrown_count < STORE_LMDB_OUTGROWN_MAX ? open_for_readers(lmdb, &env)
+                                                              : MDB_MAP_FULL;
+    if (code != 0) {
+        return code;
+    }
+    code = open_same_handles(lmdb, env);
+    if (code != 0) {
+        mdb_env_close(env);
+        return code;
+    }
+    lmdb->outgrown[lmdb->outgrown_count++] = lmdb->env;
+    lmdb->env = env;
+    return 0;
+}
+
+int store_lmdb_begin_read_locked(struct store_lmdb *lmdb, MDB_txn **ret)
+{
+    int code = mdb_txn_begin(lmdb->env, NULL, MDB_RDONLY, ret);
+    if (code == MDB_MAP_RESIZED) {
+        code = grow_map(lmdb);
+        code = code != 0 ? code : mdb_txn_begin(lmdb->env, NULL, MDB_RDONLY, ret);
+    }
+    return code;
+}
+
 int store_lmdb_begin_read(struct store_lmdb *lmdb, MDB_txn **ret)
 {
     pthread_mutex_lock(&lmdb->reading);
-    const int code = mdb_txn_begin(lmdb->env, NULL, MDB_RDONLY, ret);
+    const int code = store_lmdb_begin_read_locked(lmdb, ret);
     pthread_mutex_unlock(&lmdb->reading);
     return code;
 }
@@ -291,7 +380,8 @@ enum status store_lmdb_sizes(struct store_lmdb *lmdb, struct store_lmdb_sizes *r
     mdb_txn_abort(txn);
     if (status == STATUS_OK) {
         *ret = (struct store_lmdb_sizes){
-            .map_bytes = info.me_mapsize,
+            .map_bytes = info.me_mapsize > lmdb->options.map_bytes ? info.me_mapsize
+                                                                   : lmdb->options.map_bytes,
             .file_bytes = (uint64_t)(info.me_last_pgno + 1) * stat.ms_psize,
             .free_bytes = pages * stat.ms_psize,
         };

@@ -12,7 +12,7 @@
  *
  * Damage can also make LMDB itself crash: the process ends, and nothing wrong has been said.
  *
- * LMDB's rules: the map is large and sparse; readers are bound to views, not to threads (MDB_NOTLS); no MDB_NOSYNC, MDB_WRITEMAP,
+ * LMDB's rules: the map is sparse, and follows the file's size; readers are bound to views, not to threads (MDB_NOTLS); no MDB_NOSYNC, MDB_WRITEMAP,
  * MDB_DUPSORT. LMDB does no locking (MDB_NOLOCK): whoever opens an environment for writing is the only process that uses it, by a lock
  * of his own (log.h).
  *
@@ -61,7 +61,7 @@ struct store_lmdb_options {
  * CORRUPT    damaged
  * VERSION    of a format, or with tables, that this version does not know
  * FOREIGN    of another cluster, group or node
- * NO_SPACE, IO, FULL (map_bytes is too small) */
+ * NO_SPACE, IO, FULL (map_bytes or the address space is too small) */
 KV_MUST_CHECK enum status store_lmdb_open(const struct store_lmdb_options *options,
                                           struct store_lmdb **ret);
 void store_lmdb_close(struct store_lmdb **lmdb);

@@ -36,10 +36,19 @@ struct store_lmdb_handles {
     MDB_dbi head;
 };
 
+/* The readers' map covers twice the file, and at least this much. */
+#define STORE_LMDB_MAP_BYTES_MIN (UINT64_C(64) * 1024 * 1024)
+
+/* Maps that the file has outgrown. Each is at least twice the one before, so 64 MiB become 64 PiB. */
+#define STORE_LMDB_OUTGROWN_MAX 30
+
 /* LMDB does no locking here (MDB_NOLOCK): its table of readers is a writable mapping, whose pages a full disk cannot always take, and then the
  * process is killed. What it would do is done by the two mutexes and the list of views. */
 struct store_lmdb {
-    MDB_env *env; /* for reading; a write has one of its own */
+    MDB_env *_Atomic env; /* for reading, replaced under `reading`; a write has one of its own */
+    /* Former values of env. They stay open, because views and other threads may still use them. */
+    MDB_env *outgrown[STORE_LMDB_OUTGROWN_MAX];
+    uint32_t outgrown_count;
     struct store_lmdb_options options;
     char *directory;
     char names[STORE_LMDB_TABLES_MAX][STORE_LMDB_NAME_BYTES_MAX + 1]; /* options.tables */
@@ -88,7 +97,8 @@ struct store_lmdb_write {
 /* Pass a failpoint: OK, NO_SPACE or IO. */
 enum status store_lmdb_failpoint(enum failpoint point);
 
-/* Open a file as LMDB sees it, for reading or writing; *ret is NULL unless OK. */
+/* Open a file as LMDB sees it, for reading or writing; *ret is NULL unless OK. The map has
+ * map_bytes, or as much of that as the address space allows. */
 enum status store_lmdb_env_open(const struct store_lmdb_options *options, const char *directory,
                                 MDB_env **ret);
 
@@ -98,6 +108,9 @@ enum status store_lmdb_handles_open(const struct store_lmdb *lmdb, MDB_txn *txn,
 
 /* Begin to read the last generation, between two commits. */
 int store_lmdb_begin_read(struct store_lmdb *lmdb, MDB_txn **ret);
+
+/* The same for a caller that holds `reading`. */
+int store_lmdb_begin_read_locked(struct store_lmdb *lmdb, MDB_txn **ret);
 
 /* Of what LMDB returns, but for MDB_NOTFOUND where that is an answer. */
 enum status store_lmdb_status(int code);

@@ -156,7 +156,7 @@ static enum status view_begin(struct store_lmdb_view *view)
     }
     int code = MDB_READERS_FULL;
     if (place < STORE_LMDB_VIEWS_MAX) {
-        code = mdb_txn_begin(lmdb->env, NULL, MDB_RDONLY, &view->txn);
+        code = store_lmdb_begin_read_locked(lmdb, &view->txn);
     }
     if (code == 0) {
         lmdb->views[place] = (uint64_t)mdb_txn_id(view->txn);

@@ -22,6 +22,10 @@ foreach(test elastic_bank elastic_nodes elastic_partitions elastic_planner proce
   kv_script(system ${test} ${test}.sh TIMEOUT 900)
 endforeach()
 
+if(NOT KV_SANITIZE) # which reserve terabytes
+  kv_script(system address_space address_space.sh)
+endif()
+
 # Each point at several passings, failing in each way.
 kv_script(system failpoints_long failpoints.sh TIMEOUT 3600 ENV
   "KV_FAILPOINT_ROUNDS=kill@1 kill@2 kill@5:lead kill@40:lead kill@100 error@1 error@7:lead \

@@ -17,7 +17,7 @@
 /* After one compaction, the next automatic one waits so many times its duration. */
 #define PAUSE_TIMES 20
 
-/* After one that found no room. */
+/* After one that has failed. */
 #define RETRY_US 30000000
 
 void node_compact_measure(struct node_member *member)
@@ -92,7 +92,16 @@ void node_compact_on_done(struct node *node, struct node_member *member, enum st
     const uint64_t before = compact->file_bytes;
     compact->wanted = compact->wanted && awaits_checkpoint(member); /* asked for meanwhile */
     compact->result = result;
-    if (result == STATUS_NO_SPACE || result == STATUS_FULL) {
+    if (result == STATUS_FULL || result == STATUS_UNAVAILABLE) {
+        compact->not_before = kv_instant_add(node->now, RETRY_US);
+        node_complain(node, NODE_WARN, "group %u: its checkpoint was not compacted, because %s",
+                      (unsigned)member->group.value,
+                      result == STATUS_FULL
+                          ? "the copy does not fit into --state-gib-max or the address space"
+                          : "the copy could not be written; check the disk");
+        return;
+    }
+    if (result == STATUS_NO_SPACE) {
         compact->not_before = kv_instant_add(node->now, RETRY_US);
         member->cut.shrinks = true; /* holes over the free pages need no room */
         node_complain(node, NODE_WARN,

@@ -188,7 +188,10 @@ enum status state_open(struct state *state, const char *directory, struct kv_buf
     }
     if (status != STATUS_OK) {
         snprintf(error->text, sizeof error->text, "the checkpoint in %s: %s", directory,
-                 status_text(status));
+                 status == STATUS_FULL
+                     ? "it does not fit into the address space; raise the limit (ulimit -v, "
+                       "LimitAS), or lower --state-gib-max to a little more than its size"
+                     : status_text(status));
     }
     return status;
 }
@@ -500,7 +503,7 @@ enum status state_pack(struct state *state)
     }
     enum status status = make_next(state, NULL);
     if (status != STATUS_OK) {
-        return status;
+        return status == STATUS_IO ? STATUS_UNAVAILABLE : status; /* the checkpoint is untouched */
     }
     status = swap_directories(state);
     if (status == STATUS_NO_SPACE && undo_swap(state)) {
