@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* config_yaml: a first pass over libyaml's events refuses what its loader would ignore, or take
- * quadratic time for. Errors blame invisible characters first, because libyaml notices them late. */
+/* config_yaml: a first pass over libyaml's events refuses what its loader would take quadratic time
+ * for, and warns of what it ignores. Invisible characters are named too, because libyaml notices
+ * them late or not at all. */
 #include "multicast/config/config_yaml.h"
 
 #include <stdio.h>
@@ -66,10 +67,15 @@ static struct suspects find_suspects(kv_slice text)
     return found;
 }
 
-static bool refuse(struct config_yaml_error *error, size_t line, const char *text)
+static void describe(struct config_yaml_error *error, size_t line, const char *text)
 {
     error->line = line;
     (void)snprintf(error->text, sizeof error->text, "%s", text);
+}
+
+static bool refuse(struct config_yaml_error *error, size_t line, const char *text)
+{
+    describe(error, line, text);
     return false;
 }
 
@@ -89,8 +95,7 @@ static bool explain(const yaml_parser_t *parser, kv_slice text, struct config_ya
 }
 
 struct pass {
-    uint32_t events, depth, documents;
-    size_t document_line;
+    uint32_t events, depth;
 };
 
 static bool check_event(struct pass *pass, const yaml_event_t *event,
@@ -102,14 +107,6 @@ static bool check_event(struct pass *pass, const yaml_event_t *event,
     const bool has_text = type == YAML_SCALAR_EVENT && event->data.scalar.length > 0;
     pass->depth += opens;
     pass->depth -= type == YAML_SEQUENCE_END_EVENT || type == YAML_MAPPING_END_EVENT;
-    if (type == YAML_DOCUMENT_START_EVENT) {
-        pass->documents++;
-        pass->document_line = line;
-    }
-    if (pass->documents > 1 && (opens || has_text)) {
-        return refuse(error, pass->document_line,
-                      "a second YAML document begins here and would be ignored; remove the '---'");
-    }
     if (has_text && memchr(event->data.scalar.value, 0, event->data.scalar.length) != NULL) {
         return refuse(error, line, "a value contains a NUL character");
     }
@@ -119,7 +116,33 @@ static bool check_event(struct pass *pass, const yaml_event_t *event,
     return ++pass->events <= EVENTS_MAX || refuse(error, line, "the file has too many values");
 }
 
-static bool check(yaml_parser_t *parser, kv_slice text, struct config_yaml_error *error)
+/* The line on which the next document that is not empty begins; 0: there is none. The parser stands
+ * at the end of a document. Text that is not YAML counts as one. */
+static size_t find_next_document(yaml_parser_t *parser)
+{
+    size_t begins = 0;
+    for (;;) {
+        yaml_event_t event;
+        if (yaml_parser_parse(parser, &event) == 0) {
+            return begins != 0 ? begins : parser->problem_mark.line + 1;
+        }
+        const yaml_event_type_t type = event.type;
+        const bool has_text = type == YAML_SCALAR_EVENT && event.data.scalar.length > 0;
+        if (type == YAML_DOCUMENT_START_EVENT) {
+            begins = event.start_mark.line + 1;
+        }
+        yaml_event_delete(&event);
+        if (type == YAML_STREAM_END_EVENT || type == YAML_NO_EVENT) {
+            return 0;
+        }
+        if (has_text || type == YAML_SEQUENCE_START_EVENT || type == YAML_MAPPING_START_EVENT) {
+            return begins;
+        }
+    }
+}
+
+static bool check(yaml_parser_t *parser, kv_slice text, struct config_yaml_error *error,
+                  struct config_yaml_error *warning)
 {
     struct pass pass = {0};
     bool good = true;
@@ -129,26 +152,32 @@ static bool check(yaml_parser_t *parser, kv_slice text, struct config_yaml_error
             return explain(parser, text, error);
         }
         good = check_event(&pass, &event, error);
-        more = event.type != YAML_STREAM_END_EVENT;
+        more = event.type != YAML_STREAM_END_EVENT && event.type != YAML_DOCUMENT_END_EVENT;
         yaml_event_delete(&event);
+    }
+    const size_t next = good ? find_next_document(parser) : 0;
+    if (next != 0) {
+        describe(warning, next,
+                 "a second YAML document begins here and is ignored; remove the '---' if it is "
+                 "meant to count");
     }
     return good;
 }
 
-bool config_yaml_load(kv_slice text, yaml_document_t *ret, struct config_yaml_error *error)
+bool config_yaml_load(kv_slice text, yaml_document_t *ret, struct config_yaml_error *error,
+                      struct config_yaml_error *warning)
 {
-    const size_t space_line = find_suspects(text).space_line;
-    bool good = space_line == 0 ||
-                refuse(error, space_line,
-                       "this line has a no-break or other unusual space, as web pages and word "
-                       "processors write them; replace it with a plain space, or quote the value");
+    bool good = true;
+    describe(warning, find_suspects(text).space_line,
+             "this line has a no-break or other unusual space, as web pages and word processors "
+             "write them; replace it with a plain space, or quote the value");
     for (int round = 0; round < 2 && good; round++) {
         yaml_parser_t parser;
         if (yaml_parser_initialize(&parser) == 0) {
             return refuse(error, 1, "no memory for the YAML parser");
         }
         yaml_parser_set_input_string(&parser, text.data, text.size);
-        good = round == 0 ? check(&parser, text, error)
+        good = round == 0 ? check(&parser, text, error, warning)
                           : yaml_parser_load(&parser, ret) != 0 || explain(&parser, text, error);
         yaml_parser_delete(&parser);
     }

@@ -15,8 +15,12 @@ struct config_yaml_error {
     char text[192];
 };
 
-/* Parse a text that is one YAML document of modest depth and size; the caller deletes *ret. */
-bool config_yaml_load(kv_slice text, yaml_document_t *ret, struct config_yaml_error *error);
+/* Parse the first YAML document of a text, of modest depth and size; the caller deletes *ret.
+ *
+ * *warning is always set, with line 0 for none. It names what is probably not read as its author
+ * meant it. Callers print it even if they fail, because it may be the cause. */
+bool config_yaml_load(kv_slice text, yaml_document_t *ret, struct config_yaml_error *error,
+                      struct config_yaml_error *warning);
 
 /* "" if it is a list or a mapping. */
 static inline const char *config_yaml_text(const yaml_node_t *node)

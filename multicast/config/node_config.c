@@ -383,6 +383,21 @@ static enum status read_file(const char *path, char **ret, size_t *ret_size,
     return STATUS_OK;
 }
 
+/* After a failure the warning leads the error, because it is the likely cause. */
+static void add_warning(const char *path, const struct config_yaml_error *warning,
+                        enum status status, struct node_config *config,
+                        struct node_config_error *error)
+{
+    if (status == STATUS_OK) {
+        snprintf(config->warning, sizeof config->warning, "%.200s:%zu: %s", path, warning->line,
+                 warning->text);
+        return;
+    }
+    const struct node_config_error failure = *error;
+    snprintf(error->text, sizeof error->text, "%.100s:%zu: %.160s; %.220s", path, warning->line,
+             warning->text, failure.text);
+}
+
 enum status node_config_read(const char *path, struct node_config *ret,
                              struct node_config_error *error)
 {
@@ -395,7 +410,8 @@ enum status node_config_read(const char *path, struct node_config *ret,
     *ret = (struct node_config){0};
     struct reader reader = {.path = path, .config = ret, .error = error};
     struct config_yaml_error problem;
-    if (!config_yaml_load(kv_slice_of(bytes, size), &reader.document, &problem)) {
+    struct config_yaml_error warning;
+    if (!config_yaml_load(kv_slice_of(bytes, size), &reader.document, &problem, &warning)) {
         snprintf(error->text, sizeof error->text, "%.200s:%zu: %s", path, problem.line,
                  problem.text);
         status = STATUS_INVALID;
@@ -411,6 +427,9 @@ enum status node_config_read(const char *path, struct node_config *ret,
             status = check_relations(&reader, root);
         }
         yaml_document_delete(&reader.document);
+    }
+    if (warning.line != 0) {
+        add_warning(path, &warning, status, ret, error);
     }
     kv_free(bytes);
     return status;

@@ -20,6 +20,7 @@
 #include "multicast/wire/directory.h"
 
 #define NODE_CONFIG_NAME_BYTES_MAX 64
+#define NODE_CONFIG_ERROR_BYTES    512
 
 /* Members of a group unless the file says otherwise: survives one crash. */
 #define NODE_CONFIG_MEMBERS_DEFAULT 3
@@ -49,9 +50,8 @@ struct node_config {
     } nodes[KV_NODES_MAX];
     uint32_t group_count; /* partitions + 1; groups[g] is group g */
     struct wire_config groups[KV_GROUPS_MAX];
+    char warning[NODE_CONFIG_ERROR_BYTES]; /* about its file, in the form of an error; or "" */
 };
-
-#define NODE_CONFIG_ERROR_BYTES 512
 
 struct node_config_error {
     char text[NODE_CONFIG_ERROR_BYTES]; /* "cluster.yaml:7: ..." */

@@ -346,7 +346,11 @@ static int run_cluster_node(const struct kvd_options *options)
     struct node_config *config = kv_alloc_zero(1, sizeof *config);
     struct node_config_error error = {{0}};
     int result = EXIT_BAD_CONFIG;
-    if (node_config_read(options->config_path, config, &error) != STATUS_OK) {
+    const enum status status = node_config_read(options->config_path, config, &error);
+    if (config->warning[0] != '\0') {
+        fprintf(stderr, "kvd: warning: %s\n", config->warning);
+    }
+    if (status != STATUS_OK) {
         fprintf(stderr, "kvd: %s\n", error.text);
     } else if (node_config_find(config, (kv_node_id){(uint16_t)options->node}) == NULL) {
         fprintf(stderr, "kvd: %s has no node %lu\n", options->config_path, options->node);

@@ -65,13 +65,29 @@ refused() {
     expect 2 kvctl service plan "$work/bad.yaml"
     has "service" "bad.yaml:$2" "$err"
 }
-refused "$good---\nsecurity: keys\n" "6: a second YAML document"
 refused "$(printf '[%.0s' {1..65000})" "1: lists and mappings are nested"
 refused "${good/    endpoint/\\tendpoint}" "5: this line is indented with a tab"
 refused "${good/partitions: /partitions:\\xc2\\xa0}" "2: this line has a no-break"
 refused "$good# Gr\xfc\xdfe\n" "6: invalid"
 { echo --- && cat "$KV_CLUSTER/cluster.yaml" && printf -- '# a\xc2\xa0comment\n---\n'; } >"$work/marked.yaml"
 expect 0 kvctl get k --cluster "$work/marked.yaml"
+same "warnings about an empty document and a comment" "" "$err"
+
+say "what version 0.2 read is still read, with a warning"
+for rest in 'security: keys' '[not: YAML'; do
+    { cat "$KV_CLUSTER/cluster.yaml" && printf -- '---\n%s\n' "$rest"; } >"$work/two.yaml"
+    expect 0 kvctl get k --cluster "$work/two.yaml"
+    has "kvctl" "a second YAML document" "$err"
+    expect 78 kvd --config "$work/two.yaml" --node 9 --dir "$work/none"
+    has "kvd" "a second YAML document" "$err"
+    has "kvd has read the first" "has no node 9" "$err"
+done
+printf '%b' 'service: vault\nkind: crash\nfaults: 1\nplaces:\n' >"$work/service.yaml"
+for i in 1 2 3; do
+    printf '  - {name: p%s, address: 127.0.0.%s, run: env A=a\xc2\xa0b}\n' "$i" "$i"
+done >>"$work/service.yaml"
+expect 0 kvctl service plan "$work/service.yaml"
+has "a service" "service.yaml:5: this line has a no-break" "$err"
 
 say "with the cluster down, every line is counted"
 expect 0 kvctl cluster stop

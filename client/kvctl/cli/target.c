@@ -32,9 +32,13 @@ static enum kvctl_exit complete(const struct kvctl_options *options, enum status
     }
     struct node_config_error config_error;
     target->config = kv_alloc(sizeof(*target->config));
-    return node_config_read(target->endpoints.file, target->config, &config_error) == STATUS_OK
-               ? KVCTL_EXIT_OK
-               : kvctl_fail(options, KVCTL_EXIT_USAGE, "%s", config_error.text);
+    if (node_config_read(target->endpoints.file, target->config, &config_error) != STATUS_OK) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE, "%s", config_error.text);
+    }
+    if (target->config->warning[0] != '\0') {
+        kvctl_warn(options, "%s", target->config->warning);
+    }
+    return KVCTL_EXIT_OK;
 }
 
 enum kvctl_exit kvctl_target_find(const struct kvctl_options *options, struct kvctl_target *target)

@@ -400,14 +400,19 @@ static bool parse(struct reader *reader, struct kv_buffer *text)
 {
     const char *broken = kvctl_input_whole(text);
     struct config_yaml_error problem;
+    struct config_yaml_error warning;
     if (broken != NULL) {
         return service_fail(reader->service, KVCTL_EXIT_USAGE, "%s " KVCTL_INPUT_BROKEN,
                             reader->path, broken);
     }
     kv_buffer_append(text, "\n", 1);
-    bool good = config_yaml_load(kv_buffer_slice(text), &reader->document, &problem) ||
+    bool good = config_yaml_load(kv_buffer_slice(text), &reader->document, &problem, &warning) ||
                 service_fail(reader->service, KVCTL_EXIT_USAGE, "%s:%zu: %s", reader->path,
                              problem.line, problem.text);
+    if (warning.line != 0) {
+        kvctl_warn(reader->service->options, "%s:%zu: %s", reader->path, warning.line,
+                   warning.text);
+    }
     if (good) {
         const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
         good = root != NULL

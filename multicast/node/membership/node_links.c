@@ -97,6 +97,9 @@ static void read_file(struct node *node)
     } else if (strcmp(file->name, node->config->name) == 0) {
         follow_endpoints(node, file);
         node->links.file = *file;
+        if (file->warning[0] != '\0') {
+            node_complain(node, NODE_WARN, "%s", file->warning);
+        }
     }
     kv_free(file);
 }
