@@ -149,10 +149,15 @@ static bool set_parameter(struct door *door, const struct redis_call *call)
         return (redis_word_is(call, 3, "0") || redis_word_is(call, 3, "1")) &&
                redis_integer_parse(value, &door->maxmemory);
     }
-    /* Not m and n: nobody here learns of a miss, or that a key is new. */
     if (redis_word_is(call, 2, "notify-keyspace-events") && value.size < sizeof door->events &&
-        strspn(redis_word(call, 3), "KEAg$lshzxetd") == value.size) {
+        strspn(redis_word(call, 3), "KEAg$lshzxetdmn") == value.size) {
         memcpy(door->events, value.data, value.size + 1);
+        /* A watch does not learn of a miss, or that a key is new. */
+        if (strpbrk(door->events, "mn") != NULL) {
+            fputs("kvgate: warning: the classes m and n of notify-keyspace-events have no events "
+                  "here; use the class $ or A to hear of new keys\n",
+                  stderr);
+        }
         return true;
     }
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
