@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "client/survey/survey.h"
+#include "multicast/net/names.h"
 
 /* A node that has been up for so long has been found by all who can find it. */
 #define FOUND_MS 3000
@@ -189,6 +190,23 @@ void health_judge_certificate(struct health *health, const char *whose, int64_t 
     judge_expiry(health, whose, ends_s, ", or a CA in its chain does; see 'kvctl help keygen'");
 }
 
+enum problem health_no_sync_kind(const kv_cluster_status *status)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        if (!names_is_loopback_endpoint(kv_cluster_status_node(status, i).endpoint)) {
+            return PROBLEM_NO_SYNC;
+        }
+    }
+    return PROBLEM_NO_SYNC_LOCAL;
+}
+
+/* Both rows of no_sync have the same note, and only one of them applies. */
+static bool applies(const kv_cluster_status *status, enum problem kind)
+{
+    return (kind != PROBLEM_NO_SYNC && kind != PROBLEM_NO_SYNC_LOCAL) ||
+           kind == health_no_sync_kind(status);
+}
+
 /* Three problems have had a place in the status since before the table. */
 static void judge_reported(const kv_cluster_status *status, uint32_t place, struct health *health)
 {
@@ -209,7 +227,7 @@ static void judge_reported(const kv_cluster_status *status, uint32_t place, stru
     }
     for (enum problem kind = 0; kind < PROBLEMS; kind++) {
         const char *text = kv_cluster_status_node_note(status, place, problem_table[kind].note);
-        if (text[0] != '\0') {
+        if (text[0] != '\0' && applies(status, kind)) {
             json_object_set_new(find(health, kind, "node %u: %s", node.node, text), "node",
                                 json_integer(node.node));
         }
@@ -304,11 +322,16 @@ void health_close(struct health *health)
     health->findings = NULL;
 }
 
+static bool is_of_row(const json_t *finding, const struct problem_row *row)
+{
+    return strcmp(row->name, survey_word(finding, "kind")) == 0 &&
+           strcmp(problem_severity_name(row->severity), survey_word(finding, "severity")) == 0;
+}
+
 enum problem health_kind(const json_t *finding)
 {
     enum problem kind = 0;
-    while (kind + 1 < PROBLEMS &&
-           strcmp(problem_table[kind].name, survey_word(finding, "kind")) != 0) {
+    while (kind + 1 < PROBLEMS && !is_of_row(finding, &problem_table[kind])) {
         kind++;
     }
     return kind;

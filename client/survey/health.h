@@ -54,6 +54,9 @@ bool health_has_quorum(const struct health_group *group, uint32_t lost);
 /* Voters of a group in a cluster that has changed, by the newest cluster map; 0: it has not. */
 uint32_t health_voters(const kv_cluster_status *status, uint32_t group);
 
+/* The row for a node that does not sync: a cluster on loopback is taken for a test. */
+enum problem health_no_sync_kind(const kv_cluster_status *status);
+
 /* Batches of calls on which the node at this place in the status was outvoted. */
 long long health_outvoted(const kv_cluster_status *status, uint32_t place);
 

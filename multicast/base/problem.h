@@ -22,7 +22,7 @@ enum problem_flag {
     PROBLEM_PRIVATE = 4 /* its text may name keys; without the right to all, one gets the summary */
 };
 
-/* X(NAME, "name", severity, source, flag, "summary") */
+/* X(NAME, "name", severity, source, flag, "summary"). Name and severity identify a row. */
 #define PROBLEM_MAP(X)                                                                             \
     X(NO_LEADER, "no_leader", UNHEALTHY, STATUS, PLAIN, "a group has no leader")                   \
     X(NO_QUORUM, "no_quorum", UNHEALTHY, STATUS, PLAIN, "a group has no quorum")                   \
@@ -53,6 +53,8 @@ enum problem_flag {
       "a replica has no contact with a leader")                                                    \
     X(SNAPSHOT_FAILS, "snapshot_fails", DEGRADED, NODE, PLAIN,                                     \
       "there is no room for the snapshot that a replica needs")                                    \
+    X(NO_SYNC_LOCAL, "no_sync", ADVICE, NODE, PLAIN,                                               \
+      "a node runs with --unsafe-no-sync, and all nodes are on loopback")                          \
     X(NODE_DOWN, "node_down", ADVICE, STATUS, PLAIN, "a node does not answer")                     \
     X(NODE_REMOVED, "node_removed", ADVICE, NODE, UNREADY, "this node has been removed")           \
     X(MOVE_BLOCKED, "move_blocked", ADVICE, NODE, PRIVATE, "keys cannot move yet")                 \

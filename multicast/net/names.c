@@ -212,3 +212,14 @@ const char *names_lookup_answer(struct names_lookup *lookup, struct names_addres
     }
     return lookup->error;
 }
+
+bool names_is_loopback_endpoint(const char *text)
+{
+    struct names_endpoint endpoint;
+    struct names_addresses numeric;
+    if (!names_parse(text, &endpoint)) {
+        return false;
+    }
+    return names_numeric(&endpoint, &numeric) ? names_is_loopback(&numeric.at[0])
+                                              : strcmp(endpoint.host, "localhost") == 0;
+}

@@ -48,6 +48,9 @@ bool names_is_wildcard(const struct names_endpoint *endpoint);
 /* Whether only this machine can reach it. */
 bool names_is_loopback(const union names_address *address);
 
+/* The same for the text of an endpoint. The only name that counts is localhost. Never blocks. */
+bool names_is_loopback_endpoint(const char *text);
+
 /* The address of a host that is given in numbers; false: it is a name. Never blocks. */
 bool names_numeric(const struct names_endpoint *endpoint, struct names_addresses *ret);
 

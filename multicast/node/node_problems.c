@@ -60,7 +60,8 @@ static void note_member(const struct node *node, const struct node_member *membe
         node_problem(ret, PROBLEM_CHECKPOINT_FAILS,
                      "there is no room for a checkpoint of group %u, so its log grows; %s", group,
                      member->cut.failed == STATUS_FULL
-                         ? "restart it with a larger --state-gib-max, or add partitions"
+                         ? "restart it with a larger --state-gib-max and enough address space "
+                           "(ulimit -v), or add partitions"
                          : "free space on its disk");
     }
     if (member->snapshot_failed_at.us != 0 &&
@@ -135,6 +136,15 @@ static kv_slice take_line(kv_slice *notes)
     return line;
 }
 
+static bool is_on_loopback(const struct node *node)
+{
+    bool all = true;
+    for (uint32_t i = 0; i < node->config->node_count; i++) {
+        all = all && names_is_loopback_endpoint(node->config->nodes[i].endpoint);
+    }
+    return all;
+}
+
 void node_problems_find(const struct node *node, bool ret[PROBLEMS])
 {
     struct kv_buffer text = {0};
@@ -148,6 +158,10 @@ void node_problems_find(const struct node *node, bool ret[PROBLEMS])
         if (kind != PROBLEMS) {
             ret[kind] = true;
         }
+    }
+    if (ret[PROBLEM_NO_SYNC] && is_on_loopback(node)) {
+        ret[PROBLEM_NO_SYNC] = false;
+        ret[PROBLEM_NO_SYNC_LOCAL] = true;
     }
     kv_buffer_close(&text);
 }

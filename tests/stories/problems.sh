@@ -20,12 +20,13 @@ await 30 is_ready 1
 rm "$KV_LINK_FAULTS"
 await 30 kvctl status
 
-say "a node that does not sync"
+say "a node that does not sync: on loopback that is advice"
 KVD_OPTIONS=--unsafe-no-sync expect 0 kvctl cluster restart 2
-expect_soon 9 "node 2: it does not sync" kvctl status --timeout 30s
-expect 9 kvctl doctor --timeout 30s
-await 30 has_metric 2 no_sync
-await 30 page_has "does not sync"
+expect_soon 0 "node 2: it does not sync" kvctl status --timeout 30s
+expect 10 kvctl doctor --timeout 30s
+await 30 has_metric 2 'no_sync",severity="advice'
+await 30 status_is 'any(.findings[]; .kind == "no_sync" and .severity == "advice")'
+has "the page" "does not sync" "$(fetch 1 /status.json)"
 await 30 is_ready 2
 expect 0 kvctl cluster restart 2
 

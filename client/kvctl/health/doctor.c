@@ -67,7 +67,8 @@ static void check_sync(struct doctor *doctor, const struct patient *patient)
              patient->node.node, median_ms, p99_ms);
     }
     if (json_is_true(machine_field(patient, "no_sync"))) {
-        find(doctor, PROBLEM_NO_SYNC, "restart it without --unsafe-no-sync",
+        find(doctor, health_no_sync_kind(doctor->survey->status),
+             "restart it without --unsafe-no-sync",
              "node %u does not sync: a power cut loses acknowledged writes", patient->node.node);
     }
     if (json_is_true(machine_field(patient, "in_memory"))) {

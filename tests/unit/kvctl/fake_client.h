@@ -26,6 +26,10 @@ struct fake {
     uint32_t partitions;
     uint32_t node_count;
     kv_node_status nodes[FAKE_NODES_MAX];
+    struct fake_note {
+        uint32_t place;          /* of its node in `nodes` */
+        const char *name, *text; /* NULL: no node has a note */
+    } note;
     uint32_t member_count;
     kv_member_status members[FAKE_MEMBERS_MAX];
     char endpoints[256]; /* of the last open */

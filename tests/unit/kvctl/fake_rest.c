@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* fake_rest: what of the library the fake store has no state for. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/lib/kv_directory.h"
 #include "client/lib/kv_discovery.h"
@@ -206,9 +207,9 @@ const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_
                                         const char *name)
 {
     (void)status;
-    (void)i;
-    (void)name;
-    return "";
+    const bool noted =
+        fake.note.name != NULL && fake.note.place == i && strcmp(fake.note.name, name) == 0;
+    return noted ? fake.note.text : "";
 }
 
 kv_status kv_user_set(kv_client *client, const kv_user *user, const char *password)

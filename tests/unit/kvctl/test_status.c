@@ -275,6 +275,17 @@ static void a_learner_is_told_and_makes_no_quorum(void **state)
     assert_int_equal(run("status").code, 9);
 }
 
+static void a_node_that_does_not_sync_is_advice_only_on_loopback(void **state)
+{
+    (void)state;
+    fake.note = (struct fake_note){1, "problem.no_sync", "it does not sync"};
+    const struct captured got = run("status");
+    assert_int_equal(got.code, 0);
+    assert_non_null(strstr(got.out, "node 2: it does not sync"));
+    fake.nodes[2].endpoint = "tcp://db3:7400";
+    assert_int_equal(run("status").code, 9);
+}
+
 static void a_member_that_waits_for_votes_is_not_compared(void **state)
 {
     (void)state;
@@ -286,6 +297,7 @@ static void a_member_that_waits_for_votes_is_not_compared(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(a_node_that_does_not_sync_is_advice_only_on_loopback, set_up),
         cmocka_unit_test_setup(a_healthy_cluster_ends_with_0_and_shows_every_member, set_up),
         cmocka_unit_test_setup(one_silent_follower_of_three_is_the_last_that_may_be, set_up),
         cmocka_unit_test_setup(a_group_without_a_leader_ends_with_9, set_up),
