@@ -33,9 +33,7 @@ expect_soon 4 "were not applied" kvctl service deploy more.yaml
 
 say "the last renewal turns it on"
 await 200 kvctl service renew vault.yaml p3
-# If a replica reports its version late, the next command of the operator does it.
-has_expiry() { old --timeout 60s put t 1 --ttl 1h || { kvctl service deploy vault.yaml; false; }; }
-await 200 has_expiry
+expect 0 old --timeout 60s put t 1 --ttl 1h
 expect 0 kvctl service backup vault.yaml vault.kvb
 expect 0 kvctl --timeout 60s service receipt kept proof
 expect 0 kvctl service verify receipt

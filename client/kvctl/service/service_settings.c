@@ -174,13 +174,49 @@ bool service_await_policy(struct service *service)
     return true;
 }
 
+/* Whether a replica has reported, and has not stated a version that understands settings. */
+static bool has_old_replica(const struct service_view *view)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->seats[i].answers && view->seats[i].standing.version < SEALED_VERSION) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The first settings need the version of every replica, and one that answers late must not pass for
+ * an old one. A single look proves nothing either, because the question for the version can be lost
+ * while its connection opens. */
+static bool await_versions(struct service *service)
+{
+    const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
+    const struct service_view *view = &service->view;
+    bool was_old = false;
+    while (service_await_policy(service)) {
+        const struct service_seat *unknown = find_outdated(view);
+        const bool is_old = has_old_replica(view);
+        if (view->policy.serial > 0 || unknown == NULL || (is_old && was_old)) {
+            return true;
+        }
+        if (!service_wait(service, until_us, unknown->name, "does not report its version")) {
+            kvctl_warn(service->options, "the features of version 0.3 are still off, because %s",
+                       service->error);
+            return !kvctl_interrupted();
+        }
+        was_old = is_old;
+        (void)service->way->look(service);
+    }
+    return false;
+}
+
 bool service_configure(struct service *service)
 {
     static const struct sealed_policy plain = {.delay_ms = SEALED_DELAY_MS_DEFAULT,
                                                .mode = SEALED_MODE_AUTO};
     const struct service_view *view = &service->view;
     struct wanted wanted;
-    if (!read_wanted(service, &wanted) || !service_await_policy(service)) {
+    if (!read_wanted(service, &wanted) || !await_versions(service)) {
         return false;
     }
     const struct service_seat *outdated = find_outdated(view);
