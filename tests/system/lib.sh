@@ -116,14 +116,24 @@ leader_of() {
 # lead GROUP [--to NODE]: waits longer than one transfer does.
 lead() { await 60 kvctl leader transfer "$@"; }
 
-# kept_time WHAT MS BOUND: the product promises a duration. A stalled process makes one measurement
-# late, a fault makes many: the third late one fails the test, and so does any that is 10 s late.
+# on_time SCENARIO [ARGUMENT...]: runs a function that measures a promised duration with kept_time.
+# A stalled process can make it late once, so a late one runs again. If it is late again, it fails.
+on_time() {
+    late=""
+    "$@"
+    [ -n "$late" ] || return 0
+    echo "  late, and repeated: $late"
+    late=""
+    "$@"
+    [ -z "$late" ] || complain "late twice: $late"
+}
+
+# kept_time WHAT MS BOUND: within a scenario of on_time.
 kept_time() {
+    : "${late?kept_time needs on_time}"
     echo "  $1: $2 ms"
     checks=$((checks + 1))
-    [ "$2" -gt "$3" ] || return 0
-    late_times=$((${late_times:-0} + 1))
-    [ "$late_times" -lt 3 ] && [ "$2" -lt $(($3 + 10000)) ] || complain "$1: $2 ms, not at most $3 ($late_times were late)"
+    [ "$2" -le "$3" ] || late="$1: $2 ms, not at most $3"
 }
 
 # exits CODE COMMAND...: for await.

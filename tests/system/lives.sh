@@ -32,12 +32,15 @@ make_clock
 LD_PRELOAD="$shim" start --nodes 3 --partitions 3
 
 say "a ttl"
-begin="$(now_ms)"
-expect 0 kvctl put t1 v --ttl "${ttl_ms}ms"
 expect 0 kvctl put t2 v --ttl 1h
-expect 0 within "$begin" "$ttl_ms" kvctl get t1
-await_gone t1
-lasted "a key with a ttl of $ttl_ms ms" "$begin" "$ttl_ms" $((ttl_ms + late_ms))
+key_expires() {
+    begin="$(now_ms)"
+    expect 0 kvctl put t1 v --ttl "${ttl_ms}ms"
+    expect 0 within "$begin" "$ttl_ms" kvctl get t1
+    await_gone t1
+    lasted "a key with a ttl of $ttl_ms ms" "$begin" "$ttl_ms" $((ttl_ms + late_ms))
+}
+on_time key_expires
 expect 0 kvctl put-if-absent t1 again --ttl 1h
 expect 0 kvctl get t2
 expect 0 kvctl put t3 v --ttl 1s
@@ -72,12 +75,15 @@ has "the first change" put "$(head -n 1 "$work/seen")"
 has "the second" deleted "$(tail -n 1 "$work/seen")"
 
 say "keys with a ttl that move"
-begin="$(now_ms)"
-expect 0 kvctl put m v --ttl 1500ms
-for partition in 1 2 3; do expect 0 within "$begin" 1500 kvctl move m --to "$partition"; done
-expect 0 within "$begin" 1500 kvctl get m
-await_gone m
-lasted "a key that moved three times" "$begin" 1500 $((1500 + late_ms + 3 * 500))
+moved_key_expires() {
+    begin="$(now_ms)"
+    expect 0 kvctl put m v --ttl 1500ms
+    for partition in 1 2 3; do expect 0 within "$begin" 1500 kvctl move m --to "$partition"; done
+    expect 0 within "$begin" 1500 kvctl get m
+    await_gone m
+    lasted "a key that moved three times" "$begin" 1500 $((1500 + late_ms + 3 * 500))
+}
+on_time moved_key_expires
 expect 0 kvctl create m again --on 1
 
 say "a session, and a command under it"
@@ -100,21 +106,25 @@ expect 2 kvctl session end x
 
 say "its owner is killed"
 # Three at once, with a ttl that outlasts a stall. The last has renewed its session when it is killed.
-owners=() pauses=(0 0.4 1.3) owner_ms=4000
-for i in 0 1 2; do
-    kvctl session open --ttl "${owner_ms}ms" -- sh -c \
-        "kvctl mput k1$i v k2$i v k3$i v --session \$KV_SESSION && touch $work/bound$i; exec tail -s 0.1 --pid=\$PPID -f /dev/null" &
-    owners+=($!)
-done
-for i in 0 1 2; do await 30 test -f "$work/bound$i"; done
-for i in 0 1 2; do
-    sleep "${pauses[i]}"
-    expect 0 kvctl mget "k1$i" "k2$i" "k3$i"
-    kill -9 "${owners[i]}"
-done
-begin="$(now_ms)"
-for i in 0 1 2; do await_gone "k1$i" "k2$i" "k3$i"; done
-lasted "the keys of three killed owners" "$begin" 0 $((owner_ms + 1000))
+owners_are_killed() {
+    rm -f "$work"/bound?
+    owners=() pauses=(0 0.4 1.3) owner_ms=4000
+    for i in 0 1 2; do
+        kvctl session open --ttl "${owner_ms}ms" -- sh -c \
+            "kvctl mput k1$i v k2$i v k3$i v --session \$KV_SESSION && touch $work/bound$i; exec tail -s 0.1 --pid=\$PPID -f /dev/null" &
+        owners+=($!)
+    done
+    for i in 0 1 2; do await 30 test -f "$work/bound$i"; done
+    for i in 0 1 2; do
+        sleep "${pauses[i]}"
+        expect 0 kvctl mget "k1$i" "k2$i" "k3$i"
+        kill -9 "${owners[i]}"
+    done
+    begin="$(now_ms)"
+    for i in 0 1 2; do await_gone "k1$i" "k2$i" "k3$i"; done
+    lasted "the keys of three killed owners" "$begin" 0 $((owner_ms + 1000))
+}
+on_time owners_are_killed
 
 say "killed at the beginning and at the end of its session"
 for pause in 0 0.005 0.01 0.02 0.05; do
@@ -193,13 +203,18 @@ wait "$piped"
 
 if [ -n "$shim" ]; then
     say "the wall clock jumps, by an hour and by ten years, forth and back"
-    for jump in 3600 0 315360000 0; do
+    clock_jumps() {
+        write_clock "${before:-0}"
         begin="$(now_ms)"
         expect 0 kvctl put "w$jump" v --ttl 2s
         write_clock "$jump"
         await 30 has_left "w$jump" 1000
         await_gone "w$jump"
         lasted "a jump of $jump s" "$begin" 2000 $((2000 + late_ms))
+    }
+    for jump in 3600 0 315360000 0; do
+        on_time clock_jumps
+        before="$jump"
     done
 fi
 

@@ -124,19 +124,22 @@ same "who waited has had his turn" waits "$(kvctl get f)"
 ) || complain "the new cluster is not right"
 
 say "killed while it waits"
-ttl_ms=$long_ms holder k1 "${stays[@]}"
-kvctl lock k1 --ttl "${ttl_ms}ms" --timeout 60s -- true &
-waiter=$!
-await 30 waits k1
-kill -9 "$waiter"
-let_go
-wait "$holder"
-begin="$(now_ms)"
-expect 0 kvctl put k1 1 --timeout 30s
-prompt "killed while it waits" "$begin"
+waiter_is_killed() {
+    ttl_ms=$long_ms holder k1 "${stays[@]}"
+    kvctl lock k1 --ttl "${ttl_ms}ms" --timeout 60s -- true &
+    waiter=$!
+    await 30 waits k1
+    kill -9 "$waiter"
+    let_go
+    wait "$holder"
+    begin="$(now_ms)"
+    expect 0 kvctl put k1 1 --timeout 30s
+    prompt "killed while it waits" "$begin"
+}
+on_time waiter_is_killed
 
 say "killed while it uses and renews"
-for pause in 0 0.4 1.3; do
+holder_is_killed() {
     holder "k2$pause" sleep 30
     sleep "$pause"
     begin="$(now_ms)"
@@ -144,10 +147,11 @@ for pause in 0 0.4 1.3; do
     kill -9 "$holder"
     expect 0 kvctl put "k2$pause" 1 --timeout 30s
     prompt "killed $pause s after the grant" "$begin"
-done
+}
+for pause in 0 0.4 1.3; do on_time holder_is_killed; done
 
 say "killed while it releases"
-for pause in 0 0.005 0.01 0.02 0.03 0.05; do
+releaser_is_killed() {
     rm -f "$work/ends"
     kvctl lock k3 --ttl "${ttl_ms}ms" -- touch "$work/ends" &
     holder=$!
@@ -157,20 +161,25 @@ for pause in 0 0.005 0.01 0.02 0.03 0.05; do
     kill -9 "$holder" 2>/dev/null
     expect 0 kvctl put k3 1 --timeout 30s
     prompt "killed at its release" "$begin"
-done
+}
+for pause in 0 0.005 0.01 0.02 0.03 0.05; do on_time releaser_is_killed; done
 
 say "stopped for longer than its ttl, it wakes up and changes nothing"
-expect 0 kvctl mput s1 old s2 old s3 old s4 old
-kvctl lock s1 s2 s3 s4 --ttl "${ttl_ms}ms" -- sh -c \
-    "kill -STOP \$PPID; touch $work/asleep; \"\$@\"; for k in s1 s2 s3 s4; do kvctl put \$k stale; echo \$? >>$work/codes; done
-     kvctl mput s1 stale s2 stale s3 stale s4 stale; echo \$? >>$work/codes; kill -CONT \$PPID" - "${stays[@]}" 2>"$work/stopped" &
-stopped=$!
-await 30 test -e "$work/asleep"
-begin="$(now_ms)"
-expect 0 kvctl mput s1 new s2 new s3 new s4 new --timeout 30s
-prompt "the holder is stopped" "$begin"
-let_go
-wait "$stopped"
+holder_is_stopped() {
+    rm -f "$work/asleep" "$work/codes"
+    expect 0 kvctl mput s1 old s2 old s3 old s4 old
+    kvctl lock s1 s2 s3 s4 --ttl "${ttl_ms}ms" -- sh -c \
+        "kill -STOP \$PPID; touch $work/asleep; \"\$@\"; for k in s1 s2 s3 s4; do kvctl put \$k stale; echo \$? >>$work/codes; done
+         kvctl mput s1 stale s2 stale s3 stale s4 stale; echo \$? >>$work/codes; kill -CONT \$PPID" - "${stays[@]}" 2>"$work/stopped" &
+    stopped=$!
+    await 30 test -e "$work/asleep"
+    begin="$(now_ms)"
+    expect 0 kvctl mput s1 new s2 new s3 new s4 new --timeout 30s
+    prompt "the holder is stopped" "$begin"
+    let_go
+    wait "$stopped"
+}
+on_time holder_is_stopped
 same "what the stopped holder was told" "4 4 4 4 4" "$(tr '\n' ' ' <"$work/codes" | sed 's/ $//')"
 has "what it was told" LOCK_LOST "$(cat "$work/stopped")"
 for key in s1 s2 s3 s4; do
@@ -187,6 +196,14 @@ checks=$((checks + 1))
 
 if [ -n "$shim" ]; then
     say "the wall clock jumps, by an hour and by ten years, forth and back"
+    killed_after_jump() {
+        holder "$key" sleep 30
+        begin="$(now_ms)"
+        pkill -P "$holder" sleep
+        kill -9 "$holder"
+        expect 0 kvctl put "$key" 1 --timeout 30s
+        prompt "killed behind a jump to $jump" "$begin"
+    }
     far=315360000
     [ -z "${KV_SECURE:-}" ] || far=31536000 # certificates end sooner
     for jump in 3600 0 $far 0; do
@@ -199,12 +216,7 @@ if [ -n "$shim" ]; then
         let_go
         wait "$holder"
         same "the holder's write behind a jump to $jump" 0 "$(cat "$work/code")"
-        holder "$key" sleep 30
-        begin="$(now_ms)"
-        pkill -P "$holder" sleep
-        kill -9 "$holder"
-        expect 0 kvctl put "$key" 1 --timeout 30s
-        prompt "killed behind a jump to $jump" "$begin"
+        on_time killed_after_jump
     done
     token="$(kvctl lock v --ttl 1s)"
     checks=$((checks + 1))
