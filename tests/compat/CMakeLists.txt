@@ -7,7 +7,8 @@ function(kv_compat version)
   set_tests_properties(compat.build_${version} PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77
     FIXTURES_SETUP released_${version} COST 1000 PROCESSORS 2)
   foreach(test ${ARGN})
-    add_test(NAME compat.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${test}.sh)
+    string(REPLACE rolling_${version} rolling script ${test}) # one script serves several releases
+    add_test(NAME compat.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${script}.sh ${version})
     set_tests_properties(compat.${test} PROPERTIES LABELS compat TIMEOUT 600 SKIP_RETURN_CODE 77
       FIXTURES_REQUIRED released_${version} ENVIRONMENT
       "KV_BIN=${PROJECT_BINARY_DIR}/bin;KV_RELEASED=${released};KV_LIBRARY=$<TARGET_FILE:kv_shared>;KV_SANITIZE=${KV_SANITIZE}")
@@ -17,4 +18,5 @@ endfunction()
 kv_script(compat abbreviations abbreviations.sh)
 
 kv_compat(0.1 data programs upgrade secure recycled tags)
-kv_compat(0.2 data_0.2 service_0.2 upgrade_0.2)
+kv_compat(0.2 data_0.2 service_0.2 rolling_0.2)
+kv_compat(0.3 data_0.3 rolling_0.3)

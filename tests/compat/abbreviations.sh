@@ -9,7 +9,10 @@ kvd_2="$kvd_1 join transport identity security monitor log-format log-level slow
 kvctl_1="output quiet verbose help version endpoints cluster timeout encoding literal stale raw limit prefix watch interval from
 count policy on least-loaded to ttl session shared no-wait token dry-run dir nodes partitions replicas name kvd"
 kvctl_2="$kvctl_1 identity after strict yes slow every keep since keys looks wait role password days secure receipt anyway unit"
+kvd_3="$kvd_2 write-buffer-mib snapshot-pause-ms keep-leaders"
+kvctl_3="$kvctl_2 at atomic count-only format gateway if-absent key-column list machine reverse snapshot value-column"
 kvgate_2="redis http zeromq cluster endpoints timeout identity anonymous tls-cert tls-key allow-origin addresses help version"
+kvgate_3="$kvgate_2 allow-host paging pipeline-order"
 
 # abbreviations NAME...: the proper prefixes that exactly one of the names has.
 abbreviations() {
@@ -22,17 +25,27 @@ try_kvd() { kvd "--$1=x" --help; }
 try_kvgate() { kvgate "--$1=x" --help; }
 try_kvctl() { kvctl --help "--$1"; }
 
-# check PROGRAM TODAY NAMES: TODAY is a text with all of today's options.
+# of_releases NAMES...: the abbreviations of each release's names, each once.
+of_releases() {
+    local release names
+    for release in "$@"; do
+        read -r -d '' -a names <<<"$release"
+        abbreviations "${names[@]}"
+    done | sort -u
+}
+
+# check PROGRAM TODAY NAMES...: TODAY is a text with all of today's options.
 check() {
-    local names word
-    read -r -d '' -a names <<<"$3"
-    for word in $(abbreviations "${names[@]}"); do
-        same "$1 --$word" "" "$("try_$1" "$word" 2>&1 >/dev/null | grep -E 'ambiguous|unknown option|unrecognized')"
-        same "an option of $1 named --$word" "" "$(grep -oE -e "--$word([^a-z-]|$)" <<<"$2")"
+    local word said
+    for word in $(of_releases "${@:3}"); do
+        said="$("try_$1" "$word" 2>&1 >/dev/null)"
+        checks=$((checks + 2))
+        [[ ! $said =~ ambiguous|unknown\ option|unrecognized ]] || complain "$1 --$word: $said"
+        [[ ! $2 =~ --$word([^a-z-]|$) ]] || complain "$1 has an option named --$word"
     done
 }
 
-for names in "$kvd_1" "$kvd_2"; do check kvd "$(kvd --help)" "$names"; done
-for names in "$kvctl_1" "$kvctl_2"; do check kvctl "$(kvctl completion bash)" "$names"; done
-check kvgate "$(kvgate --help)" "$kvgate_2"
+check kvd "$(kvd --help)" "$kvd_1" "$kvd_2" "$kvd_3"
+check kvctl "$(kvctl completion bash)" "$kvctl_1" "$kvctl_2" "$kvctl_3"
+check kvgate "$(kvgate --help)" "$kvgate_2" "$kvgate_3"
 done_

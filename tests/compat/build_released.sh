@@ -8,7 +8,8 @@ version="$1" directory="$2" flags="${3:--O0}"
 case "$version" in
     0.1) commit=f6f075228515d70d116d5738944180775741dc8d targets=(kvd kvctl kvbench) ;;
     0.2) commit=b6bc14507df6be787cb5966cf779f41f73314c81 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
-    *) echo "unknown version '$version': the released ones are 0.1 and 0.2" >&2; exit 2 ;;
+    0.3) commit=f1eefcdc213d3e71c1dcf7408b665dc91f533bb2 targets=(kvd kvctl kvbench kvgate kvcounter kv_static) ;;
+    *) echo "unknown version '$version': the released ones are 0.1, 0.2 and 0.3" >&2; exit 2 ;;
 esac
 [ "$(cat "$directory/built" 2>/dev/null)" = "$commit $flags ${targets[*]}" ] && exit 0
 
@@ -22,8 +23,14 @@ mkdir -p "$directory/released"
 rm -f "$directory/built"
 git -C "$root" archive "$commit" | tar -x -C "$directory/released"
 cd "$directory"
+# The releases look for msgpack-c under the name that it had until Debian 12.
+if ! pkg-config --exists msgpack; then
+    mkdir -p pkgconfig
+    printf '%s\n' "Name: msgpack" "Description: msgpack-c" "Version: 6" "Libs: -lmsgpack-c" >pkgconfig/msgpack.pc
+    export PKG_CONFIG_PATH="$PWD/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}"
+fi
 # -w: a release cannot be corrected for the warnings of a later compiler.
 cmake -S released -B . -G Ninja -DCMAKE_BUILD_TYPE=Release -DKV_TESTS=OFF \
-    -DCMAKE_C_FLAGS_RELEASE="$flags -DNDEBUG -w" >/dev/null
+    -DCMAKE_C_FLAGS_RELEASE="$flags -DNDEBUG -w -Wno-incompatible-pointer-types" >/dev/null
 cmake --build . --target "${targets[@]}" >build.log || { cat build.log; exit 1; }
 echo "$commit $flags ${targets[*]}" >built

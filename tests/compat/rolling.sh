@@ -1,10 +1,15 @@
 #!/usr/bin/env bash
-# Nodes go from version 0.2 to this one, back, and forward again, and then the level rises. All the
-# time the programs of both versions run a bank, watch, and serve Redis and HTTP.
+# rolling.sh VERSION: nodes go from that release to this one, back, and forward again, and then the
+# level rises. All the time the programs of both versions run a bank, watch, and serve Redis and HTTP.
 # shellcheck disable=SC2317 # await and expect call the functions
 # shellcheck source=tests/compat/lib.sh
 . "$(dirname "$0")/lib.sh"
 
+release="$1"
+case "$release" in
+    0.2) held=8 ;;
+    0.3) held=12 ;;
+esac
 declare -A bins=([old]="$KV_RELEASED/bin" [new]="$KV_BIN")
 started=()
 trap 'touch "$work/stop"; kill "${started[@]}" 2>/dev/null; finish' EXIT
@@ -37,11 +42,11 @@ roll() {
     say "node by node to the $1 version"
     for node in 1 2 3; do
         expect 0 kvctl checkpoint $node --timeout 60s # for the next program to read
-        KV_LEVEL_MAX=8 expect 0 kvctl cluster restart $node --kvd "${bins[$1]}/kvd" --timeout 60s
+        KV_LEVEL_MAX=$held expect 0 kvctl cluster restart $node --kvd "${bins[$1]}/kvd" --timeout 60s
         await 60 kvctl status
         [ $node != 2 ] || use_programs
     done
-    await 30 status_is '.level == 8'
+    await 30 status_is ".level == $held"
 }
 
 check_library
@@ -51,7 +56,7 @@ expect 0 "${hello[@]}" "$KV_RELEASED/client/lib/libkv.a" "${libraries[@]}" -o "$
 expect 0 "${hello[@]}" ${KV_SANITIZE:+-fsanitize=$KV_SANITIZE} "$KV_LIBRARY" \
     -Wl,-rpath,"$(dirname "$KV_LIBRARY")" -o "$work/new.hello"
 
-say "nodes of version 0.2"
+say "nodes of version $release"
 PATH="${bins[old]}:$PATH" start --nodes 3 --partitions 3
 endpoints="$(kvctl status -o json | jq -r '[.nodes[].endpoint] | join(",")')"
 for version in old new; do
@@ -85,7 +90,7 @@ same "the bank ends well: $(cat "$work/bank.err")" 0 "$ended"
 expect 0 jq -es 'length >= 2 and all(.correct) and (map(.transfers.ok) | add > 0)' "$work/bank.json"
 for version in old new; do await 20 has_seen $version; done
 
-say "at level 12: positions, output fields and exit codes of version 0.2"
+say "at level 12: positions, output fields and exit codes of version $release"
 expect_soon 5 "ends; --from" "${bins[old]}/kvctl" watch counter --timeout 100ms
 from="$(sed -n 's/^kvctl: watch: ends; --from //p' <<<"$err")"
 use_programs
