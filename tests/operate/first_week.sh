@@ -15,7 +15,7 @@ if [ $$ != 1 ]; then
     if [ "${1:-}" = fresh ]; then # with what the packages say that they need, as the hosts reach no mirror
         base="$outer/root"
         needs="$(for deb in "$outer"/debs/*; do dpkg-deb -f "$deb" Depends; done | sed 's/, /\n/g' | cut -d ' ' -f 1 | grep -v kv | paste -sd ,)"
-        unshare -m mmdebstrap --quiet --variant=apt --include="gcc,libc6-dev,pkgconf,$needs" bookworm "$base" || exit 1
+        unshare -m mmdebstrap --quiet --variant=apt --include="gcc,libc6-dev,pkgconf,$needs" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$base" || exit 1
     fi
     TMPDIR="$outer" debs="$outer/debs" base="$base" unshare -nmpf --kill-child --mount-proc bash "$0"
     exit
@@ -53,6 +53,11 @@ export KV_CLUSTER="$work" KV_IDENTITY="$work/keys/user-admin.pem"
 manual install
 for host in $hosts; do ssh "$host" 'echo KV_LEVEL_MAX=6 >/etc/kv/level.env'; done # so that the upgrade has something to raise
 manual start
+expect 0 ssh db1 test -d /etc/kv/procedures
+# One node runs as kvd@ID, which the upgrade and the restore must find too.
+expect 0 ssh db3 'systemctl stop kvd; mv /var/lib/kv/data /var/lib/kv/data-3
+    grep -v KV_NODE /etc/kv/kvd.env >/etc/kv/kvd-3.env; rm /etc/kv/kvd.env; systemctl start kvd@3'
+await 60 kvctl status
 
 say "a program against the installed library"
 scp -p keys/user-admin.pem db1:/root
@@ -95,7 +100,8 @@ same "what the increment had" friday "$(kvctl get day --timeout 60s)"
 
 say "a disk is replaced; later it is the only one left"
 manual rebuild
-for host in db1 db3; do ssh $host 'systemctl stop kvd; rm -r /var/lib/kv/data'; done
+ssh db1 'systemctl stop kvd; rm -r /var/lib/kv/data'
+ssh db3 'systemctl stop kvd@3; rm -r /var/lib/kv/data-3'
 manual salvage-stop
 survivors=db2 manual salvage-copy
 manual salvage-report
@@ -107,7 +113,7 @@ same "what the survivor had" friday "$(kvctl get day --timeout 60s)"
 
 say "a machine dies"
 await 60 holds 'sum(kv_ready) == 3'
-ssh db3 systemctl stop kvd
+ssh db3 systemctl stop kvd@3
 await 60 holds 'ALERTS{alertname="KvNodeDown",instance="db3:7480"}'
 hosts=db4 manual install
 manual add-node
