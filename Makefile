@@ -19,7 +19,7 @@ everything: deps ## also build the tests, simulators and microbenchmarks
 	@cmake --build $(BUILD) -j $(JOBS)
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' Makefile
 
 deps:
 	@cmake/install-dependencies.sh
@@ -60,15 +60,27 @@ test-long: everything ## the tests that take too long for make test
 	@cmake/install-dependencies.sh --first-week
 	@ctest --test-dir $(BUILD) --output-on-failure -L long
 
-fuzz: deps-checks ## every fuzzer for FUZZ_SECONDS=60
+fuzz: deps-ci ## every fuzzer for FUZZ_SECONDS=60
 	@cmake --preset fuzz >/dev/null
 	@cmake --build $(BUILD)/fuzz -j $(JOBS)
 	@tests/fuzz/run.sh $(BUILD)/fuzz/fuzz $(FUZZ_SECONDS)
 
-lint: deps-checks ## formatting, tidy rules, a build with clang, and clang-tidy
-	@for check in format size docs; do tests/tidy/check_$$check.sh || exit 1; done
+.PHONY: deps-ci clang asan-quick fresh-debian-12 fresh-debian-13
+deps-ci:
+	@cmake/install-dependencies.sh --ci
+
+clang: deps-ci ## compile everything with clang, the fuzzers too; a warning is an error
 	@cmake --preset clang >/dev/null
 	@cmake --build $(BUILD)/clang -j $(JOBS)
+
+fresh-debian-12: deps-ci ## make demo, make install and the README's program on a minimal Debian 12 (root); then THEN="test deb"
+	@tests/operate/fresh_debian.sh bookworm $(THEN)
+
+fresh-debian-13: deps-ci ## the same on Debian 13
+	@tests/operate/fresh_debian.sh trixie $(THEN)
+
+lint: clang ## formatting, tidy rules, a build with clang, and clang-tidy
+	@for check in format size docs; do tests/tidy/check_$$check.sh || exit 1; done
 	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang
 
 .PHONY: reference
@@ -116,6 +128,12 @@ asan: deps-checks ## the tests under AddressSanitizer and UndefinedBehaviorSanit
 	@cmake --preset asan-ubsan >/dev/null
 	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS)
 	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure -j $(JOBS) -LE long
+
+asan-quick: deps-checks ## the same for the unit tests, 20 seeds of the node, and one cluster with a gateway
+	@cmake --preset asan-ubsan >/dev/null
+	@cmake --build $(BUILD)/asan-ubsan -j $(JOBS) --target kv_installed kv_unit_tests kvsim-node
+	@ctest --test-dir $(BUILD)/asan-ubsan --output-on-failure -j $(JOBS) -R '^(unit\..*|system\.gate_redis)$$' -LE '^long$$'
+	@$(BUILD)/asan-ubsan/bin/kvsim-node --seeds 20 --first 1 --jobs $(JOBS)
 
 tsan: deps-checks ## the tests under ThreadSanitizer
 	@cmake --preset tsan >/dev/null

@@ -5,6 +5,7 @@ foreach(test monitor backups alerts page)
 endforeach()
 
 if(NOT KV_SANITIZE AND NOT KV_COVERAGE) # nobody packages those
+  kv_script(operate dependencies dependencies.sh)
   add_test(NAME operate.first_week COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/first_week.sh)
   add_test(NAME operate.first_week_fresh COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/first_week.sh fresh)
   add_test(NAME operate.packages COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/packages.sh)
