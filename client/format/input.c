@@ -8,6 +8,9 @@
 /* The first character has at most so many bytes in any of the encodings. */
 #define FIRST_BYTES 4
 
+/* What one character of any encoding becomes in UTF-8, with its combining marks. */
+#define CHARACTER_BYTES_MAX 16
+
 /* The first character is the mark, or ASCII. */
 static const char *encoding_of(const uint8_t *at, size_t size)
 {
@@ -25,6 +28,15 @@ static const char *encoding_of(const uint8_t *at, size_t size)
     return little ? "UTF-16LE" : big ? "UTF-16BE" : NULL;
 }
 
+bool kvctl_input_assume(struct kvctl_input *input, const char *encoding)
+{
+    input->decided = true;
+    input->encoding = encoding;
+    input->converter = iconv_open("UTF-8", encoding);
+    input->converts = (intptr_t)input->converter != -1;
+    return input->converts;
+}
+
 /* As early as it can be: who sends a short line may wait for its answer. */
 static void maybe_decide(struct kvctl_input *input, bool last)
 {
@@ -33,21 +45,24 @@ static void maybe_decide(struct kvctl_input *input, bool last)
     input->decided = last || first->size >= FIRST_BYTES ||
                      (first->size >= 2 && encoding == NULL && first->data[0] != 0);
     if (input->decided && encoding != NULL) {
-        input->encoding = encoding;
-        input->converter = iconv_open("UTF-8", encoding);
-        input->converts = (intptr_t)input->converter != -1;
+        (void)kvctl_input_assume(input, encoding);
     }
 }
 
 static bool convert(struct kvctl_input *input, bool last, struct kv_buffer *text)
 {
     struct kv_buffer *pending = &input->pending;
-    size_t room = 2 * pending->size; /* two bytes become three at most */
-    kv_buffer_reserve(text, room);
-    char *from = (char *)pending->data, *to = (char *)text->data + text->size;
-    const bool whole = iconv(input->converter, &from, &pending->size, &to, &room) != (size_t)-1;
-    const bool good = whole || (errno == EINVAL && !last);
-    text->size = (size_t)(to - (char *)text->data);
+    char *from = (char *)pending->data;
+    int error = E2BIG;
+    while (error == E2BIG) { /* UTF-16 fits at once, but a code page may need more room. */
+        size_t room = 2 * pending->size + CHARACTER_BYTES_MAX;
+        kv_buffer_reserve(text, room);
+        char *to = (char *)text->data + text->size;
+        const bool whole = iconv(input->converter, &from, &pending->size, &to, &room) != (size_t)-1;
+        error = whole ? 0 : errno;
+        text->size = (size_t)(to - (char *)text->data);
+    }
+    const bool good = error == 0 || (error == EINVAL && !last);
     memmove(pending->data, from, pending->size);
     return good;
 }

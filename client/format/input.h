@@ -21,6 +21,10 @@ struct kvctl_input {
     struct kv_buffer pending; /* the first bytes, or a part of a character */
 };
 
+/* Before the first bytes: the text has this encoding, whose name is borrowed. False: iconv does not
+ * know it. */
+bool kvctl_input_assume(struct kvctl_input *input, const char *encoding);
+
 /* Take the next bytes, and append what they complete to *text. False: they are not input->encoding; take no more then. */
 bool kvctl_input_take(struct kvctl_input *input, kv_slice bytes, bool last, struct kv_buffer *text);
 void kvctl_input_close(struct kvctl_input *input);

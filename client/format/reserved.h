@@ -32,11 +32,11 @@ struct wire_range kvctl_below_reserved(struct wire_range range);
 struct wire_range kvctl_above_reserved(struct wire_range range);
 
 /* Whether a range with this lower bound leaves the reserved keys out. It does if it has none. It
- * also does if it begins at a binary key below them, as the later pages of such a range may. A bound
- * that is a beginning of the reserved prefix asks for those keys. */
+ * also does if it begins at a binary key below them, as the later pages of such a range may. A
+ * bound that is a beginning of the reserved prefix asks for those keys. */
 bool kvctl_skips_reserved(kv_bytes from);
 
-/* Split a KV_STEP_DELETE_RANGE into the steps that spare the reserved keys, and return their number.
+/* Split a KV_STEP_DELETE_RANGE into steps that spare the reserved keys, and return their number.
  * A step without any bound asks for everything, and stays as it is. */
 uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2]);
 

@@ -1,11 +1,15 @@
-"""kvctl import copies a running Redis."""
+"""kvctl import copies a running Redis, and the output of a real etcd."""
 import json
+import os
+import pathlib
+import shlex
 import socket
 import subprocess
+import tempfile
 
 import redis
 
-from rig import Case, client, kvctl, program, until
+from rig import PATIENCE_S, Case, client, kvctl, program, until
 
 READERS = {b"string": ("get",), b"hash": ("hgetall",), b"set": ("smembers",), b"list": ("lrange", 0, -1), b"stream": ("xrange",),
            b"zset": ("zrange", 0, -1, False, True)}
@@ -40,8 +44,8 @@ class Import(Case):
     def source(self, database):
         return redis.Redis("127.0.0.1", self.port, database, "p@ss/word")
 
-    def fails(self, *words):
-        done = subprocess.run([program("kvctl"), "import", *words], capture_output=True, text=True)
+    def fails(self, *words, **options):
+        done = subprocess.run([program("kvctl"), "import", *words], capture_output=True, text=True, **options)
         self.assertNotIn("ss%2F", done.stderr)
         return done.returncode, done.stderr
 
@@ -76,6 +80,92 @@ class Import(Case):
         self.assertEqual((code, client(self.gate.redis).keys()), (1, [b"fine"]))
         self.assertRegex(errors, "key 'huge'.*1 MiB")
         self.assertRegex(errors, "key 'grouped'.*consumer groups")
+
+    def test_a_key_that_is_left_out_keeps_what_the_gateway_has(self):
+        source, gateway = self.source(0), client(self.gate.redis)
+        source.rpush("huge", "first", bytes(2**20 + 1))
+        source.xadd("grouped", {"f": 1})
+        source.xgroup_create("grouped", "group")
+        source.set("long", bytes(2**20 + 1), ex=3600)
+        source.rpush("fine", 1, 2)
+        source.expire("fine", 3600)
+        gateway.mset({key: "old" for key in source.keys()})
+        self.assertEqual(self.fails(self.url)[0], 1)
+        self.assertEqual(contents(gateway), {b"fine": ([b"1", b"2"], True), **{key: (b"old", False) for key in (b"huge", b"grouped", b"long")}})
+
+    def test_a_read_only_user_imports_with_a_password_from_a_file_or_the_environment(self):
+        source = self.source(0)
+        source.execute_command("acl", "setuser", "reader", "on", ">s3 cret", "~*", "+@read", "+@connection")
+        source.hset("hash", "f", 1)
+        self.source(2).xadd("stream", {"f": 1})
+        file = pathlib.Path(self.work, "password")
+        file.write_bytes(b"s3 cret\r\n")
+        url = f"redis://reader@127.0.0.1:{self.port}"
+        self.assertEqual(kvctl("import", url, "--source-password-file", file), "stored 2 keys")
+        self.assertEqual(kvctl("import", url, env={**os.environ, "KV_SOURCE_PASSWORD": "s3 cret"}), "stored 2 keys")
+        # This gateway has no users, so its refusal shows that the password arrived.
+        self.assertRegex(self.fails(self.url, "--gateway-password-file", file)[1], "the gateway at .*(AUTH|WRONGPASS)")
+
+    def test_a_mistyped_address_does_not_show_its_password(self):
+        for words in [(self.url.replace("redis", "valkey"),), (self.url.replace("//", "/"),), (self.url, "--gatway=" + self.url)]:
+            self.assertEqual(self.fails(*words)[0], 2)
+
+    def import_from_script(self, replies):
+        """A source that answers as Valkey 9 does, which Debian does not have. Returns the errors, and the arguments that ps shows."""
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            listener.settimeout(PATIENCE_S)
+            url = f"redis://:secret@127.0.0.1:{listener.getsockname()[1]}/0"
+            importer = subprocess.Popen([program("kvctl"), "import", url], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+            with listener.accept()[0] as connection, connection.makefile("rb") as requests:
+                shown = pathlib.Path(f"/proc/{importer.pid}/cmdline").read_bytes()
+                for line in requests:
+                    words = [requests.read(int(requests.readline()[1:]) + 2)[:-2] for _ in range(int(line[1:]))]
+                    connection.sendall(replies[words[0].decode()].replace("|", "\r\n").encode())
+        return importer.communicate()[1], importer.returncode, shown
+
+    def test_expiring_hash_fields_and_a_node_of_a_cluster_are_named(self):
+        replies = {"AUTH": "+OK|", "INFO": "$19|server_mode:cluster|", "SCAN": "*2|$1|0|*1|$1|h|", "TYPE": "+hash|", "PTTL": ":-1|",
+                   "HSCAN": "*2|$1|0|*4|$1|a|$1|1|$1|b|$1|2|", "HPTTL": "*2|:-1|:5000|", "HELLO": "*2|$4|mode|$7|cluster|"}
+        errors, code, shown = self.import_from_script(replies)
+        self.assertRegex(errors, "(?s)one node of a Redis Cluster.*key 'h': fields of the hash expire")
+        self.assertEqual((code, client(self.gate.redis).keys(), b"secret" in shown), (1, [], False))
+        errors, code, _ = self.import_from_script({**replies, "INFO": "-NOPERM info|", "HPTTL": "*2|:-1|:-1|"})
+        self.assertIn("one node of a Redis Cluster", errors)
+        self.assertEqual((code, client(self.gate.redis).hlen("h")), (0, 2))
+
+    def start_etcd(self):
+        """etcd names a Unix socket like a host and port, and makes it in its working directory."""
+        directory = self.enterContext(tempfile.TemporaryDirectory(prefix="kv-etcd-"))
+        clients, peers = "unix://localhost:1", "unix://localhost:2"
+        server = subprocess.Popen(["etcd", "--data-dir=data", f"--listen-client-urls={clients}", f"--advertise-client-urls={clients}",
+                                   f"--listen-peer-urls={peers}", f"--initial-advertise-peer-urls={peers}", f"--initial-cluster=default={peers}"],
+                                  cwd=directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.addCleanup(server.wait)
+        self.addCleanup(server.kill)
+        environment = {**os.environ, "ETCDCTL_ENDPOINTS": clients, "ETCDCTL_DIAL_TIMEOUT": "60s", "ETCDCTL_COMMAND_TIMEOUT": "60s",
+                       "PATH": os.environ["KV_BIN"] + ":" + os.environ["PATH"]}
+        until(lambda: os.path.exists(directory + "/localhost:1"))
+        return lambda line: subprocess.run(["bash", "-o", "pipefail", "-c", line], cwd=directory, env=environment, capture_output=True, text=True)
+
+    def test_the_output_of_a_real_etcd_is_stored_or_refused_with_its_cause(self):
+        shell, gateway = self.start_etcd(), client(self.gate.redis)
+        lease = shell("etcdctl lease grant 3600").stdout.split()[1]
+        shell(f"printf '\\377\\0' | etcdctl put /binary && etcdctl put /empty '' && etcdctl put /leased up --lease {lease}").check_returncode()
+        expected = {b"/binary": (b"\xff\0", False), b"/empty": (b"", False), b"/leased": (b"up", False)}
+        get = "etcdctl get --prefix '' -w json"
+        pages = [kvctl("help", "import"), (pathlib.Path(__file__).parents[2] / "docs/import.md").read_text()]
+        documented = [line for page in pages for line in page.splitlines() if line.strip().startswith("etcdctl ")]
+        self.assertEqual(len(documented), 2)
+        filtered = [f"{get} | jq {shlex.quote(path)} | kvctl import - --lease-ttl 1h {option}" for path, option in
+                    [(".", ""), (".kvs", ""), (".kvs[]", "--format etcd")]]
+        for line in documented + filtered:
+            gateway.flushall()
+            self.assertEqual((shell(line).stdout, contents(gateway)), ("stored 3 rows, 0 failed\n", expected), line)
+            self.assertRegex(kvctl("ttl", "/leased"), r"^\d")  # Redis clients do not see a native TTL.
+        for line, code, cause in [(get, 1, "--lease-ttl"), (get + " --keys-only", 2, "--keys-only"), (get + " --keys-only | jq .kvs", 2, "--keys-only"),
+                                  (get + " --limit 1", 1, "--limit"), ("etcdctl member list -w json", 2, "does not list keys")]:
+            done = shell(line + " | kvctl import -")
+            self.assertEqual((done.returncode, cause in done.stderr, contents(gateway)), (code, True, expected), done.stderr)
 
     def test_wrong_ends_are_refused(self):
         for words, code, text in [(("redis://" + self.gate.redis,), 2, "it is a kvgate"), ((self.url, "--gateway", self.url), 2, "not a kvgate"),

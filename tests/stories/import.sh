@@ -47,6 +47,26 @@ reads "the last row of a key" < <(printf 'key,value\nt:1,a\nt:2,%s\nt:1,007\n' "
 rows='[{"key":"t:1","value":"007"},{"key":"t:2","value":"é, \"b\";c"}]'
 reads "a JSON array" < <(jq . <<<"$rows")
 reads etcdctl < <(jq -c '{header: {cluster_id: 1}, kvs: map(map_values(@base64) + {version: 1}), count: 2}' <<<"$rows")
+reads "etcd's rows alone" < <(jq -c '.[] | map_values(@base64) + {mod_revision: 2}' <<<"$rows")
+reads "etcd's rows, decoded" < <(jq 'map(. + {mod_revision: 2})' <<<"$rows")
+reads "--format etcd, without revisions" --format etcd < <(jq -c '.[] | map_values(@base64)' <<<"$rows")
+consul="$(jq --tab 'map({key, flags: 0, value: (.value | @base64)})' <<<"$rows")"
+reads "consul kv export" <<<"$consul"
+reads "Consul's API" < <(jq -c 'map({LockIndex: 0, Key: .key, Flags: 7, Value: .value, ModifyIndex: 9})' <<<"$consul")
+has "the warning" "flags are not imported" "$err"
+reads "rows with flags" < <(jq 'map(. + {flags: 0})' <<<"$rows")
+reads "one object" < <(jq from_entries <<<"$rows")
+reads "one object on one line, in ASCII" < <(jq -ac from_entries <<<"$rows")
+reads "two gzip members" < <(printf 'key,value\nt:1,0' | gzip && printf '07\nt:2,%s\n' "$row" | gzip)
+reads Windows-1252 --charset windows-1252 < <(printf 'key,value\nt:1,007\nt:2,%s\n' "$row" | iconv -f UTF-8 -t WINDOWS-1252)
+reads "a byte order mark despite --charset" --charset windows-1252 < <(printf '\xef\xbb\xbfkey,value\nt:1,007\nt:2,%s\n' "$row")
+reads "sep= with numbered columns" --key-column 1 --value-column 2 < <(printf 'sep=;\r\nt:1;007\r\nt:2;%s\r\n' "$row")
+reads "a title with a comma" < <(printf 'Keys, by Ann\nkey,value\nt:1,007\nt:2,%s\n' "$row")
+has "the warning" "skipped: 'Keys, by Ann'" "$err"
+reads "a title of names and values" < <(printf 'Author,Ann\n\nkey,value,TTL\nt:1,007,5\nt:2,%s,5\n' "$row")
+has "the warning" "'ttl' is ignored" "$err"
+expect 0 ctl import - --charset windows-1252 < <(printf 'key,value\neuro,%s' "$(printf '\x80%.0s' {1..99})")
+same "characters that triple in size" "$(printf '€%.0s' {1..99})" "$(ctl get euro)"
 expect 0 ctl import - <<<'{"key":"n","value":1.50}'
 same "a JSON number" 1.50 "$(ctl get n)"
 
@@ -57,6 +77,44 @@ expect 2 ctl import - <<<$'key,value,Value\na,b,c'
 has "the cause" "two columns of one name" "$err"
 expect 2 ctl import - --key-column 1 --value-column 2 <<<'a,b;c'
 has "the cause" "more than one separator" "$err"
+
+refuses() { # CODE CAUSE OPTION..., with the file on stdin
+    expect "$1" ctl import - --dry-run "${@:3}"
+    has "the cause" "$2" "$err"
+}
+refuses 1 "lines 1 to 150: rows stand above the header" < <(seq -f 'a%g,1' 150 && printf 'key,value\nz,1\n')
+refuses 1 "line 1: rows stand above the header" <<<$'a,1\r\nkey,value\r\nz,1'
+same "the rows below it" "would store 1 row, 1 failed" "$out"
+refuses 1 "line 1: it has more cells than other rows" --key-column 1 --value-column 2 <<<$'b,1,000\nc,2'
+refuses 1 "line 1: its value seems to go on" --key-column 1 --value-column 2 <<<'b,hello, world'
+refuses 0 "line 1 looks like a title" --key-column 1 --value-column 2 <<<$'My keys,\nb,1'
+inches=$'key\tvalue\nq:1\t"wide\nq:2\t2\nq:3\t27"\n'
+refuses 1 "line 2: a quote opens a cell that seems to hold further rows" <<<"$inches"
+expect 0 ctl import - --format plain-tsv <<<"$inches"
+same "quotes as text" '"wide 2 27"' "$(ctl export -q --prefix q: | jq -r .value | paste -sd ' ')"
+expect 0 ctl import - --format quoted-tsv <<<"$inches"
+same "quotes around lines" $'wide\nq:2\t2\nq:3\t27' "$(ctl get q:1)"
+expect 0 ctl import - --dry-run <<<$'key\tvalue\tnote\nq:1\t"two\nlines"\tx'
+refuses 1 "--key-column" <<<$'{"id":1,"name":"a"}\n{"id":2,"name":"b"}'
+refuses 2 'its field "result" may hold the rows' < <(ctl scan --prefix q: -o json)
+refuses 0 "stay in base64" --format json <<<"$consul"
+refuses 2 "it is empty" --format etcd </dev/null
+refuses 0 "it has no rows" </dev/null
+refuses 0 "expires_at_ms has passed" <<<'{"key":"a","value":"1","expires_at_ms":4102444800}'
+refuses 1 "--charset windows-1252" <<<$'key,value\na,\xe9'
+refuses 2 "is unknown" --charset klingon <<<'key,value'
+
+say "a file that is not text is named for what it is"
+refuses 2 "cut short" < <(seq -f 'a%g,1' 999 | gzip | head -c 200)
+refuses 2 xzcat < <(printf '\xfd7zXZ\0\0\x04')
+refuses 2 "tar archive" < <(tar -czf - -C "$work" all.csv)
+expect 0 ctl backup "$work/backup"
+refuses 2 "kvctl restore" <"$work/backup"
+for name in all.tsv all.csv.gz; do
+    expect 0 ctl export --prefix q: "$work/$name"
+    has "the warning" "it will hold JSON lines" "$err"
+    same "the rows of $name" 3 "$(jq -s length "$work/$name")"
+done
 
 say "a row that is not stored is named by its line, and the others are stored"
 expect 1 ctl import - -o json < <(printf 'key,value\nr:1,"1\n1"\n,2\nr:%0600d,3\nr:4,4,4\nr:5,5\n' 0)
@@ -80,5 +138,7 @@ same "the key that existed" 5 "$(ctl get r:5)"
 say "a file of several windows keeps its order, and an export that cannot be written fails"
 expect 0 ctl import - < <(echo key,value; seq -f 'w:%05g,old' 20000; seq -f 'w:%05g,new' 20000)
 same "the rows" "20000 new" "$(ctl export -q --prefix w: | jq -r .value | uniq -c | xargs)"
+expect 0 ctl import - --dry-run < <(seq -f '"o:%g":"a value of some length",' 300000 | sed '1s/^/{/; $s/,$/}/' | gzip -1)
+same "an object that is larger than any row" "would store 300000 rows, 0 failed" "$out"
 expect 1 ctl export /dev/full
 done_

@@ -120,6 +120,15 @@ static const struct option abbreviations[] = {
     {"coun", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_COUNT},
     {"f", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_FROM},
     {"key", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_KEYS},
+    {"le", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_LEAST_LOADED},
+    {"lea", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_LEAST_LOADED},
+    {"leas", no_argument, NULL, OPTION_BASE + KVCTL_OPTION_LEAST_LOADED},
+    {"g", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
+    {"ga", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
+    {"gat", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
+    {"gate", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
+    {"gatew", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
+    {"gatewa", required_argument, NULL, OPTION_BASE + KVCTL_OPTION_GATEWAY},
     {NULL, 0, NULL, 0},
 };
 

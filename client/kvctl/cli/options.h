@@ -56,7 +56,7 @@
     X(LIST, "list", 0, NULL, SWITCH, "print the existing keys first, then every later change")     \
     X(ATOMIC, "atomic", 0, NULL, SWITCH, "delete all keys of the prefix at one moment, or none")   \
     X(FORMAT, "format", 0, "NAME", TEXT(format),                                                   \
-      "format of the file: json, csv, or for import also tsv or etcd")                             \
+      "format of the file: json or csv; 'kvctl help import' has more")                             \
     X(IF_ABSENT, "if-absent", 0, NULL, SWITCH, "leave keys that exist as they are")                \
     X(KEY_COLUMN, "key-column", 0, "NAME|N", TEXT(key_column),                                     \
       "the column or field that has the keys; default: key")                                       \
@@ -64,6 +64,15 @@
       "the column or field that has the values; default: value")                                   \
     X(GATEWAY, "gateway", 0, "URL", TEXT(gateway),                                                 \
       "where a Redis is imported to; default: the local cluster's gateway")                        \
+    X(CHARSET, "charset", 0, "NAME", TEXT(charset),                                                \
+      "character set of the file, such as windows-1252; default: UTF-8")                           \
+    X(LEASE_TTL, "lease-ttl", 0, "TIME",                                                           \
+      PARSED(kvctl_ttl_parse, lease_ttl_ms, TIME_FORM "49 days"),                                  \
+      "import keys that had a lease with this time to live")                                       \
+    X(SOURCE_PASSWORD_FILE, "source-password-file", 0, "FILE", TEXT(source_password_file),         \
+      "file with the password of the Redis; default: $KV_SOURCE_PASSWORD")                         \
+    X(GATEWAY_PASSWORD_FILE, "gateway-password-file", 0, "FILE", TEXT(gateway_password_file),      \
+      "file with the password for the gateway; default: $KV_GATEWAY_PASSWORD")                     \
     X(STRICT, "strict", 0, NULL, SWITCH, "reject unknown fields, and exit with 1 if a line fails") \
     X(YES, "yes", 'y', NULL, SWITCH, "do not ask for confirmation")                                \
     X(WATCH, "watch", 'w', NULL, SWITCH, "repeat until interrupted")                               \
@@ -176,6 +185,8 @@ struct kvctl_options {
     const char *after;                                                        /* NULL: not given */
     const char *keys, *looks;
     const char *at, *format, *key_column, *value_column, *gateway;
+    const char *charset, *source_password_file, *gateway_password_file;
+    uint64_t lease_ttl_ms;
     uint64_t wait_ms;
     const char *identity, *role, *machine;
     const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */

@@ -84,6 +84,20 @@ static void say(const char *line)
     kv_buffer_close(&text);
 }
 
+/* An error may quote a mistyped argument, such as an address with a password in it. */
+static void hide_passwords(char *line)
+{
+    for (char *login = strstr(line, "://"); login != NULL; login = strstr(login, "://")) {
+        login += strlen("://");
+        char *at = memrchr(login, '@', strcspn(login, " "));
+        const bool is_synopsis = strncmp(login, "[USER", strlen("[USER")) == 0;
+        if (at != NULL && at > login && !is_synopsis) {
+            login[0] = '*';
+            memmove(login + 1, at, strlen(at) + 1);
+        }
+    }
+}
+
 enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit code,
                            const char *format, ...)
 {
@@ -92,6 +106,7 @@ enum kvctl_exit kvctl_fail(const struct kvctl_options *options, enum kvctl_exit 
     va_start(arguments, format);
     vsnprintf(line, sizeof(line), format, arguments);
     va_end(arguments);
+    hide_passwords(line);
     if (options->output == KVCTL_OUTPUT_JSON) {
         const kv_bytes text = kv_bytes_of(line, strlen(line));
         json_t *json = json_object();

@@ -199,21 +199,25 @@ static const struct kvctl_command commands[] = {
      "  kvctl export --prefix user: --format csv\n"},
     {"import", "FILE|-|redis://HOST", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(FORMAT), KVCTL_WITH(DRY_RUN), KVCTL_WITH(IF_ABSENT),
-               KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(GATEWAY)),
-     0, kvctl_run_import, "store the rows of a file: JSON, CSV, TSV, or the output of etcdctl",
-     "Detects the format. A table needs a header with the columns key and value; for other names "
+               KVCTL_WITH(KEY_COLUMN), KVCTL_WITH(VALUE_COLUMN), KVCTL_WITH(CHARSET),
+               KVCTL_WITH(LEASE_TTL), KVCTL_WITH(GATEWAY), KVCTL_WITH(SOURCE_PASSWORD_FILE),
+               KVCTL_WITH(GATEWAY_PASSWORD_FILE)),
+     0, kvctl_run_import, "store the rows of a file: JSON, CSV, TSV, or from etcd or Consul",
+     "Detects the format, and unpacks gzip. If a file could mean two things, --format decides: "
+     "json, object, etcd, consul, csv, comma, semicolon, tsv, plain-tsv or quoted-tsv. A table "
+     "needs a header with the columns key and value; for other names "
      "use --key-column and --value-column, which take numbers if there is no header. Values stay "
      "text, and the last row of a key wins. The import is not atomic, and can be repeated after an "
      "interruption. Each row that is not stored is named by its line, and makes the exit code 1. "
      "--dry-run only reads the file.\n"
      "\n"
      "redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE] copies a running Redis through a gateway, "
-     "with "
-     "its types, databases and expiry times. Stop its writers first.\n"
+     "with its types, databases and expiry times. Stop its writers first. With a password from a "
+     "file or the environment, write redis://USER@HOST.\n"
      "\n"
      "  kvctl import all.jsonl\n"
      "  kvctl import people.csv --key-column id --value-column name --dry-run\n"
-     "  etcdctl get --prefix '' -o json | kvctl import -\n"
+     "  etcdctl get --prefix '' -w json | kvctl import - --lease-ttl 10m\n"
      "  kvctl import redis://old.example.org --gateway redis://127.0.0.1:6379\n"},
     {"pipe", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(STRICT)), 0, kvctl_run_pipe,
      "run JSON operations from stdin concurrently, one per line",

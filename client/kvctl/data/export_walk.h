@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* export_walk: the rows that 'kvctl export' writes, from one snapshot. [gate.md, R39]
  *
- * A prefix selects keys in every Redis database. The record and the pages of a paged collection come
+ * A prefix selects keys in every Redis database. The record and pages of a paged collection come
  * directly before its head. Pages that no head reaches, and the gateway's transient keys, are left
  * out. */
 #ifndef CLIENT_KVCTL_DATA_EXPORT_WALK_H
@@ -20,7 +20,7 @@ typedef bool (*kvctl_export_sink)(void *context, kv_bytes key, kv_bytes value,
                                   struct kvctl_life life);
 
 /* Give all rows of the prefix to the sink. A failure has been reported, but a stop by the sink is
- * no failure. *ret_damaged counts the collections that lack pages in the cluster; each was named. */
+ * no failure. *ret_damaged counts the collections that lack pages; each was named. */
 enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client *client,
                                   kv_bytes prefix, kvctl_export_sink sink, void *context,
                                   uint64_t *ret_damaged);

@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #define WINDOW_ROWS  8192
@@ -64,6 +65,7 @@ struct import {
     struct kvctl_transfer progress;
     struct window *filling, *flying;
     uint64_t stored, kept, failed;
+    uint64_t expired; /* rows whose date had passed when they were read */
     struct failures failures;
     kv_status stop; /* not OK: the cluster takes no more */
 };
@@ -102,6 +104,13 @@ static void fail_row(struct import *import, uint64_t line, uint64_t item, const 
         (void)snprintf(failures->why, sizeof failures->why, "%s", why);
     }
     failures->last = line;
+}
+
+static void warn(void *context, const char *text)
+{
+    struct import *import = context;
+    kvctl_transfer_clear(&import->progress);
+    kvctl_warn(import->options, "import: %s: %s", import->name, text);
 }
 
 /* ---- Storing a window ---- */
@@ -325,6 +334,21 @@ static void add_row(struct import *import, const struct rows_row *row)
 
 /* ---- The command ---- */
 
+static void take_row(struct import *import, const struct rows_row *row)
+{
+    if (paged_import_take(&import->collections, row)) {
+        return;
+    }
+    if (row->expires_at_ms != 0 && row->expires_at_ms / 1000 < time(NULL)) {
+        import->expired++;
+    }
+    if (import->client == NULL) {
+        import->stored++;
+    } else {
+        add_row(import, row);
+    }
+}
+
 static void store_collections(struct import *import)
 {
     struct paged_outcome outcome;
@@ -356,12 +380,8 @@ static enum rows_found read_all(struct import *import)
            ((found = rows_next(rows)) == ROWS_ROW || found == ROWS_BAD_ROW)) {
         if (found == ROWS_BAD_ROW) {
             fail_row(import, rows->row.line, rows->row.item, rows->why);
-        } else if (paged_import_take(&import->collections, &rows->row)) {
-            /* It is counted with its collection. */
-        } else if (import->client == NULL) {
-            import->stored++;
         } else {
-            add_row(import, &rows->row);
+            take_row(import, &rows->row);
         }
         kvctl_transfer_tell(&import->progress, import->stored + import->kept, rows->bytes_read);
         found = ROWS_ROW;
@@ -430,6 +450,15 @@ static enum kvctl_exit run(struct import *import)
                      : kvctl_fail(options, KVCTL_EXIT_USAGE, "import: %s: %s", import->name,
                                   import->rows.why);
     }
+    if (!began && import->collections.unused == 0) {
+        warn(import, "it has no rows");
+    }
+    if (import->expired > 0) {
+        kvctl_warn(options,
+                   "import: %s: rows whose " ROWS_EXPIRES " has passed, so that their keys do not "
+                   "exist: %" PRIu64 "; it is a Unix time in milliseconds",
+                   import->name, import->expired);
+    }
     return import->failed == 0 ? KVCTL_EXIT_OK : KVCTL_EXIT_FAILURE;
 }
 
@@ -447,6 +476,21 @@ static enum kvctl_exit connect_to(struct import *import)
                            : kvctl_fail_status(import->options, import->client, status, "import");
 }
 
+/* The path may be a mistyped address, whose password must not be shown. */
+static enum kvctl_exit fail_to_open(const struct kvctl_options *options, const char *path)
+{
+    const char *why = strerror(errno);
+    const char *colon = strchr(path, ':');
+    const char *at = colon == NULL ? NULL : strrchr(colon, '@');
+    if (at != NULL || strstr(path, "://") != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "import: cannot read %s%s: %s; the address of a Redis or Valkey server "
+                          "begins with redis://",
+                          at == NULL ? "" : "***", at == NULL ? path : at, why);
+    }
+    return kvctl_fail(options, KVCTL_EXIT_USAGE, "import: cannot read %s: %s", path, why);
+}
+
 enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
                                  const struct kvctl_options *options)
 {
@@ -454,15 +498,16 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
     if (kvctl_is_redis_url(path)) {
         return kvctl_import_redis(options, path);
     }
-    if (options->gateway != NULL) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "import: --gateway needs a redis:// source");
+    if (options->gateway != NULL || options->source_password_file != NULL ||
+        options->gateway_password_file != NULL) {
+        return kvctl_fail(options, KVCTL_EXIT_USAGE,
+                          "import: --gateway and the password files need a redis:// source");
     }
     const bool is_stdin = strcmp(path, "-") == 0;
     const int descriptor = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     struct stat file;
     if (descriptor < 0 || fstat(descriptor, &file) != 0) {
-        return kvctl_fail(options, KVCTL_EXIT_USAGE, "import: cannot read %s: %s", path,
-                          strerror(errno));
+        return fail_to_open(options, path);
     }
     struct import import = {.options = options,
                             .name = is_stdin ? "stdin" : path,
@@ -471,6 +516,9 @@ enum kvctl_exit kvctl_run_import(const struct kvctl_command *command,
                                      .format = options->format,
                                      .key_column = options->key_column,
                                      .value_column = options->value_column,
+                                     .charset = options->charset,
+                                     .lease_ttl_ms = (uint32_t)options->lease_ttl_ms,
+                                     .warn = warn,
                                      .before_waiting = flush_all,
                                      .context = &import},
                             .filling = kv_alloc_zero(1, sizeof(struct window)),

@@ -6,7 +6,7 @@
  * is not there. So they wait in a temporary file until the input has ended. Each collection is then
  * written as a gateway writes a new one: under a new generation, staged, and with its head last.
  *
- * Memory grows by about 50 bytes for each page, and by its key and 100 bytes for each collection. */
+ * Memory grows by about 50 bytes per page, and by its key and 100 bytes per collection. */
 #ifndef CLIENT_KVCTL_DATA_IMPORT_PAGED_H
 #define CLIENT_KVCTL_DATA_IMPORT_PAGED_H
 
@@ -38,7 +38,7 @@ bool paged_import_take(struct paged_import *import, const struct rows_row *row);
 struct paged_outcome {
     uint64_t line, item; /* of the head */
     uint64_t rows;       /* the head, and the record and the pages that it has used */
-    /* KV_OK, KV_EXISTS with if_absent, or the cluster's failure. KV_INVALID: `why` has the cause. */
+    /* KV_OK, KV_EXISTS with if_absent, or the cluster's failure. KV_INVALID: see `why`. */
     kv_status status;
     char why[400];
 };

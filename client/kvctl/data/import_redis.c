@@ -3,24 +3,18 @@
  * the commands of its type, and pipelines the commands that build the key anew. */
 #include "client/kvctl/data/import_redis.h"
 
-#include <ctype.h>
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/gate/redis/pages/names.h"
 #include "client/kvctl/cli/target.h"
+#include "client/kvctl/data/redis_link.h"
 #include "client/kvctl/data/transfer.h"
-#include "multicast/file/file.h"
 
-#define SCHEME             "redis://"
-#define DEFAULT_PORT       6379
-#define URL_BYTES_MAX      1024
 #define TIMEOUT_MS_DEFAULT 60000
-
-/* Redis has 16 unless it is configured otherwise. */
-#define DATABASES_MAX 1024
 
 /* Of one read at the source. */
 #define PAGE_KEYS  500
@@ -32,106 +26,55 @@
 #define COMMAND_BYTES_MAX (2 * 1024 * 1024)
 #define PENDING_MAX       1000
 
+/* A collection whose key exists at the gateway is built under that key and this suffix, so that a
+ * failure leaves the old value alone. A longer name could not have pages. */
+#define STAGING_SUFFIX       ".kvctl-import"
+#define STAGED_KEY_BYTES_MAX (KV_KEY_BYTES_MAX - REDIS_PAGE_FRONT - strlen(STAGING_SUFFIX))
+
 /* Failed keys that are named. */
 #define NAMED_MAX 20
-
-struct end {
-    const char *role;
-    char url[URL_BYTES_MAX];
-    const char *host, *user, *password; /* the last two may be NULL */
-    long port, database;                /* database -1: not given */
-    redisContext *context;
-};
 
 struct key {
     kv_slice name;
     char type[16];
     int64_t ttl_ms;
-    bool begun;          /* it has been deleted at the gateway */
+    uint64_t read_us;    /* when ttl_ms was read; the clocks of the two ends may differ */
+    bool staged;         /* it is built under another name */
+    bool begun;          /* that name, or else the key, has been deleted at the gateway */
     bool absent, failed; /* absent: it has expired or was deleted meanwhile */
 };
 
 struct copy {
     const struct kvctl_options *options;
-    struct end source, gateway; /* with --dry-run the latter has no context */
-    enum kvctl_exit code;       /* not OK: it has stopped, and said why */
+    struct redis_end source, gateway; /* with --dry-run the latter has no context */
+    enum kvctl_exit code;             /* not OK: it has stopped, and said why */
     long database;
     uint64_t copied, failed;
     struct kvctl_transfer progress;
     struct kv_buffer words; /* of the next command, as RESP */
     size_t word_count;
+    struct kv_buffer target;
+    bool ignores_field_expiry; /* the source does not know HPTTL, or refuses it */
     struct key *pending[PENDING_MAX];
     size_t pending_count, pending_bytes;
 };
 
-bool kvctl_is_redis_url(const char *source)
-{
-    return strncmp(source, SCHEME, strlen(SCHEME)) == 0 ||
-           strncmp(source, "rediss://", strlen("rediss://")) == 0;
-}
-
 /* ---- Connections ---- */
 
-static char *percent_decode(char *text)
+static kv_slice slice_of(const redisReply *reply)
 {
-    char *to = text;
-    for (const char *from = text; *from != '\0'; from++) {
-        if (from[0] == '%' && isxdigit((unsigned char)from[1]) &&
-            isxdigit((unsigned char)from[2])) {
-            *to++ = (char)strtol((char[]){from[1], from[2], '\0'}, NULL, 16);
-            from += 2;
-        } else {
-            *to++ = *from;
-        }
-    }
-    *to = '\0';
-    return text;
+    return kv_slice_of(reply->str, reply->str == NULL ? 0 : reply->len);
 }
 
-/* Cut a text at a separator, and read the number after it, if there is one. */
-static bool take_number(char *separator, long most, long *ret)
+/* Whether the reply, which may be NULL, is an error that begins with this text. */
+static bool is_error(const redisReply *reply, const char *front)
 {
-    char *end = NULL;
-    if (separator == NULL) {
-        return true;
-    }
-    *separator++ = '\0';
-    if (*separator != '\0') {
-        *ret = strtol(separator, &end, 10);
-    }
-    return end == NULL || (*end == '\0' && *ret >= 0 && *ret <= most);
+    return reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+           strncmp(reply->str, front, strlen(front)) == 0;
 }
 
-/* redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE] */
-static bool parse_url(const char *url, struct end *ret)
-{
-    if (strncmp(url, SCHEME, strlen(SCHEME)) != 0 || strlen(url) >= sizeof ret->url) {
-        return false;
-    }
-    snprintf(ret->url, sizeof ret->url, "%s", url + strlen(SCHEME));
-    char *at = strrchr(ret->url, '@'), *host = at == NULL ? ret->url : at + 1;
-    if (at != NULL) {
-        *at = '\0';
-        char *colon = strchr(ret->url, ':');
-        ret->password = percent_decode(colon == NULL ? ret->url : colon + 1);
-        if (colon != NULL && colon != ret->url) {
-            *colon = '\0';
-            ret->user = percent_decode(ret->url);
-        }
-    }
-    char *bracket = host[0] == '[' ? strchr(host, ']') : NULL;
-    ret->host = host + (bracket != NULL);
-    ret->port = DEFAULT_PORT;
-    ret->database = -1;
-    if (bracket != NULL) {
-        *bracket = '\0';
-        host = bracket + 1;
-    }
-    return take_number(strchr(host, '/'), DATABASES_MAX, &ret->database) &&
-           take_number(strchr(host, ':'), UINT16_MAX, &ret->port) && ret->host[0] != '\0';
-}
-
-static void stop(struct copy *copy, const struct end *end, enum kvctl_exit code, const char *why)
+static void stop(struct copy *copy, const struct redis_end *end, enum kvctl_exit code,
+                 const char *why)
 {
     if (copy->code == KVCTL_EXIT_OK) {
         kvctl_transfer_clear(&copy->progress);
@@ -141,7 +84,7 @@ static void stop(struct copy *copy, const struct end *end, enum kvctl_exit code,
 }
 
 /* NULL: the import has stopped. */
-static redisReply *receive(struct copy *copy, const struct end *end)
+static redisReply *receive(struct copy *copy, const struct redis_end *end)
 {
     void *reply = NULL;
     if (copy->code == KVCTL_EXIT_OK && redisGetReply(end->context, &reply) != REDIS_OK) {
@@ -151,7 +94,7 @@ static redisReply *receive(struct copy *copy, const struct end *end)
 }
 
 /* With the format of hiredis. No other reply of that end may be outstanding. */
-static redisReply *ask(struct copy *copy, const struct end *end, const char *format, ...)
+static redisReply *ask(struct copy *copy, const struct redis_end *end, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -161,7 +104,8 @@ static redisReply *ask(struct copy *copy, const struct end *end, const char *for
 }
 
 /* Stop unless the reply has this type. It is freed then. */
-static redisReply *require(struct copy *copy, const struct end *end, redisReply *reply, int type)
+static redisReply *require(struct copy *copy, const struct redis_end *end, redisReply *reply,
+                           int type)
 {
     if (reply == NULL || reply->type == type) {
         return reply;
@@ -172,8 +116,71 @@ static redisReply *require(struct copy *copy, const struct end *end, redisReply 
     return NULL;
 }
 
-/* Keys are deleted at the gateway before they are built, so the two ends must not be one store. */
-static void connect_to(struct copy *copy, struct end *end)
+/* A field of XINFO or HELLO. NULL: this version of Redis has none. */
+static const redisReply *field_of(const redisReply *info, const char *name)
+{
+    for (size_t i = 0; i + 1 < info->elements; i += 2) {
+        if (kv_slice_equal(slice_of(info->element[i]), kv_slice_of_text(name))) {
+            return info->element[i + 1];
+        }
+    }
+    return NULL;
+}
+
+/* A server that does not know AUTH repeats the password in its error. */
+static void log_in(struct copy *copy, const struct redis_end *end)
+{
+    redisReply *reply = end->user == NULL ? ask(copy, end, "AUTH %s", end->password)
+                                          : ask(copy, end, "AUTH %s %s", end->user, end->password);
+    if (is_error(reply, "ERR unknown command")) {
+        stop(copy, end, KVCTL_EXIT_FAILURE, "it does not know AUTH; give no password");
+    }
+    freeReplyObject(require(copy, end, reply, REDIS_REPLY_STATUS));
+}
+
+/* For a user who may not run INFO. HELLO needs no permission, but came only with Redis 6. */
+static bool hello_says_cluster(struct copy *copy)
+{
+    redisReply *hello = ask(copy, &copy->source, "HELLO 2");
+    const redisReply *mode = hello == NULL ? NULL : field_of(hello, "mode");
+    const bool cluster =
+        mode != NULL && kv_slice_equal(slice_of(mode), kv_slice_of_text("cluster"));
+    freeReplyObject(hello);
+    return cluster;
+}
+
+/* Keys are replaced at the gateway, so the two ends must not be one store. A kvgate answers INFO to
+ * every user, so a source that refuses it is none. */
+static void check_kind(struct copy *copy, const struct redis_end *end)
+{
+    const bool is_source = end == &copy->source;
+    redisReply *info = ask(copy, end, "INFO server");
+    bool cluster = false;
+    if (is_source && (is_error(info, "NOPERM") || is_error(info, "ERR"))) {
+        cluster = hello_says_cluster(copy);
+    } else {
+        info = require(copy, end, info, REDIS_REPLY_STRING);
+        const char *text = info == NULL ? "" : info->str;
+        if (info != NULL && (strstr(text, "kvgate_version:") != NULL) == is_source) {
+            stop(copy, end, KVCTL_EXIT_USAGE,
+                 is_source ? "it is a kvgate; copy a cluster with 'kvctl backup'"
+                           : "it is not a kvgate");
+        }
+        /* Valkey has renamed the field. */
+        cluster = strstr(text, "redis_mode:cluster") != NULL ||
+                  strstr(text, "server_mode:cluster") != NULL;
+    }
+    if (cluster && copy->code == KVCTL_EXIT_OK) {
+        kvctl_warn(
+            copy->options,
+            "import: %s:%ld is one node of a Redis Cluster, and has only a part of its keys; "
+            "import each master",
+            end->host, end->port);
+    }
+    freeReplyObject(info);
+}
+
+static void connect_to(struct copy *copy, struct redis_end *end)
 {
     const uint64_t ms = kvctl_timeout_ms(copy->options, TIMEOUT_MS_DEFAULT);
     const struct timeval timeout = {(time_t)(ms / 1000), (suseconds_t)(ms % 1000 * 1000)};
@@ -185,62 +192,9 @@ static void connect_to(struct copy *copy, struct end *end)
         return;
     }
     if (end->password != NULL) {
-        redisReply *reply = end->user == NULL
-                                ? ask(copy, end, "AUTH %s", end->password)
-                                : ask(copy, end, "AUTH %s %s", end->user, end->password);
-        freeReplyObject(require(copy, end, reply, REDIS_REPLY_STATUS));
+        log_in(copy, end);
     }
-    redisReply *info = require(copy, end, ask(copy, end, "INFO server"), REDIS_REPLY_STRING);
-    if (info != NULL && (strstr(info->str, "kvgate_version:") != NULL) != (end == &copy->gateway)) {
-        stop(copy, end, KVCTL_EXIT_USAGE,
-             end == &copy->gateway ? "it is not a kvgate"
-                                   : "it is a kvgate; copy a cluster with 'kvctl backup'");
-    } else if (info != NULL && strstr(info->str, "redis_mode:cluster") != NULL) {
-        kvctl_warn(copy->options, "import: %s is one node of a Redis Cluster; import each master",
-                   end->host);
-    }
-    freeReplyObject(info);
-}
-
-/* Of a file of the local cluster's gateway: the line after `front`. Empty: there is none. */
-static void read_gate_file(const struct kvctl_options *options, const char *name, const char *front,
-                           char ret[URL_BYTES_MAX / 4])
-{
-    const char *cluster = options->cluster != NULL ? options->cluster : getenv("KV_CLUSTER");
-    struct file_path path;
-    struct kv_buffer text = {0};
-    cluster = cluster == NULL || cluster[0] == '\0' ? "kv-cluster" : cluster;
-    const char *file = strstr(cluster, KVCTL_FILE_NAME);
-    const int size = (int)(file == NULL ? strlen(cluster) : (size_t)(file - cluster));
-    snprintf(path.text, sizeof path.text, "%.*s%sgate/%s", size, cluster, size == 0 ? "" : "/",
-             name);
-    (void)file_load(NULL, path.text, URL_BYTES_MAX / 4, &text, NULL);
-    kv_buffer_append(&text, "", 1);
-    const char *line = (const char *)text.data;
-    line = strncmp(line, front, strlen(front)) == 0 ? line + strlen(front) : "";
-    snprintf(ret, URL_BYTES_MAX / 4, "%.*s", (int)strcspn(line, "\n"), line);
-    kv_buffer_close(&text);
-}
-
-static enum kvctl_exit find_gateway(const struct kvctl_options *options, struct end *ret)
-{
-    char address[URL_BYTES_MAX / 4], password[URL_BYTES_MAX / 4], url[URL_BYTES_MAX];
-    if (options->gateway == NULL) {
-        read_gate_file(options, "addresses", "redis ", address);
-        read_gate_file(options, "password", "", password);
-        if (address[0] == '\0' || options->endpoints != NULL) {
-            return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                              "import: there is no local cluster with a gateway; give --gateway "
-                              "redis://HOST:PORT");
-        }
-        snprintf(url, sizeof url, SCHEME "%s%s%s%s", password[0] == '\0' ? "" : "gate:", password,
-                 password[0] == '\0' ? "" : "@", address);
-    }
-    return parse_url(options->gateway == NULL ? url : options->gateway, ret)
-               ? KVCTL_EXIT_OK
-               : kvctl_fail(options, KVCTL_EXIT_USAGE,
-                            "import: --gateway must be redis://[USER:PASSWORD@]HOST[:PORT]; "
-                            "TLS is not supported");
+    check_kind(copy, end);
 }
 
 /* ---- Writing ---- */
@@ -300,9 +254,13 @@ static void add_number(struct copy *copy, long long number)
     add_text(copy, text);
 }
 
-static kv_slice slice_of(const redisReply *reply)
+/* The name under which the key is being built. It lasts until the next call. */
+static kv_slice target_of(struct copy *copy, const struct key *key)
 {
-    return kv_slice_of(reply->str, reply->str == NULL ? 0 : reply->len);
+    kv_buffer_clear(&copy->target);
+    kv_buffer_append(&copy->target, key->name.data, key->name.size);
+    kv_buffer_append(&copy->target, STAGING_SUFFIX, key->staged ? strlen(STAGING_SUFFIX) : 0);
+    return kv_buffer_slice(&copy->target);
 }
 
 /* Send a command on a key, with the words that were added if it takes them. */
@@ -311,7 +269,7 @@ static void append(struct copy *copy, struct key *key, const char *name, bool ta
     struct kv_buffer bytes = {0};
     add_head(&bytes, '*', 2 + (takes_words ? copy->word_count : 0));
     add_bulk(&bytes, kv_slice_of_text(name));
-    add_bulk(&bytes, key->name);
+    add_bulk(&bytes, target_of(copy, key));
     if (takes_words) {
         kv_buffer_append(&bytes, copy->words.data, copy->words.size);
         copy->words.size = copy->word_count = 0;
@@ -345,7 +303,8 @@ static bool is_array(struct copy *copy, struct key *key, const redisReply *reply
     if (reply != NULL && (reply->type != REDIS_REPLY_ARRAY || reply->elements < least)) {
         fail_key(copy, key, reply->type == REDIS_REPLY_ERROR ? reply->str : "unexpected reply");
     }
-    return reply != NULL && !key->failed && !kvctl_interrupted();
+    key->failed |= reply == NULL || kvctl_interrupted(); /* The import says why it stops. */
+    return !key->failed;
 }
 
 struct type {
@@ -353,6 +312,45 @@ struct type {
     size_t width;                  /* words per item */
     bool swapped;                  /* the command that adds an item takes its second word first */
 };
+
+/* Since Redis 7.4 and Valkey 9, a field of a hash may expire. `items` has fields and values. */
+static void check_field_expiry(struct copy *copy, struct key *key, const redisReply *items)
+{
+    const size_t count = items->elements / 2;
+    struct kv_buffer command = {0};
+    char digits[32];
+    if (count == 0 || copy->ignores_field_expiry) {
+        return;
+    }
+    (void)snprintf(digits, sizeof digits, "%zu", count);
+    add_head(&command, '*', 4 + count);
+    add_bulk(&command, kv_slice_of_text("HPTTL"));
+    add_bulk(&command, key->name);
+    add_bulk(&command, kv_slice_of_text("FIELDS"));
+    add_bulk(&command, kv_slice_of_text(digits));
+    for (size_t i = 0; i < count; i++) {
+        add_bulk(&command, slice_of(items->element[2 * i]));
+    }
+    (void)redisAppendFormattedCommand(copy->source.context, (char *)command.data, command.size);
+    kv_buffer_close(&command);
+    redisReply *reply = receive(copy, &copy->source);
+    copy->ignores_field_expiry = is_error(reply, "ERR unknown") || is_error(reply, "NOPERM");
+    if (is_error(reply, "NOPERM")) {
+        kvctl_warn(copy->options,
+                   "import: the source refuses HPTTL, so hash fields that expire "
+                   "are copied without their expiry; allow that command to find them");
+    }
+    if (!copy->ignores_field_expiry && is_array(copy, key, reply, 0)) {
+        for (size_t i = 0; i < reply->elements; i++) {
+            if (reply->element[i]->integer >= 0) {
+                fail_key(copy, key,
+                         "fields of the hash expire, which is not supported; remove their expiry "
+                         "with HPERSIST, or let the whole key expire");
+            }
+        }
+    }
+    freeReplyObject(reply);
+}
 
 static void copy_collection(struct copy *copy, struct key *key, const struct type *type)
 {
@@ -366,6 +364,10 @@ static void copy_collection(struct copy *copy, struct key *key, const struct typ
                                       key->name.data, key->name.size, cursor, PART_ITEMS);
         more = is_array(copy, key, reply, type->scan == NULL ? 0 : 2);
         const redisReply *items = !more || type->scan == NULL ? reply : reply->element[1];
+        if (more && strcmp(type->name, "hash") == 0) {
+            check_field_expiry(copy, key, items);
+            more = !key->failed;
+        }
         for (size_t i = 0; more && i + type->width <= items->elements; i += type->width) {
             for (size_t word = 0; word < type->width; word++) {
                 add_word(copy, slice_of(items->element[i + (type->swapped ? 1 - word : word)]));
@@ -382,30 +384,35 @@ static void copy_collection(struct copy *copy, struct key *key, const struct typ
             more && (type->scan == NULL ? items->elements == PART_ITEMS : strcmp(cursor, "0") != 0);
         freeReplyObject(reply);
     }
-    if (copy->word_count > 0) {
+    if (copy->word_count > 0 && !key->failed) {
         write_part(copy, key, type->add);
     }
+    copy->words.size = copy->word_count = 0;
 }
 
-/* A field of XINFO. NULL: this version of Redis has none. */
-static const redisReply *field_of(const redisReply *info, const char *name)
+static redisReply *ask_stream_info(struct copy *copy, const struct key *key)
 {
-    for (size_t i = 0; i + 1 < info->elements; i += 2) {
-        if (kv_slice_equal(slice_of(info->element[i]), kv_slice_of_text(name))) {
-            return info->element[i + 1];
-        }
+    return ask(copy, &copy->source, "XINFO STREAM %b", key->name.data, key->name.size);
+}
+
+/* This comes before the first write, so that nothing is copied in vain. */
+static void check_groups(struct copy *copy, struct key *key)
+{
+    redisReply *info = ask_stream_info(copy, key);
+    const redisReply *groups = is_array(copy, key, info, 0) ? field_of(info, "groups") : NULL;
+    if (groups != NULL && groups->integer > 0) {
+        fail_key(copy, key, "the stream has consumer groups, which are not supported");
     }
-    return NULL;
+    freeReplyObject(info);
 }
 
 static void copy_counters(struct copy *copy, struct key *key)
 {
-    redisReply *info = ask(copy, &copy->source, "XINFO STREAM %b", key->name.data, key->name.size);
+    redisReply *info = ask_stream_info(copy, key);
     const redisReply *last =
         is_array(copy, key, info, 0) ? field_of(info, "last-generated-id") : NULL;
     if (last != NULL) {
-        const redisReply *added = field_of(info, "entries-added"),
-                         *groups = field_of(info, "groups");
+        const redisReply *added = field_of(info, "entries-added");
         const redisReply *deleted = field_of(info, "max-deleted-entry-id");
         if (!key->begun) { /* the only way to make an empty stream */
             for (const char *const *word =
@@ -423,9 +430,6 @@ static void copy_counters(struct copy *copy, struct key *key)
             add_word(copy, slice_of(deleted));
         }
         write_part(copy, key, "XSETID");
-        if (groups != NULL && groups->integer > 0) {
-            fail_key(copy, key, "the stream has consumer groups, which are not supported");
-        }
     }
     freeReplyObject(info);
 }
@@ -434,7 +438,8 @@ static void copy_counters(struct copy *copy, struct key *key)
 static void copy_stream(struct copy *copy, struct key *key)
 {
     char from[64] = "-";
-    for (bool more = true; more;) {
+    check_groups(copy, key);
+    for (bool more = !key->failed; more;) {
         redisReply *reply = ask(copy, &copy->source, "XRANGE %b %s + COUNT %d", key->name.data,
                                 key->name.size, from, PART_ITEMS);
         more = is_array(copy, key, reply, 0);
@@ -454,14 +459,28 @@ static void copy_stream(struct copy *copy, struct key *key)
         more = more && reply->elements == PART_ITEMS;
         freeReplyObject(reply);
     }
-    copy_counters(copy, key);
+    if (!key->failed) {
+        copy_counters(copy, key);
+    }
 }
 
+/* At least 1, because SET refuses less. */
+static int64_t ttl_left_ms(const struct key *key)
+{
+    const int64_t left_ms = key->ttl_ms - (int64_t)(kv_now_us() - key->read_us) / 1000;
+    return left_ms > 0 ? left_ms : 1;
+}
+
+/* One command sets value and expiry, so a string that is refused changes neither. */
 static void copy_string(struct copy *copy, struct key *key)
 {
     redisReply *reply = ask(copy, &copy->source, "GET %b", key->name.data, key->name.size);
     if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
         add_word(copy, slice_of(reply));
+        if (key->ttl_ms >= 0) {
+            add_text(copy, "PX");
+            add_number(copy, ttl_left_ms(key));
+        }
         write_part(copy, key, "SET");
     } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
         fail_key(copy, key, reply->str);
@@ -469,8 +488,12 @@ static void copy_string(struct copy *copy, struct key *key)
     freeReplyObject(reply);
 }
 
-/* The time to live was read at `read_us`. It is relative, so the clocks of the two ends may differ. */
-static void copy_key(struct copy *copy, struct key *key, uint64_t read_us)
+static bool is_string(const struct key *key)
+{
+    return strcmp(key->type, "string") == 0;
+}
+
+static void copy_key(struct copy *copy, struct key *key)
 {
     static const struct type types[] = {{"hash", "HSCAN", "HSET", 2, false},
                                         {"set", "SSCAN", "SADD", 1, false},
@@ -483,7 +506,7 @@ static void copy_key(struct copy *copy, struct key *key, uint64_t read_us)
     }
     if (type->name != NULL) {
         copy_collection(copy, key, type);
-    } else if (strcmp(key->type, "string") == 0) {
+    } else if (is_string(key)) {
         copy_string(copy, key);
     } else if (strcmp(key->type, "stream") == 0) {
         copy_stream(copy, key);
@@ -491,13 +514,71 @@ static void copy_key(struct copy *copy, struct key *key, uint64_t read_us)
         fail_key(copy, key, "its type belongs to a module, which the gateway does not have");
     }
     key->absent = !key->begun;
-    if (key->ttl_ms >= 0 && key->begun) {
-        add_number(copy, key->ttl_ms - (int64_t)(kv_now_us() - read_us) / 1000);
+    if (key->ttl_ms >= 0 && key->begun && !is_string(key)) {
+        add_number(copy, ttl_left_ms(key));
         append(copy, key, "PEXPIRE", /* takes_words */ true);
     }
 }
 
-/* A collection that has failed is deleted, because a part of it would pass for the whole. */
+static bool can_stage(const struct copy *copy, const struct key *key)
+{
+    return copy->gateway.context != NULL && !is_string(key) &&
+           key->name.size <= STAGED_KEY_BYTES_MAX;
+}
+
+/* Stage the collections whose keys exist at the gateway. */
+static void choose_staged(struct copy *copy, struct key *keys, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (can_stage(copy, &keys[i])) {
+            (void)redisAppendCommand(copy->gateway.context, "EXISTS %b", keys[i].name.data,
+                                     keys[i].name.size);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (can_stage(copy, &keys[i])) {
+            redisReply *reply = receive(copy, &copy->gateway);
+            keys[i].staged = reply != NULL && reply->integer > 0;
+            freeReplyObject(reply);
+        }
+    }
+}
+
+static bool awaits_rename(const struct key *key)
+{
+    return key->staged && key->begun && !key->failed;
+}
+
+/* Give the staged collections their names. One may be too large for RENAME. Since the gateway has
+ * just accepted all of it, it is then copied again, directly over the old value. */
+static void rename_staged(struct copy *copy, struct key *keys, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (awaits_rename(&keys[i])) {
+            const kv_slice target = target_of(copy, &keys[i]);
+            (void)redisAppendCommand(copy->gateway.context, "RENAME %b %b", target.data,
+                                     target.size, keys[i].name.data, keys[i].name.size);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (awaits_rename(&keys[i])) {
+            redisReply *reply = receive(copy, &copy->gateway);
+            keys[i].staged = is_error(reply, "");
+            freeReplyObject(reply);
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (awaits_rename(&keys[i])) {
+            append(copy, &keys[i], "DEL", /* takes_words */ false);
+            keys[i].staged = false;
+            keys[i].begun = false;
+            copy_key(copy, &keys[i]);
+        }
+    }
+    drain(copy);
+}
+
+/* What was built of a failed collection is deleted, because a part would pass for the whole. */
 static void copy_page(struct copy *copy, const redisReply *names)
 {
     struct key *keys = kv_alloc_zero(names->elements + 1, sizeof *keys);
@@ -514,17 +595,19 @@ static void copy_page(struct copy *copy, const redisReply *names)
             require(copy, &copy->source, receive(copy, &copy->source), REDIS_REPLY_INTEGER);
         snprintf(key->type, sizeof key->type, "%s", type == NULL ? "none" : type->str);
         key->ttl_ms = ttl == NULL ? -1 : ttl->integer;
+        key->read_us = kv_now_us();
         freeReplyObject(type);
         freeReplyObject(ttl);
     }
-    const uint64_t read_us = kv_now_us();
+    choose_staged(copy, keys, names->elements);
     for (struct key *key = keys; key < end && copy->code == KVCTL_EXIT_OK; key++) {
-        copy_key(copy, key, read_us);
+        copy_key(copy, key);
     }
     drain(copy);
+    rename_staged(copy, keys, names->elements);
     for (struct key *key = keys; key < end; key++) {
         copy->copied += !key->absent && !key->failed;
-        if (key->failed && key->begun && strcmp(key->type, "string") != 0) {
+        if (key->failed && key->begun && !is_string(key)) {
             append(copy, key, "DEL", /* takes_words */ false);
         }
     }
@@ -567,13 +650,13 @@ static void copy_databases(struct copy *copy)
 {
     const long given = copy->source.database;
     for (copy->database = given < 0 ? 0 : given;
-         copy->code == KVCTL_EXIT_OK && copy->database <= (given < 0 ? DATABASES_MAX : given);
+         copy->code == KVCTL_EXIT_OK &&
+         copy->database <= (given < 0 ? REDIS_SOURCE_DATABASES_MAX : given);
          copy->database++) {
         if (copy->database > 0) {
             redisReply *reply = ask(copy, &copy->source, "SELECT %ld", copy->database);
             /* After NOPERM, BUSY or LOADING there may well be more databases. */
-            const bool ends = given < 0 && reply != NULL && reply->type == REDIS_REPLY_ERROR &&
-                              strncmp(reply->str, "ERR", strlen("ERR")) == 0;
+            const bool ends = given < 0 && is_error(reply, "ERR");
             freeReplyObject(ends ? reply : require(copy, &copy->source, reply, REDIS_REPLY_STATUS));
             if (ends) {
                 return;
@@ -604,20 +687,20 @@ static enum kvctl_exit report(const struct copy *copy)
 static enum kvctl_exit prepare(struct copy *copy, const char *source)
 {
     const struct kvctl_options *options = copy->options;
-    if (!parse_url(source, &copy->source)) {
-        return kvctl_fail(
-            options, KVCTL_EXIT_USAGE,
-            "import: the source must be redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]; "
-            "TLS is not supported");
+    enum kvctl_exit code = redis_link_find_source(options, source, &copy->source);
+    if (code != KVCTL_EXIT_OK) {
+        return code;
     }
     if (kvctl_given(options, KVCTL_OPTION_IF_ABSENT) || options->format != NULL ||
-        options->key_column != NULL || options->value_column != NULL) {
+        options->key_column != NULL || options->value_column != NULL || options->charset != NULL ||
+        options->lease_ttl_ms != 0) {
         return kvctl_fail(options, KVCTL_EXIT_USAGE,
-                          "import: --if-absent, --format and the columns apply only to files");
+                          "import: --if-absent, --format, --charset, --lease-ttl and the columns "
+                          "apply only to files");
     }
-    const enum kvctl_exit code = kvctl_given(options, KVCTL_OPTION_DRY_RUN)
-                                     ? KVCTL_EXIT_OK
-                                     : find_gateway(options, &copy->gateway);
+    if (!kvctl_given(options, KVCTL_OPTION_DRY_RUN)) {
+        code = redis_link_find_gateway(options, &copy->gateway);
+    }
     return code == KVCTL_EXIT_OK && copy->gateway.database >= 0 && copy->source.database < 0
                ? kvctl_fail(options, KVCTL_EXIT_USAGE,
                             "import: --gateway names a database, so the source must name one, too")
@@ -644,5 +727,6 @@ enum kvctl_exit kvctl_import_redis(const struct kvctl_options *options, const ch
     redisFree(copy.source.context);
     redisFree(copy.gateway.context);
     kv_buffer_close(&copy.words);
+    kv_buffer_close(&copy.target);
     return kvctl_flush(options, code);
 }

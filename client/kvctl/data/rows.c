@@ -1,22 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* rows: the text of the file, and which format it has. A format's `next` reads from the text that
- * is there, or says ROWS_INCOMPLETE and is called again with more. */
+/* rows: which format the text has, and what all formats share. A format's `next` reads from the
+ * text that is there, or says ROWS_INCOMPLETE and is called again with more. */
 #include "client/kvctl/data/rows.h"
 
 #include "client/format/parse.h"
-#include "client/kvctl/cli/report.h"
 #include "multicast/base/limits.h"
 
-#include <errno.h>
 #include <jansson.h>
-#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
-
-#define READ_BYTES ((size_t)64 * 1024)
 
 enum rows_found rows_say(struct rows *rows, enum rows_found found, const char *format, ...)
 {
@@ -25,6 +19,16 @@ enum rows_found rows_say(struct rows *rows, enum rows_found found, const char *f
     (void)vsnprintf(rows->why, sizeof rows->why, format, arguments);
     va_end(arguments);
     return found;
+}
+
+void rows_warn(struct rows *rows, const char *format, ...)
+{
+    char text[sizeof rows->why];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    rows->warn(rows->context, text);
 }
 
 void rows_pass(struct rows *rows, size_t size)
@@ -37,12 +41,30 @@ void rows_pass(struct rows *rows, size_t size)
     }
 }
 
+bool rows_is_named(kv_slice name, const char *text)
+{
+    return strlen(text) == name.size && strncasecmp(text, (const char *)name.data, name.size) == 0;
+}
+
+void rows_check_ignored(struct rows *rows, kv_slice name)
+{
+    static const char *const names[] = {"ttl",    "pttl",    "ttl_s",      "ttl_seconds", "expire",
+                                        "expiry", "expires", "expires_at", "expiration"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && !rows->told_of_expiry; i++) {
+        if (rows_is_named(name, names[i])) {
+            rows->told_of_expiry = true;
+            rows_warn(rows,
+                      "'%s' is ignored; a key expires only by " ROWS_TTL " or " ROWS_EXPIRES
+                      ", in milliseconds",
+                      names[i]);
+        }
+    }
+}
+
 enum rows_column rows_column_of(const struct rows *rows, kv_slice name)
 {
     enum rows_column column = ROWS_COLUMN_KEY;
-    while (column < ROWS_COLUMNS &&
-           (strlen(rows->names[column]) != name.size ||
-            strncasecmp(rows->names[column], (const char *)name.data, name.size) != 0)) {
+    while (column < ROWS_COLUMNS && !rows_is_named(name, rows->names[column])) {
         column++;
     }
     return column;
@@ -75,10 +97,14 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
         strcasecmp(word, "false") == 0) {
         return ROWS_ROW;
     }
+    if (column == ROWS_COLUMN_LEASE && rows->lease_ttl_ms != 0) {
+        rows->row.ttl_ms = rows->lease_ttl_ms;
+        return ROWS_ROW;
+    }
     if (column == ROWS_COLUMN_LEASE) {
         return rows_say(rows, ROWS_BAD_ROW,
-                        "the key belonged to a lease, which cannot be imported; remove its "
-                        "\"" ROWS_LEASE "\" to store it without one");
+                        "the key belonged to a lease, which cannot be imported; give "
+                        "--lease-ttl TIME to store such keys with that time to live");
     }
     const bool ttl = column == ROWS_COLUMN_TTL;
     if (!kvctl_integer_parse(word, &ms) || ms < 0 || (ttl && ms > KVCTL_TTL_MS_MAX)) {
@@ -93,66 +119,18 @@ enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_sl
     return ROWS_ROW;
 }
 
-/* Read until the unread text has so many bytes, or no more has arrived yet. */
-static enum rows_found fill(struct rows *rows, size_t wanted)
+bool rows_has_format(const struct rows *rows, const char *name)
 {
-    uint8_t piece[READ_BYTES];
-    memmove(rows->text.data, rows->text.data + rows->at, rows->text.size - rows->at);
-    rows->text.size -= rows->at;
-    rows->at = 0;
-    if (rows->broken) {
-        return rows_say(rows, ROWS_BAD_FILE, "the file " KVCTL_INPUT_BROKEN, rows->input.encoding);
-    }
-    for (bool first = true; !rows->ended && !rows->broken && rows->text.size < wanted;
-         first = false) {
-        const bool waits = poll(&(struct pollfd){rows->descriptor, POLLIN, 0}, 1, 0) == 0;
-        if (waits && !first && rows->next != NULL) {
-            break;
-        }
-        if (waits) {
-            rows->before_waiting(rows->context);
-        }
-        const ssize_t size = kvctl_interrupted() ? -1 : read(rows->descriptor, piece, sizeof piece);
-        if (size < 0 && (errno != EINTR || kvctl_interrupted())) {
-            return rows_say(rows, ROWS_BAD_FILE, "cannot read the file: %s", strerror(errno));
-        }
-        if (size >= 0) {
-            rows->bytes_read += (uint64_t)size;
-            rows->broken = !kvctl_input_take(&rows->input, kv_slice_of(piece, (size_t)size),
-                                             size == 0, &rows->text);
-            rows->ended = size == 0 && !rows->broken;
-        }
-    }
-    return ROWS_SKIPPED;
-}
-
-/* NULL, or what to say of a file that is not text. */
-static const char *binary_kind(kv_slice head)
-{
-    static const struct {
-        const char *magic, *advice;
-    } kinds[] = {
-        {"PK\3\4", "this is a workbook or a zip archive; save it as CSV, or unpack it"},
-        {"\xd0\xcf\x11\xe0", "this is an Excel workbook; save it as CSV"},
-        {"\x1f\x8b", "this is compressed; use: zcat FILE | kvctl import -"},
-    };
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        const size_t size = strlen(kinds[i].magic);
-        if (head.size >= size && memcmp(head.data, kinds[i].magic, size) == 0) {
-            return kinds[i].advice;
-        }
-    }
-    return memchr(head.data, '\0', head.size < 256 ? head.size : 256) == NULL
-               ? NULL
-               : "this is not text; a backup is opened by 'kvctl restore'";
+    return rows->format != NULL && strcasecmp(rows->format, name) == 0;
 }
 
 static enum rows_found begin(struct rows *rows)
 {
     static const struct {
         const char *name, *separators; /* NULL: JSON */
-    } formats[] = {{"json", NULL}, {"jsonl", NULL}, {"etcd", NULL},    {"csv", ",;\t"},
-                   {"tsv", "\t"},  {"comma", ","},  {"semicolon", ";"}};
+    } formats[] = {{"json", NULL},      {"jsonl", NULL},      {"object", NULL}, {"etcd", NULL},
+                   {"consul", NULL},    {"csv", ",;\t"},      {"comma", ","},   {"semicolon", ";"},
+                   {"plain-tsv", "\t"}, {"quoted-tsv", "\t"}, {"tsv", "\t"}};
     const char *const names[] = {rows->key_column != NULL ? rows->key_column : "key",
                                  rows->value_column != NULL ? rows->value_column : "value",
                                  ROWS_TTL,
@@ -163,24 +141,18 @@ static enum rows_found begin(struct rows *rows)
     while (rows->format != NULL && strcasecmp(rows->format, formats[format].name) != 0) {
         if (++format == sizeof formats / sizeof formats[0]) {
             return rows_say(rows, ROWS_BAD_FILE,
-                            "--format must be json, etcd, csv, tsv, comma or semicolon");
+                            "--format must be json, object, etcd, consul, csv, comma, semicolon, "
+                            "tsv, plain-tsv or quoted-tsv");
         }
     }
     memcpy(rows->names, names, sizeof names);
-    kv_buffer_reserve(&rows->text, ROWS_HEAD_BYTES);
     rows->line = 1;
-    if (fill(rows, ROWS_HEAD_BYTES) == ROWS_BAD_FILE ||
-        (rows->broken && fill(rows, 0) == ROWS_BAD_FILE)) {
+    if (rows_open_source(rows) == ROWS_BAD_FILE) {
         return ROWS_BAD_FILE;
-    }
-    rows->at = kvctl_input_mark((const char *)rows->text.data, rows->text.size);
-    if (binary_kind(rows_rest(rows)) != NULL) {
-        return rows_say(rows, ROWS_BAD_FILE, "%s", binary_kind(rows_rest(rows)));
     }
     const char *separators = rows->format != NULL ? formats[format].separators
                              : rows_is_json(rows) ? NULL
                                                   : ",;\t";
-    rows->json.etcd = strcmp(formats[format].name, "etcd") == 0;
     return separators == NULL ? rows_begin_json(rows) : rows_begin_csv(rows, separators);
 }
 
@@ -209,7 +181,7 @@ enum rows_found rows_next(struct rows *rows)
         const size_t rest = rows_rest(rows).size;
         if (found == ROWS_INCOMPLETE) {
             found = rest <= ROWS_ROW_BYTES_MAX
-                        ? fill(rows, 2 * rest + READ_BYTES)
+                        ? rows_fill(rows, 2 * rest + ROWS_READ_BYTES)
                         : rows_say(rows, ROWS_BAD_FILE,
                                    "a row is longer than %zu bytes; is a quote not closed?",
                                    ROWS_ROW_BYTES_MAX);
@@ -225,5 +197,5 @@ void rows_close(struct rows *rows)
     for (size_t i = 0; i < sizeof buffers / sizeof buffers[0]; i++) {
         kv_buffer_close(buffers[i]);
     }
-    kvctl_input_close(&rows->input);
+    rows_close_source(rows);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* rows: reads the rows of a file for 'kvctl import', in constant memory: JSON lines, a JSON array,
- * the JSON of etcdctl, CSV and TSV. docs/import.md describes the formats.
+ * a JSON object, the JSON of etcd and Consul, CSV and TSV, each also in a gzip file.
+ * docs/import.md describes the formats.
  *
  * A fault of one row leaves the others readable. A fault of the file ends the reading. */
 #ifndef CLIENT_KVCTL_DATA_ROWS_H
@@ -14,6 +15,9 @@
 
 /* The format and the header must show within so many bytes. */
 #define ROWS_HEAD_BYTES ((size_t)256 * 1024)
+
+/* Of one read from the file. */
+#define ROWS_READ_BYTES ((size_t)64 * 1024)
 
 /* Fields and columns that 'kvctl export' writes beside key and value. */
 #define ROWS_TTL     "ttl_ms"
@@ -48,11 +52,40 @@ enum rows_column {
     ROWS_COLUMNS
 };
 
-/* Zero-initialise, and set the first five fields. */
+/* The stages of the file's bytes before they are text. */
+struct rows_source {
+    struct kv_buffer packed; /* as they were read */
+    struct kv_buffer bytes;  /* unpacked, in the file's character set */
+    struct z_stream_s *gzip; /* NULL: the file is not compressed */
+    bool between_members;    /* the gzip data may end here */
+    bool holds_output;       /* zlib may give more bytes without further input */
+    bool file_ended, ended;  /* of `packed`, and of `bytes` */
+};
+
+enum rows_quotes {
+    ROWS_QUOTES_GROUP,   /* as in RFC 4180 */
+    ROWS_QUOTES_DOUBTED, /* the same, but a cell that seems to hold rows is refused */
+    ROWS_QUOTES_TEXT     /* they are characters like any other */
+};
+
+enum rows_shape {
+    ROWS_SHAPE_LINES,  /* each line is a row */
+    ROWS_SHAPE_VALUES, /* arrays of rows, or rows over several lines */
+    ROWS_SHAPE_ETCD,   /* answers of etcd, with the rows in "kvs" */
+    ROWS_SHAPE_OBJECT  /* each field of one object is a row */
+};
+
+/* Who has written the rows. etcd encodes keys and values in base64, and Consul only values. */
+enum rows_writer { ROWS_WRITER_ANY, ROWS_WRITER_ETCD, ROWS_WRITER_CONSUL };
+
+/* Zero-initialise, and set the fields up to `context`. The texts are borrowed. */
 struct rows {
     int descriptor;
     const char *format;                    /* NULL: detect it */
     const char *key_column, *value_column; /* NULL: "key" and "value" */
+    const char *charset;                   /* NULL: UTF-8, or what a byte order mark says */
+    uint32_t lease_ttl_ms;                 /* for keys that had a lease; 0: they are refused */
+    void (*warn)(void *context, const char *text); /* the file may not be read as it was meant */
     void (*before_waiting)(void *context); /* called if the descriptor has nothing to read yet */
     void *context;
 
@@ -60,6 +93,7 @@ struct rows {
     char why[400];
     uint64_t bytes_read;
 
+    struct rows_source source;
     struct kvctl_input input;
     struct kv_buffer text; /* UTF-8 */
     size_t at;             /* in it */
@@ -67,20 +101,24 @@ struct rows {
     bool ended, broken;
     enum rows_found (*next)(struct rows *rows);
     const char *names[ROWS_COLUMNS];
+    bool told_of_expiry, told_of_flags; /* each is one warning for the whole file */
 
     struct {
         char separator;
+        enum rows_quotes quotes;
+        uint64_t header_line;         /* 0: it has none */
         bool skips_spaces;            /* after a separator, because the header has them */
-        uint32_t width;               /* cells of the header; 0: it has none */
+        uint32_t width;               /* cells of the header, or of the shortest row */
         uint32_t place[ROWS_COLUMNS]; /* from 1; 0: there is no such column */
         struct kv_buffer header;      /* its text */
         struct kv_buffer bytes, ends; /* of the last record's cells; ends are size_t */
     } csv;
     struct {
-        bool lines; /* each line is a row */
-        bool etcd;
-        uint32_t depth; /* 1 within an array of rows; for etcd 1 in its object, 2 in "kvs" */
+        enum rows_shape shape;
+        enum rows_writer writer;
+        uint32_t depth; /* 1 within the array or object of rows; for etcd 2 within "kvs" */
         uint64_t items;
+        bool had_rows; /* the present answer of etcd had "kvs", or the one object has ended */
     } json;
 };
 
@@ -93,6 +131,14 @@ void rows_close(struct rows *rows);
 enum rows_found rows_say(struct rows *rows, enum rows_found found, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+void rows_warn(struct rows *rows, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Read the head of the file. Then read until the unread text has `wanted` bytes, or no more has
+ * arrived yet; that moves the text. Both return ROWS_SKIPPED or ROWS_BAD_FILE. */
+enum rows_found rows_open_source(struct rows *rows);
+enum rows_found rows_fill(struct rows *rows, size_t wanted);
+void rows_close_source(struct rows *rows);
+
 static inline kv_slice rows_rest(const struct rows *rows)
 {
     return kv_slice_of(rows->text.data + rows->at, rows->text.size - rows->at);
@@ -101,11 +147,20 @@ static inline kv_slice rows_rest(const struct rows *rows)
 /* Move on by so many bytes, and count their lines. */
 void rows_pass(struct rows *rows, size_t size);
 
+/* Whether a name is this text, in any case. */
+bool rows_is_named(kv_slice name, const char *text);
+
 /* The column that this name stands for, in any case; ROWS_COLUMNS: none. */
 enum rows_column rows_column_of(const struct rows *rows, kv_slice name);
 
+/* Warn once if a column or field that is ignored seems to give an expiry time. */
+void rows_check_ignored(struct rows *rows, kv_slice name);
+
 /* Take the text of ttl, expiry date or lease into the row. Returns ROWS_ROW or ROWS_BAD_ROW. */
 enum rows_found rows_take_life(struct rows *rows, enum rows_column column, kv_slice text);
+
+/* Whether --format has this name. */
+bool rows_has_format(const struct rows *rows, const char *name);
 
 bool rows_is_utf8(kv_slice text);
 

@@ -6,10 +6,15 @@
 #include "client/format/shown.h"
 #include "client/kvctl/data/rows.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
-/* Lines of a title that may stand above the header. */
-#define TITLE_LINES_MAX 100
+/* The header must be among the first so many lines. */
+#define HEADER_LINES_MAX 200
+
+/* Lines of a title that have a key's cell and a value's cell. More of them are taken for rows. */
+#define TITLE_ROWS_MAX 5
 
 /* Of the first line, in a message. */
 #define SHOWN_BYTES_MAX 60
@@ -21,6 +26,8 @@ struct record {
     uint32_t count;       /* of cells, up to the last one that is not empty */
     uint32_t cells;       /* with the empty ones at its end */
     bool unclosed, stray; /* a quote; text after a closing quote */
+    bool holds_rows;      /* a quoted cell has a further line with the separator in it */
+    uint32_t spaced;      /* the first unquoted cell that begins with a space, from 1; 0: none */
 };
 
 static kv_slice cell_of(const struct rows *rows, uint32_t place)
@@ -31,6 +38,42 @@ static kv_slice cell_of(const struct rows *rows, uint32_t place)
     }
     const size_t begin = place == 1 ? 0 : ends[place - 2];
     return kv_slice_of(rows->csv.bytes.data + begin, ends[place - 1] - begin);
+}
+
+/* The size of the line at the start of the text, without its end. */
+static size_t line_text_size(kv_slice text)
+{
+    size_t size = 0;
+    while (size < text.size && text.data[size] != '\n' && text.data[size] != '\r') {
+        size++;
+    }
+    return size;
+}
+
+/* The same with its end. */
+static size_t line_size(kv_slice text)
+{
+    const size_t size = line_text_size(text);
+    const bool crlf = size + 1 < text.size && memcmp(text.data + size, "\r\n", 2) == 0;
+    return crlf ? size + 2 : size + (size < text.size);
+}
+
+static kv_slice after(kv_slice text, size_t size)
+{
+    return kv_slice_of(text.data + size, text.size - size);
+}
+
+/* Note what the cell that was just split off looks like. It begins at `begin` in the bytes. */
+static void note_cell(const struct rows *rows, size_t begin, bool quoted, struct record *record)
+{
+    const kv_slice cell = after(kv_buffer_slice(&rows->csv.bytes), begin);
+    if (quoted && rows->csv.quotes == ROWS_QUOTES_DOUBTED) {
+        const kv_slice later = after(cell, line_text_size(cell));
+        record->holds_rows |= memchr(later.data, rows->csv.separator, later.size) != NULL;
+    }
+    if (!quoted && record->spaced == 0 && cell.size > 0 && cell.data[0] == ' ') {
+        record->spaced = record->cells;
+    }
 }
 
 /* Returns the place after the closing quote. */
@@ -63,7 +106,8 @@ static bool split(struct rows *rows, kv_slice text, struct record *ret)
         while (rows->csv.skips_spaces && ret->cells > 0 && at < text.size && text.data[at] == ' ') {
             at++;
         }
-        const bool quoted = at < text.size && text.data[at] == '"';
+        const bool quoted =
+            at < text.size && text.data[at] == '"' && rows->csv.quotes != ROWS_QUOTES_TEXT;
         const size_t begin = at = quoted ? take_quoted(rows, text, at + 1, ret) : at;
         bool blank = true;
         for (; at < text.size && text.data[at] != separator && text.data[at] != '\n' &&
@@ -75,6 +119,7 @@ static bool split(struct rows *rows, kv_slice text, struct record *ret)
         kv_buffer_append(&rows->csv.bytes, text.data + begin, quoted ? 0 : at - begin);
         kv_buffer_append(&rows->csv.ends, &rows->csv.bytes.size, sizeof(size_t));
         ret->cells++;
+        note_cell(rows, before, quoted, ret);
         ret->count = rows->csv.bytes.size > before && (quoted || !blank) ? ret->cells : ret->count;
         more = at < text.size && text.data[at] == separator;
     }
@@ -82,6 +127,27 @@ static bool split(struct rows *rows, kv_slice text, struct record *ret)
     ret->text_size = at;
     ret->size = at + (at < text.size) + crlf;
     return rows->ended || (at < text.size && (text.data[at] == '\n' || at + 1 < text.size));
+}
+
+/* Only TSV comes both with and without quoting. */
+static void use_separator(struct rows *rows, char separator)
+{
+    rows->csv.separator = separator;
+    if (rows_has_format(rows, "plain-tsv")) {
+        rows->csv.quotes = ROWS_QUOTES_TEXT;
+    } else if (separator == '\t' && !rows_has_format(rows, "quoted-tsv")) {
+        rows->csv.quotes = ROWS_QUOTES_DOUBTED;
+    } else {
+        rows->csv.quotes = ROWS_QUOTES_GROUP;
+    }
+}
+
+/* Whether the record that was just split has a key, and a cell for the value. */
+static bool has_both_cells(const struct rows *rows, const struct record *record)
+{
+    const uint32_t *place = rows->csv.place;
+    return record->cells >= place[ROWS_COLUMN_VALUE] &&
+           cell_of(rows, place[ROWS_COLUMN_KEY]).size > 0;
 }
 
 /* ---- Rows ---- */
@@ -100,17 +166,61 @@ static bool take_cell(const struct rows *rows, enum rows_column column, struct k
     return escape.size == 0 || kv_slice_equal(escape, kv_slice_of_text("apostrophe"));
 }
 
+#define PLAIN_TSV_ADVICE "if the file's quotes are ordinary text, give --format plain-tsv"
+
+/* The record has been passed, so rows->line is the line after it. */
+static enum rows_found check_quotes(struct rows *rows, const struct record *record)
+{
+    const bool is_tsv = rows->csv.quotes == ROWS_QUOTES_DOUBTED;
+    const uint64_t last_line = record->size > record->text_size ? rows->line - 1 : rows->line;
+    char extent[64] = "";
+    if (!record->holds_rows && !record->stray) {
+        return ROWS_ROW;
+    }
+    if (last_line > rows->row.line) {
+        (void)snprintf(extent, sizeof extent, ", and nothing up to line %" PRIu64 " was stored",
+                       last_line);
+    }
+    if (record->stray) {
+        return rows_say(rows, ROWS_BAD_ROW, "text follows a closing quote%s; %s", extent,
+                        is_tsv ? PLAIN_TSV_ADVICE : "write a quote within a cell as \"\"");
+    }
+    return rows_say(rows, ROWS_BAD_ROW,
+                    "a quote opens a cell that seems to hold further rows%s; " PLAIN_TSV_ADVICE
+                    ", and otherwise --format quoted-tsv",
+                    extent);
+}
+
+/* Without a header, only the other rows and a space after the separator show that a cell was split
+ * by mistake, as in "b,hello, world". */
+static enum rows_found check_width(struct rows *rows, const struct record *record)
+{
+    const uint32_t *place = rows->csv.place;
+    const bool has_header = rows->csv.header_line != 0;
+    const bool is_prose = !has_header && rows->csv.separator != '\t' &&
+                          record->spaced == place[ROWS_COLUMN_VALUE] + 1 &&
+                          record->spaced != place[ROWS_COLUMN_KEY] &&
+                          record->spaced <= record->count;
+    if (record->count > rows->csv.width) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        "it has more cells than %s; put a cell that contains the separator in "
+                        "quotes%s",
+                        has_header ? "the header" : "other rows",
+                        has_header ? "" : ", or add a header with all columns");
+    }
+    if (is_prose) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        "its value seems to go on after the separator; put the value in quotes, or "
+                        "add a header with all columns");
+    }
+    return ROWS_ROW;
+}
+
 static enum rows_found take_record(struct rows *rows, const struct record *record)
 {
     const uint32_t *place = rows->csv.place;
-    if (record->stray) {
-        return rows_say(rows, ROWS_BAD_ROW,
-                        "text follows a closing quote; write a quote within a cell as \"\"");
-    }
-    if (rows->csv.width > 0 && record->count > rows->csv.width) {
-        return rows_say(rows, ROWS_BAD_ROW,
-                        "it has more cells than the header; put a cell that contains the separator "
-                        "in quotes");
+    if (check_quotes(rows, record) != ROWS_ROW || check_width(rows, record) != ROWS_ROW) {
+        return ROWS_BAD_ROW;
     }
     if (record->cells < place[ROWS_COLUMN_KEY] || record->cells < place[ROWS_COLUMN_VALUE]) {
         return rows_say(rows, ROWS_BAD_ROW, "it has too few cells for a key and a value");
@@ -118,7 +228,8 @@ static enum rows_found take_record(struct rows *rows, const struct record *recor
     if (!rows_is_utf8(cell_of(rows, place[ROWS_COLUMN_KEY])) ||
         !rows_is_utf8(cell_of(rows, place[ROWS_COLUMN_VALUE]))) {
         return rows_say(rows, ROWS_BAD_ROW,
-                        "it is not UTF-8, perhaps Windows-1252; save the file as \"CSV UTF-8\"");
+                        "it is not UTF-8, perhaps Windows-1252; give --charset windows-1252, or "
+                        "save the file as \"CSV UTF-8\"");
     }
     if (!take_cell(rows, ROWS_COLUMN_KEY, &rows->row.key) ||
         !take_cell(rows, ROWS_COLUMN_VALUE, &rows->row.value)) {
@@ -149,7 +260,8 @@ static enum rows_found next_record(struct rows *rows)
         return ROWS_INCOMPLETE;
     }
     if (record.unclosed) {
-        return rows_say(rows, ROWS_BAD_FILE, "a quote is not closed");
+        return rows_say(rows, ROWS_BAD_FILE, "a quote is not closed%s",
+                        rows->csv.quotes == ROWS_QUOTES_DOUBTED ? "; " PLAIN_TSV_ADVICE : "");
     }
     rows_pass(rows, record.size);
     const bool is_header = /* again, in files that were put together */
@@ -203,32 +315,63 @@ static bool is_header(struct rows *rows, const struct record *record, bool *ret_
     return place[ROWS_COLUMN_KEY] != 0 && place[ROWS_COLUMN_VALUE] != 0;
 }
 
-/* The size of the line at the start of the text, with its end. */
-static size_t line_size(kv_slice text)
+/* The start of the first line of the text, for a message. */
+struct shown_line {
+    char text[4 * SHOWN_BYTES_MAX + 1];
+};
+
+static struct shown_line show_line(kv_slice text)
 {
-    size_t size = 0;
-    while (size < text.size && text.data[size] != '\n' && text.data[size] != '\r') {
-        size++;
-    }
-    return size + (size < text.size);
+    struct shown_line result;
+    struct kv_buffer shown = {0};
+    const size_t size = line_text_size(text);
+    kvctl_show(KVCTL_SHOWN_EXACT,
+               kv_bytes_of(text.data, size < SHOWN_BYTES_MAX ? size : SHOWN_BYTES_MAX), &shown);
+    kv_buffer_append(&shown, "", 1);
+    (void)snprintf(result.text, sizeof result.text, "%s", (const char *)shown.data);
+    kv_buffer_close(&shown);
+    return result;
 }
 
-static enum rows_found without_header(struct rows *rows, kv_slice first)
+static enum rows_found without_header(struct rows *rows)
 {
-    struct kv_buffer shown = {0};
-    size_t size = line_size(first);
-    size -= size > 0 && (first.data[size - 1] == '\n' || first.data[size - 1] == '\r');
-    kvctl_show(KVCTL_SHOWN_EXACT,
-               kv_bytes_of(first.data, size < SHOWN_BYTES_MAX ? size : SHOWN_BYTES_MAX), &shown);
-    kv_buffer_append(&shown, "", 1);
-    (void)rows_say(rows, ROWS_BAD_FILE,
-                   "this is not JSON, and no line is a header with the columns '%.40s' and '%.40s' "
-                   "(it begins with '%s'); name them with --key-column and --value-column, or give "
-                   "their numbers if there is no header",
-                   rows->names[ROWS_COLUMN_KEY], rows->names[ROWS_COLUMN_VALUE],
-                   (char *)shown.data);
-    kv_buffer_close(&shown);
-    return ROWS_BAD_FILE;
+    return rows_say(rows, ROWS_BAD_FILE,
+                    "this is not JSON, and no line near its top is a header with the columns "
+                    "'%.40s' and '%.40s' (it begins with '%s'); name them with --key-column and "
+                    "--value-column, or give their numbers if there is no header",
+                    rows->names[ROWS_COLUMN_KEY], rows->names[ROWS_COLUMN_VALUE],
+                    show_line(rows_rest(rows)).text);
+}
+
+/* ---- Files without a header ---- */
+
+/* The cells of the shortest row in the head of the text. */
+static uint32_t shortest_row(struct rows *rows)
+{
+    uint32_t width = UINT32_MAX;
+    struct record record;
+    for (kv_slice text = rows_rest(rows); text.size > 0 && split(rows, text, &record);
+         text = after(text, record.size)) {
+        if (has_both_cells(rows, &record) && record.cells < width) {
+            width = record.cells;
+        }
+    }
+    return width;
+}
+
+static void check_first_row(struct rows *rows)
+{
+    struct record record;
+    (void)split(rows, rows_rest(rows), &record);
+    const kv_slice key = cell_of(rows, rows->csv.place[ROWS_COLUMN_KEY]);
+    const kv_slice value = cell_of(rows, rows->csv.place[ROWS_COLUMN_VALUE]);
+    const bool has_names = rows_is_named(key, "key") && rows_is_named(value, "value");
+    if (has_names || (has_both_cells(rows, &record) && value.size == 0)) {
+        rows_warn(rows,
+                  "line %" PRIu64 " looks like a %s, but is taken as a row because the columns "
+                  "are given by number",
+                  rows->line, has_names ? "header" : "title");
+    }
 }
 
 /* Both columns are numbers: the separator is the only one that gives the first row enough cells. */
@@ -240,67 +383,182 @@ static enum rows_found begin_by_numbers(struct rows *rows, const char *separator
     char chosen = separators[0];
     for (const char *separator = separators; *separator != '\0'; separator++) {
         struct record record;
-        rows->csv.separator = *separator;
+        use_separator(rows, *separator);
         (void)split(rows, rows_rest(rows), &record);
         if (!record.stray && record.cells >= key && record.cells >= value) {
             fitting++;
             chosen = *separator;
         }
     }
-    rows->csv.separator = chosen;
+    if (fitting != 1 && separators[1] != '\0') {
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "%s separator gives the first row enough cells; choose one with "
+                        "--format comma, semicolon, tsv or plain-tsv",
+                        fitting == 0 ? "no" : "more than one");
+    }
+    use_separator(rows, chosen);
     rows->csv.place[ROWS_COLUMN_KEY] = key;
     rows->csv.place[ROWS_COLUMN_VALUE] = value;
-    return fitting == 1 || separators[1] == '\0'
-               ? ROWS_SKIPPED
-               : rows_say(rows, ROWS_BAD_FILE,
-                          "%s separator gives the first row enough cells; choose one with "
-                          "--format comma, semicolon or tsv",
-                          fitting == 0 ? "no" : "more than one");
+    rows->csv.width = shortest_row(rows);
+    check_first_row(rows);
+    return ROWS_SKIPPED;
 }
 
+/* ---- Lines above the header ---- */
+
+/* Split the first line of the text by itself, so that a quote in it cannot reach the header. */
+static struct record split_line(struct rows *rows, kv_slice text)
+{
+    struct record record;
+    (void)split(rows, kv_slice_of(text.data, line_text_size(text)), &record);
+    return record;
+}
+
+/* A file that was sorted with its header has rows above it. A line of a title has no value, or is a
+ * sentence with a space after its comma, or an empty line sets it apart from the table. */
+static bool is_title(struct rows *rows, kv_slice above)
+{
+    uint32_t row_count = 0;
+    bool ends_with_rows = false;
+    for (; above.size > 0; above = after(above, line_size(above))) {
+        const struct record record = split_line(rows, above);
+        if (record.count == 0) {
+            ends_with_rows = false;
+        } else if (has_both_cells(rows, &record) && record.count <= rows->csv.width) {
+            const bool has_value = cell_of(rows, rows->csv.place[ROWS_COLUMN_VALUE]).size > 0;
+            ends_with_rows |= has_value && record.spaced == 0;
+            row_count++;
+        }
+    }
+    return row_count <= TITLE_ROWS_MAX && !ends_with_rows;
+}
+
+/* Rows above the header are not stored, because they could be a title of names and values. */
+static enum rows_found next_above_header(struct rows *rows)
+{
+    const kv_slice text = rows_rest(rows);
+    if (rows->line >= rows->csv.header_line) {
+        rows->next = next_record; /* It skips the header. */
+        return ROWS_SKIPPED;
+    }
+    const struct record record = split_line(rows, text);
+    rows_pass(rows, line_size(text));
+    if (record.count == 0) {
+        return ROWS_SKIPPED;
+    }
+    return rows_say(rows, ROWS_BAD_ROW,
+                    "rows stand above the header on line %" PRIu64
+                    ", as in a sorted file; move the header to the top, or delete them if they "
+                    "are a title",
+                    rows->csv.header_line);
+}
+
+/* The header was just split, and is at the start of the text. */
 static void take_header(struct rows *rows, kv_slice text, const struct record *record)
 {
     const size_t mark = kvctl_input_mark((const char *)text.data, text.size);
     const char spaced[] = {rows->csv.separator, ' '};
+    const kv_slice above = kv_slice_of(rows_rest(rows).data, rows_rest(rows).size - text.size);
+    for (uint32_t i = 1; i <= record->count; i++) {
+        const kv_slice name = trimmed(cell_of(rows, i));
+        if (rows_column_of(rows, name) == ROWS_COLUMNS) {
+            rows_check_ignored(rows, name);
+        }
+    }
     rows->csv.width = record->cells;
     rows->csv.skips_spaces = memmem(text.data, record->text_size, spaced, sizeof spaced) != NULL &&
                              rows->csv.separator != '\t';
     kv_buffer_append(&rows->csv.header, text.data + mark, record->text_size - mark);
-    rows_pass(rows, (size_t)(text.data - rows_rest(rows).data) + record->size);
+    if (!is_title(rows, above)) {
+        rows->next = next_above_header;
+        return;
+    }
+    kv_slice title = above;
+    while (title.size > 0 && split_line(rows, title).count == 0) {
+        title = after(title, line_size(title));
+    }
+    if (title.size > 0) {
+        rows_warn(rows, "the title above the header on line %" PRIu64 " was skipped: '%s'%s",
+                  rows->csv.header_line, show_line(title).text,
+                  line_size(title) < title.size ? " and what follows it" : "");
+    }
+    rows_pass(rows, above.size + record->size);
 }
 
-enum rows_found rows_begin_csv(struct rows *rows, const char *separators)
+static enum rows_found begin_by_header(struct rows *rows, const char *separators)
 {
     kv_slice text = rows_rest(rows);
-    size_t blank = 0;
-    rows->next = next_record;
-    for (size_t i = 0; i < text.size && strchr(" \r\n", text.data[i]) != NULL; i++) {
-        blank = text.data[i] != ' ' || i + 1 == text.size ? i + 1 : blank;
-    }
-    rows_pass(rows, blank);
-    text = rows_rest(rows);
-    if (text.size == 0) {
-        return ROWS_SKIPPED;
-    }
-    if (given_number(rows, ROWS_COLUMN_KEY) != 0 && given_number(rows, ROWS_COLUMN_VALUE) != 0) {
-        return begin_by_numbers(rows, separators);
-    }
     rows->csv.skips_spaces = true;
-    for (uint32_t line = 0; line < 2 * TITLE_LINES_MAX && text.size > 0; line++) {
+    for (uint32_t line = 0; line < HEADER_LINES_MAX && text.size > 0; line++) {
         for (const char *separator = separators; *separator != '\0'; separator++) {
             struct record record;
             bool twice = false;
-            rows->csv.separator = *separator;
+            use_separator(rows, *separator);
             if (split(rows, text, &record) && !record.stray && record.cells > 1 &&
                 is_header(rows, &record, &twice)) {
+                rows->csv.header_line = rows->line + line;
                 take_header(rows, text, &record);
                 return twice ? rows_say(rows, ROWS_BAD_FILE,
                                         "the header has two columns of one name; rename one")
                              : ROWS_SKIPPED;
             }
         }
-        const size_t size = line_size(text);
-        text = kv_slice_of(text.data + size, text.size - size);
+        text = after(text, line_size(text));
     }
-    return without_header(rows, rows_rest(rows));
+    return without_header(rows);
+}
+
+/* ---- The beginning ---- */
+
+static void pass_blank_lines(struct rows *rows)
+{
+    const kv_slice text = rows_rest(rows);
+    size_t blank = 0;
+    for (size_t i = 0;
+         i < text.size && text.data[i] != '\0' && strchr(" \r\n", text.data[i]) != NULL; i++) {
+        blank = text.data[i] != ' ' || i + 1 == text.size ? i + 1 : blank;
+    }
+    rows_pass(rows, blank);
+}
+
+/* Excel's first line "sep=;" names the separator, and may be in quotes. Returns it, or 0. */
+static char take_declared_separator(struct rows *rows)
+{
+    const kv_slice text = rows_rest(rows);
+    kv_slice line = kv_slice_of(text.data, line_text_size(text));
+    if (line.size > 2 && line.data[0] == '"' && line.data[line.size - 1] == '"') {
+        line = kv_slice_of(line.data + 1, line.size - 2);
+    }
+    const size_t at = strlen("sep=");
+    if (line.size <= at || !rows_is_named(kv_slice_of(line.data, at), "sep=") ||
+        line.data[at] == '\0' || strchr(",;\t|", line.data[at]) == NULL) {
+        return 0;
+    }
+    for (size_t i = at + 1; i < line.size; i++) { /* Saving it again pads it with empty cells. */
+        if (line.data[i] != line.data[at] && line.data[i] != ' ') {
+            return 0;
+        }
+    }
+    rows_pass(rows, line_size(text));
+    return (char)line.data[at];
+}
+
+enum rows_found rows_begin_csv(struct rows *rows, const char *separators)
+{
+    char candidates[8];
+    rows->next = next_record;
+    pass_blank_lines(rows);
+    const char declared = take_declared_separator(rows);
+    pass_blank_lines(rows);
+    if (rows_rest(rows).size == 0) {
+        return rows->ended ? ROWS_SKIPPED : without_header(rows);
+    }
+    const bool by_numbers =
+        given_number(rows, ROWS_COLUMN_KEY) != 0 && given_number(rows, ROWS_COLUMN_VALUE) != 0;
+    if (declared != 0 && separators[1] != '\0') { /* A header may still prove the line wrong. */
+        (void)snprintf(candidates, sizeof candidates, "%c%s", declared,
+                       by_numbers ? "" : separators);
+        separators = candidates;
+    }
+    return by_numbers ? begin_by_numbers(rows, separators) : begin_by_header(rows, separators);
 }

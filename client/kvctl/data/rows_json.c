@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* rows_json: JSON lines, arrays of rows, and the output of etcdctl.
+/* rows_json: JSON lines, arrays of rows, one object of keys and values, and the output of etcdctl
+ * and Consul. The head of the file decides which it is.
  *
  * jansson reads only whole documents, and rewrites numbers (1.50 as 1.5). So this file finds where
  * each value begins and ends, and leaves strings and nested values to jansson. */
@@ -7,9 +8,15 @@
 #include "client/kvctl/data/rows.h"
 
 #include <jansson.h>
+#include <inttypes.h>
 #include <string.h>
 
-#define NOT_JSON "it is not valid JSON"
+/* Of the name of a field, in a message. */
+#define NAME_SHOWN_BYTES_MAX 40
+
+#define NOT_JSON             "it is not valid JSON"
+#define CHARSET_ADVICE       "; for another character set give --charset, such as windows-1252"
+#define ETCD_COMMAND         "etcdctl get --prefix '' -w json"
 
 static bool is_space(uint8_t c)
 {
@@ -78,6 +85,28 @@ static bool is_named(kv_slice name, const char *text)
     return kv_slice_equal(name, kv_slice_of_text(text));
 }
 
+/* Take the next field of an object from the text. False: there is none, or it is not complete. */
+static bool take_field(kv_slice *text, kv_slice *ret_name, kv_slice *ret_value)
+{
+    kv_slice rest = skip(*text, ',');
+    const size_t size = take_name(&rest, ret_name) ? value_size(rest) : 0;
+    *ret_value = kv_slice_of(rest.data, size);
+    *text = after(rest, size);
+    return size > 0;
+}
+
+/* The value of an object's field, whose name may have any case. It is empty if there is none. */
+static kv_slice field_of(kv_slice object, const char *wanted)
+{
+    kv_slice name, value;
+    for (kv_slice text = after(object, 1); take_field(&text, &name, &value);) {
+        if (rows_is_named(name, wanted)) {
+            return value;
+        }
+    }
+    return kv_slice_of("", 0);
+}
+
 /* ---- One row ---- */
 
 /* A string gives its text and {"hex": ...} its bytes; any other value stays as it is written. */
@@ -121,7 +150,7 @@ static bool decode_base64(struct kv_buffer *bytes)
 }
 
 /* The values of an object's fields or of a pair, by column. NULL, or what is wrong. */
-static const char *split(const struct rows *rows, kv_slice text, kv_slice ret[ROWS_COLUMNS + 1])
+static const char *split(struct rows *rows, kv_slice text, kv_slice ret[ROWS_COLUMNS + 1])
 {
     const bool pair = starts(text, "[");
     if (!pair && !starts(text, "{")) {
@@ -138,6 +167,9 @@ static const char *split(const struct rows *rows, kv_slice text, kv_slice ret[RO
         if (pair ? i > ROWS_COLUMN_VALUE : column < ROWS_COLUMNS && ret[column].size > 0) {
             return pair ? "an array must have only a key and a value" : "it has a field twice";
         }
+        if (column == ROWS_COLUMNS) {
+            rows_check_ignored(rows, name);
+        }
         ret[column] = kv_slice_of(text.data, size);
         text = skip(after(text, size), ' ');
         if (!starts(text, pair ? ",]" : ",}")) {
@@ -148,30 +180,58 @@ static const char *split(const struct rows *rows, kv_slice text, kv_slice ret[RO
     return skip(after(text, 1), ',').size == 0 ? NULL : "more text follows the row on its line";
 }
 
+/* Take the key or the value of a row. */
+static enum rows_found take_part(struct rows *rows, enum rows_column column, kv_slice value)
+{
+    const enum rows_writer writer = rows->json.writer;
+    const bool is_key = column == ROWS_COLUMN_KEY;
+    const bool is_base64 = writer == ROWS_WRITER_ETCD || (writer == ROWS_WRITER_CONSUL && !is_key);
+    struct kv_buffer *bytes = is_key ? &rows->row.key : &rows->row.value;
+    const bool is_null = is_named(value, "null");
+    /* etcd leaves an empty value out, and Consul may write it as null. */
+    if (!is_key && (writer == ROWS_WRITER_ETCD ? value.size == 0 : is_base64 && is_null)) {
+        return ROWS_ROW;
+    }
+    if (value.size == 0 || is_null) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        "its \"%.40s\" is missing or null; --%s-column names another field%s",
+                        rows->names[column], is_key ? "key" : "value",
+                        rows->json.depth == 0 && !is_null
+                            ? ", and --format object takes each field as a key"
+                            : "");
+    }
+    if (!take_bytes(value, bytes) || (is_base64 && !decode_base64(bytes))) {
+        const bool is_text = rows_is_utf8(value);
+        return rows_say(rows, ROWS_BAD_ROW, "its \"%.40s\" is not valid %s%s", rows->names[column],
+                        is_base64 ? "base64" : "JSON in UTF-8", is_text ? "" : CHARSET_ADVICE);
+    }
+    return ROWS_ROW;
+}
+
+static void check_flags(struct rows *rows, kv_slice row)
+{
+    const kv_slice flags = field_of(row, "flags");
+    if (flags.size > 0 && !is_named(flags, "0")) {
+        rows->told_of_flags = true;
+        rows_warn(rows, "Consul's flags are not imported; the first are on line %" PRIu64,
+                  rows->row.line);
+    }
+}
+
 static enum rows_found take_row(struct rows *rows, kv_slice text)
 {
     kv_slice values[ROWS_COLUMNS + 1] = {0};
-    struct kv_buffer *const bytes[] = {&rows->row.key, &rows->row.value};
     const char *wrong = split(rows, text, values);
     if (wrong != NULL) {
         return rows_say(rows, ROWS_BAD_ROW, "%s", wrong);
     }
-    for (enum rows_column column = ROWS_COLUMN_KEY; column <= ROWS_COLUMN_VALUE; column++) {
-        if (values[column].size == 0 && rows->json.etcd) {
-            continue; /* etcd leaves out what is empty */
-        }
-        if (values[column].size == 0 || is_named(values[column], "null")) {
-            return rows_say(rows, ROWS_BAD_ROW,
-                            "its \"%.40s\" is missing or null; --%s-column names another field",
-                            rows->names[column], column == ROWS_COLUMN_KEY ? "key" : "value");
-        }
-        if (!take_bytes(values[column], bytes[column]) ||
-            (rows->json.etcd && !decode_base64(bytes[column]))) {
-            return rows_say(rows, ROWS_BAD_ROW, "its \"%.40s\" is not valid %s",
-                            rows->names[column], rows->json.etcd ? "base64" : "JSON in UTF-8");
-        }
+    enum rows_found found = take_part(rows, ROWS_COLUMN_KEY, values[ROWS_COLUMN_KEY]);
+    if (found == ROWS_ROW) {
+        found = take_part(rows, ROWS_COLUMN_VALUE, values[ROWS_COLUMN_VALUE]);
     }
-    enum rows_found found = ROWS_ROW;
+    if (rows->json.writer == ROWS_WRITER_CONSUL && !rows->told_of_flags) {
+        check_flags(rows, text);
+    }
     for (enum rows_column column = ROWS_COLUMN_TTL;
          column <= ROWS_COLUMN_LEASE && found == ROWS_ROW; column++) {
         const kv_slice value = values[column];
@@ -236,7 +296,15 @@ static enum rows_found next_etcd_field(struct rows *rows, kv_slice text)
         return cut_short(rows);
     }
     rows->json.depth += opens;
+    rows->json.had_rows |= opens;
     pass_to(rows, after(text, size));
+    const bool counts = is_named(name, "count") && starts(skip(text, '"'), "123456789");
+    const bool is_known = is_named(name, "header") || is_named(name, "kvs") ||
+                          is_named(name, "more") || is_named(name, "count");
+    if (!rows->json.had_rows && (counts || (!is_known && starts(text, "[{")))) {
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "this answer of etcd does not list keys; use: " ETCD_COMMAND);
+    }
     return is_named(name, "more") && starts(text, "t")
                ? rows_say(rows, ROWS_BAD_FILE,
                           "etcd has more keys than this; run etcdctl without --limit")
@@ -248,13 +316,15 @@ static enum rows_found next_value(struct rows *rows)
 {
     const kv_slice text = pass_space(rows);
     uint32_t *depth = &rows->json.depth;
-    const bool in_etcd_object = rows->json.etcd && *depth == 1;
+    const bool is_etcd = rows->json.shape == ROWS_SHAPE_ETCD;
+    const bool in_etcd_object = is_etcd && *depth == 1;
     if (text.size == 0) {
         return rows->ended && *depth == 0 ? ROWS_END : cut_short(rows);
     }
-    const bool opens = *depth == 0 && starts(text, rows->json.etcd ? "{" : "[");
+    const bool opens = *depth == 0 && starts(text, is_etcd ? "{" : "[");
     if (opens || (*depth > 0 && starts(text, in_etcd_object ? "}" : "]"))) {
         *depth = opens ? 1 : *depth - 1;
+        rows->json.had_rows &= !opens;
         rows->at++;
         return ROWS_SKIPPED;
     }
@@ -273,6 +343,43 @@ static enum rows_found next_value(struct rows *rows)
     return take_row(rows, kv_slice_of(text.data, size));
 }
 
+/* The fields of one object. */
+static enum rows_found next_field(struct rows *rows)
+{
+    kv_slice text = pass_space(rows);
+    kv_slice name, value;
+    if (text.size == 0) {
+        return rows->ended && rows->json.depth == 0 ? ROWS_END : cut_short(rows);
+    }
+    if (rows->json.depth == 0 && (rows->json.had_rows || !starts(text, "{"))) {
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "the file is not one JSON object; if its lines are rows, name their fields "
+                        "with --key-column and --value-column");
+    }
+    if (rows->json.depth == 0 || starts(text, "}")) {
+        rows->json.depth = 1 - rows->json.depth;
+        rows->json.had_rows = true;
+        rows->at++;
+        return ROWS_SKIPPED;
+    }
+    if (!starts(text, "\"")) {
+        return rows_say(rows, ROWS_BAD_FILE, NOT_JSON);
+    }
+    if (!take_field(&text, &name, &value)) {
+        return cut_short(rows);
+    }
+    rows->row.item = ++rows->json.items;
+    rows_pass(rows, rows_rest(rows).size - text.size);
+    if (is_named(value, "null")) {
+        return rows_say(rows, ROWS_BAD_ROW, "its value is null; write \"\" for an empty one");
+    }
+    const enum rows_found found =
+        take_part(rows, ROWS_COLUMN_KEY, kv_slice_of(name.data - 1, name.size + 2));
+    return found == ROWS_ROW ? take_part(rows, ROWS_COLUMN_VALUE, value) : found;
+}
+
+/* ---- What the head of the file shows ---- */
+
 bool rows_is_json(const struct rows *rows)
 {
     const kv_slice text = skip(rows_rest(rows), ' ');
@@ -282,7 +389,7 @@ bool rows_is_json(const struct rows *rows)
 }
 
 /* Whether the object has "kvs", or the header of an answer without any. */
-static bool is_etcd(kv_slice text)
+static bool is_etcd_answer(kv_slice text)
 {
     kv_slice name = {0};
     for (text = skip(after(text, 1), ','); take_name(&text, &name) && !is_named(name, "key");) {
@@ -296,15 +403,193 @@ static bool is_etcd(kv_slice text)
     return false;
 }
 
-enum rows_found rows_begin_json(struct rows *rows)
+/* What the rows in the head of the file have in common. */
+struct survey {
+    uint64_t rows;
+    uint64_t of_etcd, of_consul; /* rows with their fields, and with base64 where they write it */
+    uint64_t with_value;
+};
+
+static bool is_base64(kv_slice value)
 {
-    const kv_slice text = skip(rows_rest(rows), ' ');
+    struct kv_buffer bytes = {0};
+    const bool valid = starts(value, "\"") && take_bytes(value, &bytes) && decode_base64(&bytes);
+    kv_buffer_close(&bytes);
+    return valid;
+}
+
+/* The rows of `consul kv export`, and of Consul's HTTP API. */
+static bool has_consul_fields(kv_slice row)
+{
+    kv_slice name, value;
+    bool exported = true;
+    for (kv_slice text = after(row, 1); take_field(&text, &name, &value);) {
+        exported = exported &&
+                   (is_named(name, "key") || is_named(name, "flags") || is_named(name, "value") ||
+                    is_named(name, "namespace") || is_named(name, "partition"));
+    }
+    return starts(field_of(row, "flags"), "0123456789") &&
+           (exported || field_of(row, "ModifyIndex").size > 0);
+}
+
+static void survey_row(kv_slice row, struct survey *survey)
+{
+    const kv_slice value = field_of(row, "value");
+    const bool has_revision =
+        field_of(row, "mod_revision").size > 0 || field_of(row, "create_revision").size > 0;
+    survey->rows++;
+    survey->with_value += value.size > 0;
+    survey->of_etcd +=
+        has_revision && is_base64(field_of(row, "key")) && (value.size == 0 || is_base64(value));
+    survey->of_consul += has_consul_fields(row) && (is_named(value, "null") || is_base64(value));
+}
+
+/* Look at the objects that follow each other in the text, or in the array that it begins with. */
+static struct survey survey_rows(kv_slice text)
+{
+    struct survey survey = {0};
+    text = skip(starts(text, "[") ? after(text, 1) : text, ',');
+    while (starts(text, "{") && value_size(text) > 0) {
+        const size_t size = value_size(text);
+        survey_row(kv_slice_of(text.data, size), &survey);
+        text = skip(after(text, size), ',');
+    }
+    return survey;
+}
+
+/* The text from the first "kvs" on, which may go on beyond the head. It is empty without one. */
+static kv_slice find_kvs(kv_slice answer)
+{
+    kv_slice name = {0};
+    for (kv_slice text = skip(after(answer, 1), ','); take_name(&text, &name);
+         text = skip(after(text, value_size(text)), ',')) {
+        if (is_named(name, "kvs")) {
+            return text;
+        }
+    }
+    return kv_slice_of("", 0);
+}
+
+/* Decide who has written the rows. */
+static enum rows_found choose_writer(struct rows *rows, kv_slice text)
+{
+    const bool is_answer = rows->json.shape == ROWS_SHAPE_ETCD;
+    const struct survey survey = survey_rows(is_answer ? find_kvs(text) : text);
+    const bool has_columns = rows->key_column != NULL || rows->value_column != NULL;
+    const bool all_etcd = survey.rows > 0 && survey.of_etcd == survey.rows && !has_columns;
+    const bool all_consul = survey.rows > 0 && survey.of_consul == survey.rows && !has_columns;
+    if (rows_has_format(rows, "consul")) {
+        rows->json.writer = ROWS_WRITER_CONSUL;
+    } else if (is_answer || all_etcd || rows_has_format(rows, "etcd")) {
+        rows->json.writer = ROWS_WRITER_ETCD;
+    } else if (all_consul && rows->format == NULL) {
+        rows->json.writer = ROWS_WRITER_CONSUL;
+        rows_warn(rows, "this looks like Consul's export, so its values are decoded from base64; "
+                        "--format consul confirms that, and --format json stores them as they are");
+    } else if (all_consul) {
+        rows_warn(rows, "this looks like Consul's export, but its values stay in base64; "
+                        "--format consul decodes them");
+    }
+    if (rows->json.writer == ROWS_WRITER_ETCD && !has_columns && survey.rows > 0 &&
+        survey.with_value == 0) {
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "its rows have no values, as with etcdctl --keys-only; leave that option "
+                        "out, or if the values really are empty, pipe the answer through: jq "
+                        "'.kvs[].value //= \"\"'");
+    }
+    return ROWS_SKIPPED;
+}
+
+/* Whether the object at the start of the text, as far as it is there, has the fields of no row. */
+static bool lacks_row_fields(kv_slice object)
+{
+    kv_slice name, value;
+    kv_slice text = after(object, 1);
+    for (bool whole = true; whole;) {
+        name = kv_slice_of("", 0);
+        whole = take_field(&text, &name, &value);
+        if (rows_is_named(name, "key") || rows_is_named(name, "value")) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* An object such as {"result": [...]} wraps its rows, and is no table of keys itself. */
+static enum rows_found check_not_wrapper(struct rows *rows, kv_slice object)
+{
+    kv_slice name = {0};
+    for (kv_slice text = skip(after(object, 1), ','); take_name(&text, &name);
+         text = skip(after(text, value_size(text)), ',')) {
+        if (starts(text, "[") && starts(skip(after(text, 1), ' '), "[{")) {
+            return rows_say(
+                rows, ROWS_BAD_FILE,
+                "its field \"%.*s\" may hold the rows; if so, import only that field, "
+                "as jq prints it; --format object takes each field as a key",
+                (int)(name.size < NAME_SHOWN_BYTES_MAX ? name.size : NAME_SHOWN_BYTES_MAX),
+                (const char *)name.data);
+        }
+    }
+    return ROWS_SKIPPED;
+}
+
+/* An object that is alone in the file, and has neither "key" nor "value", is a table of keys. One
+ * that others follow is a row with other names, so the longest row must be read to tell. */
+static enum rows_found detect_object(struct rows *rows)
+{
+    kv_slice text = skip(rows_rest(rows), ' ');
+    if (!starts(text, "{") || !lacks_row_fields(text) || rows->key_column != NULL ||
+        rows->value_column != NULL) {
+        return ROWS_SKIPPED;
+    }
+    if (rows_fill(rows, ROWS_ROW_BYTES_MAX + ROWS_READ_BYTES) == ROWS_BAD_FILE) {
+        return ROWS_BAD_FILE;
+    }
+    text = skip(rows_rest(rows), ' ');
+    const size_t size = value_size(text);
+    const bool is_alone = size == 0 ? !rows->ended : skip(after(text, size), ' ').size == 0;
+    const bool is_one_row = size > 0 && !lacks_row_fields(text);
+    if (!is_alone || is_one_row) {
+        return ROWS_SKIPPED;
+    }
+    rows->json.shape = ROWS_SHAPE_OBJECT;
+    return check_not_wrapper(rows, text);
+}
+
+static enum rows_shape shape_of(const struct rows *rows, kv_slice text)
+{
     kv_slice second = text.size == 0 ? text : after(text, 1);
     while (starts(second, " \t")) {
         second = after(second, 1);
     }
-    rows->json.etcd = rows->json.etcd || (starts(text, "{") && is_etcd(text));
-    rows->json.lines = !rows->json.etcd && starts(second, "\"}");
-    rows->next = rows->json.lines ? next_line : next_value;
-    return ROWS_SKIPPED;
+    if (rows_has_format(rows, "object")) {
+        return ROWS_SHAPE_OBJECT;
+    }
+    if (starts(text, "{") && is_etcd_answer(text)) {
+        return ROWS_SHAPE_ETCD;
+    }
+    return starts(second, "\"}") ? ROWS_SHAPE_LINES : ROWS_SHAPE_VALUES;
+}
+
+enum rows_found rows_begin_json(struct rows *rows)
+{
+    const kv_slice text = skip(rows_rest(rows), ' ');
+    enum rows_found found = ROWS_SKIPPED;
+    if (text.size == 0 && rows->ended && rows_has_format(rows, "etcd")) {
+        return rows_say(
+            rows, ROWS_BAD_FILE,
+            "it is empty, although etcd always answers; check that this works: " ETCD_COMMAND);
+    }
+    rows->json.shape = shape_of(rows, text);
+    if (rows->json.shape != ROWS_SHAPE_OBJECT) {
+        found = choose_writer(rows, text);
+    }
+    if (found == ROWS_SKIPPED && rows->json.writer == ROWS_WRITER_ANY &&
+        rows->json.shape != ROWS_SHAPE_OBJECT && !rows_has_format(rows, "jsonl")) {
+        found = detect_object(rows);
+    }
+    rows->next = rows->json.shape == ROWS_SHAPE_LINES    ? next_line
+                 : rows->json.shape == ROWS_SHAPE_OBJECT ? next_field
+                                                         : next_value;
+    return found;
 }
