@@ -44,6 +44,7 @@ install(TARGETS kvgate RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 set(tests ${PROJECT_SOURCE_DIR}/tests)
 kv_test(unit gate_redis ${tests}/unit/gate/test_redis.c LIBS gate_redis)
 kv_fuzzer(redis ${tests}/fuzz/fuzz_redis.c LIBS gate_redis)
+kv_fuzzer(pages ${tests}/fuzz/fuzz_pages.c LIBS gate_pages)
 kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
 if(KV_TESTS)
   # Debian's Python, which has Debian's clients.

@@ -39,6 +39,8 @@ add_subdirectory(service)
 kv_program(kvctl main.c LIBS kvctl_commands kv_scout kv_survey kv_client)
 install(TARGETS kvctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 
+kv_fuzzer(import ${PROJECT_SOURCE_DIR}/tests/fuzz/fuzz_import.c LIBS kvctl_commands kv_client)
+
 if(KV_TESTS)
   set(KVCTL_TESTS ${PROJECT_SOURCE_DIR}/tests/unit/kvctl)
   kv_library(kvctl_fake ${KVCTL_TESTS}/capture.c ${KVCTL_TESTS}/fake_client.c LIBS kvctl_commands)
