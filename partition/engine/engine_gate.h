@@ -69,6 +69,9 @@ void engine_cut_advance(struct engine *engine);
 /* Whether the opened read of everything can be answered at once. */
 bool engine_scan_is_free(struct engine *engine);
 
+/* Whether the execution of a waiting run could change a key of the range. */
+bool engine_run_may_change(const struct engine_run *run, struct wire_range range);
+
 /* All rows within the opened read's view that messages up to this one bring have arrived. */
 kv_timestamp engine_scan_arrived(const struct engine *engine);
 

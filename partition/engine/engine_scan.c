@@ -70,6 +70,13 @@ static bool shows(const struct machine_view *view, const struct engine_run *run)
     return shown;
 }
 
+bool engine_run_may_change(const struct engine_run *run, struct wire_range range)
+{
+    const struct machine_view view = {
+        .kind = MACHINE_VIEW_ROWS, .from = range.from, .to = range.to};
+    return shows(&view, run);
+}
+
 static bool stays(const struct engine_run *run)
 {
     return run->state == ENGINE_RUN_HELD ? engine_lock_lasts(run) : run->stuck;

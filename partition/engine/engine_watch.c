@@ -1,10 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_watch: what those may see who watch the machine's changes.
  *
- * Members execute in different orders what does not touch the same variables, but they deliver in one. So changes are shown in the order of
- * delivery, and only up to the first message that has not executed: behind it somebody else's changes may be known, and its own must come
- * before them. */
+ * Replicas execute commands on different keys in different orders, but they deliver them in the
+ * same order. So changes are shown in the order of delivery, and only up to the first waiting
+ * command that could change a watched key, because its changes must come before all later ones. Any
+ * other waiting command, such as a LOCK, holds no watch back. [locks.md, L9] */
 #include "partition/engine/engine_internal.h"
+
+/* NULL: no waiting run concerns the watch. */
+static const struct engine_run *first_obstacle(const struct engine *engine,
+                                               const struct machine_watch *watch)
+{
+    uint8_t room[KV_KEY_BYTES_MAX];
+    const struct engine_run *run;
+    /* Most watches have seen everything, and they are looked at in every turn of the node. */
+    if (TAILQ_EMPTY(&engine->waiting) || watch->from >= wire_watch_index(watch->last + 1)) {
+        return NULL;
+    }
+    const struct wire_range range = wire_range_of_prefix(watch->prefix, room);
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        if (engine_run_may_change(run, range)) {
+            return run;
+        }
+    }
+    return NULL;
+}
 
 bool engine_changes(const struct engine *engine, uint64_t delivered, struct machine_watch *watch,
                     struct kv_buffer *ret_bytes, struct machine_changes *ret)
@@ -12,10 +33,10 @@ bool engine_changes(const struct engine *engine, uint64_t delivered, struct mach
     if (engine->machine.ops->changes == NULL) {
         return false;
     }
-    const struct engine_run *waits = TAILQ_FIRST(&engine->waiting);
-    const bool loaded = waits != NULL && (engine->begun == 0 || waits->position < engine->begun);
     watch->first = engine->begun != 0 ? engine->begun : delivered + 1;
     watch->last = engine->begun != 0 ? engine->delivered : delivered;
+    const struct engine_run *waits = first_obstacle(engine, watch);
+    const bool loaded = waits != NULL && (engine->begun == 0 || waits->position < engine->begun);
     if (waits != NULL) {
         watch->last = loaded ? watch->first - 1 : waits->position - 1;
     }

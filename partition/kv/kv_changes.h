@@ -11,7 +11,7 @@
  *    remembers all the same, because it may be the one to go on with when another has died.
  * 4. A lock's holder overtakes the commands that wait for the lock. The changes of one key still
  *    get that key's indexes in the order of execution, the same at every member [locks.md, L9].
- *    None of them has been shown before: a watch stops at the first command that waits. */
+ *    None of them has been shown before: a watch stops at a waiting write of its keys. */
 #ifndef KV_KV_CHANGES_H
 #define KV_KV_CHANGES_H
 

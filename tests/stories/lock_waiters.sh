@@ -52,4 +52,21 @@ expect 0 wait $mover
 has "the write" '"ok"' "$(cat "$work/moved")"
 await 30 has_changes m 2
 same "by version" "holder waiter" "$(changes_of m | sort -k 4,4n | cut -f 5 | xargs)"
+
+say "a waiting lock holds up no watch, and a waiting write only the watches of its key"
+is_queued() { [ "$(kvctl locks | grep -c "^$1")" = "$2" ]; }
+has_seen() { kvctl put a "$1" && grep -q "$1" "$work/narrow"; }
+token="$(kvctl lock k --ttl 1h)"
+kvctl lock k --timeout 60s -- true &
+locker=$!
+await 30 is_queued k 2
+expect 0 kvctl put a beside-a-lock
+await 30 grep -q beside-a-lock "$work/watch"
+queue '{"op":"put","key":"k","value":"last"}' >/dev/null &
+expect 0 grep -v '"ok"' <(queue '{"op":"put","key":"k","value":"last","timeout_ms":300}')
+kvctl watch a >"$work/narrow" 2>/dev/null &
+await 30 has_seen beside-a-write
+expect 0 kvctl unlock "$token"
+expect 0 wait $locker
+await 30 grep -q last "$work/watch"
 done_
