@@ -176,7 +176,7 @@ static void begin_stop(struct node *node)
         struct node_member *member = &node->members[i];
         if (raft_role(order_raft(member->order)) == RAFT_LEADER) {
             /* A refusal means that nobody can take over; the others will elect when this node is gone. */
-            (void)node_step_raft(node, member, (struct raft_event){.kind = RAFT_EVENT_TRANSFER});
+            (void)node_balance_transfer(node, member, KV_NODE_NONE);
         }
     }
 }

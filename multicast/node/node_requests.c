@@ -224,12 +224,12 @@ static void on_transfer_request(struct node *node, const struct net_route *route
     if (member != NULL) {
         const bool stays = kv_node_equal(request->target, node->self) &&
                            raft_role(order_raft(member->order)) == RAFT_LEADER;
-        const struct raft_event event = {.kind = RAFT_EVENT_TRANSFER, .node = request->target};
-        const enum status status = stays ? STATUS_OK : node_step_raft(node, member, event);
+        const enum status status =
+            stays ? STATUS_OK : node_balance_transfer(node, member, request->target);
         reply.as.transfer_reply.started = status == STATUS_OK;
         if (status == STATUS_OK) {
             char deed[NODE_DEED_BYTES];
-            node_balance_suspend(node, member, true /* tell */);
+            node_balance_suspend(node, member);
             (void)snprintf(deed, sizeof deed, "leader transfer %u", (unsigned)group.value);
             node_guard_audit(node, route, deed);
         }

@@ -194,7 +194,7 @@ static void on_node(struct node *node, const struct wire_message *message, bool 
     } else if (heard && message->kind == WIRE_MESSAGE_HELLO) {
         node_level_on_hello(node, message->from, &message->as.hello);
     } else if (heard && message->kind == WIRE_MESSAGE_TRANSFER_REQUEST) {
-        node_balance_suspend(node, node_member_of(node, message->group), false /* tell */);
+        node_balance_on_peer(node, message);
     } else if (heard && !node_door_on_peer(node, message)) {
         node->peers.has_heard = true;
         node->frames_dropped += on_peer(node, message) ? 0 : 1;

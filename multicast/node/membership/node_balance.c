@@ -15,6 +15,9 @@
 /* Long enough for the maintenance for which an operator moves a leader. */
 #define SUSPENDED_US UINT64_C(3600000000)
 
+/* A full node says so at every look, and is believed for a few of them. */
+#define FULL_US (UINT64_C(4) * LOOK_US)
+
 void node_balance_prefer(const struct node_config *config, kv_node_id ret[KV_GROUPS_MAX])
 {
     uint8_t leads[KV_NODES_MAX + 1] = {0};
@@ -33,12 +36,121 @@ void node_balance_prefer(const struct node_config *config, kv_node_id ret[KV_GRO
     }
 }
 
+static void tell_replicas(struct node *node, const struct node_member *member, kv_node_id target)
+{
+    const struct wire_config *replicas = raft_config(order_raft(member->order));
+    if (node->level.in_force.number < WIRE_LEVEL_TRUST) {
+        return;
+    }
+    for (uint32_t i = 0; i < replicas->count; i++) {
+        const struct wire_message message = {.kind = WIRE_MESSAGE_TRANSFER_REQUEST,
+                                             .group = member->group,
+                                             .to = replicas->members[i].node,
+                                             .as.transfer_request.target = target};
+        if (!kv_node_equal(message.to, node->self)) {
+            (void)!node_outbox_add(&node->outbox, &message, false);
+        }
+    }
+}
+
+static enum status transfer(struct node *node, struct node_member *member, kv_node_id target)
+{
+    return node_step_raft(node, member,
+                          (struct raft_event){.kind = RAFT_EVENT_TRANSFER, .node = target});
+}
+
+/* ---- Full disks ---- */
+
+static bool is_full(const struct node *node, const struct node_member *member, kv_node_id id)
+{
+    for (uint32_t i = 0; i < KV_MEMBERS_MAX; i++) {
+        const struct node_balance_full *full = &member->balance.full[i];
+        if (kv_node_equal(full->node, id) && !kv_instant_reached(full->until, node->now)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The note replaces that node's last one, or else the oldest. */
+static void note_full(struct node_balance *balance, kv_node_id id, kv_instant until)
+{
+    struct node_balance_full *slot = &balance->full[0];
+    for (uint32_t i = 1; i < KV_MEMBERS_MAX && !kv_node_equal(slot->node, id); i++) {
+        struct node_balance_full *other = &balance->full[i];
+        if (kv_node_equal(other->node, id) || other->until.us < slot->until.us) {
+            slot = other;
+        }
+    }
+    *slot = (struct node_balance_full){id, until};
+}
+
+/* A voter that keeps up and has room, or none. The search begins at different replicas, so that
+ * the groups of one node spread over the others. */
+static kv_node_id successor_with_room(const struct node *node, const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config *replicas = raft_config(raft);
+    const uint32_t first = replicas->count == 0 ? 0 : member->group.value / replicas->count;
+    for (uint32_t i = 0; i < replicas->count; i++) {
+        const kv_node_id id = replicas->members[(first + i) % replicas->count].node;
+        if (!is_full(node, member, id) && raft_keeps_up(raft, id, member->balance.commit)) {
+            return id;
+        }
+    }
+    return KV_NODE_NONE;
+}
+
+static bool knows_full_replica(const struct node *node, const struct node_member *member)
+{
+    const struct wire_config *replicas = raft_config(order_raft(member->order));
+    for (uint32_t i = 0; i < replicas->count; i++) {
+        if (is_full(node, member, replicas->members[i].node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Neither --keep-leaders nor an operator's choice prevents this, because the group takes no
+ * writes. */
+static void give_up_groups(struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        const kv_node_id to = successor_with_room(node, member);
+        tell_replicas(node, member, node->self);
+        member->balance.steady = 0;
+        member->balance.commit = raft_commit(order_raft(member->order));
+        if (to.value != 0 && transfer(node, member, to) == STATUS_OK) {
+            node_report(node,
+                        "group %u: transfers the leadership to node %u, because this node's disk "
+                        "is full",
+                        (unsigned)member->group.value, (unsigned)to.value);
+        }
+    }
+}
+
+enum status node_balance_transfer(struct node *node, struct node_member *member, kv_node_id target)
+{
+    if (target.value == 0 && knows_full_replica(node, member)) {
+        return transfer(node, member, successor_with_room(node, member));
+    }
+    if (!node->space.is_low && is_full(node, member, target)) {
+        return STATUS_INVALID;
+    }
+    return transfer(node, member, target);
+}
+
+/* ---- Balance ---- */
+
 /* Returns whether it is time to hand over. */
 static bool look(struct node *node, struct node_member *member, kv_node_id preferred)
 {
     struct node_balance *balance = &member->balance;
     const struct raft *raft = order_raft(member->order);
     const bool keeps_up = raft_can_serve(raft) && raft_config_is_settled(raft) &&
+                          !is_full(node, member, preferred) &&
                           raft_keeps_up(raft, preferred, balance->commit);
     const bool follows = kv_node_equal(raft_leader(raft), preferred);
     balance->commit = raft_commit(raft);
@@ -53,19 +165,24 @@ void node_balance_tick(struct node *node)
 {
     kv_node_id preferred[KV_GROUPS_MAX] = {{0}};
     bool begun = false;
-    if (!node->settings.balances_leaders || !kv_instant_reached(node->balance_at, node->now)) {
+    if (!kv_instant_reached(node->balance_at, node->now)) {
         return;
     }
     node->balance_at = kv_instant_add(node->now, LOOK_US);
+    if (node->space.is_low) {
+        give_up_groups(node);
+        return;
+    }
+    if (!node->settings.balances_leaders) {
+        return;
+    }
     node_balance_prefer(node->config, preferred);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         const kv_node_id to = preferred[member->group.value];
         /* A backup's snapshot is made by the leader. */
         if (!look(node, member, to) || begun || node_backup_holds(node, member) ||
-            node_step_raft(node, member,
-                           (struct raft_event){.kind = RAFT_EVENT_TRANSFER, .node = to}) !=
-                STATUS_OK) {
+            transfer(node, member, to) != STATUS_OK) {
             continue;
         }
         begun = true;
@@ -76,20 +193,21 @@ void node_balance_tick(struct node *node)
     }
 }
 
-void node_balance_suspend(struct node *node, struct node_member *member, bool tell)
+void node_balance_suspend(struct node *node, struct node_member *member)
 {
+    member->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
+    tell_replicas(node, member, KV_NODE_NONE);
+}
+
+void node_balance_on_peer(struct node *node, const struct wire_message *message)
+{
+    struct node_member *member = node_member_of(node, message->group);
     if (member == NULL) {
         return;
     }
-    const struct wire_config *replicas = raft_config(order_raft(member->order));
-    member->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
-    for (uint32_t i = 0;
-         tell && node->level.in_force.number >= WIRE_LEVEL_TRUST && i < replicas->count; i++) {
-        const struct wire_message message = {.kind = WIRE_MESSAGE_TRANSFER_REQUEST,
-                                             .group = member->group,
-                                             .to = replicas->members[i].node};
-        if (!kv_node_equal(message.to, node->self)) {
-            (void)!node_outbox_add(&node->outbox, &message, false);
-        }
+    if (kv_node_equal(message->as.transfer_request.target, message->from)) {
+        note_full(&member->balance, message->from, kv_instant_add(node->now, FULL_US));
+    } else {
+        member->balance.suspended = kv_instant_add(node->now, SUSPENDED_US);
     }
 }

@@ -5,6 +5,9 @@
  * over when that node has kept up for a while. This is Raft's ordinary transfer, so maps that
  * differ cost time only.
  *
+ * A leader whose disk is full rejects writes that its group could take. So such a node tells the
+ * other replicas, gives up its groups to those that have room, and is given none.
+ *
  * Threads. The node's own. */
 #ifndef MULTICAST_NODE_NODE_BALANCE_H
 #define MULTICAST_NODE_NODE_BALANCE_H
@@ -13,6 +16,7 @@
 
 struct node;
 struct node_member;
+struct wire_message;
 
 /* Of one replica. */
 struct node_balance {
@@ -21,6 +25,10 @@ struct node_balance {
     uint32_t failures;    /* transfers since it last led for long */
     kv_index commit;      /* at the last look */
     kv_instant suspended; /* until then an operator's choice holds */
+    struct node_balance_full {
+        kv_node_id node;
+        kv_instant until;
+    } full[KV_MEMBERS_MAX]; /* replicas that have said that their disk is full */
 };
 
 /* In the order of the groups, the voter that leads the fewest so far. Pure. */
@@ -29,8 +37,17 @@ void node_balance_prefer(const struct node_config *config, kv_node_id ret[KV_GRO
 /* Every few milliseconds. */
 void node_balance_tick(struct node *node);
 
-/* An operator has moved this group's leader. The leader that was asked tells the other replicas.
- * NULL is fine. */
-void node_balance_suspend(struct node *node, struct node_member *member, bool tell);
+/* Begin to transfer the leadership to `target`, or to any replica if that is none. While this node
+ * has room, a replica whose disk is full is not accepted as a target, and is otherwise the last
+ * choice. Returns the statuses of RAFT_EVENT_TRANSFER. */
+enum status node_balance_transfer(struct node *node, struct node_member *member, kv_node_id target);
+
+/* An operator has moved this group's leader away from this node, which tells the other replicas. */
+void node_balance_suspend(struct node *node, struct node_member *member);
+
+/* A TRANSFER_REQUEST from another replica. Without a target it says that an operator has moved the
+ * leader. With the sender as its target it says that the sender's disk is full; version 0.3 takes
+ * that for the former, and so gives that node no group either. */
+void node_balance_on_peer(struct node *node, const struct wire_message *message);
 
 #endif
