@@ -61,6 +61,9 @@ bool keys_believe_alike(const struct keys *a, const struct keys *b);
  * authority, as in a renewal and in each step of a change of authority. */
 bool keys_may_replace(const struct keys *old, const struct keys *next);
 
+/* Whether the file has the CA that issued its own certificate. */
+bool keys_has_issuer(const struct keys *keys);
+
 /* For a server whose certificates and key are two PEM texts, without NULs: rewrite the first as the
  * key's certificate followed by its chain. Returns the chain's earliest expiry as Unix time; 0: the
  * texts do not fit together, and nothing has changed. */

@@ -113,6 +113,11 @@ bool keys_may_replace(const struct keys *old, const struct keys *next)
            ((was_trusted || trusts_old) && keys_trust(next, next->certificates, keys_shown(next)));
 }
 
+bool keys_has_issuer(const struct keys *keys)
+{
+    return keys_trust(keys, keys->certificates, keys_shown(keys));
+}
+
 int64_t keys_order_pem(struct kv_buffer *certificates, kv_slice key)
 {
     struct kv_buffer both = {0};

@@ -65,6 +65,13 @@ openssl ca -batch -notext -preserveDN -config ca.cnf -cert old.crt -keyfile old.
 cat user-admin.key user-admin.crt future.crt middle.crt old.crt >renewed.pem
 expect 0 kvctl get a --identity renewed.pem
 
+say "a renewed file that lacks its intermediate authority is not taken"
+leaf node 3 middle
+give node-3 node-3.key node-3.crt old.crt
+warns "lacks the intermediate CA"
+give node-3 node-3.key node-3.crt middle.crt old.crt
+await 20 status_is '.warnings | any(contains("lacks the intermediate CA")) | not'
+
 say "a file of a foreign authority is not taken"
 leaf node 1 new
 give node-1 node-1.key node-1.crt new.crt

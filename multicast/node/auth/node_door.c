@@ -21,6 +21,10 @@
 
 static const char no_tls[] = "the zeromq transport does not support TLS; use --transport direct";
 
+static const char no_issuer[] =
+    "lacks the intermediate CA that issued its certificate, so clients may fail to connect; append "
+    "that CA's certificate to the file";
+
 static const char not_founded[] =
     "refusing to create a cluster without TLS on an address that other machines can reach; "
     "create certificates with 'kvctl keygen', or set 'security: none' in the cluster file (kvd "
@@ -71,6 +75,13 @@ static bool peers_accept(struct node *node, const struct keys *keys)
                  "nodes would reject it; first add the new CA to all identity files, or "
                  "restart all nodes",
                  node->settings.key_path);
+        return false;
+    }
+    /* Peers that have the missing CA would accept it, but clients that have only the root would
+     * not. */
+    if (door->keys != NULL && keys_has_issuer(door->keys) && !keys_has_issuer(keys)) {
+        snprintf(door->trouble.text, sizeof door->trouble.text, "%s %s", node->settings.key_path,
+                 no_issuer);
         return false;
     }
     if (lost.value != 0) {
@@ -208,6 +219,9 @@ enum status node_door_open(struct node *node, struct node_error *error)
     if (!apply(node, true /* new_key */)) {
         snprintf(error->text, sizeof error->text, "%s", door->trouble.text);
         return STATUS_UNSAFE;
+    }
+    if (door->keys != NULL && !keys_has_issuer(door->keys)) {
+        node_complain(node, NODE_WARN, "%s %s", node->settings.key_path, no_issuer);
     }
     if (door->shy) {
         node_report(node, "no local data, no certificate and no 'security: none'; this node can "

@@ -469,6 +469,11 @@ OS_WRAP(keys_may_replace, bool, (const struct keys *old, const struct keys *next
     return keys_who(old)->authority == keys_who(next)->authority;
 }
 
+OS_WRAP(keys_has_issuer, bool, (const struct keys *keys), (keys))
+{
+    return keys != NULL;
+}
+
 void link_set_secure(struct link_set *set, struct keys *keys, bool closed)
 {
     KV_ASSERT(closed == (keys != NULL));
