@@ -75,6 +75,21 @@ class Scripts(Case):
         self.assertRegex(self.wire("eval", greedy, 0), b"^-ERR.*64 MiB; nothing was changed")
         self.assertEqual(self.redis.eval("return redis.call('exists', 'k', 'm')", 0), 0)
 
+    def test_a_script_leaves_nothing_for_the_next_one(self):
+        for table in ("string", "_G", "redis", "cjson"):
+            self.assertIn(b"readonly table", self.wire("eval", f"table.insert({table}, 'x')", 0))
+        self.assertEqual(self.wire("eval", "local t = {1} table.insert(t, 1, 2) return t", 0), [b"*", b":2", b":1"])
+        encode = "return cjson.encode({0.123456, {{}}})"
+        self.assertEqual(self.wire("eval", "cjson.encode_number_precision(2)" + encode, 0), b"$[0.12,[{}]]")
+        self.wire("eval", "cjson.encode_max_depth(1) collectgarbage('setpause', 9) error('failed')", 0)
+        self.assertEqual(self.wire("eval", encode, 0), b"$[0.123456,[{}]]")
+        self.assertEqual(self.wire("eval", "return collectgarbage('setpause', 200)", 0), b":200")
+        draws = set()
+        for _ in range(3):
+            self.wire("eval", "math.randomseed(1)", 0)
+            draws.add(self.wire("eval", "return math.random(2 ^ 30)", 0))
+        self.assertEqual(len(draws), 3)
+
     def processes(self):
         pid = self.gate.process.pid
         with open(f"/proc/{pid}/task/{pid}/children") as file:

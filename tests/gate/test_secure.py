@@ -88,6 +88,16 @@ class Closed(Case):
         self.assertEqual(rita("evalsha", sha, 0), b":7")
         self.assertEqual(kvctl("scan", "--encoding=hex", "--prefix", (b"\0kvgate\0S" + sha).hex(), check=False), "")
 
+    def test_only_a_user_who_may_write_all_keys_flushes_the_scripts(self):
+        add_user("will", "writer")
+        will = self.log_in("will")
+        sha = will("script", "load", "return 8")[1:]
+        for name, *rights in [("rex", "reader"), ("ruth", "reader", "--prefix", "r/"), ("wanda", "writer", "--prefix", "w/")]:
+            add_user(name, *rights)
+            self.assertRegex(self.log_in(name)("script", "flush"), b"^-NOPERM SCRIPT FLUSH")
+        self.assertEqual([will("evalsha", sha, 0), will("script", "flush")], [b":8", b"+OK"])
+        self.assertRegex(will("evalsha", sha, 0), b"^-NOSCRIPT")
+
     def test_roles_and_prefixes_hold(self):
         add_user("ann", "writer", "--prefix", "shop/")
         add_user("bob", "reader", "--prefix", "shop/")

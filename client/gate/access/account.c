@@ -33,7 +33,7 @@ struct gate_account {
     struct proof proof;
     char name[WIRE_USER_NAME_BYTES_MAX + 1];
     uint64_t generation;
-    atomic_bool admin, reader, reads_messages, ended;
+    atomic_bool admin, reader, has_prefixes, reads_messages, ended;
     _Atomic uint64_t reviewed_us; /* of kv_now_us */
     pthread_mutex_t mutex;        /* of what follows */
     kv_client *model;             /* the one that has logged in */
@@ -96,6 +96,7 @@ static void review(struct gate_account *account, const struct wire_users *users)
     }
     account->admin = user->role == WIRE_USER_ADMIN;
     account->reader = user->role == WIRE_USER_READER;
+    account->has_prefixes = user->prefix_count > 0;
     account->reads_messages =
         user->prefix_count == 0 ||
         wire_prefixes_reach(user->prefixes, user->prefix_count, account->gate->messages_key);
@@ -243,6 +244,11 @@ bool gate_account_is_admin(const struct gate_account *account)
 bool gate_account_is_reader(const struct gate_account *account)
 {
     return account != NULL && account->reader;
+}
+
+bool gate_account_writes_all(const struct gate_account *account)
+{
+    return account != NULL && !account->reader && !account->has_prefixes;
 }
 
 bool gate_account_reads_messages(const struct gate_account *account)

@@ -40,6 +40,9 @@ bool gate_account_is_admin(const struct gate_account *account);
 /* Whether its role allows no writes. */
 bool gate_account_is_reader(const struct gate_account *account);
 
+/* Whether it may write every key, and so change what all users share. */
+bool gate_account_writes_all(const struct gate_account *account);
+
 /* Whether its prefixes, if any, let it read the key through which PUBLISH travels. */
 bool gate_account_reads_messages(const struct gate_account *account);
 

@@ -11,7 +11,7 @@ local FLAGS = {
     ["allow-cross-slot-keys"] = true,
 }
 
-local protected = {}
+local protected = setmetatable({}, {__mode = "k"})
 
 local function refuse()
     error(READ_ONLY, 2)
@@ -57,6 +57,39 @@ function redis.set_repl() end
 function redis.replicate_commands()
     return true
 end
+
+-- table.insert writes past a proxy's metatable, as rawset does.
+table.insert = unless_protected(table.insert)
+
+-- The settings of cjson and of the garbage collector, and the seed of math.random, belong to the
+-- process. What a script changes of them is undone before the next one starts.
+local undo = {}
+
+local function with_undo(name, change, restore)
+    return function(...)
+        undo[name] = restore
+        return change(...)
+    end
+end
+
+for name in ([[decode_invalid_numbers decode_max_depth encode_invalid_numbers encode_keep_buffer
+               encode_max_depth encode_number_precision encode_sparse_array]]):gmatch("%S+") do
+    local setting = cjson[name]
+    local defaults = {setting()}
+    cjson[name] = with_undo(name, setting, function() setting(unpack(defaults)) end)
+end
+
+local randomseed, next_seed = math.randomseed, math.random(2 ^ 30)
+math.randomseed = with_undo("randomseed", randomseed, function()
+    randomseed(next_seed)
+    next_seed = math.random(2 ^ 30)
+end)
+
+local collect = collectgarbage
+collectgarbage = with_undo("collectgarbage", collect, function()
+    collect("setpause", 200)
+    collect("setstepmul", 200)
+end)
 
 local globals = {rawset = unless_protected(rawset), setmetatable = unless_protected(setmetatable)}
 local environment = protect(setmetatable(globals, {__index = function(_, name)
@@ -154,6 +187,10 @@ local function find(sha, source)
 end
 
 local function run(chunk, sha, keys, arguments)
+    for name, restore in pairs(undo) do
+        undo[name] = nil
+        restore()
+    end
     running, globals.KEYS, globals.ARGV = sha, keys, arguments
     local ok, result = xpcall(chunk, describe)
     globals.KEYS, globals.ARGV = nil, nil

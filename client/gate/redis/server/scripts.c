@@ -204,6 +204,7 @@ static void on_flushed(struct door_errand *errand)
 
 static void run_script(struct redis_call *call)
 {
+    struct door_errand *errand = call->context;
     if (redis_word_is(call, 1, "load") && call->count == 3) {
         store(call);
     } else if (redis_word_is(call, 1, "kill") && call->count == 2) {
@@ -214,8 +215,11 @@ static void run_script(struct redis_call *call)
     } else if (call->count > 3 || (call->count == 3 && !redis_word_is(call, 2, "sync") &&
                                    !redis_word_is(call, 2, "async"))) {
         redis_error(&call->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+    } else if (!gate_account_writes_all(errand->account)) {
+        redis_error(&call->reply, "NOPERM SCRIPT FLUSH deletes the scripts of all users, so it "
+                                  "requires an admin, or a writer without prefixes");
     } else if (door_delete_own_keys(call, REDIS_OWN_KEY("S"))) {
-        ((struct door_errand *)call->context)->finish = on_flushed;
+        errand->finish = on_flushed;
         redis_status(&call->reply, "OK");
     }
 }
