@@ -48,7 +48,7 @@ kv_fuzzer(pages ${tests}/fuzz/fuzz_pages.c LIBS gate_pages)
 kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
 if(KV_TESTS)
   # Debian's Python, which has Debian's clients.
-  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts queues pages import export apps.Quick)
+  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts queues placed pages import export apps.Quick)
     add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
     set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
   endforeach()

@@ -55,8 +55,9 @@ struct gate_batch {
     struct gate_script script;
     /* Its commit. */
     bool changes, staged;
-    bool reads_back;    /* it reads the new versions, or the keys if a guard fails */
-    uint32_t stats_row; /* where those versions begin */
+    bool deletes_by_expiry; /* R39: a DELETE step has been refused under its lock */
+    bool reads_back;        /* it reads the new versions, or the keys if a guard fails */
+    uint32_t stats_row;     /* where those versions begin */
     uint64_t staged_ms;
     uint32_t staged_count;              /* of the view's entries */
     const struct redis_row *staged_row; /* the next page; NULL: that of another entry */

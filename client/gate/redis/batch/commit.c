@@ -15,6 +15,9 @@
  * next round or try needs no read of its own. */
 #define READ_BACK_KEYS_MAX 64
 
+/* An expiry time, in Unix ms, that every command has passed. */
+#define LONG_AGO_MS 1
+
 /* NULL: the commit writes no head for this key. */
 static struct redis_collection *paged_at(const struct gate_batch *batch, uint32_t i)
 {
@@ -62,10 +65,29 @@ static void end_staging(struct gate_batch *batch)
     }
 }
 
+static void send_write(struct gate_batch *batch);
+
+/* [R39] A key outside its home partition cannot be deleted under a lock (locks.md, L6). The store
+ * says so with one of two statuses, and has then changed nothing. */
+static bool may_have_met_placed_key(const struct gate_batch *batch, kv_status status)
+{
+    bool deletes = false;
+    for (uint32_t i = 0; i < batch->view.count; i++) {
+        const struct redis_entry *entry = &batch->view.entries[i];
+        deletes = deletes || (entry->changed && !redis_entry_exists(entry));
+    }
+    return deletes && batch->lock.clock != 0 && (status == KV_REFUSED || status == KV_LOCK_LOST);
+}
+
 static void on_written(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
     struct gate_task *task;
+    if (!batch->deletes_by_expiry && may_have_met_placed_key(batch, status)) {
+        batch->deletes_by_expiry = true;
+        send_write(batch);
+        return;
+    }
     if (status != KV_OK && status != KV_LOCKED && status != KV_LOCK_LOST) {
         gate_batch_fail(batch, status, batch->changes);
         return;
@@ -101,13 +123,16 @@ static void on_written(void *context, kv_status status, kv_result *result)
 }
 
 /* Append the steps that make the store agree with an entry. */
-static kv_step *add_steps(const struct redis_view *view, const struct redis_entry *entry,
+static kv_step *add_steps(const struct gate_batch *batch, const struct redis_entry *entry,
                           kv_step *step)
 {
+    const struct redis_view *view = &batch->view;
     const kv_bytes key = gate_bytes(entry->key);
     if (!redis_entry_exists(entry)) {
-        if (entry->changed) {
+        if (entry->changed && !batch->deletes_by_expiry) {
             *step++ = (kv_step){.code = KV_STEP_DELETE, .key = key};
+        } else if (entry->changed && entry->version.size > 0) {
+            *step++ = kv_step_number(KV_STEP_END, key, LONG_AGO_MS);
         }
         return step;
     }
@@ -159,7 +184,7 @@ static void send_write(struct gate_batch *batch)
         } else if (items != NULL && items->home.dropped.count > 0) {
             redis_collection_litter(items);
         }
-        end = add_steps(view, &view->entries[i], end);
+        end = add_steps(batch, &view->entries[i], end);
     }
     batch->stats_row = (uint32_t)(end - steps);
     batch->reads_back = !locked && view->count <= READ_BACK_KEYS_MAX &&
@@ -240,11 +265,12 @@ void gate_commit_begin(struct gate_batch *batch)
     const struct redis_view *view = &batch->view;
     const bool guessed = view->count > 0 && batch->keys[0].read == NULL;
     size_t steps = view->count, rows = 0, bytes = 0;
+    batch->deletes_by_expiry = false;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct redis_entry *entry = &view->entries[i];
         const struct redis_collection *items = paged_at(batch, i);
         kv_step room[2];
-        steps += (size_t)(add_steps(view, entry, room) - room);
+        steps += (size_t)(add_steps(batch, entry, room) - room);
         bytes += entry->changed ? entry->value.bytes.size : 0;
         if (items != NULL) {
             rows += items->born + items->home.written.count + items->home.dropped.count;
