@@ -94,6 +94,9 @@ bool kvctl_txn_add(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_ste
 {
     const uint32_t row = txn->counts[part];
     kv_step halves[2];
+    if (step->code == KV_STEP_DELETE_RANGE && step->key.size == 0 && step->value.size == 0) {
+        txn->deletes_all = true;
+    }
     /* libkv refuses a range delete at any later place. */
     if (step->code != KV_STEP_DELETE_RANGE || row >= WIRE_RANGES_MAX) {
         return add_step(txn, part, step);

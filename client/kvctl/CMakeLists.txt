@@ -11,7 +11,7 @@ kv_library(kvctl_commands
   health/compact.c health/doctor.c health/health.c health/health_calls.c health/health_commands.c
   health/health_keys.c health/inspect.c health/records.c health/upgrade.c
   data/data.c data/data_commands.c data/held.c data/lock.c data/pipe.c data/pipe_requests.c data/range.c data/request.c
-  data/request_report.c data/session.c data/snapshot.c data/trace.c data/txn_command.c data/watch.c
+  data/delete_all.c data/request_report.c data/session.c data/snapshot.c data/trace.c data/txn_command.c data/watch.c
   data/export.c data/import.c data/import_redis.c data/rows.c data/rows_csv.c data/rows_json.c data/transfer.c
   data/export_walk.c data/import_paged.c data/paged.c data/redis_link.c data/rows_source.c
   local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c

@@ -19,6 +19,11 @@
 #define TXN_TEXT                                "Guards:\n" KVCTL_GUARD_MAP(X) "\nSteps:\n" KVCTL_STEP_MAP(X)
 
 /* name, arguments, least and most of them, options, detail, function, summary, text */
+#define DELETE_ALL_TEXT                                                                            \
+    "An empty bound of delete-range is no bound, so delete-range '' '' deletes all keys. It "      \
+    "prints "                                                                                      \
+    "a warning, and at a terminal asks first unless --yes is given.\n"
+
 static const struct kvctl_command commands[] = {
     {"get", "KEY", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE),
@@ -102,7 +107,8 @@ static const struct kvctl_command commands[] = {
      "Either all keys are set, or none.\n" POLICY_TEXT "\n  kvctl mput a 1 b 2\n"
      "  kvctl mput a 1 b 2 --policy move --on 3\n"},
     {"txn", "[FILE|-]", 0, 1,
-     KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_LIFE, WITH_POLICY, KVCTL_WITH(ENCODING)),
+     KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, WITH_LIFE, WITH_POLICY, KVCTL_WITH(ENCODING),
+               KVCTL_WITH(YES)),
      KV_OP_TXN, kvctl_run_txn, "run a transaction: guards, steps if they hold, and steps if not",
      "Reads the whole transaction from FILE or stdin, then executes it atomically. Write one "
      "guard or step per line. Without 'if', all lines are steps.\n"
@@ -123,7 +129,7 @@ static const struct kvctl_command commands[] = {
      " \\r \\t \\\\ \\\" and \\xNN. The output is a line 'then' or 'else', "
      "followed by one line per step: the key and, after a tab, the result of get "
      "or incr.\n"
-     "\n"
+     "\n" DELETE_ALL_TEXT "\n"
      "Exit code 0 if a branch was executed; 4 if the guards do not hold and "
      "there is no 'else', or if put-if-absent, cas or incr failed; 3 if cas "
      "found no key; 2, with the line number, if the text is invalid. With 2, 3 "
@@ -162,13 +168,13 @@ static const struct kvctl_command commands[] = {
      "The nodes stop keeping old values for it.\n"
      "\n"
      "  kvctl snapshot close $at\n"},
-    {"begin", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING)), 0, kvctl_run_begin,
-     "read, decide and write in one transaction, line by line",
+    {"begin", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(YES)), 0,
+     kvctl_run_begin, "read, decide and write in one transaction, line by line",
      "Runs each line of stdin at once: get KEY, put KEY VALUE, delete KEY, scan [FROM [TO]], count "
      "[FROM [TO]] or delete-range FROM TO. Reads see the earlier lines' writes, but nobody else "
      "does until the line 'commit'; 'abort' discards them. A get of a missing key prints an empty "
-     "line. Exit code 4, with nothing written, if another client has changed what was read.\n"
-     "\n"
+     "line. Exit code 4, with nothing written, if another client has changed what was "
+     "read.\n" DELETE_ALL_TEXT "\n"
      "  printf 'get a\\nput b 1\\ncommit\\n' | kvctl begin\n"},
     {"watch", "[PREFIX]", 0, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(ENCODING), KVCTL_WITH(FROM), KVCTL_WITH(COUNT),

@@ -22,6 +22,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/format/input.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/delete_all.h"
 #include "client/kvctl/data/pipe_requests.h"
 
 /* Operations in flight: the most the library takes. */
@@ -112,6 +113,9 @@ static void take_line(struct pipeline *pipeline, const char *line, size_t size)
     }
     if (kvctl_operation_parse(&pipeline->parked, (const char *)text.data, text.size) &&
         passes_over(pipeline, &pipeline->parked)) {
+        if (pipeline->parked.txn.deletes_all) {
+            kvctl_delete_all_warn(pipeline->options, "pipe");
+        }
         pipeline->has_parked = true;
         return;
     }

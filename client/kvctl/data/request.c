@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* request: from words to a kv_op. */
 #include "client/kvctl/data/request.h"
+#include "client/kvctl/data/delete_all.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -201,6 +202,12 @@ static enum kvctl_exit build_txn(struct kvctl_request *request, struct kvctl_arg
                                                   (const char *)text.data, text.size)) {
         code = kvctl_fail(request->options, KVCTL_EXIT_USAGE, "txn: %s: %s",
                           is_stdin ? "stdin" : name, request->txn.error);
+    }
+    const bool typed = is_stdin && isatty(STDIN_FILENO) == 1;
+    if (code == KVCTL_EXIT_OK && request->txn.deletes_all &&
+        !kvctl_delete_all_confirm(request->options, "txn", typed)) {
+        code = kvctl_fail(request->options, KVCTL_EXIT_FAILURE,
+                          "txn: it was not confirmed; nothing was changed");
     }
     kv_buffer_close(&text);
     kvctl_txn_fill(&request->txn, &request->op);

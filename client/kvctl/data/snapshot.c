@@ -7,6 +7,7 @@
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/data/data_commands.h"
+#include "client/kvctl/data/delete_all.h"
 #include "client/kvctl/data/request.h"
 
 #include <histedit.h>
@@ -185,6 +186,10 @@ static enum kvctl_exit run_words(struct conversation *talk, const char **words, 
             return refuse(talk, why);
         }
         given[i - 1] = kv_bytes_of(bytes->data, bytes->size);
+    }
+    if (form->code == KV_OP_DELETE_RANGE && given[0].size == 0 && given[1].size == 0 &&
+        !kvctl_delete_all_confirm(options, "begin", talk->terminal)) {
+        return refuse(talk, "it was not confirmed");
     }
     talk->request->op = (kv_op){
         .code = form->code, .key = given[0], .value = given[1], .from = given[0], .to = given[1]};
