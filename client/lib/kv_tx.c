@@ -141,11 +141,15 @@ static bool touch(kv_slice to, kv_slice from)
     return to.size > 0 && kv_slice_equal(to, from);
 }
 
-/* Pages that follow each other make one guard, because digests add up. */
+/* Pages that follow each other make one guard, because digests add up. An empty range has no keys
+ * to guard or delete, and joining one whose bounds are reversed would shrink its neighbour. */
 static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
                            struct wire_digest digest)
 {
     struct tx_range *kept = tx->ranges;
+    if (wire_range_is_empty(range)) {
+        return KV_OK;
+    }
     for (; kept < tx->ranges + tx->range_count; kept++) {
         const bool after = touch(kept->range.to, range.from);
         if (kept->deletes == deletes && (after || touch(range.to, kept->range.from))) {
@@ -505,6 +509,9 @@ static kv_status scan(kv_tx *tx, const kv_op *op)
                         .rest = {slice_of(op->from), slice_of(op->to)},
                         .more = true};
     int64_t total = 0;
+    if (wire_range_is_empty(page.rest)) {
+        page.more = false;
+    }
     while (page.more && (counts || page.count == 0)) {
         const kv_status status = read_page(tx, &page);
         if (status != KV_OK) {
