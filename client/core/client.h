@@ -127,6 +127,10 @@ struct client_submit {
 /* `why` of an operation that was accepted, and whose target turns out to be no partition. */
 #define CLIENT_WHY_NO_PARTITION "there is no such partition"
 
+/* `why` of an operation that a node does not know. */
+#define CLIENT_WHY_MALFORMED                                                                       \
+    "the cluster could not decode the operation; its nodes may need an upgrade"
+
 enum client_event_kind {
     CLIENT_EVENT_SUBMIT,
     CLIENT_EVENT_MESSAGE, /* `message` came in through `slot` */

@@ -371,7 +371,7 @@ static void client_on_malformed(struct client *client, struct client_operation *
 {
     client_resolve(leg, from);
     client_fail(client, operation, client_is_in_doubt(operation) ? CLIENT_IN_DOUBT : CLIENT_REFUSED,
-                "the cluster could not decode the operation; its nodes may need an upgrade");
+                CLIENT_WHY_MALFORMED);
 }
 
 /* The other legs will hear the same; only then is it sure that none was ordered. */
@@ -389,10 +389,27 @@ static void client_on_forbidden(struct client *client, struct client_operation *
     }
 }
 
+/* [snapshots.md, SN9] A read of a view goes to one node. If that node has no replica of the group
+ * any more, or one without state, the view is gone. */
+static bool client_maybe_lose_view(struct client *client, struct client_operation *operation,
+                                   enum wire_outcome outcome)
+{
+    if (operation->node.value == 0 || operation->mode != WIRE_REQUEST_STALE ||
+        (outcome != WIRE_OUTCOME_WRONG_GROUP && outcome != WIRE_OUTCOME_NOT_LEADER)) {
+        return false;
+    }
+    wire_answer_begin(&client->answer, WIRE_VERDICT_TOO_OLD);
+    client_fail(client, operation, CLIENT_ANSWERED, "");
+    return true;
+}
+
 /* A refusal of one sending, on a leg of an attempt that is under way. */
 static void client_on_refusal_of(struct client *client, struct client_operation *operation,
                                  struct client_leg *leg, const struct client_response *response)
 {
+    if (client_maybe_lose_view(client, operation, response->reply->outcome)) {
+        return;
+    }
     leg->no_space = response->reply->outcome == WIRE_OUTCOME_NO_SPACE;
     switch (response->reply->outcome) {
     case WIRE_OUTCOME_ANSWERED:

@@ -15,13 +15,13 @@ void client_set_state(struct client_operation *operation, enum client_operation_
 {
     static const uint8_t allowed[] = {
         [CLIENT_OPERATION_FREE] = 1 << CLIENT_OPERATION_WAITING | 1 << CLIENT_OPERATION_GATHERING |
-                                  1 << CLIENT_OPERATION_SENT,
+                                  1 << CLIENT_OPERATION_SENT | 1 << CLIENT_OPERATION_PAUSED,
         [CLIENT_OPERATION_WAITING] = 1 << CLIENT_OPERATION_FREE | 1 << CLIENT_OPERATION_GATHERING |
                                      1 << CLIENT_OPERATION_SENT | 1 << CLIENT_OPERATION_WAITING,
         [CLIENT_OPERATION_SENT] = 1 << CLIENT_OPERATION_FREE | 1 << CLIENT_OPERATION_SENT |
                                   1 << CLIENT_OPERATION_PAUSED | 1 << CLIENT_OPERATION_WAITING,
-        [CLIENT_OPERATION_PAUSED] =
-            1 << CLIENT_OPERATION_FREE | 1 << CLIENT_OPERATION_SENT | 1 << CLIENT_OPERATION_WAITING,
+        [CLIENT_OPERATION_PAUSED] = 1 << CLIENT_OPERATION_FREE | 1 << CLIENT_OPERATION_SENT |
+                                    1 << CLIENT_OPERATION_WAITING | 1 << CLIENT_OPERATION_GATHERING,
         [CLIENT_OPERATION_GATHERING] = 1 << CLIENT_OPERATION_FREE,
     };
     KV_ASSERT((allowed[operation->state] & (1 << state)) != 0);
@@ -286,6 +286,14 @@ void client_fail(struct client *client, struct client_operation *operation,
                  enum client_result result, const char *why)
 {
     struct client_operation *other;
+    if (operation->state == CLIENT_OPERATION_FREE) {
+        /* It is being submitted, and no callback runs inside of a submission. So it is routed again
+         * at the next step, and fails then. */
+        client_set_state(operation, CLIENT_OPERATION_PAUSED);
+        operation->wake = client->now;
+        client_wake_at(client, operation->wake);
+        return;
+    }
     switch (operation->role) {
     case CLIENT_ROLE_USER:
         client_tell(client, operation, result, NULL, why);

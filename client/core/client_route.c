@@ -135,7 +135,8 @@ static bool client_route_over(struct client *client, struct client_operation *op
             return client_route_over(client, operation);
         }
         client_fail(client, operation, CLIENT_REFUSED,
-                    "a locked key outside its home partition cannot move until it is unlocked");
+                    "a key outside its home partition cannot be deleted under a lock; unlock it "
+                    "first");
         return false;
     }
     KV_ASSERT(

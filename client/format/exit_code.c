@@ -4,6 +4,8 @@
 
 #include "client/lib/kv_simple.h"
 
+#include <string.h>
+
 const char *kvctl_exit_name(enum kvctl_exit code)
 {
     switch (code) {
@@ -142,4 +144,9 @@ const char *kvctl_hint(kv_status status)
         return "";
     }
     return "";
+}
+
+const char *kvctl_hint_after(kv_status status, const char *error)
+{
+    return strstr(error, "feature level") != NULL ? "" : kvctl_hint(status);
 }

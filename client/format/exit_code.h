@@ -45,4 +45,7 @@ bool kvctl_is_write(kv_op_code code);
  * says it all. */
 const char *kvctl_hint(kv_status status);
 
+/* The same after this text of kv_client_error; "" if the text has better advice of its own. */
+const char *kvctl_hint_after(kv_status status, const char *error);
+
 #endif

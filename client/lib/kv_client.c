@@ -533,6 +533,9 @@ uint32_t kv_client_outstanding(const kv_client *client)
 
 uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key)
 {
+    if (key.size > 0 && key.data == NULL) {
+        return 0;
+    }
     return client_partition_of(client->core, kv_slice_of(key.data, key.size)).value;
 }
 

@@ -45,6 +45,8 @@ struct kv_call {
     struct kv_call *older; /* list of all, free or not */
     bool flying, writes, of_procedure, has_ranges;
     uint8_t summary;        /* enum kv_summary */
+    uint16_t level;         /* that its command needs; 0: the cluster is known to have it */
+    bool of_view;           /* it needs nodes that know that level, but not the level itself */
     bool had_map;           /* when it was submitted */
     uint64_t frames_before; /* frames_finished when it was submitted */
 };
@@ -148,6 +150,12 @@ static inline void kv_prepare(kv_client *client, const struct client_aim *aim)
 {
     client->prepared = true;
     client->aim = aim;
+}
+
+/* Whether a caller's bytes may be read as a key, a prefix or a bound. */
+static inline bool kv_fits_key(kv_bytes bytes)
+{
+    return bytes.size <= KV_KEY_BYTES_MAX && (bytes.size == 0 || bytes.data != NULL);
 }
 
 static inline bool kv_reads_range(kv_op_code code)

@@ -47,7 +47,7 @@ static uint64_t kv_lock_now_us(void)
 
 static struct kv_held *kv_held_find(const kv_client *client, kv_token token)
 {
-    struct kv_held *held = client->held;
+    struct kv_held *held = client == NULL ? NULL : client->held;
     while (held != NULL &&
            (held->left || held->token.clock != token.clock || held->token.group != token.group)) {
         held = held->next;
@@ -233,7 +233,7 @@ kv_status kv_lock(kv_client *client, const kv_bytes *keys, uint32_t count,
 kv_status kv_lock_keep(kv_client *client, kv_token token, kv_bytes key, uint32_t ttl_ms)
 {
     if (client == NULL || client->in_callback || token.clock == 0 || ttl_ms == 0 ||
-        key.size > KV_KEY_BYTES_MAX || kv_held_find(client, token) != NULL) {
+        !kv_fits_key(key) || kv_held_find(client, token) != NULL) {
         return KV_INVALID;
     }
     return kv_keep(client, token, key, (uint64_t)ttl_ms * 1000, /* sent_at */ 0);

@@ -33,6 +33,13 @@ void kv_call_free(kv_client *client, struct kv_call *call)
     client->free_calls = call;
 }
 
+/* Snapshots, reverse scans and counts are not logged, but came together with a level. */
+static void kv_call_remember_level(struct kv_call *call, const struct wire_command *command)
+{
+    call->of_view = wire_command_is_page(command) || wire_command_has_view(command);
+    call->level = call->of_view ? WIRE_LEVEL_RANGES : wire_command_level(command);
+}
+
 /* What the answer is to be told by. */
 static void kv_call_remember(kv_client *client, struct kv_call *call, const kv_op *op)
 {
@@ -42,6 +49,9 @@ static void kv_call_remember(kv_client *client, struct kv_call *call, const kv_o
         call->summary = KV_SUMMARY_DELETED;
     } else if (wire_command_is_page(&client->command)) {
         call->summary = op->code == KV_OP_COUNT ? KV_SUMMARY_COUNT : KV_SUMMARY_PAGE;
+    }
+    if (client_level(client->core).number < WIRE_VERSION) {
+        kv_call_remember_level(call, &client->command);
     }
     call->has_ranges = client->command.ranges.count > 0;
     call->each = op->code == KV_OP_CREATE || op->code == KV_OP_DELETE || op->code == KV_OP_MOVE;

@@ -145,6 +145,22 @@ static void kv_summarize(enum kv_summary summary, kv_result *result)
     result->has_digest = true;
 }
 
+/* Nodes that know a logged command answer "busy" until the cluster has its level, and older nodes
+ * cannot decode it. Neither answer tells the caller what to do. */
+static void kv_maybe_blame_level(kv_client *client, const struct kv_call *call,
+                                 const struct client_completion *completion)
+{
+    const unsigned level = client_level(client->core).number;
+    const bool held_back = completion->result == CLIENT_UNAVAILABLE && !call->of_view &&
+                           client->discovery.welcomes > 0;
+    if (level < call->level && (held_back || strcmp(completion->why, CLIENT_WHY_MALFORMED) == 0)) {
+        kv_set_error(client,
+                     "this requires feature level %u, but the cluster is at %u; upgrade all nodes, "
+                     "and release the level with 'kvctl upgrade' if KV_LEVEL_MAX holds it",
+                     (unsigned)call->level, level);
+    }
+}
+
 void kv_complete(kv_client *client, const struct client_completion *completion)
 {
     struct kv_call *call = completion->context;
@@ -194,6 +210,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
             kv_explain_silence(client);
         }
+        kv_maybe_blame_level(client, call, completion);
         if (call->had_map && strcmp(completion->why, CLIENT_WHY_NO_PARTITION) == 0) {
             status = KV_INVALID; /* as it is at once if the map is fresh */
         }

@@ -156,8 +156,8 @@ kv_status kv_user_set(kv_client *client, const kv_user *user, const char *passwo
                                "keygen node'");
     }
     for (uint32_t i = 0; i < user->prefix_count; i++) {
-        const kv_bytes prefix = user->prefixes[i];
-        if (i == WIRE_USER_PREFIXES_MAX || prefix.size == 0 || prefix.size > KV_KEY_BYTES_MAX ||
+        const kv_bytes prefix = user->prefixes == NULL ? kv_bytes_of(NULL, 0) : user->prefixes[i];
+        if (i == WIRE_USER_PREFIXES_MAX || prefix.size == 0 || !kv_fits_key(prefix) ||
             change.user.role == WIRE_USER_ADMIN) {
             return invalid(
                 client, "readers and writers can have up to 16 prefixes of 1 to 480 bytes; admins "

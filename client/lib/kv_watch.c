@@ -298,8 +298,8 @@ kv_status kv_watch_open(kv_client *client, kv_bytes prefix, const kv_watch_posit
                         uint32_t count, uint64_t timeout_ms, kv_watch **ret)
 {
     *ret = NULL;
-    if (client == NULL || client->in_callback || prefix.size > KV_KEY_BYTES_MAX ||
-        client->watcher != NULL) {
+    if (client == NULL || client->in_callback || !kv_fits_key(prefix) ||
+        (count > 0 && positions == NULL) || client->watcher != NULL) {
         return client != NULL && client->watcher != NULL ? KV_BUSY : KV_INVALID;
     }
     const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;

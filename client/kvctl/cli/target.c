@@ -187,7 +187,7 @@ enum kvctl_exit kvctl_fail_status(const struct kvctl_options *options, const kv_
     const char *specific = status == KV_LOCKED ? kvctl_locked_text()
                            : client == NULL    ? ""
                                                : kv_client_error(client);
-    const char *hint = kvctl_hint(status);
+    const char *hint = kvctl_hint_after(status, specific);
     const bool has_hint = hint[0] != '\0';
     /* Only what changes something is in doubt; an answer that cannot be understood says nothing of that. */
     return kvctl_fail(options, kvctl_exit_of(status, status == KV_IN_DOUBT), "%s: %s: %s%s%s", what,

@@ -71,7 +71,7 @@ enum kvctl_exit kvctl_request_fail(const struct kvctl_request *request, const kv
     const char *specific = locked[0] != '\0' ? locked
                            : client == NULL  ? ""
                                              : kv_client_error(client);
-    const char *hint = kvctl_hint(status);
+    const char *hint = kvctl_hint_after(status, specific);
     const bool definitive = status > 0 && status != KV_DECLINED && status != KV_SNAPSHOT_TOO_OLD &&
                             status != KV_TOO_LARGE; /* of which the client has the numbers */
     struct kv_buffer present = {0};
