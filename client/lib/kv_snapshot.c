@@ -7,17 +7,25 @@
 #include <endian.h>
 #include <sodium.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* Rounds before writers are paused, and before rounds are spaced out. */
 #define ROUNDS_UNPAUSED 2
 #define ROUNDS_EAGER    12
 #define ROUND_GAP_US    2000
 
+/* Rounds after which keys that keep expiring no longer keep a snapshot from opening (SN6). */
+#define ROUNDS_STRICT 4
+
 /* How long to wait for an answer that the snapshot can do without. */
 #define BRIEF_US 100000
 
-/* After this time a read asks every view, so that none of them is dropped as idle. */
-#define TOUCH_US 20000000
+/* After this time a read asks every view, so that none of them is dropped as idle. Nodes keep
+ * a view for a minute and five seconds. */
+#define TOUCH_US 3000000
+
+/* How long a read waits for a view that it asks only for that purpose. */
+#define TOUCH_WAIT_US 1000000
 
 /* A name is "s" and, in base64url: u8 flags, each bound with its u16 size, and for each view u16
  * node, u64 id and, for a watch, u64 position. */
@@ -31,8 +39,9 @@ struct kv_snapshot {
     uint64_t opener;
     uint64_t touched_us;                     /* when every view was last asked */
     uint32_t count;                          /* of partitions */
-    struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next two */
+    struct client_view views[KV_GROUPS_MAX]; /* by group, as are the next three */
     uint64_t positions[KV_GROUPS_MAX];
+    bool keeps_date[KV_GROUPS_MAX]; /* while it is opened */
     struct reply {
         bool pending;
         kv_status status;
@@ -165,6 +174,24 @@ static struct round judge_round(kv_snapshot *snapshot)
     return round;
 }
 
+/* [SN6] A view that was renewed while no rows changed anywhere may keep its date from now on. This
+ * must see the replies before judge_round, which takes their ids. */
+static void note_dates(kv_snapshot *snapshot)
+{
+    bool rows_changed = false;
+    for (uint32_t g = 1; g <= snapshot->count; g++) {
+        const kv_result *result = snapshot->replies[g].result;
+        if (result != NULL && result->more) {
+            snapshot->keeps_date[g] = true;
+        } else if (result == NULL || (uint64_t)result->number != snapshot->views[g].id) {
+            rows_changed = true;
+        }
+    }
+    if (rows_changed) {
+        memset(snapshot->keeps_date, 0, sizeof snapshot->keeps_date);
+    }
+}
+
 static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t until_us)
 {
     const bool may_pause = (snapshot->flags & KV_SNAPSHOT_NO_PAUSE) == 0;
@@ -173,10 +200,14 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t until_us)
     for (uint32_t number = 1;; number++) {
         const bool pauses = may_pause && number > ROUNDS_UNPAUSED;
         for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) {
-            ask_view(snapshot, g, bits | (pauses ? WIRE_VIEW_PAUSE : 0),
+            const int64_t date_bit = snapshot->keeps_date[g] ? WIRE_VIEW_KEEP_DATE : 0;
+            ask_view(snapshot, g, bits | date_bit | (pauses ? WIRE_VIEW_PAUSE : 0),
                      g == 0 ? kv_now_us() + BRIEF_US : until_us);
         }
         kv_status status = await_replies(snapshot);
+        if (number > ROUNDS_STRICT) {
+            note_dates(snapshot);
+        }
         const struct round round = judge_round(snapshot);
         asks_oracle = asks_oracle && snapshot->replies[0].status == KV_OK;
         forget_replies(snapshot);
@@ -353,6 +384,7 @@ void kv_snapshot_close(kv_snapshot **snapshot)
 struct lookup {
     uint32_t count;
     uint64_t until_us;
+    bool touches;                       /* the views without a key of it are asked too */
     kv_result *kept[2 * KV_GROUPS_MAX]; /* that the rows borrow from */
     uint32_t kept_count;
     uint8_t believed[KV_COMMAND_KEYS_MAX];
@@ -365,11 +397,24 @@ static bool is_asked(const struct lookup *lookup, uint32_t i, uint32_t group, bo
     return lookup->sought[i] && (lookup->believed[i] == group) == believed;
 }
 
+/* A view that is only touched must not fail the read because its node is slow. */
+static void forgive_touches(kv_snapshot *snapshot, const bool touched[KV_GROUPS_MAX])
+{
+    for (uint32_t g = 1; g <= snapshot->count; g++) {
+        struct reply *reply = &snapshot->replies[g];
+        if (touched[g] && reply->status != KV_SNAPSHOT_TOO_OLD) {
+            reply->status = KV_OK;
+        }
+    }
+}
+
 /* Ask each view for the missing keys that it is believed to have, or for the other ones. */
 static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool believed)
 {
     struct wire_command *command = &snapshot->client->command;
+    bool touched[KV_GROUPS_MAX] = {false};
     for (uint32_t g = 1; g <= snapshot->count; g++) {
+        uint64_t until_us = lookup->until_us;
         await_room(snapshot->client);
         wire_command_begin(command, WIRE_OP_MGET);
         for (uint32_t i = 0; i < lookup->count; i++) {
@@ -377,10 +422,17 @@ static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool beli
                 command->keys[command->key_count++] = lookup->rows[i].key;
             }
         }
+        touched[g] = command->key_count == 0 && believed && lookup->touches;
+        if (touched[g]) {
+            command->keys[command->key_count++] = lookup->rows[0].key;
+            until_us = MIN(until_us, kv_now_us() + TOUCH_WAIT_US);
+        }
         if (command->key_count > 0) {
-            ask(snapshot, g, /* leader */ false, lookup->until_us);
+            ask(snapshot, g, /* leader */ false, until_us);
         }
     }
+    (void)await_replies(snapshot);
+    forgive_touches(snapshot, touched);
     const kv_status status = await_replies(snapshot);
     for (uint32_t g = 1; g <= snapshot->count && status == KV_OK; g++) {
         kv_result *result = snapshot->replies[g].result;
@@ -400,7 +452,8 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
                            kv_result **ret)
 {
     kv_client *client = snapshot->client;
-    const bool touches = snapshot->touched_us == 0 || kv_now_us() - snapshot->touched_us > TOUCH_US;
+    const uint64_t now_us = kv_now_us();
+    lookup->touches = snapshot->touched_us == 0 || now_us - snapshot->touched_us > TOUCH_US;
     lookup->count = op->code == KV_OP_MGET ? op->count : 1;
     for (uint32_t i = 0; i < lookup->count; i++) {
         const kv_bytes given = op->code == KV_OP_MGET ? op->keys[i] : op->key;
@@ -411,7 +464,7 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
         }
         lookup->rows[i].key = key;
         lookup->sought[i] = true;
-        lookup->believed[i] = touches ? 0 : (uint8_t)client_partition_of(client->core, key).value;
+        lookup->believed[i] = (uint8_t)client_partition_of(client->core, key).value;
     }
     kv_status status = look_up(snapshot, lookup, /* believed */ true);
     for (uint32_t i = 0; i < lookup->count; i++) {
@@ -421,7 +474,7 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
     if (status != KV_OK) {
         return status;
     }
-    snapshot->touched_us = touches ? kv_now_us() : snapshot->touched_us;
+    snapshot->touched_us = lookup->touches ? now_us : snapshot->touched_us;
     return kv_give_rows(client, op->code,
                         &(kv_result){.count = lookup->count, .rows = lookup->rows}, ret);
 }
@@ -440,13 +493,15 @@ static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **
     return kv_execute(client, &(kv_op){.code = op->code, .deadline_us = op->deadline_us}, ret);
 }
 
-/* A node that has left the cluster will never answer. */
+/* A node that has left the cluster will never answer. One that refuses connections is not running,
+ * and will have no views when it runs again. */
 static bool has_lost_a_node(const kv_snapshot *snapshot)
 {
     bool lost = false;
     for (uint32_t g = 1; g <= snapshot->count; g++) {
-        lost =
-            lost || client_node_endpoint(snapshot->client->core, snapshot->views[g].node).size == 0;
+        const kv_node_id node = snapshot->views[g].node;
+        lost = lost || client_node_endpoint(snapshot->client->core, node).size == 0 ||
+               strstr(kv_link_why(snapshot->client, node), "connection refused") != NULL;
     }
     return lost;
 }
@@ -481,8 +536,9 @@ kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result 
         status = read_range(snapshot, op, ret);
     }
     if (status == KV_SNAPSHOT_TOO_OLD || (status == KV_UNAVAILABLE && has_lost_a_node(snapshot))) {
-        kv_set_error(client, "a node has dropped its part of the snapshot: it was closed, unread "
-                             "for a minute or over its memory limit, or the node restarted");
+        kv_set_error(client,
+                     "a node has dropped its part of the snapshot: it was closed, unread "
+                     "for a minute or over a limit, or the node stopped or lost its replica");
         return KV_SNAPSHOT_TOO_OLD;
     }
     return status;
@@ -493,7 +549,7 @@ kv_status kv_snapshot_watch(kv_snapshot *snapshot, kv_bytes prefix, kv_watch **r
     kv_watch_position positions[KV_GROUPS_MAX];
     uint8_t room[KV_KEY_BYTES_MAX];
     *ret = NULL;
-    if (snapshot == NULL || prefix.size > KV_KEY_BYTES_MAX) {
+    if (snapshot == NULL || !kv_fits_key(prefix)) {
         return KV_INVALID;
     }
     if ((snapshot->flags & KV_SNAPSHOT_FOR_WATCH) == 0 ||

@@ -55,6 +55,8 @@ struct node_application_status {
     uint64_t sessions;
     uint64_t waiting;        /* delivered messages that have not executed */
     struct wire_level level; /* behind the last LEVEL that it was given; zero: it knows of none */
+    /* Its parts of clients' snapshots; the drops are counted since the node was opened. */
+    uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
 };
 
 /* A mark cuts what is delivered before it from what is delivered behind, in all groups at one timestamp. */

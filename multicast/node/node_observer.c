@@ -10,8 +10,14 @@
 static struct node_member_facts facts_of(const struct node *node, const struct node_member *member)
 {
     const struct wire_config *config = raft_config(order_raft(member->order));
+    const struct node_application_status state =
+        member->application.ops->status(member->application.state);
     struct node_member_facts facts = {
         .status = node_member_status(member),
+        .views = state.views,
+        .view_bytes = state.view_bytes,
+        .view_idle_drops = state.view_idle_drops,
+        .view_limit_drops = state.view_limit_drops,
         .buckets = wire_homes_count(&node->directory.copy.homes, member->group),
         .checkpoints = member->cut.count,
         .log_bytes_since_checkpoint = member->cut.log_bytes,

@@ -24,6 +24,9 @@ enum kind { KIND_ALIVE = 'A', KIND_SESSION = 'S', KIND_TIME = 'T', KIND_END = 'U
 /* The value of a key's bond: its kind, then u64+u16 session, or u64 time. */
 #define BOND_BYTES_MAX 11
 
+/* Expiry dates that one search looks at: about a millisecond of the event loop. */
+#define DATES_SEARCHED_MAX 4096
+
 /* ---- Names in `ends`: big-endian, so that they are in the order of sessions and times ---- */
 
 static void add_bytes(struct kv_bond_place *name, const void *bytes, size_t size)
@@ -132,10 +135,11 @@ struct kv_bond kv_bond_of(const struct kv_bonds *bonds, kv_slice key)
     return bond_in(row.value);
 }
 
-struct kv_bond kv_bond_kept(const struct kv_bonds *bonds, const struct kv_map *kept, kv_slice key)
+struct kv_bond kv_bond_kept(const struct kv_bonds *bonds, const struct store_kept *kept,
+                            kv_slice key)
 {
     struct kv_map_row row;
-    if (kept == NULL || !kv_map_get(kept, key, &row)) {
+    if (!store_kept_find(kept, key, &row)) {
         return kv_bond_of(bonds, key);
     }
     return row.tombstone ? KV_BOND_NONE : bond_in(row.value);
@@ -330,4 +334,22 @@ enum kv_due_found kv_bond_next_hidden(const struct kv_bonds *bonds, uint64_t now
                                       uint64_t *ret_next_ms)
 {
     return next_of_kind(bonds, KIND_END, now_ms, place, ret, ret_next_ms);
+}
+
+bool kv_bond_may_end_between(const struct kv_bonds *bonds, struct wire_range range,
+                             uint64_t after_ms, uint64_t until_ms)
+{
+    struct kv_bond_place place = name_of_kind(KIND_END);
+    struct kv_due due;
+    uint64_t next_ms;
+    add_u64(&place, after_ms + 1);
+    for (uint32_t searched = 0; searched < DATES_SEARCHED_MAX; searched++) {
+        if (kv_bond_next_hidden(bonds, until_ms, &place, &due, &next_ms) != KV_DUE_FOUND) {
+            return false;
+        }
+        if (wire_range_has(range, due.key)) {
+            return true;
+        }
+    }
+    return true;
 }

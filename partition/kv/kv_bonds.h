@@ -16,7 +16,8 @@
 
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
-#include "partition/store/store.h"
+#include "partition/command/range.h"
+#include "partition/store/store_walk.h"
 
 /* What a key is bound to: one of the three, or nothing (zeros). */
 struct kv_bond {
@@ -55,7 +56,8 @@ static inline bool kv_bond_hides(const struct kv_bond *bond, kv_timestamp timest
 struct kv_bond kv_bond_of(const struct kv_bonds *bonds, kv_slice key);
 
 /* The same under the bonds that a view has kept, if not NULL. */
-struct kv_bond kv_bond_kept(const struct kv_bonds *bonds, const struct kv_map *kept, kv_slice key);
+struct kv_bond kv_bond_kept(const struct kv_bonds *bonds, const struct store_kept *kept,
+                            kv_slice key);
 
 /* The key is bound to this and nothing else; none: it lasts. `version`: of its row. */
 void kv_bond_set(struct kv_bonds *bonds, kv_slice key, kv_timestamp version,
@@ -102,6 +104,11 @@ enum kv_due_found kv_bond_next_timed(const struct kv_bonds *bonds, uint64_t now_
 enum kv_due_found kv_bond_next_hidden(const struct kv_bonds *bonds, uint64_t now_ms,
                                       struct kv_bond_place *place, struct kv_due *ret,
                                       uint64_t *ret_next_ms);
+
+/* Whether a key of the range may expire by date after `after_ms` and no later than `until_ms`. A
+ * search that takes too long answers true. */
+bool kv_bond_may_end_between(const struct kv_bonds *bonds, struct wire_range range,
+                             uint64_t after_ms, uint64_t until_ms);
 
 /* Whether the key may go, by this bond, at this time. */
 bool kv_bond_is_over(const struct kv_bonds *bonds, const struct kv_bond *bond, uint64_t now_us);

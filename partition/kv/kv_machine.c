@@ -348,6 +348,16 @@ void kv_machine_seed_views(const struct machine *machine, uint64_t random)
     ((struct kv_machine *)machine->state)->views.last_id = random;
 }
 
+struct kv_machine_views kv_machine_views(const struct machine *machine)
+{
+    KV_ASSERT(machine->ops == &kv_machine_ops);
+    const struct kv_views *views = &((const struct kv_machine *)machine->state)->views;
+    return (struct kv_machine_views){.count = views->count,
+                                     .bytes = views->bytes,
+                                     .idle_drops = views->idle_drops,
+                                     .limit_drops = views->limit_drops};
+}
+
 void kv_machine_set_wide(const struct machine *machine)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops);

@@ -18,6 +18,13 @@ struct machine kv_machine_new(kv_group_id group, uint32_t partitions);
 /* The ids of its views begin after this number, which must differ for each replica and restart. */
 void kv_machine_seed_views(const struct machine *machine, uint64_t random);
 
+/* What a replica keeps for snapshots. The drops are counted since the machine was made. */
+struct kv_machine_views {
+    uint64_t count, bytes;
+    uint64_t idle_drops, limit_drops;
+};
+struct kv_machine_views kv_machine_views(const struct machine *machine);
+
 /* So many rows of a bucket go ahead together. For tests, whose buckets are small. */
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows);
 

@@ -18,7 +18,7 @@ _Static_assert(KV_SCAN_BYTES_MAX + KV_VALUE_BYTES_MAX + KV_KEY_BYTES_MAX +
 
 /* What is read: a view, or the present state. */
 struct source {
-    const struct kv_map *rows, *bonds;
+    struct store_kept *rows, *bonds;
     struct machine_moment moment;
 };
 
@@ -131,7 +131,8 @@ void kv_pages_read(struct kv_machine *machine, struct wire_answer *ret)
             return;
         }
         view->read = true;
-        source = (struct source){view->kept[KV_VIEW_ROWS], view->kept[KV_VIEW_BONDS], view->moment};
+        source = (struct source){kv_views_kept(&machine->views, view, KV_VIEW_ROWS),
+                                 kv_views_kept(&machine->views, view, KV_VIEW_BONDS), view->moment};
     }
     kv_arena_reset(&machine->arena);
     if (command->op == WIRE_OP_MGET) {
@@ -151,6 +152,23 @@ void kv_pages_read(struct kv_machine *machine, struct wire_answer *ret)
     }
 }
 
+/* [SN4] A key that expires by date changes no row, but commands from then on take it for absent.
+ * Returns whether that alone has outdated the previous view. */
+static bool maybe_outdate_view(struct kv_machine *machine)
+{
+    const struct wire_command *command = &machine->command;
+    const struct wire_range range = wire_command_range(command);
+    struct kv_view *view = kv_views_find(&machine->views, command);
+    if (view == NULL || !kv_view_is_unchanged(view, range) ||
+        (command->number & WIRE_VIEW_KEEP_DATE) != 0) {
+        return false;
+    }
+    view->outdated =
+        kv_bond_may_end_between(&machine->bonds, range, kv_unix_ms(view->moment.cursor),
+                                kv_unix_ms(machine->context.timestamp));
+    return view->outdated;
+}
+
 void kv_pages_view(struct kv_machine *machine, struct wire_answer *ret)
 {
     const struct wire_command *command = &machine->command;
@@ -160,6 +178,7 @@ void kv_pages_view(struct kv_machine *machine, struct wire_answer *ret)
     }
     const uint64_t position = htobe64(machine->context.position);
     kv_arena_reset(&machine->arena);
+    ret->more = maybe_outdate_view(machine);
     ret->number = (int64_t)kv_views_open(&machine->views, command, kv_moment_of(machine));
     ret->hint = kv_left_span(&machine->left, wire_command_range(command));
     ret->rows[ret->row_count++] = (struct wire_row){

@@ -5,24 +5,67 @@
 
 #include "partition/store/store_internal.h"
 
-bool store_get_kept(struct store *store, const struct kv_map *kept, kv_slice key,
+bool store_kept_find(const struct store_kept *kept, kv_slice key, struct kv_map_row *ret)
+{
+    for (uint32_t i = 0; kept != NULL && i < kept->count; i++) {
+        if (kv_map_get(kept->layers[i].map, key, ret)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool store_get_kept(struct store *store, const struct store_kept *kept, kv_slice key,
                     struct kv_map_row *ret)
 {
-    return kept != NULL && kv_map_get(kept, key, ret) ? !ret->tombstone
-                                                      : store_get(store, key, ret);
+    return store_kept_find(kept, key, ret) ? !ret->tombstone : store_get(store, key, ret);
+}
+
+static bool comes_first(const struct store_walk *walk, kv_slice key, kv_slice other)
+{
+    const int order = kv_slice_compare(key, other);
+    return walk->backward ? order > 0 : order < 0;
+}
+
+/* Move the next kept row into walk->next_kept, and take all maps past its key. */
+static void advance_kept(struct store_walk *walk)
+{
+    const uint32_t count = walk->kept == NULL ? 0 : walk->kept->count;
+    walk->has_next_kept = false;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct store_kept_layer *layer = &walk->kept->layers[i];
+        if (layer->has_next &&
+            (!walk->has_next_kept || comes_first(walk, layer->next.key, walk->next_kept.key))) {
+            walk->next_kept = layer->next;
+            walk->has_next_kept = true;
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct store_kept_layer *layer = &walk->kept->layers[i];
+        if (layer->has_next && kv_slice_equal(layer->next.key, walk->next_kept.key)) {
+            layer->has_next = walk->backward
+                                  ? kv_map_before(layer->map, layer->next.key, &layer->next)
+                                  : kv_map_next(&layer->cursor, &layer->next);
+        }
+    }
 }
 
 void store_walk_begin(struct store_walk *walk)
 {
-    walk->has_next = walk->has_next_kept = false;
-    if (walk->backward) {
-        return;
+    for (uint32_t i = 0; walk->kept != NULL && i < walk->kept->count; i++) {
+        struct store_kept_layer *layer = &walk->kept->layers[i];
+        if (walk->backward) {
+            layer->has_next = kv_map_before(layer->map, walk->to, &layer->next);
+        } else {
+            kv_map_seek(layer->map, walk->from, &layer->cursor);
+            layer->has_next = kv_map_next(&layer->cursor, &layer->next);
+        }
     }
-    store_seek(walk->store, walk->from, &walk->cursor);
-    walk->has_next = store_next(&walk->cursor, &walk->next);
-    if (walk->kept != NULL) {
-        kv_map_seek(walk->kept, walk->from, &walk->kept_cursor);
-        walk->has_next_kept = kv_map_next(&walk->kept_cursor, &walk->next_kept);
+    advance_kept(walk);
+    walk->has_next = false;
+    if (!walk->backward) {
+        store_seek(walk->store, walk->from, &walk->cursor);
+        walk->has_next = store_next(&walk->cursor, &walk->next);
     }
 }
 
@@ -40,7 +83,7 @@ static bool step_forward(struct store_walk *walk, struct kv_map_row *ret)
         walk->has_next = store_next(&walk->cursor, &walk->next);
     }
     if (order >= 0) {
-        walk->has_next_kept = kv_map_next(&walk->kept_cursor, &walk->next_kept);
+        advance_kept(walk);
     }
     return walk->to.size == 0 || kv_slice_compare(ret->key, walk->to) < 0;
 }
@@ -48,7 +91,7 @@ static bool step_forward(struct store_walk *walk, struct kv_map_row *ret)
 static bool step_backward(struct store_walk *walk, struct kv_map_row *ret)
 {
     struct store *store = walk->store;
-    const struct kv_map *const maps[] = {store->frozen, store->live, walk->kept};
+    const struct kv_map *const maps[] = {store->frozen, store->live};
     const enum status status = store->base.ops == NULL
                                    ? STATUS_END
                                    : store->base.ops->before(store->base.state, walk->to, ret);
@@ -64,6 +107,11 @@ static bool step_backward(struct store_walk *walk, struct kv_map_row *ret)
             *ret = row;
             found = true;
         }
+    }
+    if (walk->has_next_kept && (!found || kv_slice_compare(walk->next_kept.key, ret->key) >= 0)) {
+        *ret = walk->next_kept;
+        found = true;
+        advance_kept(walk);
     }
     if (found) {
         walk->to = ret->key;

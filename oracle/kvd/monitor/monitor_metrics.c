@@ -57,6 +57,12 @@
     X("kv_group_waiting_commands", member->status.waiting,                                         \
       "Commands ordered but not yet finished.")                                                    \
     X("kv_group_clients", member->status.sessions, "Registered client sessions.")                  \
+    X("kv_group_snapshots", member->views, "Open snapshots that this replica serves.")             \
+    X("kv_group_snapshot_bytes", member->view_bytes, "Old rows kept for open snapshots.")          \
+    X("kv_group_snapshots_expired_total", member->view_idle_drops,                                 \
+      "Snapshots dropped after a minute without a read.")                                          \
+    X("kv_group_snapshots_evicted_total", member->view_limit_drops,                                \
+      "Snapshots dropped at the limit on their number or memory.")                                 \
     X("kv_group_buckets", member->buckets, "Hash buckets assigned to this partition.")
 
 #define LABELS_BYTES 96

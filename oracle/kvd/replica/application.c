@@ -30,6 +30,7 @@ struct application {
     kv_group_id group;
     struct engine *engine;
     struct machine oracle;     /* the engine's machine, if it is that; else zero */
+    struct machine partition;  /* the engine's machine, if it is the KV machine; else zero */
     struct kv_buffer narrowed; /* scratch for permit_judge */
     struct engine_effects effects;
     struct calls_seat seat;
@@ -459,7 +460,14 @@ static kv_instant application_deadline(const void *state)
 static struct node_application_status application_status(const void *state)
 {
     const struct application *application = state;
+    const struct kv_machine_views views = application->partition.ops == NULL
+                                              ? (struct kv_machine_views){0}
+                                              : kv_machine_views(&application->partition);
     return (struct node_application_status){
+        .views = views.count,
+        .view_bytes = views.bytes,
+        .view_idle_drops = views.idle_drops,
+        .view_limit_drops = views.limit_drops,
         .digest = engine_digest(application->engine),
         .keys = engine_keys(application->engine),
         .sessions = engine_sessions(application->engine),
@@ -717,6 +725,7 @@ struct node_application application_new(kv_group_id group, void *context)
                                                       : kv_machine_new(group, founded);
     if (!is_oracle && given->machine == NULL) {
         uint64_t seed = 0;
+        application->partition = machine;
         kv_machine_seed_views(
             &machine, getrandom(&seed, sizeof seed, 0) == sizeof seed ? seed : kv_unix_us());
     }

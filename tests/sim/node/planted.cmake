@@ -78,8 +78,8 @@ mutate(multicast/node/storage/node_writer.c
 # ---- Snapshots and transactions (docs/protocol/snapshots.md) ----
 
 mutate(partition/kv/kv_views.c
-  "|| kv_map_get(kept, row->key, &had))"
-  "|| ((comes || !PLANTED(OVERWRITE_OLD_ROW)) && kv_map_get(kept, row->key, &had)))")
+  "if (kv_map_get(kept, row->key, &had)) {"
+  "if ((comes || !PLANTED(OVERWRITE_OLD_ROW)) && kv_map_get(kept, row->key, &had)) {")
 
 mutate(partition/kv/kv_views.c
   "kv_map_bury(kept, row->key);"
@@ -94,12 +94,12 @@ mutate(partition/kv/kv_views.c
   "views->last_id = PLANTED(VIEW_IDS_REUSED) && views->count == 0 ? 1 : views->last_id + (views->last_id == UINT64_MAX ? 2 : 1);")
 
 mutate(partition/kv/kv_views.c
-  "const uint64_t before = kv_map_bytes(kept);"
-  "if (PLANTED(TRIM_VIEW) && kv_map_entries(kept) > 1) { kv_map_clear(kept); } const uint64_t before = kv_map_bytes(kept);")
+  "const uint64_t before = bytes_of(kept);"
+  "if (PLANTED(TRIM_VIEW) && kv_map_entries(kept) > 1) { kv_map_clear(kept); } const uint64_t before = bytes_of(kept);")
 
 mutate(partition/kv/kv_views.c
-  "if (view != NULL && view->bytes == 0 &&"
-  "if (view != NULL && PLANTED(VIEW_IS_RESET)) { kv_map_clear(view->kept[KV_VIEW_ROWS]); views->bytes -= view->bytes; view->bytes = 0; } if (view != NULL && view->bytes == 0 &&")
+  "if (view != NULL && kv_view_is_unchanged(view, range) &&"
+  "if (view != NULL && PLANTED(VIEW_IS_RESET)) { kv_map_clear(view->kept[KV_VIEW_ROWS]); view->bytes = 0; } if (view != NULL && kv_view_is_unchanged(view, range) &&")
 
 mutate(client/lib/kv_snapshot.c
   ".stale_ok = !leader}"
@@ -138,7 +138,7 @@ mutate(client/lib/kv_snapshot.c
 
 mutate(client/lib/kv_snapshot.c
   "lookup->sought[i] = !lookup->rows[i].present;"
-  "lookup->sought[i] = !lookup->rows[i].present && (touches || !PLANTED(GET_ASKS_OWNER_ONLY));")
+  "lookup->sought[i] = !lookup->rows[i].present && !PLANTED(GET_ASKS_OWNER_ONLY);")
 
 mutate(partition/engine/engine_scan.c
   "run->stuck = !strict && is_stuck(run);"

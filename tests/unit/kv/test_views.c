@@ -86,7 +86,7 @@ static void a_view_shows_its_moment_in_both_directions(void **state)
         change_some(&prng, now);
         const struct kv_view *view = find(1, id);
         struct store_walk walk = {.store = views.stores[KV_VIEW_ROWS],
-                                  .kept = view->kept[KV_VIEW_ROWS],
+                                  .kept = kv_views_kept(&views, view, KV_VIEW_ROWS),
                                   .from = view->range.from,
                                   .to = view->range.to,
                                   .backward = round % 2 == 1};
@@ -104,6 +104,92 @@ static void a_view_shows_its_moment_in_both_directions(void **state)
         kv_views_close(&views, view_of("", "", 1, id));
     }
     assert_int_equal(views.bytes, 0);
+}
+
+struct seen_view {
+    uint64_t id; /* 0: closed */
+    char from[2], to[2];
+    size_t sizes[26];
+};
+
+static void assert_view_shows(const struct seen_view *seen, bool backward)
+{
+    const struct kv_view *view = find(1, seen->id);
+    struct store_walk walk = {.store = views.stores[KV_VIEW_ROWS],
+                              .kept = kv_views_kept(&views, view, KV_VIEW_ROWS),
+                              .from = view->range.from,
+                              .to = view->range.to,
+                              .backward = backward};
+    struct kv_map_row row;
+    store_walk_begin(&walk);
+    for (int step = 0; step < seen->to[0] - seen->from[0]; step++) {
+        const char key = (char)(backward ? seen->to[0] - 1 - step : seen->from[0] + step);
+        const size_t size = seen->sizes[key - 'a'];
+        assert_int_equal(store_get_kept(walk.store, walk.kept, kv_slice_of(&key, 1), &row),
+                         size > 0);
+        if (size > 0) {
+            assert_int_equal(row.value.size, size);
+            assert_true(store_walk_next(&walk, &row));
+            assert_int_equal(row.key.data[0], key);
+            assert_int_equal(row.value.size, size);
+        }
+    }
+    assert_false(store_walk_next(&walk, &row));
+}
+
+static void views_that_share_rows_keep_their_moments_whichever_is_closed(void **state)
+{
+    enum { VIEWS = 8 };
+    struct seen_view seen[VIEWS] = {0};
+    size_t now[26] = {0};
+    struct kv_prng prng;
+    (void)state;
+    kv_prng_init(&prng, 2);
+    for (int round = 0; round < 5000; round++) {
+        struct seen_view *one = &seen[kv_prng_below(&prng, VIEWS)];
+        kv_views_close(&views, view_of("", "", 1, one->id));
+        one->from[0] = (char)('a' + 4 * kv_prng_below(&prng, 4));
+        one->to[0] = (char)('z' - 4 * kv_prng_below(&prng, 4));
+        one->id = open_view(one->from, one->to, 1);
+        memcpy(one->sizes, now, sizeof now);
+        if (kv_prng_chance(&prng, 1, 2)) {
+            change_some(&prng, now);
+        }
+        for (int i = 0; i < VIEWS; i++) {
+            if (seen[i].id != 0) {
+                assert_view_shows(&seen[i], round % 2 == 1);
+            }
+        }
+    }
+}
+
+static void an_old_row_is_kept_once_for_all_views(void **state)
+{
+    (void)state;
+    put("a", 60000);
+    for (int i = 0; i < KV_VIEWS_MAX; i++) {
+        (void)open_view("", "", 1);
+    }
+    put("a", 1);
+    assert_int_equal(views.count, KV_VIEWS_MAX);
+    assert_in_range(views.bytes, 60000, 61000);
+}
+
+static void abandoned_views_go_before_a_larger_one_that_is_read(void **state)
+{
+    (void)state;
+    put("a", 9000);
+    put("b", 50000);
+    const uint64_t read = open_view("", "", 1);
+    put("b", 1);
+    for (int i = 0; i < 100; i++) {
+        (void)open_view("", "", 1);
+        assert_non_null(find(1, read));
+        put("a", 9000);
+        assert_true(views.bytes <= views.bytes_max);
+    }
+    assert_non_null(find(1, read));
+    assert_in_range(views.limit_drops, 90, 99);
 }
 
 static void a_user_with_too_many_views_loses_her_own_idlest(void **state)
@@ -169,6 +255,42 @@ static void loading_a_state_drops_all_views(void **state)
     script_destroy(&script);
 }
 
+static void expire_at(struct script *script, const char *key, int64_t end_ms)
+{
+    assert_int_equal(script_run(script, WIRE_OP_PUT, key, "1", NULL), WIRE_VERDICT_OK);
+    script_command(script, WIRE_OP_TXN);
+    script_key(script, kv_slice_of_text(key));
+    script->command.steps[0] = (struct wire_step){.kind = WIRE_STEP_END, .number = end_ms};
+    script->command.branch_count[WIRE_BRANCH_THEN] = 1;
+    assert_int_equal(script_execute(script), WIRE_VERDICT_OK);
+}
+
+static uint64_t ask_view_at(struct script *script, uint64_t now_ms, uint64_t id, int64_t bits)
+{
+    script->clock = now_ms * 1000;
+    script->command = *view_of("a", "m", 1, id);
+    script->command.number = bits;
+    assert_int_equal(script_read(script), WIRE_VERDICT_OK);
+    return (uint64_t)script->answer.number;
+}
+
+static void a_view_is_not_confirmed_after_a_date_in_its_range(void **state)
+{
+    struct script *script = script_new(1, 1);
+    (void)state;
+    expire_at(script, "x", 100);
+    expire_at(script, "b", 200);
+    expire_at(script, "c", 300);
+    const uint64_t first = ask_view_at(script, 50, 0, 0);
+    assert_int_equal(ask_view_at(script, 199, first, 0), first);
+    const uint64_t second = ask_view_at(script, 200, first, 0);
+    assert_int_not_equal(second, first);
+    assert_true(script->answer.more);
+    assert_int_equal(ask_view_at(script, 299, second, 0), second);
+    assert_int_equal(ask_view_at(script, 300, second, WIRE_VIEW_KEEP_DATE), second);
+    script_destroy(&script);
+}
+
 static void a_pause_holds_only_the_writers_of_its_range(void **state)
 {
     struct kv_pause pause = {.longest_us = KV_PAUSE_US_DEFAULT};
@@ -203,6 +325,10 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(a_view_shows_its_moment_in_both_directions),
+        TEST(views_that_share_rows_keep_their_moments_whichever_is_closed),
+        TEST(an_old_row_is_kept_once_for_all_views),
+        TEST(abandoned_views_go_before_a_larger_one_that_is_read),
+        TEST(a_view_is_not_confirmed_after_a_date_in_its_range),
         TEST(a_user_with_too_many_views_loses_her_own_idlest),
         TEST(the_largest_view_goes_when_memory_is_short),
         TEST(only_an_idle_view_gets_too_old),

@@ -1,0 +1,80 @@
+#!/usr/bin/env bash
+# Snapshots and transactions beside a held feature level, empty ranges, expiry and a stopped node.
+# shellcheck disable=SC2317 # await calls the functions
+# shellcheck source=tests/system/lib.sh
+. "$(dirname "$0")/../system/lib.sh"
+export KVD_OPTIONS=--unsafe-no-sync
+trap 'jobs -p | xargs -r kill 2>/dev/null; finish' EXIT
+ctl() { kvctl --timeout 30s "$@"; }
+lines() { printf '%s\n' "$@"; }
+keys() { ctl scan --prefix log | cut -f1 | xargs; }
+has_metric() { curl --noproxy '*' -s "$monitor/metrics" | grep -x "$1"; }
+
+KV_LEVEL_MAX=11 start --nodes 1 --partitions 3
+node="$(status_of '.nodes[0].endpoint')" monitor="$(status_of '.nodes[0].monitor')"
+http="$(kvctl cluster status -o json | jq -r .gate.http)"
+
+say "while the level is held, an error names the level"
+needs="requires feature level 12, but the cluster is at 11"
+begin_soon() { lines "$@" | kvctl begin --timeout 300ms; }
+txn_soon() { lines "$@" | kvctl txn --timeout 300ms; }
+curl --noproxy '*' -s -X DELETE "$http/v1/keys?prefix=log" >"$work/http" &
+deleter=$!
+expect_soon 5 "$needs" kvctl delete --prefix log --atomic --timeout 300ms
+same "advice that cannot help" "" "$(grep -e --timeout <<<"$err")"
+expect_soon 5 "$needs" txn_soon 'delete-range a b'
+expect_soon 5 "$needs" begin_soon 'scan a b' commit
+expect_soon 5 "$needs" begin_soon 'delete-range a b' commit
+wait $deleter
+[ -n "${KV_SECURE:-}" ] || has "over HTTP" "$needs" "$(cat "$work/http")"
+expect 0 ctl upgrade
+
+say "an empty range changes no other range of its transaction"
+expect 0 ctl mput log1 1 log4 4 log7 7
+expect 0 ctl begin < <(lines 'delete-range log0 log5' 'delete-range log5 log3' commit)
+same "the keys that are left" log7 "$(keys)"
+expect 0 ctl begin < <(lines 'count log5 log3' 'scan log5 log5' commit)
+same "an empty range alone" "0 OK" "$(xargs <<<"$out")"
+with_phantom() {
+    : >"$work/read"
+    # shellcheck disable=SC2094 # it waits for that output
+    {
+        lines 'scan log0 log5' 'scan log5 log3' 'count log8 log9'
+        await 30 test -s "$work/read" && ctl put log4 4 >/dev/null
+        lines 'put other 1' commit
+    } | ctl begin >"$work/read"
+}
+expect 4 with_phantom
+
+say "a range delete without bounds warns, and still runs in a script"
+for command in txn begin pipe; do
+    expect 0 ctl put log1 1
+    case $command in
+        txn) expect 0 ctl txn -q <<<'delete-range "" ""' ;;
+        begin) expect 0 ctl begin < <(lines 'delete-range "" ""' commit) ;;
+        pipe) expect 0 ctl pipe <<<'{"op":"txn","ops":[["delete-range","",""]]}' ;;
+    esac
+    has "the warning" "$command: delete-range with two empty bounds deletes all keys" "$err"
+    same "the keys after $command" "" "$(keys)"
+done
+expect 0 ctl txn < <(lines 'delete-range log ""' 'put log4 4')
+same "a warning with one bound" "" "$err"
+
+say "no snapshot has an expired key and its successor, and a read keeps all partitions' parts alive"
+expect 0 story_snapshot_reader "$node" expiry
+expect 0 story_snapshot_reader "$node" storm
+expect 0 story_snapshot_reader "$node" touch
+
+say "the metrics count snapshots, and those of a moved replica or a stopped node are too old"
+at="$(ctl snapshot open)"
+await 30 has_metric 'kv_group_snapshots{group="2"} [1-9]'
+expect 0 ctl put log4 changed
+await 30 has_metric 'kv_group_snapshot_bytes{group="[123]"} [1-9][0-9]*'
+expect 0 ctl cluster add-node
+expect 0 kvctl node even --timeout 60s # each node has two groups then, so at least one partition
+expect_soon 8 SNAPSHOT_TOO_OLD kvctl scan --at "$at" --timeout 500ms
+at="$(ctl snapshot open)"
+expect 0 kvctl cluster kill 2
+expect_soon 8 SNAPSHOT_TOO_OLD kvctl get absent --at "$at" --timeout 500ms
+expect_soon 8 SNAPSHOT_TOO_OLD kvctl scan --at "$at" --timeout 500ms
+done_
