@@ -112,6 +112,8 @@ struct node_application_ops {
      * command of this answer was refused, as a fixed text, or NULL. */
     kv_session_id (*holder)(const void *state, kv_timestamp token);
     const char *(*refusal)(kv_slice answer);
+    /* The table of users has changed, which may concern commands that wait. May be NULL. */
+    void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now);
     /* Take a delivered message; calls come in the order of delivery. It is answered now or later. `position`: in the delivered
      * sequence. */
     void (*deliver)(void *state, const struct node_port *port, struct wire_entry *entry,

@@ -26,6 +26,9 @@ struct calls_batch {
     struct calls_call {
         kv_timestamp timestamp;
         struct wire_call asked;
+        /* [Q9] Neither is replicated, so they are set only in a batch of the mode verify. */
+        bool revoked;      /* its user has lost the right to make it */
+        kv_slice woken_by; /* the signal that it has used up; empty: none */
     } calls[TURNS_CALLS_MAX];
     struct kv_buffer bytes; /* of tag and calls */
 

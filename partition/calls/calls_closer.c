@@ -57,6 +57,12 @@ static struct wire_plan plan_of(struct calls_closer *closer, const struct calls_
                              .width = setting.width,
                              .count = setting.count,
                              .module_count = procedures->module_count};
+    /* [Q9] Only in this mode may a replica act on what the others do not know yet. One call at a
+     * time gives the same result at every replica. */
+    if (tag->revoked > 0) {
+        plan.mode = TURNS_VERIFY;
+        plan.width = 1;
+    }
     for (uint32_t i = 0; i < WIRE_PLAN_STEPS; i++) {
         plan.steps[i] = closer->steps[i] == 0 ? STEPS_FIRST : closer->steps[i];
     }

@@ -5,6 +5,7 @@
 
 #include "multicast/base/clock.h"
 #include "multicast/turns/turns_pool.h"
+#include "multicast/wire/packer.h"
 #include "partition/calls/calls_internal.h"
 
 struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name)
@@ -74,16 +75,33 @@ static void join_overlay(const struct calls_task *task)
     }
 }
 
+/* [Q9] The signal that has woken a revoked call goes to the next call that waits for it. */
+static void pass_signal_on(struct calls_task *task)
+{
+    if (task->asked->woken_by.size > 0) {
+        wire_pack_bytes(&task->signals, task->asked->woken_by);
+        wire_pack_uint(&task->signals, 1);
+    }
+}
+
 static void run_task(struct turns_task *base)
 {
     struct calls_task *task = (struct calls_task *)base;
     const enum turns_mode mode = task->attempt->mode;
-    calls_inside_run(task);
+    if (task->asked->revoked) {
+        task->verdict = WIRE_VERDICT_DECLINED;
+        task->answer = kv_text_of("the user's rights were revoked while the call waited");
+    } else {
+        calls_inside_run(task);
+    }
     make_room(task);
     if (task->verdict == WIRE_VERDICT_OK) {
         join_overlay(task);
     } else {
         kv_buffer_clear(&task->signals);
+    }
+    if (task->asked->revoked && task->verdict == WIRE_VERDICT_DECLINED) {
+        pass_signal_on(task);
     }
     kv_buffer_append(&task->text, task->answer.data, task->answer.size);
     calls_inside_forget(task);

@@ -5,6 +5,8 @@
  *     tag, procedure, argument, names, signal: each as u32 size and bytes */
 #include "partition/calls/calls_table.h"
 
+#include "multicast/wire/users.h"
+
 #include <stdlib.h>
 
 void calls_table_init(struct calls_table *table)
@@ -104,6 +106,7 @@ static void change(struct calls_table *table, struct calls_tag *tag, struct call
     if (entry->parked || verdict == CALLS_PUT_OFF) {
         count(table, tag, entry, 1);
     } else {
+        tag->revoked -= entry->revoked;
         TAILQ_REMOVE(&tag->entries, entry, link);
         TAILQ_INSERT_TAIL(&table->ended, entry, link);
     }
@@ -115,6 +118,8 @@ static void wake(struct calls_table *table, struct calls_tag *tag, kv_slice name
          entry != NULL && most > 0 && table->parked > 0; entry = TAILQ_NEXT(entry, link)) {
         if (entry->parked && kv_slice_equal(kv_buffer_slice(&entry->text), name)) {
             change(table, tag, entry, CALLS_PUT_OFF, (kv_slice){0});
+            kv_buffer_clear(&entry->woken_by);
+            kv_buffer_append(&entry->woken_by, name.data, name.size);
             most--;
         }
     }
@@ -142,6 +147,31 @@ void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint
     }
 }
 
+static bool may_call(const struct wire_user *user, const struct calls_tag *tag)
+{
+    return user != NULL && user->role >= WIRE_USER_WRITER &&
+           wire_prefixes_reach(user->prefixes, user->prefix_count, calls_tag_name(tag));
+}
+
+void calls_table_revoke(struct calls_table *table, const struct wire_users *before,
+                        const struct wire_users *now)
+{
+    for (struct calls_tag *tag = table->tags; tag != NULL; tag = tag->hh.next) {
+        struct calls_entry *entry;
+        TAILQ_FOREACH(entry, &tag->entries, link)
+        {
+            const uint32_t number = wire_user_of_session(entry->id.session);
+            const struct wire_user *was = wire_users_at(before, number);
+            const struct wire_user *is = wire_users_at(now, number);
+            if (!entry->revoked && may_call(was, tag) &&
+                (!may_call(is, tag) || is->since_us != was->since_us)) {
+                entry->revoked = true;
+                tag->revoked++;
+            }
+        }
+    }
+}
+
 static void drop_tag(struct calls_table *table, struct calls_tag *tag)
 {
     while (!TAILQ_EMPTY(&tag->entries)) {
@@ -165,6 +195,7 @@ const struct calls_entry *calls_table_next_ended(struct calls_table *table)
 {
     if (table->answered != NULL) {
         kv_buffer_close(&table->answered->text);
+        kv_buffer_close(&table->answered->woken_by);
         kv_free(table->answered);
     }
     table->answered = TAILQ_FIRST(&table->ended);

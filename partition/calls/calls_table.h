@@ -17,6 +17,8 @@ struct calls_entry {
     struct calls_call call;
     uint64_t until_us; /* ordered time up to which it may stay parked */
     bool parked;
+    bool revoked;              /* [Q9] not replicated */
+    struct kv_buffer woken_by; /* likewise: the signal that has last woken it */
     struct kv_buffer text;     /* parked: the name of its signal; ended: its answer */
     enum wire_verdict verdict; /* ended */
     TAILQ_ENTRY(calls_entry) link;
@@ -28,6 +30,7 @@ TAILQ_HEAD(calls_entries, calls_entry);
 struct calls_tag {
     struct calls_entries entries; /* by their timestamps */
     uint32_t open;
+    uint32_t revoked;      /* of the entries; not replicated */
     struct calls_closing { /* a leader's */
         uint32_t expected; /* calls that no CLOSE was ordered for */
         uint32_t batches;  /* that it has ordered, and that are not over */
@@ -73,6 +76,10 @@ void calls_table_apply(struct calls_table *table, struct calls_tag *tag, struct 
                        const struct calls_end *end);
 /* Who is parked and whose time is over has TIMED_OUT. */
 void calls_table_time_out(struct calls_table *table, struct calls_tag *tag, uint64_t time_us);
+/* [Q9] Mark the calls that `before` allowed and `now` does not. */
+struct wire_users;
+void calls_table_revoke(struct calls_table *table, const struct wire_users *before,
+                        const struct wire_users *now);
 /* All calls of a bucket are STALE. */
 void calls_table_drop_bucket(struct calls_table *table, uint32_t bucket);
 /* The next one that has ended, valid until the next question; NULL: none. */

@@ -77,9 +77,10 @@ static void open_call(struct kv_machine *machine)
     const uint64_t until_us =
         command->number == 0 ? 0
                              : context->time_us + ENGINE_TIME_US + (uint64_t)command->number * 1000;
-    (void)calls_table_add(table, calls_table_tag(table, command->keys[0]), context->id,
-                          (struct calls_call){context->timestamp, wire_command_call(command)},
-                          until_us);
+    (void)calls_table_add(
+        table, calls_table_tag(table, command->keys[0]), context->id,
+        (struct calls_call){.timestamp = context->timestamp, .asked = wire_command_call(command)},
+        until_us);
 }
 
 static void apply(struct kv_machine *machine, struct calls_tag *tag, kv_slice bytes)
@@ -185,7 +186,7 @@ static struct calls_batch *take(void *state, bool in_order)
                                   .machine = machine};
     batch->plan.count = count;
     for (uint32_t i = 0; i < count; i++) {
-        size += entries[i]->size;
+        size += entries[i]->size + entries[i]->woken_by.size;
     }
     kv_buffer_reserve(&batch->bytes, size);
     batch->tag = copy_into(&batch->bytes, calls->footprint.tag);
@@ -195,6 +196,11 @@ static struct calls_batch *take(void *state, bool in_order)
         asked->procedure = copy_into(&batch->bytes, asked->procedure);
         asked->argument = copy_into(&batch->bytes, asked->argument);
         asked->names = copy_into(&batch->bytes, asked->names);
+        if (entries[i]->revoked && calls->plan.mode == TURNS_VERIFY) {
+            batch->calls[i].revoked = true;
+            batch->calls[i].woken_by =
+                copy_into(&batch->bytes, kv_buffer_slice(&entries[i]->woken_by));
+        }
     }
     return batch;
 }

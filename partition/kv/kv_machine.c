@@ -358,6 +358,13 @@ struct kv_machine_views kv_machine_views(const struct machine *machine)
                                      .limit_drops = views->limit_drops};
 }
 
+void kv_machine_revoke_calls(const struct machine *machine, const struct wire_users *before,
+                             const struct wire_users *now)
+{
+    KV_ASSERT(machine->ops == &kv_machine_ops);
+    calls_table_revoke(&((struct kv_machine *)machine->state)->calls.table, before, now);
+}
+
 void kv_machine_set_wide(const struct machine *machine)
 {
     KV_ASSERT(machine->ops == &kv_machine_ops);

@@ -25,6 +25,12 @@ struct kv_machine_views {
 };
 struct kv_machine_views kv_machine_views(const struct machine *machine);
 
+/* [calls.md, Q9] The table of users has changed. Mark the calls of those who have lost the right to
+ * make them. The marks are not replicated; the tables are borrowed until the call returns. */
+struct wire_users;
+void kv_machine_revoke_calls(const struct machine *machine, const struct wire_users *before,
+                             const struct wire_users *now);
+
 /* So many rows of a bucket go ahead together. For tests, whose buckets are small. */
 void kv_machine_set_copy_rows(const struct machine *machine, uint32_t rows);
 

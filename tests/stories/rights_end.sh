@@ -85,6 +85,19 @@ expect 3 kvctl user remove eve
 same "audit" "user remove eve (refused: NOT_FOUND),user remove eve,user remove eve (refused: NOT_FOUND)" \
     "$(kvctl audit -o json | jq -r '[.audit[].what | select(contains("remove"))] | join(",")')"
 
+say "a removed user's waiting call takes no job, and the next waiter gets it"
+expect 0 kvctl user add dan --role writer --prefix '{jobs}'
+expect 0 kvctl keygen user dan
+# A call that has given up after a short wait shows that those before it have begun to wait.
+as dan call '{jobs}' take --wait 60s >/dev/null 2>&1 &
+removed=$!
+expect 4 as dan call '{jobs}' take --wait 500ms
+kvctl call '{jobs}' take --wait 60s >"$work/job" &
+expect 0 kvctl user remove dan
+expect 1 exits 0 wait $removed
+expect 0 kvctl call '{jobs}' give first
+await 20 grep -q first "$work/job"
+
 say "a removed node's certificate is refused at once, and a node that missed its removal is told"
 expect 0 kvctl cluster add-node
 await 30 kvctl get admin --identity "$keys/node-4.pem"

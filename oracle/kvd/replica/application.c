@@ -182,6 +182,15 @@ static kv_session_id application_holder(const void *state, kv_timestamp token)
     return oracle_machine_holder(&((const struct application *)state)->oracle, token);
 }
 
+static void application_recall(void *state, const struct wire_users *before,
+                               const struct wire_users *now)
+{
+    const struct application *application = state;
+    if (application->partition.ops != NULL) {
+        kv_machine_revoke_calls(&application->partition, before, now);
+    }
+}
+
 static bool application_frees(void *state, const struct wire_request *request)
 {
     struct application *application = state;
@@ -678,6 +687,7 @@ static const struct node_application_ops application_ops = {
     .users = application_users,
     .holder = application_holder,
     .refusal = permit_refusal,
+    .recall = application_recall,
     .deliver = application_deliver,
     .remote = application_remote,
     .forecast = application_forecast,
