@@ -17,6 +17,11 @@ bool kvctl_is_reserved(kv_bytes key)
     return wire_range_has(kvctl_reserved_range(), kvctl_slice(key));
 }
 
+bool kvctl_changes_reserved(const kv_change *change)
+{
+    return change->kind != KV_CHANGE_GAP && kvctl_is_reserved(change->key);
+}
+
 bool kvctl_skips_reserved(kv_bytes from)
 {
     const kv_slice prefix = kvctl_reserved_range().from;

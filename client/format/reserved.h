@@ -27,6 +27,9 @@ struct wire_range kvctl_reserved_range(void);
 
 bool kvctl_is_reserved(kv_bytes key);
 
+/* Whether a watch has reported a change to a reserved key. A gap has no key. */
+bool kvctl_changes_reserved(const kv_change *change);
+
 /* The parts of a range on each side of them, which may be empty. */
 struct wire_range kvctl_below_reserved(struct wire_range range);
 struct wire_range kvctl_above_reserved(struct wire_range range);

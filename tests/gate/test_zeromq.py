@@ -35,6 +35,16 @@ class ZeroMQ(Case):
         self.assertEqual(self.ask(id=2, op="watch", prefix={"hex": "77"}, **{"from": positions})["status"], "ok")
         self.assertEqual(self.next()["value"], "missed")
 
+    def test_a_watch_without_a_prefix_shows_reserved_keys_only_on_request(self):
+        reserved = "\0kvgate\0D\3key"
+        for everything, expected in [(False, ["shown"]), (True, [reserved, "shown"])]:
+            self.ask(id=1, op="watch", all=everything)
+            kvctl("mput", "--encoding=hex", reserved.encode().hex(), "31", b"shown".hex(), "31")
+            self.assertEqual(sorted(self.next()["key"] for _ in expected), expected)
+            kvctl("put", "shown", "last")
+            self.assertEqual(self.next()["value"], "last")
+            self.assertEqual(self.ask(id=1, op="unwatch")["status"], "ok")
+
     def test_what_is_no_request_is_refused(self):
         self.socket.send_multipart([b"frame"] * 100)
         for junk in (b"", b"\xff", b"[" * 1000, b'{"op":"watch","prefix":5}', b'{"op":"watch","from":"x"}'):

@@ -197,8 +197,7 @@ static void add_event(struct http_request *request, json_t *data)
 
 static bool is_left_out(const struct http_request *request, const kv_change *change)
 {
-    return request->skips_reserved && change->kind != KV_CHANGE_GAP &&
-           kvctl_is_reserved(change->key);
+    return request->skips_reserved && kvctl_changes_reserved(change);
 }
 
 /* The next event of the listing. False: the stream ends. */

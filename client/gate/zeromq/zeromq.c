@@ -16,6 +16,7 @@
 #include "client/gate/access/budget.h"
 #include "client/format/change.h"
 #include "client/format/flight.h"
+#include "client/format/reserved.h"
 
 /* In flight for all peers; and taken in one turn, as changes of one watch are. */
 #define OUTSTANDING_MAX 512
@@ -48,6 +49,7 @@ struct watcher {
     json_t *id;
     json_t *unsent;
     uint64_t told_us;
+    bool skips_reserved;
     kv_client *client;
     kv_watch *watch;
 };
@@ -172,6 +174,8 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
         read_prefix(json_object_get(operation->request, "prefix"), &prefix) &&
         (last == NULL || (json_is_string(last) &&
                           kvctl_positions_parse(json_string_value(last), positions, &count)));
+    const bool all = json_is_true(json_object_get(operation->request, "all"));
+    watcher->skips_reserved = !all && prefix.size == 0;
     kv_status status =
         valid ? gate_account_take(door->gate->anonymous, &watcher->client) : KV_INVALID;
     status = status != KV_OK
@@ -218,12 +222,20 @@ static json_t *on_other(const struct envelope *from, const struct kvctl_operatio
     return json;
 }
 
-/* NULL: there is nothing to tell. */
+/* NULL: there is nothing to tell. A long run of changes that are left out gives a quiet event, so
+ * that it cannot hold up the other peers. */
 static json_t *next_event(struct watcher *watcher)
 {
     kv_change change;
-    const bool changed = kv_watch_next(watcher->watch, 0, &change);
-    if (!changed && kv_now_us() - watcher->told_us < WATCH_QUIET_US) {
+    bool changed = false;
+    uint32_t left_out = 0;
+    while (!changed && left_out < OUTSTANDING_MAX && kv_watch_next(watcher->watch, 0, &change)) {
+        changed = !watcher->skips_reserved || !kvctl_changes_reserved(&change);
+        left_out += !changed;
+    }
+    const bool is_due =
+        left_out == OUTSTANDING_MAX || kv_now_us() - watcher->told_us >= WATCH_QUIET_US;
+    if (!changed && !is_due) {
         return NULL;
     }
     json_t *event =

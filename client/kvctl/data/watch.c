@@ -103,8 +103,7 @@ static bool is_refused(kv_client *client)
 static bool is_left_out(const struct kvctl_options *options, const kv_change *change)
 {
     const bool has_prefix = options->argument_count > 1 && options->arguments[1][0] != '\0';
-    return !has_prefix && !kvctl_given(options, KVCTL_OPTION_ALL) &&
-           change->kind != KV_CHANGE_GAP && kvctl_is_reserved(change->key);
+    return !has_prefix && !kvctl_given(options, KVCTL_OPTION_ALL) && kvctl_changes_reserved(change);
 }
 
 /* Print the rows, and the changes that were collected meanwhile; *seen counts those. */
