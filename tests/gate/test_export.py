@@ -110,6 +110,21 @@ class Collections(Case):
         kvctl("import", "-", "--timeout=30s", input=rows + '\n{"key":"other","value":"last"}')
         self.assertEqual(self.zero.get("other"), b"last")
 
+    def test_an_import_starts_over_if_a_sweeper_revokes_its_pages(self):
+        self.zero.hset("hash", mapping=HASH)
+        path = os.path.join(self.work, "hash.jsonl")
+        kvctl("export", "-q", "--prefix=hash", path)
+        self.wipe()
+        release = self.hold("hash")  # The import cannot write the head, so its record stays staged.
+        with subprocess.Popen([program("kvctl"), "import", path, "-q", "--timeout=60s"]) as importer:
+            until(lambda: stored(b"G"))
+            record = key_of(stored(b"G")[0])
+            kvctl("put", "--encoding=hex", record.hex(), "00")
+            release()
+        self.assertEqual(importer.returncode, 0)
+        self.assertTrue(self.zero.hgetall("hash") == HASH)
+        self.assertTrue([line for line in stored(b"G") if key_of(line) != record])
+
     def test_a_collection_that_lacks_a_page_is_named_and_replaces_nothing(self):
         lines = kvctl("export", "-q", "--prefix=other").splitlines()
         page = next(line for line in lines if key_of(line).startswith(OWN + b"P"))

@@ -110,18 +110,32 @@ class Import(Case):
         for words in [(self.url.replace("redis", "valkey"),), (self.url.replace("//", "/"),), (self.url, "--gatway=" + self.url)]:
             self.assertEqual(self.fails(*words)[0], 2)
 
-    def import_from_script(self, replies):
-        """A source that answers as Valkey 9 does, which Debian does not have. Returns the errors, and the arguments that ps shows."""
+    def import_with_script(self, words_for, replies):
+        """Run an import with one end that gives these replies. Returns its errors, its exit code and the arguments that ps shows."""
+        self.requests = []
         with socket.create_server(("127.0.0.1", 0)) as listener:
             listener.settimeout(PATIENCE_S)
-            url = f"redis://:secret@127.0.0.1:{listener.getsockname()[1]}/0"
-            importer = subprocess.Popen([program("kvctl"), "import", url], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+            importer = subprocess.Popen([program("kvctl"), "import", *words_for(f"127.0.0.1:{listener.getsockname()[1]}")],
+                                        stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
             with listener.accept()[0] as connection, connection.makefile("rb") as requests:
                 shown = pathlib.Path(f"/proc/{importer.pid}/cmdline").read_bytes()
                 for line in requests:
-                    words = [requests.read(int(requests.readline()[1:]) + 2)[:-2] for _ in range(int(line[1:]))]
-                    connection.sendall(replies[words[0].decode()].replace("|", "\r\n").encode())
+                    words = [requests.read(int(requests.readline()[1:]) + 2)[:-2].decode() for _ in range(int(line[1:]))]
+                    self.requests.append(" ".join(words))
+                    connection.sendall(replies[words[0]].replace("|", "\r\n").encode())
         return importer.communicate()[1], importer.returncode, shown
+
+    def import_from_script(self, replies):
+        """The source answers as Valkey 9 does, which Debian does not have."""
+        return self.import_with_script(lambda address: [f"redis://:secret@{address}/0"], replies)
+
+    def test_a_collection_that_is_too_large_for_rename_is_copied_again_in_place(self):
+        """A real gateway refuses only a collection of more than 256 MiB."""
+        self.source(0).rpush("list", "a", "b")
+        replies = {"INFO": "$16|kvgate_version:1|", "SELECT": "+OK|", "EXISTS": ":1|", "DEL": ":1|", "RPUSH": ":2|", "RENAME": "-ERR too large|"}
+        errors, code, _ = self.import_with_script(lambda address: [self.url, f"--gateway=redis://{address}"], replies)
+        self.assertEqual((errors, code), ("", 0))
+        self.assertEqual(self.requests[-4:], ["RENAME list.kvctl-import list", "DEL list.kvctl-import", "DEL list", "RPUSH list a b"])
 
     def test_expiring_hash_fields_and_a_node_of_a_cluster_are_named(self):
         replies = {"AUTH": "+OK|", "INFO": "$19|server_mode:cluster|", "SCAN": "*2|$1|0|*1|$1|h|", "TYPE": "+hash|", "PTTL": ":-1|",
@@ -132,6 +146,8 @@ class Import(Case):
         errors, code, _ = self.import_from_script({**replies, "INFO": "-NOPERM info|", "HPTTL": "*2|:-1|:-1|"})
         self.assertIn("one node of a Redis Cluster", errors)
         self.assertEqual((code, client(self.gate.redis).hlen("h")), (0, 2))
+        errors, code, _ = self.import_from_script({**replies, "HPTTL": "-ERR the proxy does not support this command|"})
+        self.assertEqual((code, "refuses HPTTL" in errors), (0, True))
 
     def start_etcd(self):
         """etcd names a Unix socket like a host and port, and makes it in its working directory."""
@@ -162,10 +178,14 @@ class Import(Case):
             gateway.flushall()
             self.assertEqual((shell(line).stdout, contents(gateway)), ("stored 3 rows, 0 failed\n", expected), line)
             self.assertRegex(kvctl("ttl", "/leased"), r"^\d")  # Redis clients do not see a native TTL.
-        for line, code, cause in [(get, 1, "--lease-ttl"), (get + " --keys-only", 2, "--keys-only"), (get + " --keys-only | jq .kvs", 2, "--keys-only"),
+        for line, code, cause in [(get, 1, "--lease-ttl"), (get + " --keys-only", 1, "would empty"), (get + " --keys-only | jq .kvs", 1, "would empty"),
                                   (get + " --limit 1", 1, "--limit"), ("etcdctl member list -w json", 2, "does not list keys")]:
             done = shell(line + " | kvctl import -")
             self.assertEqual((done.returncode, cause in done.stderr, contents(gateway)), (code, True, expected), done.stderr)
+        gateway.delete("/empty")
+        for _ in ("absent", "empty"):  # Empty values look like the output of --keys-only.
+            done = shell("etcdctl get /empty -w json | kvctl import -")
+            self.assertEqual((done.returncode, "--keys-only" in done.stderr, contents(gateway)), (0, True, expected), done.stderr)
 
     def test_wrong_ends_are_refused(self):
         for words, code, text in [(("redis://" + self.gate.redis,), 2, "it is a kvgate"), ((self.url, "--gateway", self.url), 2, "not a kvgate"),

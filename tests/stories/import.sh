@@ -48,6 +48,9 @@ rows='[{"key":"t:1","value":"007"},{"key":"t:2","value":"é, \"b\";c"}]'
 reads "a JSON array" < <(jq . <<<"$rows")
 reads etcdctl < <(jq -c '{header: {cluster_id: 1}, kvs: map(map_values(@base64) + {version: 1}), count: 2}' <<<"$rows")
 reads "etcd's rows alone" < <(jq -c '.[] | map_values(@base64) + {mod_revision: 2}' <<<"$rows")
+has "the warning" "decoded from base64" "$err"
+expect 0 ctl import - --format json <<<'{"key":"name","value":"test","mod_revision":2}'
+same "decoded rows that look like base64" test "$(ctl get name)"
 reads "etcd's rows, decoded" < <(jq 'map(. + {mod_revision: 2})' <<<"$rows")
 reads "--format etcd, without revisions" --format etcd < <(jq -c '.[] | map_values(@base64)' <<<"$rows")
 consul="$(jq --tab 'map({key, flags: 0, value: (.value | @base64)})' <<<"$rows")"
@@ -65,6 +68,18 @@ reads "a title with a comma" < <(printf 'Keys, by Ann\nkey,value\nt:1,007\nt:2,%
 has "the warning" "skipped: 'Keys, by Ann'" "$err"
 reads "a title of names and values" < <(printf 'Author,Ann\n\nkey,value,TTL\nt:1,007,5\nt:2,%s,5\n' "$row")
 has "the warning" "'ttl' is ignored" "$err"
+reads "such a title directly above the header" < <(printf 'Author,Ann\nDate,today\nkey,value\nt:1,007\nt:2,%s\n' "$row")
+has "the warning" "skipped: 'Date,today'" "$err"
+reads "a title that no sorting has put there" < <(printf 'source,crm\nkey,value\nt:1,007\nt:2,%s\n' "$row")
+reads "a long title" < <(seq -f 'Note %g,text' 12 && printf ',\nkey,value\nt:1,007\nt:2,%s\n' "$row")
+reads "rows of different lengths" --key-column 1 --value-column 2 < <(printf 't:1,007,note\nt:2,%s\n' "$row")
+has "the warning" "first line 1: 't:1,007,note'" "$err"
+reads "etcdctl through jq -S" < <(jq -S '{header: {cluster_id: 1}, kvs: map(map_values(@base64)), count: 2}' <<<"$rows")
+for value in $'if x:\n\treturn' $'one line\nthe next\thas a tab' $'say "a"\nb\tc'; do
+    expect 0 ctl import - <<<$'key\tvalue\nlines\t"'"${value//\"/\"\"}"'"'
+    has "the warning" "lines 2 to 3 are one row" "$err"
+    same "a cell of TSV with a line break and a tab" "$value" "$(ctl get lines)"
+done
 expect 0 ctl import - --charset windows-1252 < <(printf 'key,value\neuro,%s' "$(printf '\x80%.0s' {1..99})")
 same "characters that triple in size" "$(printf '€%.0s' {1..99})" "$(ctl get euro)"
 expect 0 ctl import - <<<'{"key":"n","value":1.50}'
@@ -85,11 +100,18 @@ refuses() { # CODE CAUSE OPTION..., with the file on stdin
 refuses 1 "lines 1 to 150: rows stand above the header" < <(seq -f 'a%g,1' 150 && printf 'key,value\nz,1\n')
 refuses 1 "line 1: rows stand above the header" <<<$'a,1\r\nkey,value\r\nz,1'
 same "the rows below it" "would store 1 row, 1 failed" "$out"
-refuses 1 "line 1: it has more cells than other rows" --key-column 1 --value-column 2 <<<$'b,1,000\nc,2'
+for file in $'Ann,1\nkey,value\nZoe,2' $'Ann,1\nkey,value' $'z,1\nkey,value\na,2' $'k3,x\nkey,value\nk1,x\nk2,x' \
+    $'a,apple\nkey,value\nb,yam\na,zebra'; do
+    refuses 1 "line 1: rows stand above the header" <<<"$file"
+done
+for line in b,1,000 'b,[1,2]' 'b, hello, world'; do
+    refuses 1 "line 1: its value seems to go on" --key-column 1 --value-column 2 <<<"$line"$'\nc,2'
+done
 refuses 1 "line 1: its value seems to go on" --key-column 1 --value-column 2 <<<'b,hello, world'
 refuses 0 "line 1 looks like a title" --key-column 1 --value-column 2 <<<$'My keys,\nb,1'
 inches=$'key\tvalue\nq:1\t"wide\nq:2\t2\nq:3\t27"\n'
 refuses 1 "line 2: a quote opens a cell that seems to hold further rows" <<<"$inches"
+refuses 1 "seems to hold further rows" <<<$'key\tvalue\n"a\t1\nb"\t2'
 expect 0 ctl import - --format plain-tsv <<<"$inches"
 same "quotes as text" '"wide 2 27"' "$(ctl export -q --prefix q: | jq -r .value | paste -sd ' ')"
 expect 0 ctl import - --format quoted-tsv <<<"$inches"

@@ -37,7 +37,8 @@ struct entry {
     uint32_t partition;
     uint32_t ttl_ms;
     int64_t expires_at_ms;
-    size_t at; /* of its key and value in the window's bytes */
+    bool spares_value; /* it is stored only if the key is absent or empty */
+    size_t at;         /* of its key and value in the window's bytes */
     kv_bytes key, value;
     kv_status status;
     const struct entry *winner; /* another row of its key is stored instead */
@@ -138,8 +139,32 @@ static void submit(struct import *import, struct entry *first, uint32_t count, k
     }
 }
 
+/* The transaction ends with KV_EXISTS if the key has a value. */
+static void submit_sparing(struct import *import, struct entry *entry)
+{
+    const kv_step is_empty = kv_step_of(KV_GUARD_EQ, entry->key, entry->value);
+    const kv_step expiry = entry->expires_at_ms != 0
+                               ? kv_step_number(KV_STEP_END, entry->key, entry->expires_at_ms)
+                               : kv_step_number(KV_STEP_LAST, entry->key, entry->ttl_ms);
+    const kv_step replace[] = {kv_step_of(KV_STEP_PUT, entry->key, entry->value), expiry};
+    const kv_step create[] = {kv_step_of(KV_STEP_PUT_IF_ABSENT, entry->key, entry->value), expiry};
+    const uint32_t count = expiry.number != 0 ? 2 : 1;
+    submit(import, entry, 1,
+           (kv_op){.code = KV_OP_TXN,
+                   .guards = &is_empty,
+                   .guard_count = 1,
+                   .steps = replace,
+                   .step_count = count,
+                   .otherwise = create,
+                   .otherwise_count = count});
+}
+
 static void submit_one(struct import *import, struct entry *entry)
 {
+    if (entry->spares_value) {
+        submit_sparing(import, entry);
+        return;
+    }
     const kv_step steps[] = {kv_step_of(import->if_absent ? KV_STEP_PUT_IF_ABSENT : KV_STEP_PUT,
                                         entry->key, entry->value),
                              kv_step_number(KV_STEP_END, entry->key, entry->expires_at_ms)};
@@ -154,7 +179,7 @@ static void submit_one(struct import *import, struct entry *entry)
 static bool is_plain(const struct import *import, const struct entry *entry)
 {
     return !import->if_absent && entry->winner == NULL && entry->ttl_ms == 0 &&
-           entry->expires_at_ms == 0;
+           entry->expires_at_ms == 0 && !entry->spares_value;
 }
 
 /* Send the plain rows of one partition from `first` on; returns how many. */
@@ -246,6 +271,12 @@ static uint32_t retry(struct import *import, struct window *window, bool first)
 
 static void count_entry(struct import *import, const struct entry *entry)
 {
+    if (entry->status == KV_EXISTS && entry->spares_value) {
+        fail_row(import, entry->line, entry->item,
+                 "it has no value, as with etcdctl --keys-only, and would empty a key that has "
+                 "one; if that is meant, pipe the answer through: jq '.kvs[].value //= \"\"'");
+        return;
+    }
     if (entry->status == KV_OK || entry->status == KV_EXISTS) {
         *(entry->status == KV_OK ? &import->stored : &import->kept) += 1;
         return;
@@ -279,7 +310,7 @@ static void land(struct import *import)
             const kv_status status = entry->winner->status;
             entry->status = import->if_absent && status == KV_OK ? KV_EXISTS : status;
         }
-        failed = failed || (entry->status != KV_OK && entry->status != KV_EXISTS);
+        failed |= entry->status != KV_OK && (entry->status != KV_EXISTS || entry->spares_value);
     }
     if (failed) {
         qsort(window->entries, window->count, sizeof window->entries[0], by_number);
@@ -315,11 +346,13 @@ static void flush_all(void *context)
 static void add_row(struct import *import, const struct rows_row *row)
 {
     struct window *window = import->filling;
+    const bool spares_value = row->value_in_doubt && !import->if_absent;
     window->entries[window->count] = (struct entry){.line = row->line,
                                                     .item = row->item,
                                                     .number = window->count,
                                                     .ttl_ms = row->ttl_ms,
                                                     .expires_at_ms = row->expires_at_ms,
+                                                    .spares_value = spares_value,
                                                     .at = window->bytes.size,
                                                     .key.size = row->key.size,
                                                     .value.size = row->value.size};

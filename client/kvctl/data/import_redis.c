@@ -334,8 +334,8 @@ static void check_field_expiry(struct copy *copy, struct key *key, const redisRe
     (void)redisAppendFormattedCommand(copy->source.context, (char *)command.data, command.size);
     kv_buffer_close(&command);
     redisReply *reply = receive(copy, &copy->source);
-    copy->ignores_field_expiry = is_error(reply, "ERR unknown") || is_error(reply, "NOPERM");
-    if (is_error(reply, "NOPERM")) {
+    copy->ignores_field_expiry = is_error(reply, "ERR") || is_error(reply, "NOPERM");
+    if (copy->ignores_field_expiry && !is_error(reply, "ERR unknown")) {
         kvctl_warn(copy->options,
                    "import: the source refuses HPTTL, so hash fields that expire "
                    "are copied without their expiry; allow that command to find them");

@@ -40,6 +40,7 @@ struct rows_row {
     struct kv_buffer key, value;
     uint32_t ttl_ms;       /* 0: none */
     int64_t expires_at_ms; /* Unix time; 0: none */
+    bool value_in_doubt;   /* it is empty, but the source may only have left it out */
 };
 
 enum rows_column {
@@ -101,7 +102,8 @@ struct rows {
     bool ended, broken;
     enum rows_found (*next)(struct rows *rows);
     const char *names[ROWS_COLUMNS];
-    bool told_of_expiry, told_of_flags; /* each is one warning for the whole file */
+    /* Each of these is one warning for the whole file. */
+    bool told_of_expiry, told_of_flags, told_of_extra_cells, told_of_quoted_lines;
 
     struct {
         char separator;
@@ -118,7 +120,9 @@ struct rows {
         enum rows_writer writer;
         uint32_t depth; /* 1 within the array or object of rows; for etcd 2 within "kvs" */
         uint64_t items;
-        bool had_rows; /* the present answer of etcd had "kvs", or the one object has ended */
+        bool had_rows;     /* the present answer of etcd had "kvs", or the one object has ended */
+        bool lists_other;  /* that answer has a count of keys, or a list of something else */
+        bool lacks_values; /* no row of etcd has had a value so far */
     } json;
 };
 

@@ -6,15 +6,23 @@
 #include "client/format/shown.h"
 #include "client/kvctl/data/rows.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 /* The header must be among the first so many lines. */
 #define HEADER_LINES_MAX 200
 
 /* Lines of a title that have a key's cell and a value's cell. More of them are taken for rows. */
 #define TITLE_ROWS_MAX 5
+
+/* The same, if an empty line sets the title apart from the header. */
+#define DETACHED_TITLE_ROWS_MAX 20
+
+/* So many rows below the header show whether the file is sorted. */
+#define SAMPLE_ROWS 3
 
 /* Of the first line, in a message. */
 #define SHOWN_BYTES_MAX 60
@@ -26,8 +34,11 @@ struct record {
     uint32_t count;       /* of cells, up to the last one that is not empty */
     uint32_t cells;       /* with the empty ones at its end */
     bool unclosed, stray; /* a quote; text after a closing quote */
-    bool holds_rows;      /* a quoted cell has a further line with the separator in it */
-    uint32_t spaced;      /* the first unquoted cell that begins with a space, from 1; 0: none */
+    bool may_hold_rows;   /* a quoted cell of TSV has both a line break and a tab */
+    bool escapes_quotes;  /* a quoted cell has a doubled quote */
+    bool value_quoted;
+    bool spaced_after_value; /* the cell after the value is unquoted, and begins with a space */
+    uint32_t spaced;         /* the first unquoted cell that begins with a space, from 1; 0: none */
 };
 
 static kv_slice cell_of(const struct rows *rows, uint32_t place)
@@ -63,16 +74,41 @@ static kv_slice after(kv_slice text, size_t size)
     return kv_slice_of(text.data + size, text.size - size);
 }
 
+static bool has_byte(kv_slice text, char byte)
+{
+    return text.size > 0 && memchr(text.data, byte, text.size) != NULL;
+}
+
+/* The start of the first line of the text, for a message. */
+struct shown_line {
+    char text[4 * SHOWN_BYTES_MAX + 1];
+};
+
+static struct shown_line show_line(kv_slice text)
+{
+    struct shown_line result;
+    struct kv_buffer shown = {0};
+    const size_t size = line_text_size(text);
+    kvctl_show(KVCTL_SHOWN_EXACT,
+               kv_bytes_of(text.data, size < SHOWN_BYTES_MAX ? size : SHOWN_BYTES_MAX), &shown);
+    kv_buffer_append(&shown, "", 1);
+    (void)snprintf(result.text, sizeof result.text, "%s", (const char *)shown.data);
+    kv_buffer_close(&shown);
+    return result;
+}
+
 /* Note what the cell that was just split off looks like. It begins at `begin` in the bytes. */
 static void note_cell(const struct rows *rows, size_t begin, bool quoted, struct record *record)
 {
     const kv_slice cell = after(kv_buffer_slice(&rows->csv.bytes), begin);
+    const uint32_t value_place = rows->csv.place[ROWS_COLUMN_VALUE];
     if (quoted && rows->csv.quotes == ROWS_QUOTES_DOUBTED) {
-        const kv_slice later = after(cell, line_text_size(cell));
-        record->holds_rows |= memchr(later.data, rows->csv.separator, later.size) != NULL;
+        record->may_hold_rows |= line_text_size(cell) < cell.size && has_byte(cell, '\t');
     }
-    if (!quoted && record->spaced == 0 && cell.size > 0 && cell.data[0] == ' ') {
-        record->spaced = record->cells;
+    record->value_quoted |= quoted && record->cells == value_place;
+    if (!quoted && cell.size > 0 && cell.data[0] == ' ') {
+        record->spaced = record->spaced == 0 ? record->cells : record->spaced;
+        record->spaced_after_value |= record->cells == value_place + 1;
     }
 }
 
@@ -85,6 +121,7 @@ static size_t take_quoted(struct rows *rows, kv_slice text, size_t at, struct re
         const bool doubled = end + 1 < text.size && text.data[end + 1] == '"';
         kv_buffer_append(&rows->csv.bytes, text.data + at, end - at + doubled);
         record->unclosed = quote == NULL;
+        record->escapes_quotes |= doubled;
         if (!doubled) {
             return end + (quote != NULL);
         }
@@ -168,15 +205,51 @@ static bool take_cell(const struct rows *rows, enum rows_column column, struct k
 
 #define PLAIN_TSV_ADVICE "if the file's quotes are ordinary text, give --format plain-tsv"
 
+/* The key that a line of TSV has if its quotes are text. It is empty if the line is no row. */
+static kv_slice plain_key_of(const struct rows *rows, kv_slice text)
+{
+    const size_t size = line_text_size(text);
+    kv_slice key = kv_slice_of("", 0);
+    uint32_t cells = 0;
+    size_t begin = 0;
+    for (size_t at = 0; at <= size; at++) {
+        if (at < size && text.data[at] != '\t') {
+            continue;
+        }
+        cells++;
+        if (cells == rows->csv.place[ROWS_COLUMN_KEY]) {
+            key = kv_slice_of(text.data + begin, at - begin);
+        }
+        begin = at + 1;
+    }
+    return cells >= rows->csv.place[ROWS_COLUMN_VALUE] ? key : kv_slice_of("", 0);
+}
+
+/* Whether a stray quote has joined several rows of TSV into this record. That is so if most of its
+ * lines are rows by themselves, and nothing shows that the file's writer uses quoting. A line is
+ * taken for prose if its key has a space, unless the first line's key has one too. */
+static bool holds_rows(const struct rows *rows, const struct record *record, kv_slice text)
+{
+    if (!record->may_hold_rows || record->escapes_quotes ||
+        has_byte(kv_buffer_slice(&rows->csv.header), '"')) {
+        return false;
+    }
+    const bool keys_have_spaces = has_byte(plain_key_of(rows, text), ' ');
+    size_t lines = 0, row_count = 0;
+    for (; text.size > 0; text = after(text, line_size(text))) {
+        const kv_slice key = plain_key_of(rows, text);
+        lines += line_text_size(text) > 0;
+        row_count += key.size > 0 && (keys_have_spaces || !has_byte(key, ' '));
+    }
+    return 2 * row_count > lines;
+}
+
 /* The record has been passed, so rows->line is the line after it. */
-static enum rows_found check_quotes(struct rows *rows, const struct record *record)
+static enum rows_found check_quotes(struct rows *rows, const struct record *record, kv_slice text)
 {
     const bool is_tsv = rows->csv.quotes == ROWS_QUOTES_DOUBTED;
     const uint64_t last_line = record->size > record->text_size ? rows->line - 1 : rows->line;
     char extent[64] = "";
-    if (!record->holds_rows && !record->stray) {
-        return ROWS_ROW;
-    }
     if (last_line > rows->row.line) {
         (void)snprintf(extent, sizeof extent, ", and nothing up to line %" PRIu64 " was stored",
                        last_line);
@@ -185,41 +258,85 @@ static enum rows_found check_quotes(struct rows *rows, const struct record *reco
         return rows_say(rows, ROWS_BAD_ROW, "text follows a closing quote%s; %s", extent,
                         is_tsv ? PLAIN_TSV_ADVICE : "write a quote within a cell as \"\"");
     }
-    return rows_say(rows, ROWS_BAD_ROW,
-                    "a quote opens a cell that seems to hold further rows%s; " PLAIN_TSV_ADVICE
-                    ", and otherwise --format quoted-tsv",
-                    extent);
-}
-
-/* Without a header, only the other rows and a space after the separator show that a cell was split
- * by mistake, as in "b,hello, world". */
-static enum rows_found check_width(struct rows *rows, const struct record *record)
-{
-    const uint32_t *place = rows->csv.place;
-    const bool has_header = rows->csv.header_line != 0;
-    const bool is_prose = !has_header && rows->csv.separator != '\t' &&
-                          record->spaced == place[ROWS_COLUMN_VALUE] + 1 &&
-                          record->spaced != place[ROWS_COLUMN_KEY] &&
-                          record->spaced <= record->count;
-    if (record->count > rows->csv.width) {
+    if (holds_rows(rows, record, text)) {
         return rows_say(rows, ROWS_BAD_ROW,
-                        "it has more cells than %s; put a cell that contains the separator in "
-                        "quotes%s",
-                        has_header ? "the header" : "other rows",
-                        has_header ? "" : ", or add a header with all columns");
+                        "a quote opens a cell that seems to hold further rows%s; " PLAIN_TSV_ADVICE
+                        ", and otherwise --format quoted-tsv",
+                        extent);
     }
-    if (is_prose) {
-        return rows_say(rows, ROWS_BAD_ROW,
-                        "its value seems to go on after the separator; put the value in quotes, or "
-                        "add a header with all columns");
+    if (record->may_hold_rows && !rows->told_of_quoted_lines) {
+        rows->told_of_quoted_lines = true;
+        rows_warn(rows,
+                  "quotes are taken to enclose cells, so lines %" PRIu64 " to %" PRIu64
+                  " are one row; --format quoted-tsv confirms that; " PLAIN_TSV_ADVICE,
+                  rows->row.line, last_line);
     }
     return ROWS_ROW;
 }
 
-static enum rows_found take_record(struct rows *rows, const struct record *record)
+static bool is_digits(kv_slice text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (!isdigit(text.data[i])) {
+            return false;
+        }
+    }
+    return text.size > 0;
+}
+
+/* Whether a separator has cut the value of a row without a header in two. A space shows that in
+ * "b,hello, world". In a row that is longer than others, so do "b,1,000" and "b,[1,2]". */
+static bool is_value_split(const struct rows *rows, const struct record *record)
 {
     const uint32_t *place = rows->csv.place;
-    if (check_quotes(rows, record) != ROWS_ROW || check_width(rows, record) != ROWS_ROW) {
+    const uint32_t next_place = place[ROWS_COLUMN_VALUE] + 1;
+    if (rows->csv.separator == '\t' || record->value_quoted || next_place > record->count ||
+        next_place == place[ROWS_COLUMN_KEY]) {
+        return false;
+    }
+    if (record->count <= rows->csv.width) {
+        return record->spaced == next_place;
+    }
+    const kv_slice value = cell_of(rows, place[ROWS_COLUMN_VALUE]);
+    const kv_slice next = cell_of(rows, next_place);
+    const bool is_thousands = rows->csv.separator == ',' && is_digits(value) && value.size <= 3 &&
+                              is_digits(next) && next.size == 3;
+    const bool is_open = (has_byte(value, '[') && !has_byte(value, ']')) ||
+                         (has_byte(value, '{') && !has_byte(value, '}'));
+    return record->spaced_after_value || is_thousands || is_open;
+}
+
+/* Without a header, further cells may be columns that only some rows have. */
+static enum rows_found check_width(struct rows *rows, const struct record *record, kv_slice text)
+{
+    const bool has_header = rows->csv.header_line != 0;
+    const bool is_longer = record->count > rows->csv.width;
+    if (has_header && is_longer) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        "it has more cells than the header; put a cell that contains the separator "
+                        "in quotes");
+    }
+    if (!has_header && is_value_split(rows, record)) {
+        return rows_say(rows, ROWS_BAD_ROW,
+                        "its value seems to go on after the separator; put the value in quotes, or "
+                        "add a header with all columns");
+    }
+    if (is_longer && !rows->told_of_extra_cells) {
+        rows->told_of_extra_cells = true;
+        rows_warn(rows,
+                  "some rows have more cells than others, first line %" PRIu64
+                  ": '%s'; those cells are ignored, so put a value that contains the separator in "
+                  "quotes",
+                  rows->row.line, show_line(text).text);
+    }
+    return ROWS_ROW;
+}
+
+static enum rows_found take_record(struct rows *rows, const struct record *record, kv_slice text)
+{
+    const uint32_t *place = rows->csv.place;
+    if (check_quotes(rows, record, text) != ROWS_ROW ||
+        check_width(rows, record, text) != ROWS_ROW) {
         return ROWS_BAD_ROW;
     }
     if (record->cells < place[ROWS_COLUMN_KEY] || record->cells < place[ROWS_COLUMN_VALUE]) {
@@ -264,10 +381,10 @@ static enum rows_found next_record(struct rows *rows)
                         rows->csv.quotes == ROWS_QUOTES_DOUBTED ? "; " PLAIN_TSV_ADVICE : "");
     }
     rows_pass(rows, record.size);
+    const kv_slice written = kv_slice_of(text.data + mark, record.text_size - mark);
     const bool is_header = /* again, in files that were put together */
-        kv_slice_equal(kv_slice_of(text.data + mark, record.text_size - mark),
-                       kv_buffer_slice(&rows->csv.header));
-    return record.count == 0 || is_header ? ROWS_SKIPPED : take_record(rows, &record);
+        kv_slice_equal(written, kv_buffer_slice(&rows->csv.header));
+    return record.count == 0 || is_header ? ROWS_SKIPPED : take_record(rows, &record, written);
 }
 
 /* ---- The header ---- */
@@ -313,24 +430,6 @@ static bool is_header(struct rows *rows, const struct record *record, bool *ret_
             given_number(rows, column) != 0 ? given_number(rows, column) : place[column];
     }
     return place[ROWS_COLUMN_KEY] != 0 && place[ROWS_COLUMN_VALUE] != 0;
-}
-
-/* The start of the first line of the text, for a message. */
-struct shown_line {
-    char text[4 * SHOWN_BYTES_MAX + 1];
-};
-
-static struct shown_line show_line(kv_slice text)
-{
-    struct shown_line result;
-    struct kv_buffer shown = {0};
-    const size_t size = line_text_size(text);
-    kvctl_show(KVCTL_SHOWN_EXACT,
-               kv_bytes_of(text.data, size < SHOWN_BYTES_MAX ? size : SHOWN_BYTES_MAX), &shown);
-    kv_buffer_append(&shown, "", 1);
-    (void)snprintf(result.text, sizeof result.text, "%s", (const char *)shown.data);
-    kv_buffer_close(&shown);
-    return result;
 }
 
 static enum rows_found without_header(struct rows *rows)
@@ -414,23 +513,133 @@ static struct record split_line(struct rows *rows, kv_slice text)
     return record;
 }
 
+/* What the keys of a table have in common, and the first words of a title do not. */
+enum key_style {
+    KEY_NUMBERED, /* it has a digit and no space, as "user:7" does */
+    KEY_LABEL,    /* it has a space or begins with a capital or '#', as "Author" does */
+    KEY_WORD
+};
+
+static enum key_style style_of(kv_slice key)
+{
+    if (has_byte(key, ' ')) {
+        return KEY_LABEL;
+    }
+    for (size_t i = 0; i < key.size; i++) {
+        if (isdigit(key.data[i])) {
+            return KEY_NUMBERED;
+        }
+    }
+    return key.size > 0 && (isupper(key.data[0]) || key.data[0] == '#') ? KEY_LABEL : KEY_WORD;
+}
+
+static int compare_folded(kv_slice a, kv_slice b)
+{
+    const size_t common = a.size < b.size ? a.size : b.size;
+    const int order = strncasecmp((const char *)a.data, (const char *)b.data, common);
+    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
+/* Whether a column ascends or descends over these lines, with or without regard to case. */
+static bool is_sorted_by(struct rows *rows, kv_slice text, enum rows_column column)
+{
+    struct kv_buffer previous = {0};
+    bool rises = false, falls = false, rises_folded = false, falls_folded = false;
+    for (; text.size > 0; text = after(text, line_size(text))) {
+        (void)split_line(rows, text);
+        const kv_slice cell = cell_of(rows, rows->csv.place[column]);
+        if (cell.size > 0 && previous.size > 0) {
+            const int order = kv_slice_compare(cell, kv_buffer_slice(&previous));
+            const int folded = compare_folded(cell, kv_buffer_slice(&previous));
+            rises |= order > 0;
+            falls |= order < 0;
+            rises_folded |= folded > 0;
+            falls_folded |= folded < 0;
+        }
+        kv_buffer_clear(&previous);
+        kv_buffer_append(&previous, cell.data, cell.size);
+    }
+    kv_buffer_close(&previous);
+    return !(rises && falls) || !(rises_folded && falls_folded);
+}
+
+/* The first rows below the header. */
+struct sample {
+    uint32_t styles; /* a bit for the style of each key; 0: there is no row */
+    bool sorted;     /* together with the header and the lines above it */
+};
+
+static struct sample take_sample(struct rows *rows, size_t header_end)
+{
+    const kv_slice text = rows_rest(rows);
+    struct sample sample = {0};
+    size_t size = header_end;
+    for (uint32_t count = 0; count < SAMPLE_ROWS && size < text.size;) {
+        const struct record record = split_line(rows, after(text, size));
+        if (has_both_cells(rows, &record)) {
+            sample.styles |= 1U << style_of(cell_of(rows, rows->csv.place[ROWS_COLUMN_KEY]));
+            count++;
+        }
+        size += line_size(after(text, size));
+    }
+    const kv_slice head = kv_slice_of(text.data, size);
+    sample.sorted =
+        is_sorted_by(rows, head, ROWS_COLUMN_KEY) || is_sorted_by(rows, head, ROWS_COLUMN_VALUE);
+    return sample;
+}
+
+/* Whether the line that was just split, which has a key and a value, belongs to the table. */
+static bool resembles_rows(const struct rows *rows, struct sample sample)
+{
+    const enum key_style style = style_of(cell_of(rows, rows->csv.place[ROWS_COLUMN_KEY]));
+    const bool is_alike = (sample.styles & 1U << style) != 0;
+    if (sample.styles == 0) {
+        return true;
+    }
+    switch (style) {
+    case KEY_NUMBERED:
+        return sample.sorted || is_alike;
+    case KEY_LABEL:
+        return sample.sorted && is_alike;
+    case KEY_WORD:
+        break;
+    }
+    return sample.sorted;
+}
+
 /* A file that was sorted with its header has rows above it. A line of a title has no value, or is a
- * sentence with a space after its comma, or an empty line sets it apart from the table. */
-static bool is_title(struct rows *rows, kv_slice above)
+ * sentence with a space after its comma, or does not resemble the rows, or an empty line sets it
+ * apart from the table. */
+static bool is_title(struct rows *rows, kv_slice above, struct sample sample)
 {
     uint32_t row_count = 0;
-    bool ends_with_rows = false;
+    bool ends_with_rows = false, detached = false;
     for (; above.size > 0; above = after(above, line_size(above))) {
         const struct record record = split_line(rows, above);
-        if (record.count == 0) {
+        detached = record.count == 0;
+        if (detached) {
             ends_with_rows = false;
         } else if (has_both_cells(rows, &record) && record.count <= rows->csv.width) {
             const bool has_value = cell_of(rows, rows->csv.place[ROWS_COLUMN_VALUE]).size > 0;
-            ends_with_rows |= has_value && record.spaced == 0;
+            ends_with_rows |= has_value && record.spaced == 0 && resembles_rows(rows, sample);
             row_count++;
         }
     }
-    return row_count <= TITLE_ROWS_MAX && !ends_with_rows;
+    return row_count <= (detached ? DETACHED_TITLE_ROWS_MAX : TITLE_ROWS_MAX) && !ends_with_rows;
+}
+
+/* Quote the first line of the title, and each line that could have been a row. */
+static void warn_of_title(struct rows *rows, kv_slice title)
+{
+    bool is_first = true;
+    for (; title.size > 0; title = after(title, line_size(title))) {
+        const struct record record = split_line(rows, title);
+        if (record.count > 0 && (is_first || has_both_cells(rows, &record))) {
+            rows_warn(rows, "a title line above the header on line %" PRIu64 " was skipped: '%s'",
+                      rows->csv.header_line, show_line(title).text);
+            is_first = false;
+        }
+    }
 }
 
 /* Rows above the header are not stored, because they could be a title of names and values. */
@@ -469,19 +678,11 @@ static void take_header(struct rows *rows, kv_slice text, const struct record *r
     rows->csv.skips_spaces = memmem(text.data, record->text_size, spaced, sizeof spaced) != NULL &&
                              rows->csv.separator != '\t';
     kv_buffer_append(&rows->csv.header, text.data + mark, record->text_size - mark);
-    if (!is_title(rows, above)) {
+    if (!is_title(rows, above, take_sample(rows, above.size + record->size))) {
         rows->next = next_above_header;
         return;
     }
-    kv_slice title = above;
-    while (title.size > 0 && split_line(rows, title).count == 0) {
-        title = after(title, line_size(title));
-    }
-    if (title.size > 0) {
-        rows_warn(rows, "the title above the header on line %" PRIu64 " was skipped: '%s'%s",
-                  rows->csv.header_line, show_line(title).text,
-                  line_size(title) < title.size ? " and what follows it" : "");
-    }
+    warn_of_title(rows, above);
     rows_pass(rows, above.size + record->size);
 }
 

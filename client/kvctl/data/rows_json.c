@@ -225,6 +225,8 @@ static enum rows_found take_row(struct rows *rows, kv_slice text)
     if (wrong != NULL) {
         return rows_say(rows, ROWS_BAD_ROW, "%s", wrong);
     }
+    rows->json.lacks_values &= values[ROWS_COLUMN_VALUE].size == 0;
+    rows->row.value_in_doubt = rows->json.lacks_values;
     enum rows_found found = take_part(rows, ROWS_COLUMN_KEY, values[ROWS_COLUMN_KEY]);
     if (found == ROWS_ROW) {
         found = take_part(rows, ROWS_COLUMN_VALUE, values[ROWS_COLUMN_VALUE]);
@@ -301,14 +303,23 @@ static enum rows_found next_etcd_field(struct rows *rows, kv_slice text)
     const bool counts = is_named(name, "count") && starts(skip(text, '"'), "123456789");
     const bool is_known = is_named(name, "header") || is_named(name, "kvs") ||
                           is_named(name, "more") || is_named(name, "count");
-    if (!rows->json.had_rows && (counts || (!is_known && starts(text, "[{")))) {
-        return rows_say(rows, ROWS_BAD_FILE,
-                        "this answer of etcd does not list keys; use: " ETCD_COMMAND);
-    }
+    rows->json.lists_other |= counts || (!is_known && starts(text, "[{"));
     return is_named(name, "more") && starts(text, "t")
                ? rows_say(rows, ROWS_BAD_FILE,
                           "etcd has more keys than this; run etcdctl without --limit")
                : ROWS_SKIPPED;
+}
+
+/* The fields of an answer may stand in any order, so it is judged at its end. */
+static enum rows_found end_etcd_answer(struct rows *rows)
+{
+    if (rows->json.lists_other && !rows->json.had_rows) {
+        return rows_say(rows, ROWS_BAD_FILE,
+                        "this answer of etcd does not list keys; use: " ETCD_COMMAND);
+    }
+    rows->json.lists_other = false;
+    rows->json.had_rows = false;
+    return ROWS_SKIPPED;
 }
 
 /* Arrays of rows, objects over several lines, or etcd's objects, one after the other. */
@@ -324,9 +335,8 @@ static enum rows_found next_value(struct rows *rows)
     const bool opens = *depth == 0 && starts(text, is_etcd ? "{" : "[");
     if (opens || (*depth > 0 && starts(text, in_etcd_object ? "}" : "]"))) {
         *depth = opens ? 1 : *depth - 1;
-        rows->json.had_rows &= !opens;
         rows->at++;
-        return ROWS_SKIPPED;
+        return in_etcd_object ? end_etcd_answer(rows) : ROWS_SKIPPED;
     }
     if (in_etcd_object) {
         return next_etcd_field(rows, text);
@@ -470,8 +480,25 @@ static kv_slice find_kvs(kv_slice answer)
     return kv_slice_of("", 0);
 }
 
+/* Plain text such as "test" is valid base64 too, so --format json overrules the guess. */
+static void guess_writer(struct rows *rows, enum rows_writer writer)
+{
+    const char *name = writer == ROWS_WRITER_ETCD ? "etcd" : "consul";
+    if (rows->format != NULL) {
+        rows_warn(rows,
+                  "these look like rows of %s, but they stay in base64; --format %s decodes them",
+                  name, name);
+        return;
+    }
+    rows->json.writer = writer;
+    rows_warn(rows,
+              "these look like rows of %s, so they are decoded from base64; --format %s confirms "
+              "that, and --format json stores them as they are",
+              name, name);
+}
+
 /* Decide who has written the rows. */
-static enum rows_found choose_writer(struct rows *rows, kv_slice text)
+static void choose_writer(struct rows *rows, kv_slice text)
 {
     const bool is_answer = rows->json.shape == ROWS_SHAPE_ETCD;
     const struct survey survey = survey_rows(is_answer ? find_kvs(text) : text);
@@ -480,24 +507,17 @@ static enum rows_found choose_writer(struct rows *rows, kv_slice text)
     const bool all_consul = survey.rows > 0 && survey.of_consul == survey.rows && !has_columns;
     if (rows_has_format(rows, "consul")) {
         rows->json.writer = ROWS_WRITER_CONSUL;
-    } else if (is_answer || all_etcd || rows_has_format(rows, "etcd")) {
+    } else if (is_answer || rows_has_format(rows, "etcd")) {
         rows->json.writer = ROWS_WRITER_ETCD;
-    } else if (all_consul && rows->format == NULL) {
-        rows->json.writer = ROWS_WRITER_CONSUL;
-        rows_warn(rows, "this looks like Consul's export, so its values are decoded from base64; "
-                        "--format consul confirms that, and --format json stores them as they are");
-    } else if (all_consul) {
-        rows_warn(rows, "this looks like Consul's export, but its values stay in base64; "
-                        "--format consul decodes them");
+    } else if (all_etcd || all_consul) {
+        guess_writer(rows, all_etcd ? ROWS_WRITER_ETCD : ROWS_WRITER_CONSUL);
     }
-    if (rows->json.writer == ROWS_WRITER_ETCD && !has_columns && survey.rows > 0 &&
-        survey.with_value == 0) {
-        return rows_say(rows, ROWS_BAD_FILE,
-                        "its rows have no values, as with etcdctl --keys-only; leave that option "
-                        "out, or if the values really are empty, pipe the answer through: jq "
-                        "'.kvs[].value //= \"\"'");
+    /* etcd leaves an empty value out, so such rows look like those of --keys-only. */
+    if (rows->json.writer == ROWS_WRITER_ETCD && survey.rows > 0 && survey.with_value == 0) {
+        rows->json.lacks_values = true;
+        rows_warn(rows, "its first rows have no values, so they are stored as empty; if etcdctl "
+                        "was run with --keys-only, run it again without that option");
     }
-    return ROWS_SKIPPED;
 }
 
 /* Whether the object at the start of the text, as far as it is there, has the fields of no row. */
@@ -582,10 +602,10 @@ enum rows_found rows_begin_json(struct rows *rows)
     }
     rows->json.shape = shape_of(rows, text);
     if (rows->json.shape != ROWS_SHAPE_OBJECT) {
-        found = choose_writer(rows, text);
+        choose_writer(rows, text);
     }
-    if (found == ROWS_SKIPPED && rows->json.writer == ROWS_WRITER_ANY &&
-        rows->json.shape != ROWS_SHAPE_OBJECT && !rows_has_format(rows, "jsonl")) {
+    if (rows->json.writer == ROWS_WRITER_ANY && rows->json.shape != ROWS_SHAPE_OBJECT &&
+        !rows_has_format(rows, "jsonl")) {
         found = detect_object(rows);
     }
     rows->next = rows->json.shape == ROWS_SHAPE_LINES    ? next_line
