@@ -73,6 +73,7 @@ await 30 has_metric 'kv_group_snapshot_bytes{group="[123]"} [1-9][0-9]*'
 expect 0 ctl cluster add-node
 expect 0 kvctl node even --timeout 60s # each node has two groups then, so at least one partition
 expect_soon 8 SNAPSHOT_TOO_OLD kvctl scan --at "$at" --timeout 500ms
+[ "${KV_TRANSPORT:-}" != zeromq ] || done_ # libzmq does not tell that a connection is refused
 at="$(ctl snapshot open)"
 expect 0 kvctl cluster kill 2
 expect_soon 8 SNAPSHOT_TOO_OLD kvctl get absent --at "$at" --timeout 500ms
