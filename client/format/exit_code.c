@@ -146,7 +146,12 @@ const char *kvctl_hint(kv_status status)
     return "";
 }
 
+bool kvctl_blames_level(const char *error)
+{
+    return strstr(error, "feature level") != NULL;
+}
+
 const char *kvctl_hint_after(kv_status status, const char *error)
 {
-    return strstr(error, "feature level") != NULL ? "" : kvctl_hint(status);
+    return kvctl_blames_level(error) ? "" : kvctl_hint(status);
 }

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "client/format/exit_code.h"
 #include "client/format/input.h"
 #include "client/format/range_answer.h"
 
@@ -99,6 +100,16 @@ static bool ask_next_page(struct flight *flight, const kv_result *page, uint32_t
     return status == KV_OK;
 }
 
+/* Whether the status alone does not tell the caller what to do. */
+static bool needs_explanation(const struct flight *flight, kv_status status)
+{
+    if (status == KV_UNAVAILABLE) {
+        return kvctl_blames_level(kv_client_error(flight->client));
+    }
+    return status == KV_TOO_LARGE || status == KV_REFUSED ||
+           (status == KV_INVALID && flight->code == KV_OP_CALL);
+}
+
 static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct flight *flight = context;
@@ -111,8 +122,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
         }
     }
     kvctl_txn_join_rows(flight->continued, result, KVCTL_ENCODING_UTF8, json);
-    if (status == KV_TOO_LARGE || status == KV_REFUSED ||
-        (status == KV_INVALID && flight->code == KV_OP_CALL)) {
+    if (needs_explanation(flight, status)) {
         json_object_set_new(
             json, "text",
             kvctl_text_json("%s: %s", kv_status_text(status), kv_client_error(flight->client)));

@@ -25,8 +25,18 @@ same "advice that cannot help" "" "$(grep -e --timeout <<<"$err")"
 expect_soon 5 "$needs" txn_soon 'delete-range a b'
 expect_soon 5 "$needs" begin_soon 'scan a b' commit
 expect_soon 5 "$needs" begin_soon 'delete-range a b' commit
+json_soon() { kvctl pipe <<<'{"op":"txn","ops":[["delete-range","a","b"]],"timeout_ms":300}'; }
+expect_soon 0 "$needs" json_soon
+
+# Snapshots need no level, so these checks run while the HTTP request waits for its timeout.
+say "no snapshot has an expired key and its successor, and a read keeps all partitions' parts alive"
+story_snapshot_reader "$node" touch &
+toucher=$!
+expect 0 story_snapshot_reader "$node" expiry
+expect 0 story_snapshot_reader "$node" storm
+expect 0 wait $toucher
 wait $deleter
-[ -n "${KV_SECURE:-}" ] || has "over HTTP" "$needs" "$(cat "$work/http")"
+[ -n "${KV_SECURE:-}" ] || has "the level over HTTP" "$needs" "$(cat "$work/http")"
 expect 0 ctl upgrade
 
 say "an empty range changes no other range of its transaction"
@@ -59,11 +69,6 @@ for command in txn begin pipe; do
 done
 expect 0 ctl txn < <(lines 'delete-range log ""' 'put log4 4')
 same "a warning with one bound" "" "$err"
-
-say "no snapshot has an expired key and its successor, and a read keeps all partitions' parts alive"
-expect 0 story_snapshot_reader "$node" expiry
-expect 0 story_snapshot_reader "$node" storm
-expect 0 story_snapshot_reader "$node" touch
 
 say "the metrics count snapshots, and those of a moved replica or a stopped node are too old"
 at="$(ctl snapshot open)"

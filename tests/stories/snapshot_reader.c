@@ -44,12 +44,12 @@ static kv_client *connect_to(const char *endpoints)
     return client;
 }
 
-/* A key that begins with "e" and has its home in this partition. */
-static void find_key(const kv_client *client, uint32_t partition, struct key *ret)
+/* A key that begins with this letter and has its home in this partition. */
+static void find_key(const kv_client *client, char letter, uint32_t partition, struct key *ret)
 {
     unsigned number = 0;
     do {
-        const int size = snprintf(ret->text, sizeof ret->text, "e%u", number++);
+        const int size = snprintf(ret->text, sizeof ret->text, "%c%u", letter, number++);
         ret->bytes = kv_bytes_of(ret->text, (size_t)size);
     } while (kv_client_partition_of(client, ret->bytes) != partition);
 }
@@ -74,11 +74,13 @@ static void write_pairs(kv_client *client, kv_bytes first, kv_bytes second, uint
     }
 }
 
-static kv_snapshot *open_snapshot(kv_client *client)
+/* Of the keys that begin with this letter. */
+static kv_snapshot *open_snapshot(kv_client *client, char letter)
 {
+    const char next = (char)(letter + 1);
     kv_snapshot *snapshot = NULL;
     const kv_status status =
-        kv_snapshot_open(client, kv_bytes_of("e", 1), kv_bytes_of("f", 1), 0, &snapshot);
+        kv_snapshot_open(client, kv_bytes_of(&letter, 1), kv_bytes_of(&next, 1), 0, &snapshot);
     require(status == KV_OK, client, "open");
     return snapshot;
 }
@@ -108,8 +110,8 @@ static void check_expiry(const char *endpoints, bool storm)
     kv_client *client = connect_to(endpoints);
     struct key first;
     struct key second;
-    find_key(client, 1, &first);
-    find_key(client, 2, &second);
+    find_key(client, 'e', 1, &first);
+    find_key(client, 'e', 2, &second);
     if (writer == 0) {
         write_pairs(client, first.bytes, second.bytes, until_us);
         kv_client_close(&client);
@@ -120,7 +122,7 @@ static void check_expiry(const char *endpoints, bool storm)
     }
     const kv_op count = {.code = KV_OP_COUNT, .to = kv_bytes_of("e~", 2)};
     while (kv_now_us() < until_us) {
-        kv_snapshot *snapshot = open_snapshot(client);
+        kv_snapshot *snapshot = open_snapshot(client, 'e');
         kv_result *result = NULL;
         const kv_status status = kv_snapshot_execute(snapshot, &count, &result);
         require(status == KV_OK, client, "count");
@@ -144,9 +146,9 @@ static void check_touch(const char *endpoints)
 {
     kv_client *client = connect_to(endpoints);
     struct key key;
-    find_key(client, 1, &key);
+    find_key(client, 't', 1, &key);
     require(kv_put(client, key.bytes, key.bytes) == KV_OK, client, "put");
-    kv_snapshot *snapshot = open_snapshot(client);
+    kv_snapshot *snapshot = open_snapshot(client, 't');
     const kv_op get = {.code = KV_OP_GET, .key = key.bytes};
     const uint64_t due_us = kv_now_us() + TOUCH_US;
     for (bool touched = false; !touched;) {
