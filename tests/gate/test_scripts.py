@@ -79,6 +79,7 @@ class Scripts(Case):
         for table in ("string", "_G", "redis", "cjson"):
             self.assertIn(b"readonly table", self.wire("eval", f"table.insert({table}, 'x')", 0))
         self.assertEqual(self.wire("eval", "local t = {1} table.insert(t, 1, 2) return t", 0), [b"*", b":2", b":1"])
+        self.assertRegex(self.wire("eval", "table.insert(nil, 1)", 0), b"^-ERR user_script:1: bad argument #1 to 'insert'")
         encode = "return cjson.encode({0.123456, {{}}})"
         self.assertEqual(self.wire("eval", "cjson.encode_number_precision(2)" + encode, 0), b"$[0.12,[{}]]")
         self.wire("eval", "cjson.encode_max_depth(1) collectgarbage('setpause', 9) error('failed')", 0)

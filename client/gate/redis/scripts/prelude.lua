@@ -58,8 +58,15 @@ function redis.replicate_commands()
     return true
 end
 
--- table.insert writes past a proxy's metatable, as rawset does.
-table.insert = unless_protected(table.insert)
+-- table.insert writes past a proxy's metatable, as rawset does. Scripts often pass it nil, and Lua's
+-- message names the variable through which it was called, so this does not use unless_protected.
+local insert = table.insert
+function table.insert(target, ...)
+    if protected[target] then
+        error(READ_ONLY, 2)
+    end
+    return insert(target, ...)
+end
 
 -- The settings of cjson and of the garbage collector, and the seed of math.random, belong to the
 -- process. What a script changes of them is undone before the next one starts.
@@ -165,7 +172,9 @@ local function describe(problem)
     for level = 2, 10 do
         local place = getinfo(level, "Sl")
         if place and place.source == "@user_script" then
-            return ("%s script: %s, on @user_script:%d."):format(tostring(text), running, place.currentline)
+            -- A function that this file wraps blames the wrapper for the script's mistake.
+            text = tostring(text):gsub("^ERR prelude:%d+:", "ERR user_script:" .. place.currentline .. ":")
+            return ("%s script: %s, on @user_script:%d."):format(text, running, place.currentline)
         end
     end
     return text
