@@ -510,7 +510,10 @@ kv_status kv_transfer_leader(kv_client *client, uint32_t group, uint32_t node, u
         asked = is_news ? hint : hint.value == asked.value ? asked : kv_next_node(client, asked);
     }
     client->listener = NULL;
-    kv_set_error(client, "no leader of group %u started the leadership transfer", group);
+    kv_set_error(client,
+                 "no leader of group %u started the leadership transfer; check with 'kvctl status' "
+                 "that the group has a leader, and another replica that is up and has disk space",
+                 group);
     return kv_no_answer(client);
 }
 

@@ -25,7 +25,7 @@ await 30 leads_nothing
 for key in {1..9}; do expect 0 kvctl put "k$key" 1 --timeout 30s; done
 
 say "it gets no group until it has room again"
-await 30 exits 5 kvctl leader transfer 1 --to 2 --timeout 1s
+expect_soon 5 "has disk space" kvctl leader transfer 1 --to 2 --timeout 1s
 rm "$disk/filler"
 lead 1 --to 2
 done_
