@@ -18,12 +18,11 @@
 #define X(code, word, operands, synopsis, text) "  " word " KEY" synopsis "\n      " text "\n"
 #define TXN_TEXT                                "Guards:\n" KVCTL_GUARD_MAP(X) "\nSteps:\n" KVCTL_STEP_MAP(X)
 
-/* name, arguments, least and most of them, options, detail, function, summary, text */
 #define DELETE_ALL_TEXT                                                                            \
     "An empty bound of delete-range is no bound, so delete-range '' '' deletes all keys. It "      \
-    "prints "                                                                                      \
-    "a warning, and at a terminal asks first unless --yes is given.\n"
+    "prints a warning, and at a terminal asks first unless --yes is given.\n"
 
+/* name, arguments, least and most of them, options, detail, function, summary, text */
 static const struct kvctl_command commands[] = {
     {"get", "KEY", 1, 1,
      KVCTL_SET(KVCTL_WITH_CLIENT, WITH_LOCK, KVCTL_WITH(ENCODING), KVCTL_WITH(STALE),

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* request: from words to a kv_op. */
 #include "client/kvctl/data/request.h"
-#include "client/kvctl/data/delete_all.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,6 +10,7 @@
 
 #include "client/format/operation.h"
 #include "client/format/input.h"
+#include "client/kvctl/data/delete_all.h"
 #include "client/lib/kv_simple.h"
 #include "partition/command/range.h"
 
