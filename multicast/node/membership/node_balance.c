@@ -36,10 +36,15 @@ void node_balance_prefer(const struct node_config *config, kv_node_id ret[KV_GRO
     }
 }
 
+static bool can_tell_replicas(const struct node *node)
+{
+    return node->level.in_force.number >= WIRE_LEVEL_TRUST;
+}
+
 static void tell_replicas(struct node *node, const struct node_member *member, kv_node_id target)
 {
     const struct wire_config *replicas = raft_config(order_raft(member->order));
-    if (node->level.in_force.number < WIRE_LEVEL_TRUST) {
+    if (!can_tell_replicas(node)) {
         return;
     }
     for (uint32_t i = 0; i < replicas->count; i++) {
@@ -169,7 +174,8 @@ void node_balance_tick(struct node *node)
         return;
     }
     node->balance_at = kv_instant_add(node->now, LOOK_US);
-    if (node->space.is_low) {
+    /* Full nodes that do not know of each other would pass their groups around for ever. */
+    if (node->space.is_low && can_tell_replicas(node)) {
         give_up_groups(node);
         return;
     }
