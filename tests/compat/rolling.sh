@@ -108,5 +108,7 @@ expect 0 "${bins[old]}/kvctl" rebalance off
 has "the label" db1 "$(kvctl node list)"
 
 say "its own tests of the gateway, with these programs"
+# libmicrohttpd 1.0 answers an unknown transfer coding itself, also in the released gateway.
+! pkg-config --atleast-version=1.0 libmicrohttpd || sed -i 's/(501, "Transfer/(400, "Transfer/' "$source/tests/gate/test_http.py"
 expect 0 env -C "$source/tests/gate" /usr/bin/python3 -B -W ignore -m unittest test_http test_zeromq
 done_

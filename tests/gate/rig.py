@@ -8,6 +8,8 @@ import time
 import unittest
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 PATIENCE_S = 60
 
@@ -81,6 +83,8 @@ def kvctl(*words, **options):
 
 
 def client(address, **options):
+    # From version 6 on, redis-py repeats a command whose connection broke, which may execute it twice.
+    options.setdefault("retry", Retry(NoBackoff(), 0))
     return redis.Redis(*place(address), socket_timeout=PATIENCE_S, **options)
 
 

@@ -35,8 +35,8 @@ if command -v etcd >/dev/null && [[ "$(kvbench run --driver etcd --endpoints 127
     etcd --data-dir "$work/etcd" --listen-client-urls http://127.0.0.1:0 --advertise-client-urls http://127.0.0.1:0 \
         --listen-peer-urls http://127.0.0.1:0 >"$work/etcd.log" 2>&1 &
     etcd=$!
-    await 30 grep -i 'serving.*client' "$work/etcd.log"
-    at="$(grep -i 'serving.*client' "$work/etcd.log" | grep -om 1 '127.0.0.1:[0-9]*')"
+    await 30 grep -i 'serving.*client.*127.0.0.1:[1-9]' "$work/etcd.log"
+    at="$(grep -i 'serving.*client' "$work/etcd.log" | grep -o '127.0.0.1:[1-9][0-9]*' | head -n 1)"
     expect 0 kvbench run --driver etcd --endpoints "$at" -w e -n 200 --closed --operations 200
     expect 0 kvbench run --driver etcd --endpoints "$at" -w a -n 20 --value-bytes 100000 --closed --operations 100
     expect 0 kvbench run --driver etcd --endpoints "$at" -w a -n 200 --clients 8 --connections 3 --operations 200
