@@ -562,6 +562,9 @@ static void kv_free_client(kv_client *client)
     kv_keys_close(&client->keys);
     client_destroy(&client->core);
     kv_buffer_close(&client->piece);
+    for (uint32_t i = 0; i < KV_READ_AHEAD_MAX; i++) {
+        kv_buffer_close(&client->read_ahead.chunks[i]);
+    }
     kv_buffer_close(&client->names);
     kv_free(client);
 }

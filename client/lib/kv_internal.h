@@ -90,6 +90,20 @@ struct kv_discovery {
     uint64_t welcomes; /* of the core, when the last one came */
 };
 
+/* Chunks of a backup that are asked for ahead of the caller: 8 MiB, or 60 MB/s at 140 ms. */
+#define KV_READ_AHEAD_MAX 32
+
+/* The chunks that follow the last one of kv_backup_read. Zero: none are asked for. */
+struct kv_read_ahead {
+    uint64_t cut;
+    uint32_t group;
+    uint32_t slot;                  /* of the node that was asked */
+    struct wire_backup_reply first; /* its reply at the beginning, without the bytes */
+    uint64_t chunk_bytes;
+    uint64_t next, asked; /* offsets: that the caller will want; up to which it was asked */
+    struct kv_buffer chunks[KV_READ_AHEAD_MAX]; /* by offset; empty until one has come */
+};
+
 struct kv_client {
     struct client *core;
     enum net_transport transport;
@@ -128,6 +142,7 @@ struct kv_client {
     struct kv_listener *watcher; /* of changes; NULL: none */
     uint64_t watch_questions; /* of all watches: an answer to an earlier one is no answer to this */
     struct kv_buffer piece;   /* of an image */
+    struct kv_read_ahead read_ahead;
     kv_node_id imagers[KV_GROUPS_MAX]; /* who had the last piece of a group's; none: not known */
     kv_cluster_id cluster;             /* 0: not known yet */
     uint64_t timeout_ms;
