@@ -58,13 +58,15 @@ static const json_t *machine_field(const struct patient *patient, const char *na
 static void check_sync(struct doctor *doctor, const struct patient *patient)
 {
     struct latency sync = {0};
-    latency_add_gain(&sync, json_object_get(patient->report, "sync"), NULL);
+    /* Nodes before version 0.4 have only the counts since their start. */
+    const json_t *before = json_object_get(patient->report, "sync_before");
+    latency_add_gain(&sync, json_object_get(patient->report, "sync"), before);
     const double median_ms = latency_quantile_ms(&sync, 0.5);
     const double p99_ms = latency_quantile_ms(&sync, 0.99);
     if (median_ms > SYNC_MEDIAN_MS_MAX || p99_ms > SYNC_P99_MS_MAX) {
         find(doctor, PROBLEM_SLOW_SYNC, "put its data directory on a dedicated SSD",
-             "node %u: syncs since its start took %.1f ms (median), %.1f ms (p99)",
-             patient->node.node, median_ms, p99_ms);
+             "node %u: %s took %.1f ms (median), %.1f ms (p99)", patient->node.node,
+             before != NULL ? "its recent syncs" : "syncs since its start", median_ms, p99_ms);
     }
     if (json_is_true(machine_field(patient, "no_sync"))) {
         find(doctor, health_no_sync_kind(doctor->survey->status),

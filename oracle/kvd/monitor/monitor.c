@@ -171,9 +171,20 @@ static void on_turned_away(struct node_observer *self, enum wire_outcome outcome
     }
 }
 
+/* The doctor judges the syncs of the last one or two such periods. */
+#define SYNC_PERIOD_US UINT64_C(5000000)
+
 static void on_synced(struct node_observer *self, uint64_t took_us)
 {
-    latency_add(&((struct monitor *)self)->sync, took_us);
+    struct monitor *monitor = (struct monitor *)self;
+    const uint64_t since_us = monitor->now.us - monitor->sync_period_at.us;
+    if (since_us >= SYNC_PERIOD_US) {
+        const bool was_idle = since_us >= 2 * SYNC_PERIOD_US;
+        monitor->sync_before[0] = was_idle ? monitor->sync : monitor->sync_before[1];
+        monitor->sync_before[1] = monitor->sync;
+        monitor->sync_period_at = monitor->now;
+    }
+    latency_add(&monitor->sync, took_us);
 }
 
 static void notes(const struct node_observer *self, struct kv_buffer *ret)

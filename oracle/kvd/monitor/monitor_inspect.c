@@ -96,10 +96,11 @@ static json_t *report(const struct monitor *monitor, const struct node *node,
             json_pack("{si si}", "voters", (int)member->voters, "buckets", (int)member->buckets));
     }
     return json_pack(
-        "{sI sI sI si ss so so so so so so}", "clock_us", (json_int_t)kv_unix_us(), "steady_us",
+        "{sI sI sI si ss so so so so so so so}", "clock_us", (json_int_t)kv_unix_us(), "steady_us",
         (json_int_t)kv_now_us(), "started_us", (json_int_t)monitor->started_us, "level_known",
         WIRE_VERSION, "log_level", monitor_log_level(), "commands", commands, "groups", groups,
-        "sync", latency_json(&monitor->sync), "slow",
+        "sync", latency_json(&monitor->sync), "sync_before", latency_json(&monitor->sync_before[0]),
+        "slow",
         slow_rows(monitor, facts->node, json_integer_value(json_object_get(question, "slow"))),
         "settings", settings_of(monitor, node), "machine",
         machine_of(node_settings_in_force(node)));

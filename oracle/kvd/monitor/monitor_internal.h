@@ -46,6 +46,9 @@ struct monitor {
         struct latency whole, phases[NODE_PHASES];
     } kinds[MONITOR_KINDS];
     struct latency sync;
+    /* Its counts when the last two periods with syncs began; the older one first. */
+    struct latency sync_before[2];
+    kv_instant sync_period_at;
     _Atomic uint64_t turned_away[WIRE_OUTCOME_FORBIDDEN + 1];
     _Atomic uint64_t slow_count, errors;
     pthread_mutex_t snapshot_lock; /* a running node only ever tries it */
