@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "client/survey/recovery.h"
 #include "client/survey/survey.h"
 #include "multicast/net/names.h"
 
@@ -19,7 +20,10 @@
 #define DAY_S     INT64_C(86400)
 
 /* More than a node's longest note or alarm. */
-#define TEXT_BYTES 2048
+#define TEXT_BYTES     2048
+
+#define MB             1e6
+#define PROGRESS_BYTES 128
 
 /* Returns the finding, which stays the health's. */
 __attribute__((format(printf, 3, 4))) static json_t *find(struct health *health, enum problem kind,
@@ -68,7 +72,7 @@ static bool is_learner(kv_member_status member)
 
 bool health_has_quorum(const struct health_group *group, uint32_t lost)
 {
-    return 2 * (group->reachable - group->learners) > group->members + 2 * lost;
+    return 2 * (group->reachable - group->learners - group->behind) > group->members + 2 * lost;
 }
 
 uint32_t health_voters(const kv_cluster_status *status, uint32_t group)
@@ -104,6 +108,29 @@ static uint32_t size_of(const kv_cluster_status *status, const struct node_confi
     return voters > 0 ? voters : heard > placed ? heard : placed;
 }
 
+/* Only the first group without a majority gets the advice, which is the same for all. */
+static const char *advise_recovery(struct health *health)
+{
+    const bool told = health->told_recovery;
+    health->told_recovery = true;
+    return told ? ""
+                : "; start the missing nodes, or if their data are lost, restore a backup or "
+                  "salvage the rest (docs/operations/recovery.md)";
+}
+
+static void count_behind(const kv_cluster_status *status, uint32_t place, struct health *health)
+{
+    const uint32_t node = kv_cluster_status_node(status, place).node;
+    const kv_group_set groups = recovery_of(status, place).groups;
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.node == node && member.group < KV_GROUPS_MAX && !is_learner(member) &&
+            kv_group_set_has(groups, (kv_group_id){(uint16_t)member.group})) {
+            health->groups[member.group].behind++;
+        }
+    }
+}
+
 static void judge_group(const kv_cluster_status *status, const struct node_config *config,
                         uint32_t group, struct health *health)
 {
@@ -129,11 +156,17 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
         find(health, PROBLEM_NO_LEADER, "%s has no leader", name.text);
     }
     if (judged->reachable * 2 <= judged->members) {
-        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas are reachable",
-             name.text, judged->reachable, judged->members);
-    } else if (!health_has_quorum(judged, 0)) {
-        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas have their data",
-             name.text, judged->reachable - judged->learners, judged->members);
+        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas are reachable%s",
+             name.text, judged->reachable, judged->members, advise_recovery(health));
+    } else if ((judged->reachable - judged->learners) * 2 <= judged->members) {
+        find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas have their data%s",
+             name.text, judged->reachable - judged->learners, judged->members,
+             advise_recovery(health));
+    } else if (judged->leader != 0 && judged->reachable < judged->members &&
+               !health_has_quorum(judged, 0)) {
+        find(health, PROBLEM_NO_QUORUM,
+             "%s cannot commit until a replica has caught up; wait, or start its other nodes",
+             name.text);
     } else if (judged->reachable < judged->members && !health_has_quorum(judged, 1)) {
         find(health, PROBLEM_NO_SPARE,
              "%s is degraded and cannot survive another failure: %u of %u replicas are reachable",
@@ -200,11 +233,14 @@ enum problem health_no_sync_kind(const kv_cluster_status *status)
     return PROBLEM_NO_SYNC_LOCAL;
 }
 
-/* Both rows of no_sync have the same note, and only one of them applies. */
+/* Both rows of no_sync have the same note, and only one of them applies. judge_recovery tells of a
+ * node that catches up. */
 static bool applies(const kv_cluster_status *status, enum problem kind)
 {
-    return (kind != PROBLEM_NO_SYNC && kind != PROBLEM_NO_SYNC_LOCAL) ||
-           kind == health_no_sync_kind(status);
+    if (kind == PROBLEM_NO_SYNC || kind == PROBLEM_NO_SYNC_LOCAL) {
+        return kind == health_no_sync_kind(status);
+    }
+    return kind != PROBLEM_CATCHING_UP;
 }
 
 /* Three problems have had a place in the status since before the table. */
@@ -234,21 +270,39 @@ static void judge_reported(const kv_cluster_status *status, uint32_t place, stru
     }
 }
 
+static void judge_recovery(const kv_cluster_status *status, uint32_t place, struct health *health)
+{
+    const uint32_t node = kv_cluster_status_node(status, place).node;
+    const struct recovery recovery = recovery_of(status, place);
+    char progress[PROGRESS_BYTES] = "";
+    if (recovery.groups.bits == 0) {
+        return;
+    }
+    if (recovery.is_measured) {
+        (void)snprintf(progress, sizeof progress, " (%.1f MB done, %.1f MB left, %.1f MB/s)",
+                       (double)recovery.done_bytes / MB, (double)recovery.left_bytes / MB,
+                       (double)recovery.bytes_per_second / MB);
+    }
+    json_t *finding = find(health, PROBLEM_CATCHING_UP,
+                           "node %u is still recovering its data; do not replace another disk or "
+                           "stop another node yet%s",
+                           node, progress);
+    json_object_set_new(finding, "node", json_integer(node));
+    if (recovery.is_measured) {
+        json_object_set_new(finding, "done_bytes", json_integer((json_int_t)recovery.done_bytes));
+        json_object_set_new(finding, "left_bytes", json_integer((json_int_t)recovery.left_bytes));
+        json_object_set_new(finding, "bytes_per_second",
+                            json_integer((json_int_t)recovery.bytes_per_second));
+    }
+}
+
 static void judge_node(const kv_cluster_status *status, uint32_t place, struct health *health)
 {
     const uint32_t node = kv_cluster_status_node(status, place).node;
     const char *trouble = kv_cluster_status_node_note(status, place, "trouble");
     const long long outvoted = health_outvoted(status, place);
     char whose[sizeof "node 4294967295"];
-    bool learns = false;
-    for (uint32_t m = 0; m < kv_cluster_status_members(status); m++) {
-        const kv_member_status member = kv_cluster_status_member(status, m);
-        learns = learns || (member.node == node && is_learner(member));
-    }
-    if (learns) {
-        find(health, PROBLEM_CATCHING_UP,
-             "node %u is still recovering its data; do not replace another disk yet", node);
-    }
+    judge_recovery(status, place, health);
     judge_reported(status, place, health);
     (void)snprintf(whose, sizeof whose, "node %u", node);
     judge_expiry(health, whose, number_noted(status, place, "key_ends"),
@@ -304,6 +358,9 @@ void health_of(const kv_cluster_status *status, const struct node_config *config
         partitions = config->partitions;
     }
     health->group_count = partitions < KV_GROUPS_MAX ? partitions + 1 : KV_GROUPS_MAX;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        count_behind(status, i, health);
+    }
     for (uint32_t group = 0; group < health->group_count; group++) {
         judge_group(status, config, group, health);
     }

@@ -3,7 +3,7 @@
  * status`, `doctor`, `top` and the status page all use this one judgement.
  *
  * A group is healthy if a replica that answered leads it in the highest term that was reported, and
- * a majority of its replicas answered and vote.
+ * a majority of its replicas answered, vote and have caught up.
  *
  * Ownership. Inputs are borrowed; a health owns its JSON until it is closed. */
 #ifndef CLIENT_SURVEY_HEALTH_H
@@ -20,6 +20,7 @@ struct health_group {
     uint32_t members;   /* in the group */
     uint32_t reachable; /* of them */
     uint32_t learners;  /* of those: they do not vote */
+    uint32_t behind;    /* of those that vote: they cannot take part in a commit yet */
     uint64_t term;
 };
 
@@ -28,6 +29,7 @@ struct health {
     bool degraded, recovering;
     /* Array of {"kind", "severity", "text"}, with "node" if a node has reported it. */
     json_t *findings;
+    bool told_recovery;   /* a finding says what to do about a lost majority */
     uint32_t group_count; /* the oracle included */
     struct health_group groups[KV_GROUPS_MAX];
 };

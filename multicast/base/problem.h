@@ -46,7 +46,7 @@ enum problem_flag {
     X(CHECKPOINT_FAILS, "checkpoint_fails", UNHEALTHY, NODE, PLAIN,                                \
       "there is no room for a checkpoint")                                                         \
     X(NO_SYNC, "no_sync", UNHEALTHY, NODE, PLAIN, "a node runs with --unsafe-no-sync")             \
-    X(CATCHING_UP, "catching_up", RECOVERING, STATUS, PLAIN, "a replica does not vote yet")        \
+    X(CATCHING_UP, "catching_up", RECOVERING, NODE, UNREADY, "a replica is catching up")           \
     X(NO_SPARE, "no_spare", DEGRADED, STATUS, PLAIN, "a group cannot survive another failure")     \
     X(LINK_DOWN, "link_down", DEGRADED, STATUS, PLAIN, "a node cannot reach another node")         \
     X(REPLICA_ISOLATED, "replica_isolated", DEGRADED, NODE, UNREADY,                               \

@@ -124,6 +124,7 @@ static enum status reader_advance(struct log *log, struct file_error *error)
     reader->chain = (struct log_chain){header.incarnation, header.sequence, header.hash};
     reader->records =
         kv_slice_of(reader->batch.data + LOG_BATCH_HEADER_BYTES, header.payload_bytes);
+    reader->batch_offset = reader->segment.position;
     reader->segment.position += log_batch_space(header.payload_bytes);
     if ((header.flags & LOG_BATCH_SEAL) != 0) {
         file_close(log->directory.io, &reader->segment.handle);
@@ -151,6 +152,7 @@ enum status log_next(struct log *log, struct log_record *ret, struct file_error 
     bool good = log_record_decode(&reader->records, ret);
     KV_ASSERT(good); /* the walk has checked the same bytes: the hash is the same */
     ret->segment = reader->segment.number;
+    ret->offset = reader->batch_offset;
     return (unsigned)ret->kind == LOG_RECORD_BEGIN ? log_next(log, ret, error) : STATUS_OK;
 }
 
@@ -218,6 +220,16 @@ uint64_t log_segment_now(const struct log *log)
 uint64_t log_segment_first(const struct log *log)
 {
     return log->first;
+}
+
+uint64_t log_segment_first_on_disk(const struct log *log)
+{
+    return log->sweep.from;
+}
+
+struct log_place log_place_now(const struct log *log)
+{
+    return (struct log_place){log->segment.number, log->segment.position};
 }
 
 static enum status prune_point(struct log *log, enum failpoint point, struct file_error *error)

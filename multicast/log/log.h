@@ -64,7 +64,13 @@ struct log_record {
     enum log_record_kind kind;
     kv_group_id group;
     kv_slice payload; /* opaque here; node_records.c */
-    uint64_t segment; /* log_next: the number of the segment that it stands in */
+    uint64_t segment; /* log_next: the number of the segment that it stands in, */
+    uint64_t offset;  /* and where its batch begins there */
+};
+
+/* Where a batch begins. */
+struct log_place {
+    uint64_t segment, offset;
 };
 
 struct log_settings {
@@ -89,6 +95,29 @@ KV_MUST_CHECK enum status log_open(const struct log_settings *settings, struct l
  * poison the log. */
 KV_MUST_CHECK enum status log_next(struct log *log, struct log_record *ret,
                                    struct file_error *error);
+
+/* Where the next batch goes: a record that is appended now will stand there or later. */
+struct log_place log_place_now(const struct log *log);
+
+/* Reads synced batches again while the log is in use. It holds a file and the last batch, so destroy
+ * it when it is idle, and before the log is closed. */
+struct log_browser;
+struct log_browser *log_browser_new(struct log *log);
+void log_browser_destroy(struct log_browser **browser);
+
+struct log_batch {
+    kv_slice records; /* for log_batch_next; valid until the next log_browse */
+    uint64_t bytes;   /* that it takes in its file */
+    struct log_place next;
+};
+
+/* Read the batch at a place that log_place_now, log_next or an earlier batch has named. No failure
+ * poisons the log. NOT_FOUND: its segment was given up. CORRUPT: there is no good batch. IO. */
+KV_MUST_CHECK enum status log_browse(struct log_browser *browser, struct log_place place,
+                                     struct log_batch *ret, struct file_error *error);
+
+/* Take the next record of a batch; false: there is none. */
+bool log_batch_next(struct log_batch *batch, struct log_record *ret);
 
 /* Add a record to the batch; it is copied. Grows the batch up to LOG_BATCH_BYTES_MAX, then syncs by
  * itself.
@@ -134,6 +163,9 @@ KV_MUST_CHECK enum status log_fence(struct log *log, struct file_error *error);
  * A record that is appended now and synced in between stands in a segment from the one before to the one after. */
 uint64_t log_segment_now(const struct log *log);
 uint64_t log_segment_first(const struct log *log);
+
+/* The first segment whose file is still there, though it may have been given up. */
+uint64_t log_segment_first_on_disk(const struct log *log);
 
 /* Give up all segments before `first`, which is not below log_segment_first and not above log_segment_now: syncs what was
  * appended. Whoever calls it needs no record in them any more.

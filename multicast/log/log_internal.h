@@ -4,6 +4,7 @@
  * log_meta.c     the directory: lock, META, list of segments, first creation
  * log_segment.c  write: make segments, fill them with zeros ahead, place a batch, switch
  * log_recover.c  read: walk over all batches, judge what does not continue the chain, cut
+ * log_browse.c   read batches again while the log is in use
  * log_sweep.c    what becomes of segments that were given up
  * log_syncer.c   the thread of log_sync_begin
  * log_verify.c   the same walk for a person, changing nothing */
@@ -65,6 +66,7 @@ struct log_reader {
     struct log_chain chain;     /* the last batch that was read */
     uint64_t last_sequence;     /* the last one to read */
     struct kv_buffer batch;
+    uint64_t batch_offset;
     kv_slice records; /* of the batch, not yet returned */
 };
 

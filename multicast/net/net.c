@@ -236,6 +236,19 @@ size_t net_server_waiting(const struct net_server *server, kv_node_id peer)
            (server->faults == NULL ? 0 : server->faults[slot_of(peer)].bytes);
 }
 
+size_t net_server_backlog(const struct net_server *server, kv_node_id peer)
+{
+    const struct net_insight *insight = server->transport->insight;
+    const size_t queued = insight == NULL ? 0 : insight->waiting(server->self, slot_of(peer));
+    if (server->faults == NULL) {
+        return queued;
+    }
+    const struct net_faults *faults = &server->faults[slot_of(peer)];
+    const uint64_t now_us = kv_monotonic_us();
+    const uint64_t busy_us = faults->busy_until_us > now_us ? faults->busy_until_us - now_us : 0;
+    return queued + busy_us * faults->fault.bytes_per_second / KV_US_PER_S;
+}
+
 struct net_flow net_server_flow(struct net_server *server, kv_node_id peer)
 {
     const struct net_insight *insight = server->transport->insight;

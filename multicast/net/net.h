@@ -108,6 +108,9 @@ void net_server_send_route(struct net_server *server, const struct net_route *ro
 /* Bytes that wait in a peer's lanes; costs next to nothing. */
 size_t net_server_waiting(const struct net_server *server, kv_node_id peer);
 
+/* The same without what an injected delay holds back, which stands for bytes that have left. */
+size_t net_server_backlog(const struct net_server *server, kv_node_id peer);
+
 /* How bytes move to and from a peer; may cost a system call. */
 struct net_flow net_server_flow(struct net_server *server, kv_node_id peer);
 

@@ -6,7 +6,8 @@ kv_library(kv_node
   membership/node_balance.c membership/node_compare.c membership/node_directory.c membership/node_doubt.c membership/node_identity.c
   membership/node_level.c membership/node_links.c membership/node_members.c membership/node_origin.c
   membership/node_peers.c
-  storage/node_backup.c storage/node_checkpoint.c storage/node_compact.c storage/node_records.c storage/node_recover.c storage/node_retention.c
+  storage/node_backup.c storage/node_catch_up.c storage/node_checkpoint.c storage/node_compact.c storage/node_keep.c storage/node_kept.c
+  storage/node_records.c storage/node_recover.c storage/node_retention.c
   storage/node_space.c storage/node_staging.c storage/node_transfer.c storage/node_writer.c
   LIBS kv_node_config kv_node_tuner kv_node_witness kv_node_workers kv_order kv_log kv_net PkgConfig::XXHASH)
 
@@ -15,6 +16,7 @@ kv_test(unit node_identity ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_ident
 kv_test(unit node_space ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_space.c LIBS kv_node)
 kv_test(unit node_staging ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_staging.c LIBS kv_node)
 kv_test(unit node_retention ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_retention.c LIBS kv_node)
+kv_test(unit node_kept ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_kept.c LIBS kv_node)
 kv_test(unit node_compare ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_compare.c LIBS kv_node)
 kv_test(unit node_crew ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_crew.c
   ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node)

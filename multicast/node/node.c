@@ -120,6 +120,12 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     if (node->settings.scrub_us == 0) {
         node->settings.scrub_us = NODE_SCRUB_US;
     }
+    if (node->settings.segment_bytes == 0) {
+        node->settings.segment_bytes = LOG_SEGMENT_BYTES;
+    }
+    if (node->settings.chunk_bytes == 0) {
+        node->settings.chunk_bytes = KV_SNAPSHOT_CHUNK_BYTES_MAX;
+    }
     if (node->settings.reserve_bytes == 0) {
         node->settings.reserve_bytes = NODE_RESERVE_BYTES;
     }
@@ -266,6 +272,7 @@ void node_close(struct node **node)
     kv_buffer_close(&closed->piece);
     net_server_close(&closed->net);
     node_door_close(&closed->door);
+    log_browser_destroy(&closed->replay.browser);
     log_close(&closed->log);
     kv_free(closed);
 }

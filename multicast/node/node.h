@@ -226,6 +226,7 @@ struct node_settings {
     uint64_t checkpoint_us;    /* 0: NODE_CHECKPOINT_US */
     uint64_t scrub_us;         /* 0: NODE_SCRUB_US */
     uint64_t segment_bytes;    /* of the log; 0: LOG_SEGMENT_BYTES */
+    uint64_t chunk_bytes;      /* of snapshots; 0: KV_SNAPSHOT_CHUNK_BYTES_MAX, the most */
     uint64_t reserve_bytes;    /* node_space.h; 0: NODE_RESERVE_BYTES */
     int (*free_bytes)(const char *directory,
                       uint64_t *ret); /* NULL: file_free_bytes; tests say what they want */
@@ -254,7 +255,7 @@ struct node_settings {
 #define NODE_MEMORY_CHECKPOINTS 16
 
 /* Entries' bytes of all members that a node holds; beyond it its leaders answer BUSY: checkpoints cannot keep up, or cannot be
- * written. */
+ * written. The log on disk stays below it too, by keeping less for other replicas. */
 #define NODE_LOG_BYTES_MAX (UINT64_C(8) * 1024 * 1024 * 1024)
 
 /* A member writes a checkpoint when this many bytes of log are behind the last one: they bound the log and the time of a restart.

@@ -21,7 +21,9 @@ static void fail(struct node *node, enum status status)
 static void note_record(struct node *node, struct node_member *member,
                         const struct raft_persist *persist)
 {
-    const uint64_t segment = log_segment_now(node->log);
+    const struct log_place place = log_place_now(node->log);
+    const uint64_t segment = place.segment;
+    node_keep_record(node, member, persist, place);
     if (persist->kind == RAFT_PERSIST_HARD_STATE) {
         node_retention_hard_state(&member->retention, segment);
     } else if (persist->kind == RAFT_PERSIST_ENTRY) {
@@ -219,6 +221,9 @@ void node_carry_out(struct node *node, struct node_member *member)
             node_tick_application(node, member);
         }
         carry_images(node, member, &effects->raft);
+        if (effects->raft.catches_up || effects->raft.replay_wanted_count > 0) {
+            node_catch_up_carry_out(node, member, &effects->raft);
+        }
         execute_deliveries(node, member, effects);
         node_reads_unpark(node, member);
         for (uint32_t i = 0; i < effects->raft.read_count; i++) {

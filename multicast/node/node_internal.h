@@ -9,7 +9,9 @@
 #include "multicast/net/net.h"
 #include "multicast/node/node.h"
 #include "multicast/node/storage/node_backup.h"
+#include "multicast/node/storage/node_catch_up.h"
 #include "multicast/node/storage/node_checkpoint.h"
+#include "multicast/node/storage/node_keep.h"
 #include "multicast/node/storage/node_compact.h"
 #include "multicast/node/membership/node_compare.h"
 #include "multicast/node/node_crew.h"
@@ -43,6 +45,9 @@
 
 /* Bytes of a path, with its final NUL. */
 #define NODE_PATH_BYTES 4096
+
+/* About what an entry takes on a link or in the log beside its body. */
+#define NODE_ENTRY_HEAD_BYTES 48
 
 /* A read on its way: its slot is raft's token. */
 struct node_read {
@@ -87,7 +92,9 @@ struct node_member {
         *coming; /* deliveries of this step that the application has not had yet */
     uint32_t coming_count;
     struct node_retention retention; /* where its records stand in the log */
-    struct node_cut cut;             /* its checkpoints */
+    struct node_keep keep;           /* what it keeps of the log for other replicas */
+    struct node_catch_up catch_up;
+    struct node_cut cut; /* its checkpoints */
     struct node_compact compact;
     struct node_compare compare;   /* digests of its state */
     uint64_t sampled;              /* position of the last one */
@@ -130,6 +137,7 @@ struct node {
     struct node_meter meter;
     struct node_watches watches;
     struct node_space space;
+    struct node_replay replay;
     struct node_crew crew;
     struct node_sync sync;
     struct wire_frame_reader reader;

@@ -48,6 +48,7 @@ void node_facts(struct node *node, struct node_facts *ret)
         .log_written_bytes = log_counters(node->log).bytes,
         .log_held_bytes = node->entry_bytes,
         .log_held_bytes_max = node->settings.log_bytes_max,
+        .log_kept_bytes = node->space.kept_bytes,
         .received_bytes = net.bytes_in,
         .sent_bytes = net.bytes_out,
         .frames_dropped = node->frames_dropped + net.dropped_in,
@@ -58,6 +59,7 @@ void node_facts(struct node *node, struct node_facts *ret)
         .member_count = node->member_count,
     };
     node_problems_find(node, ret->problems);
+    node_catch_up_facts(node, ret->catch_up);
     snprintf(ret->endpoint, sizeof ret->endpoint, "%s", net_server_endpoint(node->net));
     for (uint32_t i = 0; i < node->member_count; i++) {
         ret->members[i] = facts_of(node, &node->members[i]);

@@ -86,6 +86,14 @@ struct node_observer {
     bool traces;
 };
 
+/* The replicas of another node that are behind, in groups that this node leads. The bytes are those
+ * of snapshots and log entries; the entries' are estimates. */
+struct node_catch_up_facts {
+    kv_node_id node; /* none: there are none */
+    kv_group_set groups;
+    uint64_t done_bytes, left_bytes, bytes_per_second;
+};
+
 /* How a node is at one moment. It has no pointers, so a copy may go to another thread. Counts are since the node was opened. */
 struct node_facts {
     kv_node_id node;
@@ -95,7 +103,7 @@ struct node_facts {
     bool problems[PROBLEMS];
     uint16_t level, level_max;
     uint64_t disk_free_bytes, reserve_bytes;
-    uint64_t log_written_bytes, log_held_bytes, log_held_bytes_max;
+    uint64_t log_written_bytes, log_held_bytes, log_held_bytes_max, log_kept_bytes;
     uint64_t received_bytes, sent_bytes, frames_dropped, refusals;
     uint64_t key_ends_s; /* Unix time; 0: it has no key */
     uint64_t peers_unreachable, workers;
@@ -107,6 +115,7 @@ struct node_facts {
         uint64_t state_bytes, state_free_bytes, compactions;
         bool compacting, compaction_failed; /* an operator waits for one; the last had no room */
     } members[KV_GROUPS_MAX];
+    struct node_catch_up_facts catch_up[KV_NODES_MAX + 1]; /* by node id */
 };
 
 void node_facts(struct node *node, struct node_facts *ret);

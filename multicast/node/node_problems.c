@@ -35,11 +35,37 @@ void node_problems_tick(struct node *node)
     }
 }
 
+static uint64_t leaderless_us(const struct node *node, const struct node_member *member)
+{
+    return member->led_at.us == 0 ? 0 : node->now.us - member->led_at.us;
+}
+
+static bool is_isolated(const struct node *node, const struct node_member *member)
+{
+    return leaderless_us(node, member) > ISOLATED_TIMEOUTS * node->settings.election_timeout_us;
+}
+
+/* The note "recovering" has the groups as a set in hexadecimal. */
+static void note_recovering(const struct node *node, struct kv_buffer *ret)
+{
+    kv_group_set groups = {0};
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        if (raft_is_recovering(order_raft(member->order)) && !is_isolated(node, member)) {
+            groups.bits |= kv_group_set_of(member->group).bits;
+        }
+    }
+    if (groups.bits != 0) {
+        node_problem(ret, PROBLEM_CATCHING_UP,
+                     "it is still recovering its data; do not stop another node yet");
+        node_note(ret, "recovering=%" PRIx64, groups.bits);
+    }
+}
+
 static void note_member(const struct node *node, const struct node_member *member,
                         struct kv_buffer *ret)
 {
     const unsigned group = member->group.value;
-    const uint64_t alone_us = member->led_at.us == 0 ? 0 : node->now.us - member->led_at.us;
     uint64_t position = 0;
     const kv_node_id other =
         node_compare_dissenter(&member->compare, raft_config(order_raft(member->order)), &position);
@@ -50,11 +76,11 @@ static void note_member(const struct node *node, const struct node_member *membe
                      "start the wrong one with an empty data directory",
                      group, (unsigned)other.value, position);
     }
-    if (alone_us > ISOLATED_TIMEOUTS * node->settings.election_timeout_us) {
+    if (is_isolated(node, member)) {
         node_problem(ret, PROBLEM_REPLICA_ISOLATED,
                      "its replica of group %u has had no contact with a leader for %" PRIu64 " "
                      "s; check that the other nodes are running and can reach it",
-                     group, alone_us / 1000000);
+                     group, leaderless_us(node, member) / 1000000);
     }
     if (member->cut.failed != STATUS_OK) {
         node_problem(ret, PROBLEM_CHECKPOINT_FAILS,
@@ -108,6 +134,7 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
     for (uint32_t i = 0; i < node->config->node_count; i++) {
         note_unheard(node, node->config->nodes[i].node, ret);
     }
+    note_recovering(node, ret);
     node_directory_notes(node, ret);
 }
 

@@ -91,6 +91,7 @@ void node_on_status_request(struct node *node, const struct net_route *route,
     node_door_notes(node, &notes);
     node_problems_notes(node, &notes);
     node_links_notes(node, &notes);
+    node_catch_up_notes(node, &notes);
     if (!node_guard_sees_all(node, route)) {
         node_problems_hide_keys(&notes);
     }

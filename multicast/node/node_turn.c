@@ -121,6 +121,10 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         node_doubt_on_message(&member->doubt, message, node->now);
         return true;
     }
+    if (message->kind == WIRE_MESSAGE_APPEND_REPLY && message->as.append_reply.term.value == 0) {
+        node_keep_on_report(member, message);
+        return true;
+    }
     switch (message->kind) {
     case WIRE_MESSAGE_VOTE_REQUEST:
     case WIRE_MESSAGE_VOTE_REPLY:
@@ -338,9 +342,11 @@ static bool flush(struct node *node, bool synced)
             continue;
         }
         any = true;
-        (void)node_step_raft(
-            node, member,
-            (struct raft_event){.kind = RAFT_EVENT_FLUSH, .paces = member->cut.paces});
+        const struct raft_stock stock = node_catch_up_stock(member);
+        (void)node_step_raft(node, member,
+                             (struct raft_event){.kind = RAFT_EVENT_FLUSH,
+                                                 .paces = member->catch_up.paces,
+                                                 .stock = &stock});
         member->touched = false;
         if (!synced && syncs_first(member) && !node_sync_is_beside(node)) {
             node_put_out(node, member);
@@ -389,7 +395,7 @@ static bool has_work_left(const struct node *node)
                kv_instant_reached(node_sync_deadline(node), node->now) ||
                (outbox->after_sync[node->self.value].count > 0 && !node_is_dirty(node));
     for (uint32_t i = 0; i < node->member_count; i++) {
-        any = any || node->members[i].touched;
+        any = any || node->members[i].touched || node->members[i].catch_up.continues;
     }
     return any;
 }
@@ -419,6 +425,7 @@ bool node_turn(struct node *node)
     receive(node);
     const bool computed = node_crew_collect(node);
     node_links_turn(node);
+    node_catch_up_turn(node);
     tick(node);
     node_peers_turn(node);
     settle(node, false);
@@ -436,7 +443,7 @@ bool node_turn(struct node *node)
     node_watch_turn(node);
     node_outbox_send(&node->outbox, !node_is_dirty(node));
     compare(node);
-    node_checkpoint_prune(node);
+    node_keep_prune(node);
     node_writer_turn(node);
     look_at_health(node);
     return computed || has_work_left(node);

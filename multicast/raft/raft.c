@@ -25,6 +25,7 @@ struct raft *raft_new(const struct raft_settings *settings, kv_instant now)
     raft->settings = *settings;
     raft->now = now;
     raft->role = RAFT_LEARNER;
+    raft->recovering = true;
     raft->blank = settings->tag.value != 0;
     raft_log_init(&raft->log);
     /* Members often share one configured seed: their time-outs must differ all the same. */
@@ -340,7 +341,11 @@ static enum status raft_dispatch(struct raft *raft, const struct raft_event *eve
     case RAFT_EVENT_FLUSH:
         raft_log_sweep(&raft->log);
         raft->paces = event->paces;
+        raft->stock = event->stock != NULL ? *event->stock : (struct raft_stock){0};
         raft_flush(raft);
+        return STATUS_OK;
+    case RAFT_EVENT_REPLAY:
+        raft_on_replay(raft, event->replay);
         return STATUS_OK;
     case RAFT_EVENT_SNAPSHOT_SAVED:
         raft_on_snapshot_saved(raft, event);
@@ -423,6 +428,11 @@ kv_index raft_commit(const struct raft *raft)
 kv_index raft_last(const struct raft *raft)
 {
     return raft->log.last;
+}
+
+kv_index raft_durable(const struct raft *raft)
+{
+    return raft->log.durable;
 }
 
 kv_index raft_snapshot_index(const struct raft *raft)

@@ -28,6 +28,8 @@
  *             R12 A member stops being blank once, as a founder of a group whose members were all blank, or as a learner that the
  *                 leader of the group has admitted.
  *             R13 What a leader knows of a readmitted member is from rounds behind its readmission.
+ *             R14 Entries at or below the snapshot index are sent only as the driver has kept them: contiguous, and of terms
+ *                 that lead up to the snapshot's.
  *             Asserted in raft_invariants.c after every step; across members in tests/sim/check_raft.c.
  * Ownership.  Inputs are borrowed until the call returns (entries are kept by reference); effects are appended to the
  *             caller's struct and valid until raft_effects_clear or the next change of the log. */
@@ -56,6 +58,7 @@ struct raft_settings {
     uint64_t
         news_us; /* a leader with nothing else to say tells a higher commit index so long after its last message; below heartbeat_us */
     uint64_t seed;
+    uint64_t chunk_bytes; /* of a snapshot's chunks, if FLUSH names an image; else unused */
     wire_tag
         tag;   /* of the data directory; 0: there is none, and the member is never blank (tests) */
     bool lost; /* the member had data and cannot read them: it is blank, and the group is not new */
@@ -89,9 +92,26 @@ struct raft_snapshot_point {
 
 /* What the driver sees of the link to another member. It decides when things are sent and how long they are waited for, never what is true. */
 struct raft_link {
-    bool full;   /* no entries and no pieces are to be sent there, until an event says otherwise */
-    bool behind; /* what was sent there is still leaving */
+    bool full;    /* no entries and no pieces are to be sent there, until an event says otherwise */
+    bool crowded; /* nothing more for replicas that catch up, so that others find room */
+    bool behind;  /* what was sent there is still leaving */
     bool arriving; /* something from there is on its way in */
+};
+
+/* What the driver has on disk for replicas that are behind. Zero: nothing. */
+struct raft_stock {
+    uint64_t kept;        /* entries up to the snapshot index that it can replay */
+    kv_index image;       /* the snapshot that it has ready to send, which may be an older one */
+    uint64_t image_bytes; /* of that */
+};
+
+/* The answer to a raft_replay_wanted: the same `node` and `previous`, and the entries after it. */
+struct raft_replay {
+    kv_node_id node;
+    kv_index previous;
+    kv_term previous_term;
+    uint32_t count; /* 0, if none were wanted */
+    struct wire_entry *const *entries;
 };
 
 enum raft_event_kind {
@@ -107,6 +127,7 @@ enum raft_event_kind {
     RAFT_EVENT_LINK, /* the link to `node` is as `link` says; repeated while any of it is true */
     RAFT_EVENT_ANNOUNCE,       /* somebody waits for followers to deliver what is committed now */
     RAFT_EVENT_FLUSH,          /* end of a batch: send what is new */
+    RAFT_EVENT_REPLAY,         /* leader: `replay` has been read from the kept log */
     RAFT_EVENT_SNAPSHOT_SAVED, /* a local snapshot at `point` is durable: drop the log up to it */
     RAFT_EVENT_SNAPSHOT_RECEIVED, /* `offset` contiguous bytes of the incoming snapshot `point.index` are stored */
     RAFT_EVENT_SNAPSHOT_INSTALLED /* the incoming snapshot is complete, verified, durable and loaded */
@@ -122,7 +143,9 @@ struct raft_event {
     uint64_t offset;
     kv_node_id node;
     bool allowed;
-    bool paces; /* FLUSH: learners that are far behind get two entries for each new one */
+    bool paces; /* FLUSH: replicas that are far behind get two entries for each new one */
+    const struct raft_stock *stock; /* FLUSH; may be NULL */
+    const struct raft_replay *replay;
     struct raft_link link;
     const struct wire_config *config;
     const struct raft_snapshot_point *point;
@@ -152,6 +175,22 @@ struct raft_chunk_wanted {
     struct wire_message message;
 };
 
+/* An APPEND is to continue after `previous`, which is below the snapshot index. The driver answers
+ * with REPLAY, or else by a smaller stock. It may put off a wish for entries, which the next FLUSH
+ * repeats. It reads at most RAFT_CATCH_UP_BYTES_MAX, but one entry at least, and none above the
+ * snapshot index. */
+struct raft_replay_wanted {
+    kv_node_id node;
+    kv_index previous;
+    bool with_entries; /* else it is a heartbeat */
+};
+
+/* Bytes of one APPEND to a replica that catches up: other messages wait for at most one of them. */
+#define RAFT_CATCH_UP_BYTES_MAX (256 * 1024)
+
+/* Bytes of an entry in an APPEND beside its body; an upper estimate, for such limits. */
+#define RAFT_ENTRY_OVERHEAD_BYTES 128
+
 /* A piece of a snapshot has arrived: the driver stores it and answers with SNAPSHOT_RECEIVED or, when the whole is there
  * and good, installs it and answers with SNAPSHOT_INSTALLED. A snapshot at or below commit is never offered. */
 struct raft_chunk_received {
@@ -175,6 +214,9 @@ struct raft_effects {
     uint32_t read_count, read_capacity;
     struct raft_chunk_wanted *chunks_wanted;
     uint32_t chunk_wanted_count, chunk_wanted_capacity;
+    struct raft_replay_wanted replays_wanted[KV_MEMBERS_MAX]; /* one for each node at most */
+    uint32_t replay_wanted_count;
+    bool catches_up; /* a replica that is behind was sent something: flush again soon */
     bool has_chunk_received;
     struct raft_chunk_received chunk_received;
     bool commit_advanced;
@@ -242,10 +284,28 @@ bool raft_can_serve(const struct raft *raft); /* leads, and an entry of its own 
 bool raft_keeps_up(const struct raft *raft, kv_node_id node, kv_index index);
 uint64_t raft_silence_us(const struct raft *raft,
                          kv_node_id node); /* of a voter, as its leader sees it; else 0 */
-bool raft_is_sending_snapshot(
-    const struct raft *raft); /* a later SNAPSHOT_SAVED would make a member start anew */
-/* Leader: a learner that answers is still a whole APPEND or more behind, and needs the log. */
-bool raft_is_feeding_learner(const struct raft *raft);
+/* A later SNAPSHOT_SAVED would make that member start again, unless the driver keeps a stock. */
+bool raft_is_sending_snapshot(const struct raft *raft);
+kv_index raft_durable(const struct raft *raft); /* the last entry that is synced */
+
+/* Whether this replica, by its own judgement, could not take part in a commit soon: it has no
+ * leader, or has lacked for an election timeout what its leader has committed. A replica starts so. */
+bool raft_is_recovering(const struct raft *raft);
+
+/* Another replica, as its leader sees it. */
+struct raft_follower {
+    bool answers;   /* within the last election timeout */
+    bool behind;    /* it lacks what was committed an election timeout ago, or needs a snapshot */
+    bool stalled;   /* it has taken nothing for RAFT_STALL_TIMEOUTS election timeouts */
+    kv_index match; /* 0: not known */
+    kv_index snapshot; /* that it is being sent, or is still catching up from; 0: none */
+    bool receives_snapshot;
+    uint64_t snapshot_offset; /* bytes of it that have arrived */
+};
+#define RAFT_STALL_TIMEOUTS 30
+
+/* False: this replica does not lead, or that node is not another replica of the group. */
+bool raft_follower(const struct raft *raft, kv_node_id node, struct raft_follower *ret);
 
 /* The entry at index, borrowed; NULL unless snapshot index < index <= last. */
 struct wire_entry *raft_entry(const struct raft *raft, kv_index index);

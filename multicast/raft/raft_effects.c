@@ -36,6 +36,8 @@ void raft_effects_clear(struct raft_effects *effects)
     raft_effects_clear_output(effects);
     effects->read_count = 0;
     effects->chunk_wanted_count = 0;
+    effects->replay_wanted_count = 0;
+    effects->catches_up = false;
     effects->has_chunk_received = false;
     effects->commit_advanced = false;
     effects->contradicted = false;
@@ -150,7 +152,8 @@ void raft_emit_read(struct raft *raft, uint64_t token, kv_index index, bool read
     effects->reads[effects->read_count++] = (struct raft_read){token, index, ready};
 }
 
-struct wire_entry **raft_emit_entries(struct raft *raft, kv_index first, uint32_t count)
+/* Room for `count` references, which the caller fills. */
+static struct wire_entry **raft_emit_block(struct raft *raft, uint32_t count)
 {
     struct raft_entry_block **place = &raft->effects->blocks;
     while (*place != NULL && (*place)->count + count > KV_APPEND_ENTRIES_MAX) {
@@ -163,9 +166,25 @@ struct wire_entry **raft_emit_entries(struct raft *raft, kv_index first, uint32_
     }
     struct raft_entry_block *block = *place;
     struct wire_entry **entries = &block->entries[block->count];
+    block->count += count;
+    return entries;
+}
+
+struct wire_entry **raft_emit_entries(struct raft *raft, kv_index first, uint32_t count)
+{
+    struct wire_entry **entries = raft_emit_block(raft, count);
     for (uint32_t i = 0; i < count; i++) {
         entries[i] = wire_entry_keep(raft_log_entry(&raft->log, (kv_index){first.value + i}));
     }
-    block->count += count;
     return entries;
+}
+
+struct wire_entry **raft_emit_given(struct raft *raft, struct wire_entry *const *entries,
+                                    uint32_t count)
+{
+    struct wire_entry **copy = raft_emit_block(raft, count);
+    for (uint32_t i = 0; i < count; i++) {
+        copy[i] = wire_entry_keep(entries[i]);
+    }
+    return copy;
 }

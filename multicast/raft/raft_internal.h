@@ -16,8 +16,12 @@
 #define RAFT_INDEX_MAX (UINT64_C(1) << 62)
 #define RAFT_REACH_MAX (UINT64_C(1) << 62)
 
-/* Bytes of an entry in an APPEND beside its body; an upper estimate, for KV_APPEND_BYTES_MAX. */
-#define RAFT_ENTRY_OVERHEAD_BYTES 128
+/* Messages in flight to a replica that begins to catch up, and the fewest later. */
+#define RAFT_WINDOW_FIRST 4
+#define RAFT_WINDOW_MIN   2
+
+/* Messages of one flush to a replica that catches up. The driver looks at the link in between. */
+#define RAFT_BURST_MAX 2
 
 /* How a leader feeds one member.
  *
@@ -26,7 +30,7 @@
  *   PROBE    -> PIPELINE [raft_on_append_reply]  an append was accepted: the logs are equal below `next`
  *   PIPELINE -> PROBE    [raft_on_append_reply]  an append was refused
  *   PIPELINE -> PROBE    [raft_replicate_tick]   nothing was heard for an election timeout
- *   any      -> SNAPSHOT [raft_flush]            the entry before `next` is no longer in the log
+ *   any      -> SNAPSHOT [raft_flush]            the entry at `next` is neither in the log nor kept
  *   SNAPSHOT -> PIPELINE [raft_on_append_reply]  installed, or the member had more than we knew */
 enum raft_progress { RAFT_PROGRESS_PROBE, RAFT_PROGRESS_PIPELINE, RAFT_PROGRESS_SNAPSHOT };
 
@@ -37,7 +41,7 @@ struct raft_peer {
     bool vote_granted; /* in the running election or pre-election */
     /* Leader. */
     enum raft_progress progress;
-    bool full;      /* its link: raft_link */
+    bool full, crowded; /* its link: raft_link */
     bool probing;   /* PROBE: one append is under way, wait for its answer or the next heartbeat */
     kv_index next;  /* the first entry to send; match < next */
     kv_index match; /* durable there and equal to ours up to here; never decreases in a term */
@@ -52,17 +56,22 @@ struct raft_peer {
     uint64_t round_first; /* answers of earlier rounds may be of a former life (R13) */
     kv_index catch_up;    /* learner: when this matches, it is as far as we were a beat ago */
     bool returns;         /* it was a voter when it was readmitted */
-    kv_index resume;      /* paced learner: its next APPEND leaves when the log has reached this, */
+    kv_index resume;      /* paced: its next APPEND leaves when the log has reached this, */
     kv_instant resume_at; /* or at this time */
-    /* Ring: the last index of each append that has no answer yet. */
+    /* Ring: the messages that have no answer yet. */
     uint32_t inflight_first, inflight_count;
-    kv_index inflight[KV_APPEND_INFLIGHT_MAX];
-    /* SNAPSHOT: one piece at a time, so that heartbeats and appends to others pass between pieces. */
-    kv_index snapshot; /* index of the snapshot that is being sent */
-    uint64_t offset;   /* bytes of it that have arrived there */
-    bool chunk_inflight;
-    uint64_t chunk_round; /* number of the last piece: only its answer may lower the offset */
-    kv_instant chunk_at;
+    struct raft_inflight {
+        uint64_t end; /* its last index; SNAPSHOT: the offset after its last byte */
+        kv_instant sent_at;
+    } inflight[KV_APPEND_INFLIGHT_MAX];
+    uint32_t window;        /* how many of them while it catches up (raft_catch_up.c) */
+    kv_instant advanced_at; /* when it last took something, or had to wait for its link */
+    kv_index snapshot;      /* that it is being sent, or is still catching up from; 0: none */
+    /* SNAPSHOT. */
+    uint64_t total;       /* bytes of it; 0: not known, so one chunk is sent at a time */
+    uint64_t offset;      /* bytes of it that have arrived there */
+    uint64_t chunk_round; /* number of the last chunk; those in flight have consecutive ones */
+    kv_instant chunk_at;  /* since when the oldest of them is awaited */
 };
 
 /* A configuration and the index of its entry; 0 for the bootstrap. */
@@ -146,13 +155,20 @@ struct raft {
     uint64_t told_round;
     kv_index told_match;
     struct raft_incoming incoming;
+    bool recovering;   /* raft_is_recovering, apart from `due` */
+    kv_index due;      /* a commit index of the leader that this log lacks; 0: none */
+    kv_instant due_at; /* when it was told */
 
     /* Leader. */
     kv_index term_start; /* its NOOP; nothing is served before it is committed */
     uint64_t round;
-    kv_index announced;         /* up to here the commit index does not wait for entries */
-    bool paces;                 /* as the last FLUSH said */
-    uint64_t chunk_round;       /* numbers the pieces of snapshots sent */
+    kv_index announced;                 /* up to here the commit index does not wait for entries */
+    bool paces;                         /* as the last FLUSH said */
+    struct raft_stock stock;            /* the same */
+    struct raft_snapshot_point offered; /* the snapshot that is being sent */
+    kv_index commit_old;                /* the commit index of one to two election timeouts ago */
+    kv_index commit_recent;             /* takes its place at commit_aged_at */
+    kv_instant commit_aged_at;
     kv_node_id transfer_target; /* none: not handing over */
     kv_instant transfer_until;
     kv_instant walk_at; /* next look at its members: a busy or lone leader has no heartbeats */
@@ -183,6 +199,9 @@ struct wire_message *raft_emit_message(struct raft *raft, enum wire_message_kind
                                        kv_node_id to, uint64_t after);
 struct wire_message *raft_emit_chunk_wanted(struct raft *raft, kv_node_id to);
 void raft_emit_read(struct raft *raft, uint64_t token, kv_index index, bool ready);
+/* A copy of the array, referenced until the effects are cleared. */
+struct wire_entry **raft_emit_given(struct raft *raft, struct wire_entry *const *entries,
+                                    uint32_t count);
 /* `count` entries of the log from `first` on, referenced until the effects are cleared. */
 struct wire_entry **raft_emit_entries(struct raft *raft, kv_index first, uint32_t count);
 
@@ -223,7 +242,36 @@ void raft_on_snapshot_received(struct raft *raft, const struct raft_event *event
 enum status raft_on_snapshot_installed(struct raft *raft, const struct raft_event *event);
 void raft_on_snapshot_saved(struct raft *raft, const struct raft_event *event);
 
+/* raft_catch_up.c */
+static inline bool raft_is_silent(const struct raft *raft, const struct raft_peer *peer)
+{
+    return raft->now.us - peer->heard_at.us >= raft->settings.election_timeout_us;
+}
+/* Until its first answer, a replica is taken to have what is being probed for. */
+static inline bool raft_is_behind(const struct raft *raft, const struct raft_peer *peer)
+{
+    const bool unknown = peer->match.value == 0 && peer->progress == RAFT_PROGRESS_PROBE;
+    const uint64_t has = unknown ? peer->next.value - 1 : peer->match.value;
+    return has < raft->commit_old.value || peer->progress == RAFT_PROGRESS_SNAPSHOT;
+}
+/* Whether the entry at `index` is in the log, or is kept by the driver. */
+static inline bool raft_can_send(const struct raft *raft, kv_index index)
+{
+    return index.value + raft->stock.kept > raft->log.base.value;
+}
+void raft_age_commit(struct raft *raft);
+void raft_note_leader_commit(struct raft *raft, const struct wire_append *append);
+void raft_inflight_push(struct raft *raft, struct raft_peer *peer, uint64_t end);
+/* The messages that end at or before `end` have arrived. */
+void raft_inflight_confirm(struct raft *raft, struct raft_peer *peer, uint64_t end);
+void raft_flush_snapshot(struct raft *raft, struct raft_peer *peer);
+void raft_want_replay(struct raft *raft, const struct raft_peer *peer, bool with_entries);
+void raft_on_replay(struct raft *raft, const struct raft_replay *replay);
+
 /* raft_replicate.c */
+/* Send the `count` entries from peer->next on; none is a heartbeat. */
+void raft_send_append(struct raft *raft, struct raft_peer *peer, kv_term previous_term,
+                      uint32_t count, struct wire_entry **entries);
 void raft_replicate_begin(struct raft *raft); /* a term of leadership begins */
 void raft_peer_begin(struct raft *raft, struct raft_peer *peer);
 void raft_flush(struct raft *raft);

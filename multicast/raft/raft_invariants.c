@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_invariants: R1-R13 of raft.h.
+/* raft_invariants: R1-R14 of raft.h.
  *
  * raft_check_step runs after every step, in release builds too: it costs the same whatever the
  * length of the log. What concerns each new entry or message is asserted where it is made: R10
- * and contiguity in raft_log_append, R5 in raft_maybe_commit, R7 in raft_send_success, R1
+ * and contiguity in raft_log_append, R5 in raft_maybe_commit, R7 in raft_send_success, R14 in
+ * raft_on_replay, R1
  * (durable before told) in the vote handlers through raft->hard_sequence. */
 #include "multicast/raft/raft_internal.h"
 #include "multicast/wire/codec.h"

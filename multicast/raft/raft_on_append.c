@@ -254,6 +254,7 @@ void raft_on_append(struct raft *raft, const struct wire_message *message)
 
     raft_follow(raft, append->term, from);
     if (plan.verdict == RAFT_APPEND_REJECT) {
+        raft_note_leader_commit(raft, append);
         raft_send_reject(raft, from, append);
         raft->told_round = append->round > raft->told_round ? append->round : raft->told_round;
         return;
@@ -272,6 +273,7 @@ void raft_on_append(struct raft *raft, const struct wire_message *message)
                    (unsigned long long)commit.value);
         raft_set_commit(raft, commit);
     }
+    raft_note_leader_commit(raft, append);
 
     raft_answer_append(raft, from, equal, append->round, append->count > 0 /* always */);
 }

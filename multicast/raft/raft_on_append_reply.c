@@ -8,20 +8,17 @@ static void raft_advance_peer(struct raft *raft, struct raft_peer *peer, kv_inde
 {
     if (match.value > peer->match.value) {
         peer->match = match;
+        peer->advanced_at = raft->now;
     }
     if (peer->next.value <= peer->match.value) {
         peer->next.value = peer->match.value + 1;
     }
-    while (peer->inflight_count > 0 &&
-           peer->inflight[peer->inflight_first].value <= peer->match.value) {
-        peer->inflight_first = (peer->inflight_first + 1) % KV_APPEND_INFLIGHT_MAX;
-        peer->inflight_count--;
-    }
     switch (peer->progress) {
     case RAFT_PROGRESS_PIPELINE:
+        raft_inflight_confirm(raft, peer, peer->match.value);
         return;
     case RAFT_PROGRESS_SNAPSHOT:
-        if (peer->next.value <= raft->log.base.value) {
+        if (!raft_can_send(raft, peer->next)) {
             return; /* still in need of it */
         }
         break;
@@ -33,7 +30,7 @@ static void raft_advance_peer(struct raft *raft, struct raft_peer *peer, kv_inde
                (unsigned long long)peer->next.value);
     peer->progress = RAFT_PROGRESS_PIPELINE;
     peer->probing = false;
-    peer->chunk_inflight = false;
+    peer->window = RAFT_WINDOW_FIRST;
     peer->inflight_count = 0;
 }
 

@@ -75,6 +75,7 @@ void raft_on_snapshot_chunk(struct raft *raft, const struct wire_message *messag
         return;
     }
     raft_ensure_incoming(raft, from, chunk);
+    raft->recovering = true;
     if (chunk->offset != raft->incoming.received) {
         raft_send_snapshot_reply(raft);
         return;

@@ -20,14 +20,19 @@ void raft_on_snapshot_reply(struct raft *raft, const struct wire_message *messag
                    (unsigned long long)reply->index.value);
         return;
     }
-    /* Forward always; back only if it answers the last piece sent, so that a late answer does
-     * not send pieces twice. */
-    bool forward = reply->received > peer->offset;
-    bool back = reply->received < peer->offset && reply->round == peer->chunk_round;
-    if (!forward && !back) {
-        return;
-    }
 
-    peer->offset = reply->received;
-    peer->chunk_inflight = false; /* the next flush sends the next piece */
+    if (reply->received > peer->offset) {
+        peer->offset = reply->received;
+        peer->chunk_at = raft->now;
+        peer->advanced_at = raft->now;
+        raft_inflight_confirm(raft, peer, reply->received);
+    }
+    /* A chunk that was answered and is still unconfirmed did not fit, so an earlier one was lost, or
+     * the member has restarted. Answers to chunks that were given up do not send anything twice. */
+    if (reply->round <= peer->chunk_round &&
+        peer->chunk_round - reply->round < peer->inflight_count) {
+        peer->offset = reply->received;
+        peer->inflight_count = 0;
+        peer->window = RAFT_WINDOW_MIN;
+    }
 }

@@ -5,7 +5,8 @@
  * 1. raft_flush is the only place that sends APPENDs. To a member whose log is known to be equal
  *    below `next` it pipelines all new entries, in messages of at most KV_APPEND_*, up to
  *    KV_APPEND_INFLIGHT_MAX of them; to one that is being probed it sends one and waits; to one
- *    that needs entries we no longer have it asks the driver for a piece of the snapshot.
+ *    that needs entries we no longer have it asks the driver for kept ones, or for the snapshot
+ *    (raft_catch_up.c).
  * 2. If there is nothing to send, but the round has risen since the last message to that member, an empty APPEND goes out (5).
  *    Heartbeats are rounds, too. If only the commit index has risen, it waits for the next entries, at most news_us, unless announced: mostly nobody needs a
  *    follower's delivery for an answer, and under load every second message would say nothing else.
@@ -15,14 +16,14 @@
  *    silent, so nothing is sent to it twice.
  * 5. Rounds that follow each other closely go only to the quickest majority; a spare member gets one each news_us, and takes the place of
  *    whom it beats. So a member that stalls costs reads news_us, once.
- * 6. While the driver asks for it, a learner that is far behind gets two entries for each new one. Its backlog would otherwise take the
+ * 6. While the driver asks for it, a replica that is far behind gets two entries for each new one. Its backlog would otherwise take the
  *    CPU, disk and link from the clients all at once. */
 #include "multicast/raft/raft_internal.h"
 
 /* How long bytes from the leader's node stand for the leader: the largest frame at 1 Mbit/s. They may be of another group. */
 #define RAFT_ARRIVING_US_MAX (64 * 1000 * 1000)
 
-/* The longest pause between two APPENDs to a paced learner: at least 20,000 entries a second. */
+/* The longest pause between two APPENDs to a paced replica: at least 20,000 entries a second. */
 #define RAFT_PACE_US_MAX 50000
 
 /* The entries of the last APPEND of one flush: followers that are equally far share one array. */
@@ -38,27 +39,34 @@ void raft_peer_begin(struct raft *raft, struct raft_peer *peer)
                                .voter = peer->voter,
                                .progress = RAFT_PROGRESS_PROBE,
                                .next = {raft->log.last.value + 1},
-                               .heard_at = raft->now};
+                               .heard_at = raft->now,
+                               .advanced_at = raft->now,
+                               .window = RAFT_WINDOW_FIRST};
 }
 
 void raft_replicate_begin(struct raft *raft)
 {
     raft->round = 0;
-    raft->chunk_round = 0;
+    raft->recovering = false;
+    raft->due = (kv_index){0};
+    raft->commit_old = (kv_index){0};
+    raft->commit_recent = raft->commit;
+    raft->commit_aged_at = kv_instant_add(raft->now, raft->settings.election_timeout_us);
     raft->transfer_target = KV_NODE_NONE;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         raft_peer_begin(raft, &raft->peers[i]);
     }
 }
 
-static void raft_send_append(struct raft *raft, struct raft_peer *peer, kv_index previous,
-                             uint32_t count, struct wire_entry **entries)
+void raft_send_append(struct raft *raft, struct raft_peer *peer, kv_term previous_term,
+                      uint32_t count, struct wire_entry **entries)
 {
+    const kv_index previous = {peer->next.value - 1};
     struct wire_message *message =
         raft_emit_message(raft, WIRE_MESSAGE_APPEND, peer->node, 0 /* after */);
     message->as.append = (struct wire_append){.term = raft->term,
                                               .previous_index = previous,
-                                              .previous_term = raft_log_term(&raft->log, previous),
+                                              .previous_term = previous_term,
                                               .commit = raft->commit,
                                               .round = raft->round,
                                               .count = count,
@@ -70,21 +78,35 @@ static void raft_send_append(struct raft *raft, struct raft_peer *peer, kv_index
     RAFT_TRACE(raft, TRACE_DETAIL, "%u has up to %llu -> send %u entries, commit %llu, round %llu",
                peer->node.value, (unsigned long long)previous.value, count,
                (unsigned long long)raft->commit.value, (unsigned long long)raft->round);
+    if (count > 0 && peer->progress == RAFT_PROGRESS_PIPELINE) {
+        peer->next.value += count;
+        peer->resume.value = raft->log.last.value + count / 2;
+        peer->resume_at = kv_instant_add(raft->now, RAFT_PACE_US_MAX);
+        raft_inflight_push(raft, peer, end.value);
+    } else if (count > 0) {
+        peer->probing = true;
+    }
+}
+
+static kv_term raft_term_before_next(const struct raft *raft, const struct raft_peer *peer)
+{
+    return raft_log_term(&raft->log, (kv_index){peer->next.value - 1});
 }
 
 /* A heartbeat for a member whose log cannot be continued: it says that we lead and claims
- * nothing about the log. */
+ * nothing about the log. Its commit index only tells the member how far behind it is. */
 static void raft_send_bare_heartbeat(struct raft *raft, struct raft_peer *peer)
 {
     struct wire_message *message =
         raft_emit_message(raft, WIRE_MESSAGE_APPEND, peer->node, 0 /* after */);
-    message->as.append = (struct wire_append){.term = raft->term, .round = raft->round};
+    message->as.append =
+        (struct wire_append){.term = raft->term, .commit = raft->commit, .round = raft->round};
     peer->round_sent = raft->round;
     peer->sent_at = raft->now;
 }
 
 /* As many entries from `first` on as one APPEND may hold, one at least. */
-static struct raft_range raft_take_range(struct raft *raft, kv_index first,
+static struct raft_range raft_take_range(struct raft *raft, kv_index first, uint64_t bytes_max,
                                          const struct raft_range *last)
 {
     if (last->count > 0 && last->first.value == first.value) {
@@ -96,7 +118,7 @@ static struct raft_range raft_take_range(struct raft *raft, kv_index first,
     while (range.count < left && range.count < KV_APPEND_ENTRIES_MAX) {
         bytes += RAFT_ENTRY_OVERHEAD_BYTES +
                  raft_log_entry(&raft->log, (kv_index){first.value + range.count})->body_size;
-        if (range.count > 0 && bytes > KV_APPEND_BYTES_MAX) {
+        if (range.count > 0 && bytes > bytes_max) {
             break;
         }
         range.count++;
@@ -124,10 +146,13 @@ static kv_instant raft_news_at(const struct raft *raft, const struct raft_peer *
     return kv_instant_add(peer->sent_at, raft->settings.news_us);
 }
 
+/* A voter counts only if the group commits without it. */
 static bool raft_is_far_behind(const struct raft *raft, const struct raft_peer *peer)
 {
-    return !peer->voter && peer->progress == RAFT_PROGRESS_PIPELINE &&
-           peer->next.value + KV_APPEND_ENTRIES_MAX <= raft->log.last.value;
+    const kv_index end = peer->voter ? raft->commit : raft->log.last;
+    return peer->progress == RAFT_PROGRESS_PIPELINE &&
+           peer->next.value + KV_APPEND_ENTRIES_MAX <= end.value &&
+           (!peer->voter || raft_is_behind(raft, peer));
 }
 
 static bool raft_is_paused(const struct raft *raft, const struct raft_peer *peer)
@@ -137,70 +162,60 @@ static bool raft_is_paused(const struct raft *raft, const struct raft_peer *peer
            !kv_instant_reached(peer->resume_at, raft->now);
 }
 
-bool raft_is_feeding_learner(const struct raft *raft)
+static bool raft_may_send_entries(const struct raft *raft, const struct raft_peer *peer,
+                                  uint32_t window)
 {
-    bool any = false;
-    for (uint32_t i = 0; i < raft->peer_count && raft->role == RAFT_LEADER; i++) {
-        any = any || raft_is_far_behind(raft, &raft->peers[i]);
+    return peer->next.value <= raft->log.last.value && !raft_is_paused(raft, peer) &&
+           (peer->progress == RAFT_PROGRESS_PIPELINE ? peer->inflight_count < window
+                                                     : !peer->probing);
+}
+
+static void raft_send_range(struct raft *raft, struct raft_peer *peer, uint64_t bytes_max,
+                            struct raft_range *last)
+{
+    *last = raft_take_range(raft, peer->next, bytes_max, last);
+    raft_send_append(raft, peer, raft_term_before_next(raft, peer), last->count, last->entries);
+}
+
+/* Small messages, and few at once, so that they share the link. Returns whether any was sent. */
+static bool raft_flush_backlog(struct raft *raft, struct raft_peer *peer, struct raft_range *last)
+{
+    uint32_t sent = 0;
+    while (sent < RAFT_BURST_MAX && !peer->crowded &&
+           raft_may_send_entries(raft, peer, peer->window)) {
+        raft->effects->catches_up = true;
+        if (peer->next.value <= raft->log.base.value) {
+            raft_want_replay(raft, peer, true /* with_entries */);
+            return true;
+        }
+        raft_send_range(raft, peer, RAFT_CATCH_UP_BYTES_MAX, last);
+        sent++;
     }
-    return any;
+    return sent > 0;
 }
 
 /* Returns whether anything was sent. */
 static bool raft_flush_entries(struct raft *raft, struct raft_peer *peer, struct raft_range *last)
 {
+    if (peer->next.value <= raft->log.base.value || raft_is_behind(raft, peer)) {
+        return raft_flush_backlog(raft, peer, last);
+    }
     bool sent = false;
-    bool pipeline = peer->progress == RAFT_PROGRESS_PIPELINE;
-    while (peer->next.value <= raft->log.last.value && !raft_is_paused(raft, peer) &&
-           (pipeline ? peer->inflight_count < KV_APPEND_INFLIGHT_MAX : !peer->probing)) {
-        *last = raft_take_range(raft, peer->next, last);
-        raft_send_append(raft, peer, (kv_index){peer->next.value - 1}, last->count, last->entries);
+    while (raft_may_send_entries(raft, peer, KV_APPEND_INFLIGHT_MAX)) {
+        raft_send_range(raft, peer, KV_APPEND_BYTES_MAX, last);
         sent = true;
-        if (pipeline) {
-            peer->next.value += last->count;
-            peer->resume.value = raft->log.last.value + last->count / 2;
-            peer->resume_at = kv_instant_add(raft->now, RAFT_PACE_US_MAX);
-            uint32_t slot =
-                (peer->inflight_first + peer->inflight_count++) % KV_APPEND_INFLIGHT_MAX;
-            peer->inflight[slot].value = peer->next.value - 1;
-        } else {
-            peer->probing = true;
-        }
     }
     return sent;
 }
 
-static void raft_flush_snapshot(struct raft *raft, struct raft_peer *peer)
+static void raft_send_heartbeat(struct raft *raft, struct raft_peer *peer)
 {
-    if (peer->snapshot.value != raft->log.base.value) {
-        /* Begun, or replaced by a later snapshot of ours meanwhile: the old one may be gone. */
-        peer->snapshot = raft->log.base;
-        peer->offset = 0;
-        peer->chunk_inflight = false;
+    if (peer->next.value <= raft->log.base.value) {
+        raft_want_replay(raft, peer, false /* with_entries */);
+    } else {
+        raft_send_append(raft, peer, raft_term_before_next(raft, peer), 0 /* count */,
+                         NULL /* entries */);
     }
-    if (peer->round_sent < raft->round) {
-        raft_send_bare_heartbeat(raft, peer);
-    }
-    /* To a member that is away nothing is sent but heartbeats: the driver would make an image for nobody. */
-    const kv_instant silent_at = kv_instant_add(peer->heard_at, raft->settings.election_timeout_us);
-    if (peer->chunk_inflight || kv_instant_reached(silent_at, raft->now)) {
-        return;
-    }
-    peer->chunk_inflight = true;
-    peer->chunk_at = raft->now;
-    peer->chunk_round = ++raft->chunk_round;
-    const struct raft_log *log = &raft->log;
-    struct wire_message *message = raft_emit_chunk_wanted(raft, peer->node);
-    message->as.snapshot_chunk = (struct wire_snapshot_chunk){.term = raft->term,
-                                                              .index = log->base,
-                                                              .index_term = log->base_term,
-                                                              .reach = log->base_reach,
-                                                              .config = raft->configs[0].config,
-                                                              .offset = peer->offset,
-                                                              .round = peer->chunk_round};
-    RAFT_TRACE(raft, TRACE_DECISION, "%u has %llu bytes of snapshot %llu -> send the next piece",
-               peer->node.value, (unsigned long long)peer->offset,
-               (unsigned long long)log->base.value);
 }
 
 static bool raft_is_quicker(const struct raft_peer *a, const struct raft_peer *b)
@@ -224,7 +239,7 @@ static bool raft_is_spare(const struct raft *raft, const struct raft_peer *peer)
 
 static void raft_flush_peer(struct raft *raft, struct raft_peer *peer, struct raft_range *last)
 {
-    if (peer->progress != RAFT_PROGRESS_SNAPSHOT && peer->next.value <= raft->log.base.value) {
+    if (peer->progress != RAFT_PROGRESS_SNAPSHOT && !raft_can_send(raft, peer->next)) {
         RAFT_TRACE(raft, TRACE_DECISION,
                    "%u needs entry %llu, log begins behind %llu -> send the snapshot",
                    peer->node.value, (unsigned long long)peer->next.value,
@@ -233,14 +248,13 @@ static void raft_flush_peer(struct raft *raft, struct raft_peer *peer, struct ra
         peer->snapshot = (kv_index){0};
         peer->inflight_count = 0;
     }
-    if (peer->full) {
+    if (peer->full || peer->progress == RAFT_PROGRESS_SNAPSHOT) {
         if (peer->round_sent < raft->round) {
             raft_send_bare_heartbeat(raft, peer);
         }
-        return;
-    }
-    if (peer->progress == RAFT_PROGRESS_SNAPSHOT) {
-        raft_flush_snapshot(raft, peer);
+        if (peer->progress == RAFT_PROGRESS_SNAPSHOT) {
+            raft_flush_snapshot(raft, peer);
+        }
         return;
     }
     if (raft_flush_entries(raft, peer, last)) {
@@ -251,8 +265,7 @@ static void raft_flush_peer(struct raft *raft, struct raft_peer *peer, struct ra
         (peer->commit_sent.value < raft->announced.value && raft_has_news(raft, peer));
     if (awaited ||
         (raft_owes(raft, peer) && kv_instant_reached(raft_news_at(raft, peer), raft->now))) {
-        raft_send_append(raft, peer, (kv_index){peer->next.value - 1}, 0 /* count */,
-                         NULL /* entries */);
+        raft_send_heartbeat(raft, peer);
     }
 }
 
@@ -263,6 +276,9 @@ void raft_flush(struct raft *raft)
     }
     if (raft_reads_need_round(raft)) {
         raft->round++;
+    }
+    if (kv_instant_reached(raft->commit_aged_at, raft->now)) {
+        raft_age_commit(raft);
     }
     struct raft_range last = {0};
     for (uint32_t i = 0; i < raft->peer_count; i++) {
@@ -278,6 +294,8 @@ void raft_on_link(struct raft *raft, kv_node_id node, struct raft_link link)
     struct raft_peer *peer = raft_find_peer(raft, node);
     if (raft->role == RAFT_LEADER && peer != NULL) {
         peer->full = link.full;
+        peer->crowded = link.crowded;
+        peer->advanced_at = link.behind || link.crowded ? raft->now : peer->advanced_at;
         peer->heard_at = link.behind || link.arriving ? raft->now : peer->heard_at;
         peer->chunk_at = link.behind ? raft->now : peer->chunk_at;
     } else if (raft->role == RAFT_FOLLOWER && link.arriving && kv_node_equal(node, raft->leader) &&
@@ -304,10 +322,13 @@ void raft_replicate_tick(struct raft *raft)
             peer->probing = true; /* heartbeats are the probes: no entries into the void */
             peer->next.value = peer->match.value + 1;
             peer->inflight_count = 0;
+            peer->window = RAFT_WINDOW_FIRST;
         }
         kv_instant chunk_until = kv_instant_add(peer->chunk_at, raft->settings.election_timeout_us);
-        if (peer->chunk_inflight && kv_instant_reached(chunk_until, raft->now)) {
-            peer->chunk_inflight = false; /* lost, or slow: send it again */
+        if (peer->progress == RAFT_PROGRESS_SNAPSHOT &&
+            kv_instant_reached(chunk_until, raft->now)) {
+            peer->inflight_count = 0; /* lost, or slow: send the oldest again */
+            peer->window = 1;
         }
     }
     if (beat) {

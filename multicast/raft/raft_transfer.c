@@ -9,13 +9,13 @@
  * 3. After an election timeout without a new leader it gives up and takes proposals again. */
 #include "multicast/raft/raft_internal.h"
 
-/* It follows closely: appends are pipelined to it, and it has answered within the election
- * timeout. */
+/* It follows closely: appends are pipelined to it, it is not behind, and it has answered within the
+ * election timeout. */
 static bool raft_is_caught_up(const struct raft *raft, const struct raft_peer *peer)
 {
-    kv_instant silent_at = kv_instant_add(peer->heard_at, raft->settings.election_timeout_us);
     return peer->voter && !kv_node_equal(peer->node, raft->settings.self) &&
-           peer->progress == RAFT_PROGRESS_PIPELINE && !kv_instant_reached(silent_at, raft->now);
+           peer->progress == RAFT_PROGRESS_PIPELINE && !raft_is_silent(raft, peer) &&
+           !raft_is_behind(raft, peer);
 }
 
 bool raft_keeps_up(const struct raft *raft, kv_node_id node, kv_index index)

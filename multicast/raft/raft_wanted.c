@@ -15,8 +15,7 @@ static bool is_wanted(const struct raft *raft, kv_node_id node)
 static bool is_alive(const struct raft *raft, const struct raft_peer *peer)
 {
     return kv_node_equal(peer->node, raft->settings.self) ||
-           (peer->match.value > 0 &&
-            raft->now.us - peer->heard_at.us < raft->settings.election_timeout_us);
+           (peer->match.value > 0 && !raft_is_silent(raft, peer) && !raft_is_behind(raft, peer));
 }
 
 static struct wire_config with_wanted_learners(const struct raft *raft)
@@ -37,7 +36,8 @@ static struct wire_config with_wanted_learners(const struct raft *raft)
     return config;
 }
 
-/* The dead go first, and nobody without whom the living are no majority. NULL: nobody goes now. */
+/* The dead go first, and nobody without whom the living are no majority; one that is behind is as good
+ * as dead. NULL: nobody goes now. */
 static const struct raft_peer *next_to_go(const struct raft *raft)
 {
     const struct raft_peer *chosen = NULL;

@@ -154,7 +154,7 @@ static const struct row table[] = {
      TEXT(listen)},
     {"partitions", "N", "with --dev: number of partitions (2)",
      NUMBER(partitions, KV_GROUPS_MAX - 1, 1)},
-    {"log-mib-max", "N", "reject writes as BUSY when the log exceeds N MiB (8192)",
+    {"log-mib-max", "N", "log size that limits what is kept for others, and then writes (8192)",
      NUMBER(log_bytes_max, MIB, MIB)},
     {"write-buffer-mib", "N", "memory for changes that are not yet in a checkpoint (512)",
      NUMBER(memory_bytes, MIB, MIB)},

@@ -4,6 +4,7 @@
 # shellcheck disable=SC2317 # expect calls the functions
 # shellcheck source=tests/compat/lib.sh
 . "$(dirname "$0")/lib.sh"
+export KVD_OPTIONS="--segment-mib 1"
 
 old() { PATH="$KV_RELEASED/bin:$PATH" "$@"; }
 redis() { redis-cli -u "redis://$(kvctl cluster status -o json | jq -r .gate.redis)" "$@"; }
@@ -61,6 +62,20 @@ works "the store"
 cp -r "$work/series" "$work/continued"
 expect 0 kvctl backup --keep 4 "$work/continued"
 has "an increment on the old chain" incr.kvb "$out"
+
+say "version 0.3 opens a log that was kept for an absent node, and serves beside this version"
+large() { kvbench run --workload put --value-bytes 100000 --records "$1" --load-only; }
+expect 0 large 200
+await 60 kvctl status
+expect 0 kvctl cluster kill 3
+expect 0 large 60
+for node in 1 2; do expect 0 kvctl checkpoint $node --timeout 60s; done
+has_kept() { curl -s --noproxy '*' "$(status_of '.nodes[1].monitor')/metrics" | grep '^kv_log_kept_bytes [1-9]'; }
+await 30 has_kept
+expect 0 kvctl cluster restart 2 3 --kvd "$KV_RELEASED/bin/kvd" --timeout 60s
+await 60 kvctl status
+await 60 status_is 'all(.groups[]; [.members[].digest] | unique | length == 1)'
+expect 1 grep -r ALARM "$KV_CLUSTER" --include=log
 
 say "it restores the chain"
 expect 0 kvctl cluster destroy -q

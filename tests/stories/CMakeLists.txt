@@ -13,5 +13,5 @@ foreach(script ${scripts})
 endforeach()
 
 kv_label(check story.sync_before_answer story.lock_waiters)
-kv_label(direct story.clients_outlive_nodes story.replaced_nodes)
+kv_label(direct story.catching_up story.clients_outlive_nodes story.replaced_nodes)
 kv_label(direct story.certificate_chains story.rights_end)

@@ -58,6 +58,7 @@ struct service_seat {
     uint32_t id; /* names its directory; a later member has a higher one */
     uint64_t born_s, term, lag;
     bool answers, serves, lies;
+    bool recovers;                   /* it answers, and will serve when it has caught up */
     struct sealed_standing standing; /* as it has signed it; of version 0: it has not */
 };
 

@@ -431,10 +431,26 @@ static bool may_change(struct service *service, const struct service_seat *seat)
     return true;
 }
 
+/* A replica that is catching up will serve soon, which is no reason to refuse a change. */
+static bool await_others(struct service *service, uint32_t seat)
+{
+    const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
+    for (uint32_t i = 0; i < service->view.count; i++) {
+        const struct service_seat *other = &service->view.seats[i];
+        while (i != seat && other->recovers) {
+            if (!service_wait(service, until_us, other->name, "is still catching up")) {
+                return false;
+            }
+            (void)service->way->look(service);
+        }
+    }
+    return true;
+}
+
 bool service_change(struct service *service, uint32_t seat, const struct service_place *place)
 {
     const struct service_seat *old = &service->view.seats[seat];
-    if (!may_change(service, old) ||
+    if (!await_others(service, seat) || !may_change(service, old) ||
         (old->lies && place != old->place &&
          !service_write(service, basename(service_path(service, "lied-%s", old->name).text),
                         kv_slice_of_text("\n")))) {

@@ -3,6 +3,7 @@
  * directory: one node more, then one less [D6; docs/protocol/elastic.md]. */
 #include "client/lib/kv_directory.h"
 #include "client/kvctl/service/service.h"
+#include "client/survey/recovery.h"
 
 #define STATUS_MS 1000
 
@@ -95,7 +96,13 @@ static void judge(struct service_seat *seat, const kv_cluster_status *status,
                       (strcmp(member.role, "leader") == 0 || strcmp(member.role, "follower") == 0);
         }
     }
-    seat->serves = voting > kv_cluster_status_partitions(status) && seat->lag <= LAG_MAX;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        if (kv_cluster_status_node(status, i).node == seat->id) {
+            seat->recovers = recovery_of(status, i).groups.bits != 0;
+        }
+    }
+    seat->serves =
+        voting > kv_cluster_status_partitions(status) && seat->lag <= LAG_MAX && !seat->recovers;
 }
 
 static void fill_view(struct service *service, const struct cluster *cluster,

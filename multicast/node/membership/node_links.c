@@ -12,6 +12,10 @@
 /* Between two looks at flows and files: several in an election timeout. */
 #define LOOK_US 100000
 
+/* A replica that catches up gets no more while so much waits for its node. With one more burst
+ * that stays below NET_FULL_BYTES, so the other groups' entries still pass. */
+#define CROWDED_BYTES (NET_FULL_BYTES * 3 / 8)
+
 /* A line for each peer of the largest cluster. */
 #define FAULTS_BYTES_MAX (32 * 1024)
 
@@ -121,21 +125,46 @@ static void read_faults(struct node *node)
     kv_buffer_close(&text);
 }
 
+static void step_members(struct node *node, kv_node_id peer, struct net_flow flow)
+{
+    const struct node_link *link = &node->links.of[peer.value];
+    const struct raft_link told = {.full = link->full,
+                                   .crowded = link->crowded,
+                                   .behind = flow.behind,
+                                   .arriving = flow.arriving};
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        (void)node_step_raft(
+            node, &node->members[i],
+            (struct raft_event){.kind = RAFT_EVENT_LINK, .node = peer, .link = told});
+    }
+}
+
 /* What lasts is told again at each look: a member that has just begun to lead does not know it. */
 static void tell_members(struct node *node, kv_node_id peer, bool look)
 {
-    const bool full = net_server_waiting(node->net, peer) > NET_FULL_BYTES;
+    struct node_link *link = &node->links.of[peer.value];
+    const size_t backlog = net_server_backlog(node->net, peer);
+    const bool full = backlog > NET_FULL_BYTES;
+    const bool crowded = link->crowded && backlog >= CROWDED_BYTES;
     const struct net_flow flow = look ? net_server_flow(node->net, peer) : (struct net_flow){0};
-    if (full == node->links.of[peer.value].full && !(look && full) && !flow.behind &&
-        !flow.arriving) {
+    if (full == link->full && crowded == link->crowded && !(look && (full || crowded)) &&
+        !flow.behind && !flow.arriving) {
         return;
     }
-    node->links.of[peer.value].full = full;
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        (void)node_step_raft(node, &node->members[i],
-                             (struct raft_event){.kind = RAFT_EVENT_LINK,
-                                                 .node = peer,
-                                                 .link = {full, flow.behind, flow.arriving}});
+    link->full = full;
+    link->crowded = crowded;
+    step_members(node, peer, flow);
+}
+
+void node_links_note_crowds(struct node *node)
+{
+    for (uint16_t id = 1; id <= node->links.last; id++) {
+        struct node_link *link = &node->links.of[id];
+        if (is_peer(node, id) && !link->crowded &&
+            net_server_backlog(node->net, (kv_node_id){id}) >= CROWDED_BYTES) {
+            link->crowded = true;
+            step_members(node, (kv_node_id){id}, (struct net_flow){0});
+        }
     }
 }
 
@@ -152,9 +181,8 @@ void node_links_turn(struct node *node)
         return;
     }
     links->look_at = kv_instant_add(node->now, LOOK_US);
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        node_checkpoint_look(node, &node->members[i]);
-    }
+    node_keep_look(node);
+    node_catch_up_look(node);
     if (file_has_changed(node->settings.config_path, &links->file_stamp)) {
         read_file(node);
     }

@@ -18,7 +18,7 @@ struct node_links {
     struct node_link {
         char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* "": there is no such node */
         char welcomed[NAMES_ENDPOINT_BYTES];    /* scratch of node_links_welcome */
-        bool full;                              /* as the members were told */
+        bool full, crowded;                     /* as the members were told */
     } of[KV_NODES_MAX + 1];
 };
 
@@ -30,6 +30,10 @@ KV_MUST_CHECK enum status node_links_set(struct node *node, kv_node_id peer, con
 
 /* In each turn, before the members look at the time. */
 void node_links_turn(struct node *node);
+
+/* After something was sent to a replica that catches up: tell the members of links that have enough
+ * of that waiting. */
+void node_links_note_crowds(struct node *node);
 
 /* The nodes as the sender of the last frame can reach them; returns how many. Valid until the next call. */
 uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX]);

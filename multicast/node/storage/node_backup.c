@@ -71,11 +71,6 @@ static void on_reached(struct node *node, struct node_member *member, kv_timesta
         application->ops->pass_mark(application->state, false);
         return;
     }
-    if (raft_is_sending_snapshot(order_raft(member->order))) {
-        application->ops->pass_mark(application->state, false);
-        fail(node, member, "a snapshot is being sent to another replica");
-        return; /* for long: nobody shall wait for that */
-    }
     if (node_writer_has(node, member) || member->incoming.preparing ||
         !node_checkpoint_can_begin(member)) {
         return; /* in one of the next turns, or the application gives up */
@@ -195,9 +190,7 @@ static enum wire_backup_state prepare(struct node *node, const struct node_membe
         node->hold_until = kv_instant_add(node->now, HOLD_US);
         node->hold_next = kv_instant_add(node->now, HOLD_NEXT_US);
     }
-    return node_writer_is_free(node) && !raft_is_sending_snapshot(order_raft(member->order))
-               ? WIRE_BACKUP_READY
-               : WIRE_BACKUP_WORKING;
+    return node_writer_is_free(node) ? WIRE_BACKUP_READY : WIRE_BACKUP_WORKING;
 }
 
 static enum wire_backup_state read_piece(struct node *node, struct node_member *member,

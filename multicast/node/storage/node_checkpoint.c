@@ -106,35 +106,6 @@ bool node_checkpoint_is_behind(const struct node *node, const struct node_member
            holds_much(node, member, ENTRIES_MAX_EIGHTHS) && node_writer_is_checkpointing(node);
 }
 
-/* ---- Learners ----
- *
- * A checkpoint drops the entries that a learner is catching up on, and it would need a snapshot.
- * So a periodic one waits for it, within bounds; and pacing ends before the waiting does. */
-
-#define PACE_PERIODS_MAX 2
-#define WAIT_PERIODS_MAX 3
-
-/* New entries between two looks. With fewer, a learner disturbs few clients. */
-#define BUSY_ENTRIES 100
-
-void node_checkpoint_look(const struct node *node, struct node_member *member)
-{
-    struct node_cut *cut = &member->cut;
-    const kv_index last = raft_last(order_raft(member->order));
-    cut->paces = last.value >= cut->seen.value + BUSY_ENTRIES && !cut->wanted &&
-                 cut->log_bytes / PACE_PERIODS_MAX < node->settings.checkpoint_bytes &&
-                 !holds_much(node, member, ENTRIES_DUE_EIGHTHS);
-    cut->seen = last;
-}
-
-static bool waits_for_learner(const struct node *node, const struct node_member *member)
-{
-    return raft_is_feeding_learner(order_raft(member->order)) && !member->cut.wanted &&
-           !node->space.is_low &&
-           member->cut.log_bytes / WAIT_PERIODS_MAX < node->settings.checkpoint_bytes &&
-           !holds_much(node, member, ENTRIES_MAX_EIGHTHS);
-}
-
 /* ---- Beginning ---- */
 
 bool node_checkpoint_can_begin(const struct node_member *member)
@@ -146,8 +117,7 @@ bool node_checkpoint_can_begin(const struct node_member *member)
     /* Before that it does not know who the members were. */
     const bool admitted = raft_commit(raft).value >= raft_roll(raft)->admitted.value;
     return member->application.ops->freeze != NULL && between && admitted &&
-           order_delivered_index(member->order).value > raft_snapshot_index(raft).value &&
-           !raft_is_sending_snapshot(raft);
+           order_delivered_index(member->order).value > raft_snapshot_index(raft).value;
 }
 
 static bool is_due(const struct node *node, const struct node_member *member)
@@ -193,7 +163,7 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
 void node_checkpoint_begin_due(struct node *node, struct node_member *member)
 {
     struct node_cut *cut = &member->cut;
-    if (is_due(node, member) && !waits_for_learner(node, member)) {
+    if (is_due(node, member)) {
         const bool hurries = cut->wanted || node->space.is_low ||
                              holds_much(node, member, ENTRIES_DUE_EIGHTHS) ||
                              cut->log_bytes / PERIODS_BEHIND_MAX >= node->settings.checkpoint_bytes;
@@ -275,7 +245,6 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
     if (written) {
         cut->count++;
         cut->shrinks = node->space.is_low;
-        node_transfer_forget(member);
         (void)node_step_raft(
             node, member,
             (struct raft_event){.kind = RAFT_EVENT_SNAPSHOT_SAVED, .point = &cut->point});
@@ -290,57 +259,4 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
                   "group %u: no room for a checkpoint (%s), so the log keeps growing; "
                   "free disk space",
                   (unsigned)member->group.value, status_text(result));
-}
-
-/* ---- Pruning ---- */
-
-/* A hard state that stands in front is written again: the last one of each member is always behind it. */
-static enum status move_hard_state(struct node *node, struct node_member *member, uint64_t first)
-{
-    if (member->retention.hard_state >= first || member->retention.hard_state == 0) {
-        return STATUS_OK;
-    }
-    const struct raft *raft = order_raft(member->order);
-    struct log_record record;
-    node_record_encode(&(struct raft_persist){.kind = RAFT_PERSIST_HARD_STATE,
-                                              .term = raft_term(raft),
-                                              .vote = raft_vote(raft),
-                                              .roll = *raft_roll(raft)},
-                       member->group, &node->record, &record);
-    node_retention_hard_state(&member->retention, log_segment_now(node->log));
-    return log_append(node->log, &record);
-}
-
-void node_checkpoint_prune(struct node *node)
-{
-    const uint64_t now = log_segment_now(node->log);
-    uint64_t first = now;
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        const struct node_member *member = &node->members[i];
-        if (raft_is_blank(order_raft(member->order))) {
-            return; /* the record that made it so must stay */
-        }
-        const uint64_t needed = node_retention_first(
-            &member->retention, raft_snapshot_index(order_raft(member->order)));
-        first = needed < first ? needed : first;
-    }
-    if (first <= log_segment_first(node->log) || node->failure != STATUS_OK) {
-        return;
-    }
-    enum status status = STATUS_OK;
-    for (uint32_t i = 0; i < node->member_count && status == STATUS_OK; i++) {
-        status = move_hard_state(node, &node->members[i], first);
-    }
-    struct file_error error = {{0}};
-    if (status == STATUS_OK) {
-        status = log_give_up(node->log, first, &error);
-    }
-    if (status != STATUS_OK) {
-        node->failure = status;
-        node->failure_text = error;
-        return;
-    }
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        node_retention_forget(&node->members[i].retention, first);
-    }
 }

@@ -4,7 +4,7 @@
  * A checkpoint is cut between two turns: everything that the order has delivered up to its commit index has gone to the application, so
  * the state is that of a log index, and what waits for other groups is part of it (docs/decisions/0008-checkpoints-between-turns.md).
  * The mark that stands with it holds raft's snapshot point and the state of the order. When it is durable, raft drops the log up to the
- * point, and segments of the log that nobody needs any more are given up. Commands wait for it only when memory is short. */
+ * point, and segments of the log that nobody needs any more are given up (node_keep.h). Commands wait for it only when memory is short. */
 #ifndef KV_NODE_CHECKPOINT_H
 #define KV_NODE_CHECKPOINT_H
 
@@ -26,9 +26,7 @@ struct node_cut {
     enum status failed;               /* why; STATUS_OK: it did not */
     kv_instant scrub_at;              /* when it is read through next */
     bool shrinks;                     /* the disk is to get back what the last one does not need */
-    bool paces;     /* learners catch up slowly: the replica is busy, and may keep its log */
-    kv_index seen;  /* the last entry at the last look */
-    uint64_t count; /* written since the node was opened */
+    uint64_t count;                   /* written since the node was opened */
 };
 
 /* The mark of a checkpoint: bytes that hold the point and what order_save gave. */
@@ -46,9 +44,6 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member);
 
 /* Begin one, if it is due and the writer is free. */
 void node_checkpoint_begin_due(struct node *node, struct node_member *member);
-
-/* Every 100 ms: decide whether learners are paced. */
-void node_checkpoint_look(const struct node *node, struct node_member *member);
 
 /* Whether new writes have to wait for the running checkpoint, to bound memory. */
 bool node_checkpoint_is_behind(const struct node *node, const struct node_member *member);
@@ -68,8 +63,5 @@ void node_checkpoint_on_shrunk(struct node *node, struct node_member *member, en
 /* The member goes on from `point`: its raft has dropped the log up to there. */
 void node_checkpoint_moved(struct node *node, struct node_member *member,
                            const struct raft_snapshot_point *point);
-
-/* Behind a sync: give up segments that nobody needs any more. */
-void node_checkpoint_prune(struct node *node);
 
 #endif

@@ -44,6 +44,7 @@ static void make_member(struct node *node, struct node_member *member)
         .election_timeout_us = timeout,
         .heartbeat_us = timeout / HEARTBEATS_PER_TIMEOUT,
         .news_us = timeout / HEARTBEATS_PER_TIMEOUT / NEWS_PER_HEARTBEAT,
+        .chunk_bytes = node->settings.chunk_bytes,
         .tag = member->tag,
         .lost = member->lost || exists,
         .waits = node->settings.level_max != 0, /* node_origin.h */
@@ -68,13 +69,17 @@ static void add_member(struct node *node, kv_group_id group)
 }
 
 /* Where a record stands, for pruning. */
-static void note_restored(struct node_member *member, const struct raft_persist *persist,
-                          uint64_t segment)
+static void note_restored(const struct node *node, struct node_member *member,
+                          const struct raft_persist *persist, struct log_place place)
 {
+    const uint64_t segment = place.segment;
+    node_keep_record(node, member, persist, place);
     if (persist->kind == RAFT_PERSIST_HARD_STATE) {
         node_retention_hard_state(&member->retention, segment);
     } else if (persist->kind == RAFT_PERSIST_ENTRY) {
         node_retention_entry(&member->retention, segment, persist->entry->index);
+    } else {
+        node_kept_anchor(&member->keep.entries, persist->point.index, persist->point.term);
     }
 }
 
@@ -91,6 +96,7 @@ static enum status stage_discard(struct node_member *member, struct node_staging
     member->lost = true;
     node_staging_close(staging);
     node_retention_close(&member->retention);
+    node_kept_close(&member->keep.entries);
     return STATUS_OK;
 }
 
@@ -115,8 +121,11 @@ static enum status stage_record(struct node *node, struct node_staging *staging,
     }
     enum status status = node_record_decode(record, &persist);
     if (status == STATUS_OK) {
-        status = node_staging_add(&staging[member - node->members], &persist);
-        note_restored(member, &persist, record->segment);
+        status = node_staging_add_from(&staging[member - node->members], &persist, record->segment,
+                                       log_segment_now(node->log));
+    }
+    if (status == STATUS_OK) {
+        note_restored(node, member, &persist, (struct log_place){record->segment, record->offset});
     }
     if (persist.entry != NULL) {
         wire_entry_drop(&persist.entry);
@@ -240,7 +249,13 @@ static enum status restore_member(struct node *node, struct node_member *member,
         member->position = order_delivered(member->order);
         node->entry_bytes += member->held_bytes;
         if (known && node_staging_is_overtaken(staging, &point)) {
+            node_kept_reset(&member->keep.entries, point.index, point.term);
             status = say_installed(node, member, &point, error);
+        } else if (staging->count == 0) {
+            node_kept_reset(&member->keep.entries, member->cut.last,
+                            known ? point.term : (kv_term){0});
+        } else if (known) {
+            node_kept_anchor(&member->keep.entries, point.index, point.term);
         }
     }
     kv_buffer_close(&mark);
@@ -275,6 +290,7 @@ static enum status discard(struct node *node, struct node_member *member, struct
     order_destroy(&member->order);
     member->application.ops->destroy(member->application.state);
     node_retention_close(&member->retention);
+    node_kept_close(&member->keep.entries);
     status = node_set_aside(node, member);
     make_member(node, member);
     struct kv_buffer mark = {0};
@@ -365,6 +381,7 @@ enum status node_recover(struct node *node, struct node_error *error)
 void node_member_close(struct node_member *member)
 {
     node_retention_close(&member->retention);
+    node_kept_close(&member->keep.entries);
     node_transfer_close(member);
     node_backup_forget(member);
     order_effects_close(&member->effects);

@@ -27,7 +27,8 @@ bool node_space_set(struct node_space *space, uint64_t free_bytes, uint64_t rese
 {
     const bool was_low = space->is_low;
     space->free_bytes = free_bytes;
-    space->is_low = free_bytes < (was_low ? node_space_enough(reserve_bytes) : reserve_bytes);
+    space->is_low = free_bytes + space->kept_bytes <
+                    (was_low ? node_space_enough(reserve_bytes) : reserve_bytes);
     return space->is_low != was_low;
 }
 
@@ -101,6 +102,7 @@ void node_look_at_space(struct node *node)
     node->space.unseen_bytes = 0;
     node->space.next = kv_instant_add(node->now, SPACE_LOOK_US);
     node->space.starved = node->space.starved && !log_reserve(node->log, LOG_ROOM_CLIENTS_BYTES);
+    node->space.kept_bytes = node->space.starved ? 0 : node_keep_bytes(node);
     if (settings->free_bytes(settings->directory, &free_bytes) != 0 ||
         !node_space_set(&node->space, node->space.starved ? 0 : free_bytes,
                         settings->reserve_bytes)) {

@@ -18,6 +18,7 @@
 struct node_space {
     kv_instant next; /* look again */
     uint64_t free_bytes;
+    uint64_t kept_bytes; /* of log for other replicas, which is deleted before a write is refused */
     uint64_t accepted_bytes; /* for the log in this turn */
     uint64_t unseen_bytes;   /* the same in earlier turns, since the last look */
     bool is_low;

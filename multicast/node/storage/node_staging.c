@@ -2,10 +2,16 @@
 /* node_staging: see the header. */
 #include "multicast/node/storage/node_staging.h"
 
+#include <string.h>
+
 #include "multicast/base/assert.h"
 
 /* Room for entries of a member that is new. */
 #define STAGING_ENTRIES_MIN 256
+
+/* Entries in so many last segments are never dropped. A log that is no longer than that may still
+ * have all of them, and can then rebuild a damaged checkpoint. */
+#define STAGING_SEGMENTS_WHOLE 3
 
 static kv_index last_of(const struct node_staging *staging)
 {
@@ -69,9 +75,37 @@ enum status node_staging_add(struct node_staging *staging, const struct raft_per
             drop_from(staging, 0);
             staging->installed = record->point.index;
         }
+        if (record->point.index.value > staging->covered.value) {
+            staging->covered = record->point.index;
+        }
         return STATUS_OK; /* what a checkpoint of the own state covers is the checkpoint's to say */
     }
     KV_UNREACHABLE();
+}
+
+static void drop_before(struct node_staging *staging, kv_index index)
+{
+    if (staging->count == 0 || index.value <= staging->first.value ||
+        index.value > last_of(staging).value) {
+        return;
+    }
+    const uint32_t gone = (uint32_t)(index.value - staging->first.value);
+    for (uint32_t i = 0; i < gone; i++) {
+        wire_entry_drop(&staging->entries[i]);
+    }
+    staging->first = index;
+    staging->count -= gone;
+    memmove(staging->entries, staging->entries + gone, staging->count * sizeof(*staging->entries));
+}
+
+enum status node_staging_add_from(struct node_staging *staging, const struct raft_persist *record,
+                                  uint64_t segment, uint64_t last_segment)
+{
+    if (record->kind == RAFT_PERSIST_SNAPSHOT && record->keeps_log &&
+        segment + STAGING_SEGMENTS_WHOLE <= last_segment) {
+        drop_before(staging, record->point.index);
+    }
+    return node_staging_add(staging, record);
 }
 
 static enum status restore_point(const struct raft_snapshot_point *point, kv_slice state,
@@ -105,7 +139,8 @@ enum status node_staging_restore(const struct node_staging *staging,
                                  struct order *order)
 {
     const kv_index base = point == NULL ? (kv_index){0} : point->index;
-    const bool missing = staging->count > 0 && staging->first.value > base.value + 1;
+    const bool missing = staging->count > 0 ? staging->first.value > base.value + 1
+                                            : staging->covered.value > base.value;
     /* A checkpoint that came from another member is durable before the record that says so: then these are not what follows it. */
     const bool foreign = point != NULL && !continues(staging, point);
     if (missing || base.value < staging->installed.value) {

@@ -18,6 +18,7 @@ struct node_staging {
     struct raft_roll roll;
     kv_index
         installed; /* of the last SNAPSHOT that did not keep the log: nothing before it is known */
+    kv_index covered;            /* the highest that a SNAPSHOT says a checkpoint has reached */
     struct wire_entry **entries; /* one reference each; contiguous */
     kv_index first;              /* of them */
     uint32_t count, capacity;
@@ -26,6 +27,13 @@ struct node_staging {
 /* Take one record; an entry is kept by reference. CORRUPT: it does not continue those before it. */
 KV_MUST_CHECK enum status node_staging_add(struct node_staging *staging,
                                            const struct raft_persist *record);
+
+/* The same for a record of `segment`, in a log that ends in `last_segment`. A log may be long
+ * because it was kept for another replica, and all of that must not be in memory at once. So the
+ * record of an old checkpoint drops the entries before it, as pruning would have. */
+KV_MUST_CHECK enum status node_staging_add_from(struct node_staging *staging,
+                                                const struct raft_persist *record, uint64_t segment,
+                                                uint64_t last_segment);
 
 /* Restore an order that has seen nothing, not even if there is nothing (the member is blank then): from the checkpoint at `point` with the state that order_save gave there, or, if
  * point is NULL, from the beginning; then the entries behind it. CORRUPT: there are entries missing in between, or the

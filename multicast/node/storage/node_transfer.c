@@ -33,6 +33,29 @@ void node_transfer_forget(struct node_member *member)
     (void)file_unlink(NULL, member->image_path, NULL);
 }
 
+static bool is_being_received(const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config *config = raft_config(raft);
+    for (uint32_t i = 0; i < config->count; i++) {
+        struct raft_follower follower;
+        if (raft_follower(raft, config->members[i].node, &follower) && follower.receives_snapshot &&
+            follower.snapshot.value == member->image.index.value) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void node_transfer_look(const struct node *node, struct node_member *member)
+{
+    const kv_index index = member->image.index;
+    if (index.value != 0 && index.value != member->cut.last.value &&
+        (node->space.is_low || !is_being_received(member))) {
+        node_transfer_forget(member);
+    }
+}
+
 bool node_transfer_read(int file, const char *path, uint64_t offset, size_t size,
                         struct kv_buffer *ret)
 {
@@ -60,8 +83,7 @@ void node_transfer_send(struct node *node, struct node_member *member,
         return; /* of an image that was replaced: the member will say where it stands */
     }
     const uint64_t left = image->bytes - chunk->offset;
-    const size_t size =
-        left < KV_SNAPSHOT_CHUNK_BYTES_MAX ? (size_t)left : KV_SNAPSHOT_CHUNK_BYTES_MAX;
+    const size_t size = left < node->settings.chunk_bytes ? left : node->settings.chunk_bytes;
     if (!node_transfer_read(image->file, member->image_path, chunk->offset, size, &node->piece)) {
         drop_image(member);
         return;
@@ -93,6 +115,7 @@ void node_transfer_on_dumped(struct node *node, struct node_member *member, enum
     if (result != STATUS_OK) {
         node_complain(node, NODE_WARN, "group %u: cannot write a snapshot to %s (%s)",
                       (unsigned)member->group.value, member->image_path, status_text(result));
+        node_transfer_forget(member);
         return;
     }
     image->file = file;

@@ -2,7 +2,7 @@
 /* node_transfer: a member that lacks what others have dropped from their logs gets an image of a checkpoint. [Raft thesis 5]
  *
  * 1. The leader's raft wants pieces sent. An image of the last checkpoint is written into a file, by the writer, and pieces are read
- *    from it. One piece is under way to a member at a time, so nothing else starves.
+ *    from it. The image outlasts later checkpoints for as long as a member is receiving it.
  * 2. The member collects pieces in a file. It is the file that is complete or not: after a restart, of either side, a piece of the same image
  *    finds the file and says how much is there already.
  * 3. The whole becomes a checkpoint beside the own one, checked by digest on the way, while the member goes on. Then the member
@@ -17,7 +17,7 @@
 struct node;
 struct node_member;
 
-/* An image of the own last checkpoint. Zero: none. */
+/* An image of an own checkpoint. Zero: none. */
 struct node_image {
     kv_index index; /* of the checkpoint; 0: there is no image */
     kv_index next;  /* of the one that is being written */
@@ -59,7 +59,10 @@ enum status node_transfer_prepare(struct node_member *member);
 void node_transfer_on_dumped(struct node *node, struct node_member *member, enum status result);
 void node_transfer_on_prepared(struct node *node, struct node_member *member, enum status result);
 
-/* The own image is of a checkpoint that is not the last one any more. */
+/* Every 100 ms: remove an image that is neither of the last checkpoint nor of use to anybody. */
+void node_transfer_look(const struct node *node, struct node_member *member);
+
+/* Remove the own image. */
 void node_transfer_forget(struct node_member *member);
 
 void node_transfer_close(struct node_member *member);

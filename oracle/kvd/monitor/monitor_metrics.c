@@ -19,6 +19,7 @@
     X("kv_log_held_bytes", facts->log_held_bytes, "Log bytes not yet covered by checkpoints.")     \
     X("kv_log_held_max_bytes", facts->log_held_bytes_max,                                          \
       "Log size above which writes are rejected.")                                                 \
+    X("kv_log_kept_bytes", facts->log_kept_bytes, "Log on disk that is kept for other replicas.")  \
     X("kv_network_received_bytes_total", facts->received_bytes,                                    \
       "Bytes received from clients and nodes.")                                                    \
     X("kv_network_sent_bytes_total", facts->sent_bytes, "Bytes sent to clients and nodes.")        \
@@ -64,6 +65,12 @@
     X("kv_group_snapshots_evicted_total", member->view_limit_drops,                                \
       "Snapshots dropped at the limit on their number or memory.")                                 \
     X("kv_group_buckets", member->buckets, "Hash buckets assigned to this partition.")
+
+/* Only for peers whose replicas are behind, in groups that this node leads. */
+#define CATCH_UP_METRICS(X)                                                                        \
+    X("kv_catch_up_done_bytes", done_bytes, "Bytes that a recovering peer has received.")          \
+    X("kv_catch_up_left_bytes", left_bytes, "Bytes that a recovering peer still lacks.")           \
+    X("kv_catch_up_bytes_per_second", bytes_per_second, "Rate at which a peer recovers.")
 
 #define LABELS_BYTES 96
 
@@ -182,6 +189,20 @@ static void write_problems(const struct node_facts *facts, FILE *out)
     }
 }
 
+static void write_catch_up(const struct node_facts *facts, FILE *out)
+{
+#define X(name, field, help)                                                                       \
+    write_head(out, name, "gauge", help);                                                          \
+    for (unsigned peer = 1; peer <= KV_NODES_MAX; peer++) {                                        \
+        if (facts->catch_up[peer].node.value != 0) {                                               \
+            fprintf(out, "%s{peer=\"%u\"} %" PRIu64 "\n", name, peer,                              \
+                    facts->catch_up[peer].field);                                                  \
+        }                                                                                          \
+    }
+    CATCH_UP_METRICS(X)
+#undef X
+}
+
 static void write_facts(const struct monitor *monitor, const struct node_facts *facts, FILE *out)
 {
     /* What is left of a text is quoted in JSON as in a label. */
@@ -193,6 +214,7 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
     json_decref(cluster);
     fputs("} 1\n", out);
     write_problems(facts, out);
+    write_catch_up(facts, out);
 #define X(name, number, help) write_number(out, name, (double)(number), help);
     NODE_METRICS(X)
 #undef X

@@ -119,7 +119,8 @@ static enum status identify(struct salvage *salvage, struct source *source)
     return STATUS_OK;
 }
 
-static enum status stage(struct source *source, const struct log_record *record)
+static enum status stage(struct source *source, const struct log *log,
+                         const struct log_record *record)
 {
     struct raft_persist persist;
     if (record->group.value >= KV_GROUPS_MAX || !kv_group_set_has(source->hosted, record->group)) {
@@ -131,7 +132,9 @@ static enum status stage(struct source *source, const struct log_record *record)
         return STATUS_OK;
     }
     enum status status = node_record_decode(record, &persist);
-    status = status == STATUS_OK ? node_staging_add(staging, &persist) : status;
+    if (status == STATUS_OK) {
+        status = node_staging_add_from(staging, &persist, record->segment, log_segment_now(log));
+    }
     if (persist.entry != NULL) {
         wire_entry_drop(&persist.entry);
     }
@@ -149,7 +152,7 @@ static enum status read_log(struct salvage *salvage, struct source *source)
     while (status == STATUS_OK) {
         struct log_record record;
         status = log_next(log, &record, &error);
-        status = status == STATUS_OK ? stage(source, &record) : status;
+        status = status == STATUS_OK ? stage(source, log, &record) : status;
     }
     log_close(&log);
     if (status == STATUS_END) {

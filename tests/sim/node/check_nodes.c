@@ -90,6 +90,42 @@ void check_nodes_turned(const struct host *host)
     }
 }
 
+static uint64_t noted_commits[KV_GROUPS_MAX];
+
+void check_nodes_note_commits(void)
+{
+    memset(noted_commits, 0, sizeof noted_commits);
+    EACH_HOST(host)
+    {
+        for (uint32_t i = 0; host->open != NULL && i < host->open->member_count; i++) {
+            const struct node_member *member = &host->open->members[i];
+            const uint64_t commit = raft_commit(order_raft(member->order)).value;
+            uint64_t *noted = &noted_commits[member->group.value];
+            *noted = commit > *noted ? commit : *noted;
+        }
+    }
+}
+
+void check_nodes_have_caught_up(void)
+{
+    EACH_HOST(host)
+    {
+        for (uint32_t i = 0; host->open != NULL && i < host->open->member_count; i++) {
+            const struct node_member *member = &host->open->members[i];
+            const kv_index last = raft_last(order_raft(member->order));
+            const struct wire_config *voters = &hosts_map()->members[member->group.value].config;
+            if (wire_config_find(voters, host->open->self) != NULL &&
+                last.value < noted_commits[member->group.value]) {
+                os_fail("health",
+                        "status says healthy, but node %u has group %u only up to %" PRIu64
+                        ", and %" PRIu64 " was committed before it started",
+                        (unsigned)host->node, (unsigned)member->group.value, last.value,
+                        noted_commits[member->group.value]);
+            }
+        }
+    }
+}
+
 /* ---- 2 ---- */
 
 static void raise_to(uint64_t *known, uint64_t value)

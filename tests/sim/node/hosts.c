@@ -40,6 +40,8 @@ OS_WRAP(node_open, enum status,
     small.memory_bytes = 8 * world.checkpoint_bytes;
     small.checkpoint_us = world.checkpoint_us;
     small.reserve_bytes = world.reserve_bytes;
+    small.chunk_bytes = world.chunk_bytes;
+    small.log_bytes_max = world.log_bytes_max;
     small.scrub_us = 4 * world.checkpoint_us;
     const enum status status = __real_node_open(&small, ret, error);
     own_host()->open = *ret;
@@ -70,6 +72,22 @@ OS_WRAP(node_writer_start, void,
     __real_node_writer_start(node, member, job);
     if (job == NODE_JOB_WRITE && node->failure == STATUS_OK) {
         check_nodes_on_checkpoint(own_host(), member->group, member->cut.point.index);
+    }
+}
+
+/* A run writes too little for its log to cost more than a snapshot. So in some worlds each
+ * checkpoint seems to be empty while the node decides what to keep. */
+OS_WRAP(node_keep_look, void, (struct node * node), (node))
+{
+    uint64_t free_bytes[KV_GROUPS_MAX] = {0};
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_compact *file = &node->members[i].compact;
+        free_bytes[i] = file->free_bytes;
+        file->free_bytes = world.keeps_little ? file->file_bytes : file->free_bytes;
+    }
+    __real_node_keep_look(node);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node->members[i].compact.free_bytes = free_bytes[i];
     }
 }
 
@@ -124,6 +142,13 @@ static void on_line(struct os_process *process, const char *line)
     }
     if (strstr(line, "is an old copy") != NULL && incarnations[host->node].went_back) {
         os_finish();
+    }
+    /* The product recovers from these by another snapshot, which would hide a bug. */
+    const bool may_be_torn = host->lost_power || host->machine->disk->errors > 0;
+    if (strstr(line, "cannot read the kept log") != NULL ||
+        (strstr(line, "discarded the snapshot") != NULL &&
+         strstr(line, status_text(STATUS_CORRUPT)) != NULL && !may_be_torn)) {
+        os_fail("transfer", "%s: %s", process->name, line);
     }
     if (strstr(line, "ALARM") != NULL && !world.mistaken && !host->suspect) {
         os_fail("alarm", "%s: %s", process->name, line);
@@ -281,6 +306,7 @@ void host_cut_power(struct host *host)
 {
     if (host->wanted) { /* else the operator may be at work there */
         host->machine->off = true;
+        host->lost_power = true;
         host_kill(host);
         disk_cut_power(host->machine->disk);
         host->machine->monotonic_base_us = os_spread(10 * OS_SECOND, 60 * OS_SECOND);

@@ -13,9 +13,6 @@
 
 #define TASKS_MAX 4
 
-/* How long a repaired cluster may take to become healthy, or to do what it was told. */
-#define HEAL_US (90 * OS_SECOND)
-
 /* Longer than links take to fail and groups to elect: status may be wrong until then. */
 #define NOTICE_US (8 * OS_SECOND)
 
@@ -76,7 +73,7 @@ void operator_insist(const char *command)
     operator_insist_or(command, KVCTL_EXIT_OK);
 }
 
-static bool is_healthy(void)
+bool operator_sees_health(void)
 {
     return os_join(operator_kvctl("status --timeout 1s")) == 0;
 }
@@ -85,7 +82,7 @@ void operator_await_health(void)
 {
     for (uint64_t tries = os_between(1, 6); tries > 0; tries--) {
         os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
-        if (is_healthy()) {
+        if (operator_sees_health()) {
             return;
         }
     }
@@ -158,14 +155,29 @@ static bool let_faults_rage(void)
     return true;
 }
 
+void operator_probe_without_one(void)
+{
+    struct host *host = hosts_any();
+    if (operator_redundancy(host) < 3) {
+        clients_probe();
+        return;
+    }
+    os_say("kills node %u, which status has allowed", (unsigned)host->node);
+    host->held_down++;
+    host_kill(host);
+    clients_probe();
+    host->held_down--;
+    hosts_look();
+}
+
 /* With some things broken: if status says healthy, everything has to work. */
 static bool audit_health(void)
 {
     os_sleep(os_spread(OS_SECOND, 4 * OS_SECOND));
     faults_set(FAULTS_FROZEN);
     os_sleep(NOTICE_US);
-    if (is_healthy()) {
-        clients_probe();
+    if (operator_sees_health()) {
+        operator_probe_without_one();
     }
     return true;
 }
@@ -364,7 +376,7 @@ static bool lose_needed_disk(void)
 static void judge_mistake(void)
 {
     os_sleep(2 * NOTICE_US);
-    if (is_healthy()) {
+    if (operator_sees_health()) {
         clients_finish();
         clients_verify(NULL);
     }
@@ -379,6 +391,7 @@ static const struct task {
 } tasks[] = {
     {"lets faults rage", let_faults_rage, 4},
     {"audits health", audit_health, 3},
+    {"lets a node come back", operator_await_return, 12},
     {"restarts all nodes", restart_all, 1},
     {"administers", administer, 2},
     {"manages a user", manage_user, 3},

@@ -7,6 +7,15 @@
 #include "client/format/exit_code.h"
 #include "tests/sim/node/world.h"
 
+/* How long a repaired cluster may take to become healthy, or to do what it was told. */
+#define HEAL_US (90 * OS_SECOND)
+
+/* Whether `kvctl status` exits with 0. */
+bool operator_sees_health(void);
+
+/* After that: clients are served, even without one node whose groups have three replicas or more. */
+void operator_probe_without_one(void);
+
 /* Start kvctl against the nodes that are enabled now. */
 struct os_process *operator_kvctl(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
@@ -40,5 +49,9 @@ bool operator_retire_partition(void);
 bool operator_back_up(void);
 bool operator_restore(void);
 bool operator_salvage(void);
+
+/* ---- operator_return.c ---- */
+
+bool operator_await_return(void);
 
 #endif

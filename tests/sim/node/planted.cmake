@@ -38,9 +38,24 @@ mutate(oracle/kvd/replica/state.c
    else { status = swap_directories(state); }
    if (status == STATUS_NO_SPACE")
 
-mutate(multicast/node/storage/node_checkpoint.c
-  "&member->retention, raft_snapshot_index(order_raft(member->order)));"
-  "&member->retention, PLANTED(PRUNE_AHEAD) ? member->cut.point.index : raft_snapshot_index(order_raft(member->order)));")
+mutate(multicast/node/storage/node_keep.c
+  "node_retention_first(&member->retention, member->keep.entries.floor);"
+  "node_retention_first(&member->retention, PLANTED(PRUNE_AHEAD) ? member->cut.point.index :
+     PLANTED(PRUNE_KEPT) ? raft_snapshot_index(order_raft(member->order)) : member->keep.entries.floor);")
+
+# Catching up (docs/catch-up.md). Both Raft and the driver check a chunk's offset.
+mutate(multicast/raft/raft_on_snapshot_chunk.c
+  "if (chunk->offset != raft->incoming.received) {"
+  "if (chunk->offset != raft->incoming.received && !PLANTED(CHUNK_OUT_OF_ORDER)) {")
+mutate(multicast/node/storage/node_transfer.c
+  "if (chunk->offset != incoming->received ||"
+  "if ((PLANTED(CHUNK_OUT_OF_ORDER) ? chunk->offset < incoming->received : chunk->offset != incoming->received) ||")
+mutate(multicast/node/storage/node_transfer.c
+  "memcmp(&head, wanted, sizeof head) != 0) {"
+  "(memcmp(&head, wanted, sizeof head) != 0 && !PLANTED(RESUME_OTHER_SNAPSHOT))) {")
+mutate(client/survey/recovery.c
+  "const bool old = is_old(status, place);"
+  "const bool old = is_old(status, place); if (PLANTED(LAG_IGNORED)) { recovery.groups.bits = 0; }")
 
 mutate(multicast/node/membership/node_origin.c
   ": node->origin.agreed && !node->door.shy;"

@@ -22,6 +22,10 @@
     X(FAILED_SYNC_RELEASES, "failed_sync_releases", 1000)                                          \
     X(CHECKPOINT_AHEAD, "checkpoint_ahead", 50)                                                    \
     X(PRUNE_AHEAD, "prune_ahead", 1000)                                                            \
+    X(PRUNE_KEPT, "prune_kept", 1000)                                                              \
+    X(CHUNK_OUT_OF_ORDER, "chunk_out_of_order", 1000)                                              \
+    X(RESUME_OTHER_SNAPSHOT, "resume_other_snapshot", 1000)                                        \
+    X(LAG_IGNORED, "lag_ignored", 1000)                                                            \
     X(BOOTSTRAP_AGAIN, "bootstrap_again", 1000)                                                    \
     X(MIXED_RESTORES, "mixed_restores", 1000)                                                      \
     X(CLIENT_STAYS, "client_stays", 1000)                                                          \

@@ -94,6 +94,9 @@ void world_run(void)
     world.checkpoint_bytes = os_spread(4 * KIB, 256 * KIB);
     world.checkpoint_us = os_spread(2 * OS_SECOND, 60 * OS_SECOND);
     world.reserve_bytes = os_spread(2048 * KIB, 16384 * KIB);
+    world.chunk_bytes = os_spread(256, 4 * KIB);
+    world.log_bytes_max = os_one_in(8) ? os_spread(1024 * KIB, 4096 * KIB) : 0;
+    world.keeps_little = os_one_in(2);
     world.workers = os_one_in(4) ? (uint32_t)os_between(1, 2) : 0;
     world.secure = world.level_held == 0 && os_one_in(4);
     world.procedures = os_one_in(5);

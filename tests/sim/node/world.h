@@ -37,6 +37,7 @@ struct host {
     struct node *open;      /* inside of that; NULL while it starts or reopens */
     uint64_t start_at;      /* not before */
     uint64_t disk_errors;   /* before this start */
+    bool lost_power;        /* ever, so that a snapshot which it was receiving may be torn */
     struct host_durable {   /* the highest that its disk has ever held */
         uint64_t term, index;
     } durable[KV_GROUPS_MAX];
@@ -46,10 +47,12 @@ extern struct world {
     uint32_t nodes, replicas, partitions; /* of the first cluster file */
     uint32_t level_held;                  /* 0: none */
     uint32_t drift_permille;              /* most that a monotonic clock is off */
-    uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes;
+    uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes, chunk_bytes;
+    uint64_t log_bytes_max; /* 0: the default */
     uint32_t workers;
-    bool secure;     /* all connections have certificates */
-    bool procedures; /* hosts have a file of them */
+    bool secure;       /* all connections have certificates */
+    bool keeps_little; /* nodes keep no log for absent replicas, so that snapshots are common */
+    bool procedures;   /* hosts have a file of them */
     struct os_machine machines[OS_MACHINES];
     struct host hosts[WORLD_HOSTS];
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
@@ -113,6 +116,11 @@ void hosts_forget_cluster(void);
 void check_nodes_opened(const struct host *host);
 void check_nodes_turned(const struct host *host);
 void check_nodes_forget(void);
+
+/* Note what is committed now. Later, every voter that runs must have that much of the log. */
+void check_nodes_note_commits(void);
+void check_nodes_have_caught_up(void);
+
 void check_nodes_on_durable(void *host, kv_slice file, size_t offset);
 void check_nodes_on_checkpoint(const struct host *host, kv_group_id group, kv_index index);
 void check_nodes_on_send(const struct host *host, kv_slice frame);

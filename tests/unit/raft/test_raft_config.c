@@ -214,6 +214,14 @@ static bool has_all(uint32_t node)
            raft_last(cluster_raft(&cluster, 1)).value;
 }
 
+static bool is_far_behind(uint16_t node)
+{
+    const struct raft *leader = cluster_raft(&cluster, 1);
+    struct raft_follower follower;
+    assert_true(raft_follower(leader, (kv_node_id){node}, &follower));
+    return follower.match.value + KV_APPEND_ENTRIES_MAX <= raft_last(leader).value;
+}
+
 static void a_paced_learner_waits_for_new_entries_or_for_time(void **state)
 {
     (void)state;
@@ -226,14 +234,14 @@ static void a_paced_learner_waits_for_new_entries_or_for_time(void **state)
         assert_int_equal(cluster_change(&cluster, 1, &learner), STATUS_OK);
         cluster_run(&cluster, 2 * CLUSTER_HEARTBEAT_US);
         assert_int_equal(has_all(2), way == UNPACED);
-        assert_int_equal(raft_is_feeding_learner(cluster_raft(&cluster, 1)), way != UNPACED);
+        assert_int_equal(is_far_behind(2), way != UNPACED);
         if (way == BY_ENTRIES) {
             propose_and_settle(KV_APPEND_ENTRIES_MAX / 2);
         } else {
             cluster_run(&cluster, CLUSTER_ELECTION_US);
         }
         assert_true(has_all(2));
-        assert_false(raft_is_feeding_learner(cluster_raft(&cluster, 1)));
+        assert_false(is_far_behind(2));
         cluster_close(&cluster);
     }
 }

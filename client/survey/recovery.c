@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* recovery: see the header. */
+#include "client/survey/recovery.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "multicast/base/limits.h"
+
+/* Entries by which a replica of an old node may be behind: about a second of a busy group. */
+#define OLD_LAG_MAX 65536
+
+static bool is_old(const kv_cluster_status *status, uint32_t place)
+{
+    return strverscmp(kv_cluster_status_node_note(status, place, "version"), "0.4") < 0;
+}
+
+static bool is_far_behind(const kv_cluster_status *status, kv_member_status member)
+{
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status other = kv_cluster_status_member(status, i);
+        if (other.group == member.group && strcmp(other.role, "leader") == 0 &&
+            (member.last < other.checkpoint || member.last + OLD_LAG_MAX < other.commit)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The note has the groups in hexadecimal, and the bytes done, left, and per second. */
+static void add_report(struct recovery *recovery, const char *note)
+{
+    char *rest = NULL;
+    recovery->groups.bits |= strtoull(note, &rest, 16);
+    recovery->done_bytes += strtoull(rest, &rest, 10);
+    recovery->left_bytes += strtoull(rest, &rest, 10);
+    recovery->bytes_per_second += strtoull(rest, &rest, 10);
+    recovery->is_measured = true;
+}
+
+struct recovery recovery_of(const kv_cluster_status *status, uint32_t place)
+{
+    const kv_node_status node = kv_cluster_status_node(status, place);
+    struct recovery recovery = {0};
+    char name[sizeof "behind.4294967295"];
+    if (!node.reachable) {
+        return recovery;
+    }
+    recovery.groups.bits =
+        strtoull(kv_cluster_status_node_note(status, place, "recovering"), NULL, 16);
+    (void)snprintf(name, sizeof name, "behind.%u", node.node);
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const char *note = kv_cluster_status_node_note(status, i, name);
+        if (note[0] != '\0') {
+            add_report(&recovery, note);
+        }
+    }
+    const bool old = is_old(status, place);
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.node == node.node && member.group < KV_GROUPS_MAX &&
+            (strcmp(member.role, "learner") == 0 || (old && is_far_behind(status, member)))) {
+            recovery.groups.bits |= kv_group_set_of((kv_group_id){(uint16_t)member.group}).bits;
+        }
+    }
+    return recovery;
+}

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_catch_up: see the header. */
+#include "multicast/node/storage/node_catch_up.h"
+
+#include <inttypes.h>
+
+#include "multicast/base/clock.h"
+#include "multicast/node/node_internal.h"
+#include "multicast/wire/codec.h"
+
+/* Reads of the kept log in one turn, and the bytes of the file after which one ends: together a few
+ * milliseconds. */
+#define READS_PER_TURN_MAX 4
+#define READ_BYTES_MAX     (UINT64_C(2) * 1024 * 1024)
+
+/* New entries between two looks from which a group is busy. With fewer, catching up at full speed
+ * disturbs few clients. */
+#define BUSY_ENTRIES 100
+
+/* The rate is an average over about this time. */
+#define RATE_US 2000000
+
+struct raft_stock node_catch_up_stock(const struct node_member *member)
+{
+    const struct node_kept *kept = &member->keep.entries;
+    const kv_index base = raft_snapshot_index(order_raft(member->order));
+    return (struct raft_stock){.kept = base.value - kept->floor.value,
+                               .image = member->image.index,
+                               .image_bytes =
+                                   member->image.index.value == 0 ? 0 : member->image.bytes};
+}
+
+/* ---- Reading ---- */
+
+struct reading {
+    struct wire_entry *entries[KV_APPEND_ENTRIES_MAX];
+    uint32_t count;
+    kv_index next, last; /* the entries that are still wanted */
+    uint64_t bytes;      /* of the APPEND */
+    bool is_full;
+};
+
+static bool is_before(struct log_place a, struct log_place b)
+{
+    return a.segment != b.segment ? a.segment < b.segment : a.offset < b.offset;
+}
+
+static bool is_complete(const struct reading *reading)
+{
+    return reading->is_full || reading->count == KV_APPEND_ENTRIES_MAX ||
+           reading->next.value > reading->last.value;
+}
+
+/* Takes the entry if it is the next one, and not one that a later leader has replaced. */
+static void consider(const struct node_kept *kept, struct reading *reading,
+                     struct wire_entry *entry)
+{
+    if (entry->index.value != reading->next.value ||
+        entry->term.value != node_kept_term(kept, entry->index).value) {
+        return;
+    }
+    reading->bytes += entry->body_size + RAFT_ENTRY_OVERHEAD_BYTES;
+    reading->is_full = reading->count > 0 && reading->bytes > RAFT_CATCH_UP_BYTES_MAX;
+    if (!reading->is_full) {
+        reading->entries[reading->count++] = wire_entry_keep(entry);
+        reading->next.value++;
+    }
+}
+
+static void take_entries(const struct node_member *member, struct log_batch *batch,
+                         struct reading *reading)
+{
+    struct log_record record;
+    while (!is_complete(reading) && log_batch_next(batch, &record)) {
+        struct wire_entry *entry = NULL;
+        if (record.kind == LOG_RECORD_ENTRY && kv_group_equal(record.group, member->group) &&
+            wire_entry_decode(record.payload, &entry) == STATUS_OK) {
+            consider(&member->keep.entries, reading, entry);
+            wire_entry_drop(&entry);
+        }
+    }
+}
+
+static enum status read_entries(struct node *node, struct node_member *member,
+                                struct reading *reading, struct file_error *error)
+{
+    struct node_catch_up *catch_up = &member->catch_up;
+    const bool continues = catch_up->next.value == reading->next.value;
+    struct log_place place = continues ? catch_up->place : (struct log_place){0};
+    uint64_t read_bytes = 0;
+    if (node->replay.browser == NULL) {
+        node->replay.browser = log_browser_new(node->log);
+    }
+    node->replay.used = true;
+    while (!is_complete(reading) && (read_bytes < READ_BYTES_MAX || reading->count == 0)) {
+        const struct log_place mark = node_kept_mark(&member->keep.entries, reading->next)->place;
+        struct log_batch batch;
+        place = is_before(place, mark) ? mark : place; /* over the batches of other groups */
+        const enum status status = log_browse(node->replay.browser, place, &batch, error);
+        if (status != STATUS_OK) {
+            return status;
+        }
+        take_entries(member, &batch, reading);
+        read_bytes += batch.bytes;
+        place = is_complete(reading) ? place : batch.next;
+    }
+    catch_up->next = reading->next;
+    catch_up->place = place;
+    return STATUS_OK;
+}
+
+static void replay(struct node *node, struct node_member *member,
+                   const struct raft_replay_wanted *wanted)
+{
+    struct node_kept *kept = &member->keep.entries;
+    const kv_index base = raft_snapshot_index(order_raft(member->order));
+    struct reading reading = {.next = {wanted->previous.value + 1}, .last = base};
+    struct file_error error;
+    if (wanted->previous.value < kept->floor.value ||
+        (wanted->with_entries && node->replay.reads == READS_PER_TURN_MAX)) {
+        return; /* the next flush asks again, or knows better */
+    }
+    node->replay.reads += wanted->with_entries ? 1 : 0;
+    if (wanted->with_entries && read_entries(node, member, &reading, &error) != STATUS_OK) {
+        node_complain(node, NODE_WARN,
+                      "group %u: cannot read the kept log, so node %u gets a snapshot: %s",
+                      (unsigned)member->group.value, (unsigned)wanted->node.value, error.text);
+        node_kept_raise(kept, base);
+    } else {
+        const struct raft_replay answer = {wanted->node, wanted->previous,
+                                           node_kept_term(kept, wanted->previous), reading.count,
+                                           reading.entries};
+        (void)node_step_raft(node, member,
+                             (struct raft_event){.kind = RAFT_EVENT_REPLAY, .replay = &answer});
+    }
+    for (uint32_t i = 0; i < reading.count; i++) {
+        wire_entry_drop(&reading.entries[i]);
+    }
+}
+
+void node_catch_up_carry_out(struct node *node, struct node_member *member,
+                             const struct raft_effects *effects)
+{
+    for (uint32_t i = 0; i < effects->replay_wanted_count; i++) {
+        replay(node, member, &effects->replays_wanted[i]);
+    }
+    if (effects->catches_up) {
+        member->catch_up.continues = true;
+        node_links_note_crowds(node);
+    }
+}
+
+void node_catch_up_turn(struct node *node)
+{
+    node->replay.reads = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        if (member->catch_up.continues) {
+            member->catch_up.continues = false;
+            member->touched = true;
+        }
+    }
+}
+
+/* ---- Progress ---- */
+
+static uint64_t gain(uint64_t now, uint64_t before)
+{
+    return now > before ? now - before : 0;
+}
+
+static uint64_t snapshot_bytes(const struct node_member *member)
+{
+    return member->image.index.value != 0 ? member->image.bytes
+                                          : member->compact.file_bytes - member->compact.free_bytes;
+}
+
+static void measure(const struct node *node, const struct node_member *member, kv_node_id other,
+                    const struct raft_follower *follower, struct node_progress *progress)
+{
+    const struct node_kept *kept = &member->keep.entries;
+    struct node_catch_up_facts *facts = &progress->facts;
+    const kv_index has = follower->receives_snapshot ? follower->snapshot : follower->match;
+    const uint64_t log_bytes = node_kept_bytes_to(kept, has);
+    if (!kv_node_equal(facts->node, other)) {
+        *progress = (struct node_progress){.facts = {other, kv_group_set_of(member->group)},
+                                           .log_bytes = log_bytes,
+                                           .at = node->now};
+    }
+    const uint64_t gained = follower->receives_snapshot
+                                ? gain(follower->snapshot_offset, progress->snapshot_offset)
+                                : gain(log_bytes, progress->log_bytes);
+    const uint64_t took_us = node->now.us - progress->at.us;
+    const uint64_t past_us = facts->done_bytes == 0 ? 0 : RATE_US;
+    if (took_us > 0) {
+        facts->bytes_per_second =
+            (facts->bytes_per_second * past_us + gained * KV_US_PER_S) / (past_us + took_us);
+    }
+    facts->done_bytes += gained;
+    facts->left_bytes = kept->bytes - log_bytes;
+    if (follower->receives_snapshot) {
+        facts->left_bytes += gain(snapshot_bytes(member), follower->snapshot_offset);
+    }
+    progress->snapshot_offset = follower->snapshot_offset;
+    progress->log_bytes = log_bytes;
+    progress->at = node->now;
+}
+
+static void look_at_followers(const struct node *node, struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config *config = raft_config(raft);
+    for (uint32_t i = 0; i < KV_MEMBERS_MAX; i++) {
+        struct node_progress *progress = &member->catch_up.progress[i];
+        struct raft_follower follower;
+        if (i < config->count && raft_follower(raft, config->members[i].node, &follower) &&
+            follower.answers && follower.behind) {
+            measure(node, member, config->members[i].node, &follower, progress);
+        } else {
+            progress->facts.node = KV_NODE_NONE;
+        }
+    }
+}
+
+void node_catch_up_look(struct node *node)
+{
+    if (!node->replay.used) {
+        log_browser_destroy(&node->replay.browser);
+    }
+    node->replay.used = false;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        const kv_index last = raft_last(order_raft(member->order));
+        member->catch_up.paces = last.value >= member->catch_up.seen.value + BUSY_ENTRIES;
+        member->catch_up.seen = last;
+        look_at_followers(node, member);
+        node_transfer_look(node, member);
+    }
+}
+
+void node_catch_up_facts(const struct node *node, struct node_catch_up_facts ret[KV_NODES_MAX + 1])
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        for (uint32_t k = 0; k < KV_MEMBERS_MAX; k++) {
+            const struct node_catch_up_facts *facts = &node->members[i].catch_up.progress[k].facts;
+            struct node_catch_up_facts *sum = &ret[facts->node.value];
+            if (facts->node.value != 0) {
+                sum->node = facts->node;
+                sum->groups.bits |= facts->groups.bits;
+                sum->done_bytes += facts->done_bytes;
+                sum->left_bytes += facts->left_bytes;
+                sum->bytes_per_second += facts->bytes_per_second;
+            }
+        }
+    }
+}
+
+void node_catch_up_notes(const struct node *node, struct kv_buffer *ret)
+{
+    struct node_catch_up_facts all[KV_NODES_MAX + 1] = {0};
+    node_catch_up_facts(node, all);
+    for (const struct node_catch_up_facts *of = all; of <= all + KV_NODES_MAX; of++) {
+        if (of->node.value != 0) {
+            node_note(ret, "behind.%u=%" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
+                      (unsigned)of->node.value, of->groups.bits, of->done_bytes, of->left_bytes,
+                      of->bytes_per_second);
+        }
+    }
+}

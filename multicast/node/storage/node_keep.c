@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_keep: see the header. */
+#include "multicast/node/storage/node_keep.h"
+
+#include "multicast/node/node_internal.h"
+
+/* Marks in a segment: finding an entry reads at most that part of one, which is 1 MiB. */
+#define MARKS_PER_SEGMENT 64
+
+/* An unchanged report is repeated so often, for replicas that have restarted. */
+#define REPORT_US 2000000
+
+/* The groups share the log, so a few entries may hold on to many segments. Keeping and reading so
+ * many bytes of those counts as much as sending one. */
+#define SEGMENT_BYTES_PER_SENT_BYTE 16
+
+void node_keep_record(const struct node *node, struct node_member *member,
+                      const struct raft_persist *record, struct log_place place)
+{
+    struct node_kept *kept = &member->keep.entries;
+    const struct wire_entry *entry = record->entry;
+    switch (record->kind) {
+    case RAFT_PERSIST_HARD_STATE:
+        return;
+    case RAFT_PERSIST_ENTRY:
+        node_kept_add(kept,
+                      &(struct node_kept_entry){entry->index, entry->term,
+                                                entry->body_size + NODE_ENTRY_HEAD_BYTES, place},
+                      node->settings.segment_bytes / MARKS_PER_SEGMENT);
+        return;
+    case RAFT_PERSIST_SNAPSHOT:
+        if (!record->keeps_log) {
+            node_kept_reset(kept, record->point.index, record->point.term);
+        }
+        return;
+    }
+}
+
+/* ---- Reports ---- */
+
+void node_keep_on_report(struct node_member *member, const struct wire_message *message)
+{
+    const struct wire_append_reply *reply = &message->as.append_reply;
+    const struct wire_config *config = raft_config(order_raft(member->order));
+    for (uint32_t i = 0; i < config->count && reply->success; i++) {
+        if (kv_node_equal(config->members[i].node, message->from)) {
+            member->keep.reports[i] = (struct node_keep_report){message->from, reply->match};
+        }
+    }
+}
+
+static void send_report(struct node *node, struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config *config = raft_config(raft);
+    struct node_keep *keep = &member->keep;
+    const kv_index commit = raft_commit(raft);
+    const kv_index index = raft_durable(raft).value < commit.value ? raft_durable(raft) : commit;
+    const bool is_news = index.value != keep->told.value;
+    if (index.value == 0 || member->doubt.doubted ||
+        (!is_news && !kv_instant_reached(keep->tell_at, node->now))) {
+        return;
+    }
+    keep->told = index;
+    keep->tell_at = kv_instant_add(node->now, REPORT_US);
+    struct wire_message message = {
+        .kind = WIRE_MESSAGE_APPEND_REPLY, .group = member->group, .from = node->self};
+    message.as.append_reply = (struct wire_append_reply){.success = true, .match = index};
+    for (uint32_t i = 0; i < config->count; i++) {
+        message.to = config->members[i].node;
+        if (!kv_node_equal(message.to, node->self)) {
+            (void)!node_outbox_add(&node->outbox, &message, false); /* it is repeated */
+        }
+    }
+}
+
+/* ---- What others need ---- */
+
+/* The entries after `index`. */
+struct need {
+    kv_index index;
+    bool at_any_cost;
+};
+
+static const struct need no_need = {{UINT64_MAX}, false};
+
+/* Of the replica at this position in the configuration. Until it has reported, it needs all. It
+ * may have more than it reports, because a restart forgets what is committed. */
+static struct need need_of(const struct node_member *member, uint32_t position)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config_member *other = &raft_config(raft)->members[position];
+    const struct node_keep_report *report = &member->keep.reports[position];
+    struct need need = {kv_node_equal(report->node, other->node) ? report->index : (kv_index){0},
+                        false};
+    struct raft_follower follower;
+    if (raft_follower(raft, other->node, &follower)) {
+        if (follower.receives_snapshot) {
+            return follower.snapshot.value == 0
+                       ? no_need
+                       : (struct need){follower.snapshot, follower.answers};
+        }
+        /* A learner stops before an entry that it cannot execute, and only a snapshot helps it. */
+        if (!other->voter && follower.stalled) {
+            return no_need;
+        }
+        need.index = follower.match.value > need.index.value ? follower.match : need.index;
+        need.at_any_cost = follower.answers && follower.snapshot.value != 0;
+    }
+    return need;
+}
+
+/* ---- What it costs ---- */
+
+/* The first segment that holds an entry which no checkpoint covers. */
+static uint64_t first_for_checkpoints(const struct node *node)
+{
+    uint64_t first = log_segment_now(node->log);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        const uint64_t needed = node_retention_first(
+            &member->retention, raft_snapshot_index(order_raft(member->order)));
+        first = needed < first ? needed : first;
+    }
+    return first;
+}
+
+uint64_t node_keep_bytes(const struct node *node)
+{
+    const uint64_t needed = first_for_checkpoints(node);
+    const uint64_t first = log_segment_first_on_disk(node->log);
+    return needed > first ? (needed - first) * node->settings.segment_bytes : 0;
+}
+
+/* Segments, each the first of its kind. */
+struct room {
+    uint64_t needed;      /* by the checkpoints */
+    uint64_t usual;       /* that there is room for */
+    uint64_t at_any_cost; /* the same, for a replica that catches up from a snapshot */
+};
+
+static uint64_t excess(uint64_t bytes, uint64_t over)
+{
+    return bytes > over ? bytes - over : 0;
+}
+
+static uint64_t first_within(const struct node *node, uint64_t needed, uint64_t disk_bytes)
+{
+    const struct node_settings *settings = &node->settings;
+    const uint64_t needed_bytes =
+        (log_segment_now(node->log) - needed + 1) * settings->segment_bytes;
+    const uint64_t option_bytes = excess(settings->log_bytes_max, needed_bytes);
+    const uint64_t bytes = disk_bytes < option_bytes ? disk_bytes : option_bytes;
+    return excess(needed, bytes / settings->segment_bytes);
+}
+
+/* Usually the kept log leaves much of the disk to checkpoints and snapshots. But without its log a
+ * snapshot would have to be sent again, so that log may take all but the reserve. */
+static struct room room_of(const struct node *node)
+{
+    const uint64_t reserve = node->settings.reserve_bytes;
+    const uint64_t bytes = node->space.is_low ? 0 : node->space.free_bytes + node->space.kept_bytes;
+    const uint64_t needed = first_for_checkpoints(node);
+    return (struct room){.needed = needed,
+                         .usual = first_within(node, needed, excess(bytes, 2 * reserve) / 2),
+                         .at_any_cost =
+                             first_within(node, needed, excess(bytes, node_space_enough(reserve)))};
+}
+
+/* Whether the entries after `floor`, up to the checkpoint, cost at most as much as a snapshot. */
+static bool is_worthwhile(const struct node *node, const struct node_member *member, kv_index floor,
+                          uint64_t needed)
+{
+    const struct node_kept *kept = &member->keep.entries;
+    const kv_index base = raft_snapshot_index(order_raft(member->order));
+    const uint64_t segment = node_kept_mark(kept, (kv_index){floor.value + 1})->place.segment;
+    const uint64_t held = segment < needed ? (needed - segment) * node->settings.segment_bytes : 0;
+    const uint64_t sent = node_kept_bytes_to(kept, base) - node_kept_bytes_to(kept, floor);
+    return sent + held / SEGMENT_BYTES_PER_SENT_BYTE <=
+           member->compact.file_bytes - member->compact.free_bytes;
+}
+
+/* The floor that one other replica justifies; the checkpoint's index if it is not to be served. */
+static kv_index floor_for(const struct node *node, const struct node_member *member,
+                          struct need need, const struct room *room)
+{
+    const struct node_kept *kept = &member->keep.entries;
+    const kv_index base = raft_snapshot_index(order_raft(member->order));
+    const kv_index from = need.index.value > kept->floor.value ? need.index : kept->floor;
+    if (from.value >= base.value ||
+        (!need.at_any_cost && !is_worthwhile(node, member, from, room->needed))) {
+        return base;
+    }
+    const kv_index fits =
+        node_kept_floor_from(kept, need.at_any_cost ? room->at_any_cost : room->usual);
+    return fits.value > from.value ? fits : from;
+}
+
+static void raise_floor(const struct node *node, struct node_member *member,
+                        const struct room *room)
+{
+    const struct raft *raft = order_raft(member->order);
+    const struct wire_config *config = raft_config(raft);
+    kv_index floor = raft_snapshot_index(raft);
+    KV_ASSERT(member->keep.entries.floor.value <= floor.value); /* KL4 */
+    for (uint32_t i = 0; i < config->count; i++) {
+        if (!kv_node_equal(config->members[i].node, node->self)) {
+            const kv_index wanted = floor_for(node, member, need_of(member, i), room);
+            floor = wanted.value < floor.value ? wanted : floor;
+        }
+    }
+    node_kept_raise(&member->keep.entries, floor);
+}
+
+void node_keep_look(struct node *node)
+{
+    const struct room room = room_of(node);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        struct node_member *member = &node->members[i];
+        send_report(node, member);
+        /* Its effects may hold records that its entries here do not reflect yet. */
+        if (member->effects.raft.persist_count == 0) {
+            raise_floor(node, member, &room);
+        }
+    }
+}
+
+/* ---- Pruning ---- */
+
+static enum status append(struct node *node, const struct node_member *member,
+                          const struct raft_persist *persist)
+{
+    struct log_record record;
+    node_record_encode(persist, member->group, &node->record, &record);
+    return log_append(node->log, &record);
+}
+
+/* A hard state that stands in front is written again: the last one of each member is always behind it. */
+static enum status move_hard_state(struct node *node, struct node_member *member, uint64_t first)
+{
+    if (member->retention.hard_state >= first || member->retention.hard_state == 0) {
+        return STATUS_OK;
+    }
+    const struct raft *raft = order_raft(member->order);
+    node_retention_hard_state(&member->retention, log_segment_now(node->log));
+    return append(node, member,
+                  &(struct raft_persist){.kind = RAFT_PERSIST_HARD_STATE,
+                                         .term = raft_term(raft),
+                                         .vote = raft_vote(raft),
+                                         .roll = *raft_roll(raft)});
+}
+
+/* The first kept entry can be sent only with the term of the one before, whose record may be about
+ * to go. A SNAPSHOT record that keeps the log states that term, and older releases skip it. */
+static enum status anchor_floor(struct node *node, const struct node_member *member)
+{
+    const struct node_kept *kept = &member->keep.entries;
+    if (kept->floor.value == 0) {
+        return STATUS_OK;
+    }
+    return append(
+        node, member,
+        &(struct raft_persist){.kind = RAFT_PERSIST_SNAPSHOT,
+                               .point = {.index = kept->floor,
+                                         .term = kept->floor_term,
+                                         .config = *raft_config(order_raft(member->order))},
+                               .keeps_log = true});
+}
+
+void node_keep_prune(struct node *node)
+{
+    uint64_t first = log_segment_now(node->log);
+    if (first == log_segment_first(node->log) || node->failure != STATUS_OK) {
+        return;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        const struct node_member *member = &node->members[i];
+        if (raft_is_blank(order_raft(member->order))) {
+            return; /* the record that made it so must stay */
+        }
+        const uint64_t needed =
+            node_retention_first(&member->retention, member->keep.entries.floor); /* KL5 */
+        first = needed < first ? needed : first;
+    }
+    if (first <= log_segment_first(node->log)) {
+        return;
+    }
+    enum status status = STATUS_OK;
+    for (uint32_t i = 0; i < node->member_count && status == STATUS_OK; i++) {
+        status = move_hard_state(node, &node->members[i], first);
+        status = status == STATUS_OK ? anchor_floor(node, &node->members[i]) : status;
+    }
+    struct file_error error = {{0}};
+    if (status == STATUS_OK) {
+        status = log_give_up(node->log, first, &error);
+    }
+    if (status != STATUS_OK) {
+        node->failure = status;
+        node->failure_text = error;
+        return;
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node_retention_forget(&node->members[i].retention, first);
+    }
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_keep: how much log a node keeps on disk for other replicas. [docs/catch-up.md]
+ *
+ * 1. A replica keeps the entries that another one lacks, even when its checkpoint covers them.
+ *    Followers do so too, because they may be elected. So each replica reports to the others how
+ *    far it has the log. The report is an APPEND_REPLY of term 0, which every release ignores.
+ * 2. It gives up what would cost more to replay than a snapshot, unless a replica is catching up
+ *    from a snapshot right now.
+ * 3. The kept log yields to --log-mib-max and to the disk's reserve.
+ *
+ * Invariants. KL4 The floor is at most the checkpoint's index.
+ *             KL5 No segment is given up that holds an entry above the floor. */
+#ifndef KV_NODE_KEEP_H
+#define KV_NODE_KEEP_H
+
+#include "multicast/node/storage/node_kept.h"
+#include "multicast/raft/raft.h"
+
+struct node;
+struct node_member;
+
+/* Of one replica. Zero-initialise. */
+struct node_keep {
+    struct node_kept entries;
+    struct node_keep_report {
+        kv_node_id node; /* none: the slot is free */
+        kv_index index;  /* committed, and synced there */
+    } reports[KV_MEMBERS_MAX];
+    kv_index told; /* its own last report */
+    kv_instant tell_at;
+};
+
+/* A record of the replica stands at or after `place`: as it is appended, or read in recovery. */
+void node_keep_record(const struct node *node, struct node_member *member,
+                      const struct raft_persist *record, struct log_place place);
+
+/* Note another replica's report. */
+void node_keep_on_report(struct node_member *member, const struct wire_message *message);
+
+/* Send reports, and give up what need not or cannot be kept. Every 100 ms. */
+void node_keep_look(struct node *node);
+
+/* Bytes of the segments on disk that the checkpoints do not need. */
+uint64_t node_keep_bytes(const struct node *node);
+
+/* Once in a turn: give up the segments that nobody needs any more. */
+void node_keep_prune(struct node *node);
+
+#endif

@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* operator_return: a node comes back after an absence, over a link that is slow and breaks. As in
+ * the manual's upgrade, the operator goes on to the next node as soon as status allows it. */
+#include "multicast/node/node_internal.h"
+#include "tests/sim/node/network.h"
+#include "tests/sim/node/operator.h"
+
+/* How long the operator waits for a snapshot to interrupt, and how closely it looks. */
+#define TRANSFER_US (4 * OS_SECOND)
+#define LOOK_US     (2 * OS_MS)
+
+static void checkpoint(void)
+{
+    (void)os_join(operator_kvctl("checkpoint --timeout 3s"));
+}
+
+/* While it is away, the others may restart or fail. */
+static void leave(struct host *host)
+{
+    host_disable(host, os_one_in(2));
+    faults_set(os_one_in(2) ? FAULTS_RAGE : FAULTS_CALM);
+    os_sleep(os_spread(2 * OS_SECOND, 8 * OS_SECOND));
+    if (os_one_in(3)) {
+        struct host *other = hosts_any();
+        host_disable(other, os_one_in(2));
+        host_enable(other);
+    }
+    checkpoint();
+    faults_set(FAULTS_CALM);
+    os_sleep(OS_SECOND);
+}
+
+static bool is_receiving(const struct host *host)
+{
+    for (uint32_t i = 0; host->open != NULL && i < host->open->member_count; i++) {
+        const struct node_incoming *incoming = &host->open->members[i].incoming;
+        if (incoming->open && incoming->received > 0 && !incoming->preparing) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns whether a snapshot is now being received, or no longer, as `receiving` asks. */
+static bool await_transfer(const struct host *host, bool receiving)
+{
+    const uint64_t until = os.now + TRANSFER_US;
+    while (is_receiving(host) != receiving && os.now < until) {
+        os_sleep(LOOK_US);
+    }
+    return is_receiving(host) == receiving;
+}
+
+static void set_loss(const struct host *receiver, uint32_t permille)
+{
+    EACH_HOST(host)
+    {
+        if (host->open != NULL && host != receiver) {
+            net_server_fault(host->open->net, (kv_node_id){receiver->node},
+                             (struct net_fault){.drop_permille = permille});
+        }
+    }
+}
+
+/* Chunks are lost, and later ones arrive. */
+static void lose_chunks(const struct host *receiver)
+{
+    set_loss(receiver, (uint32_t)os_between(100, 500));
+    os_sleep(os_spread(50 * OS_MS, 500 * OS_MS));
+    set_loss(receiver, 0);
+    if (os_one_in(2)) {
+        network_reset(hosts_any()->machine->number);
+    }
+}
+
+/* The leader may have another snapshot to send when the node is back. */
+static void restart_late(struct host *host)
+{
+    host_disable(host, false);
+    os_sleep(OS_SECOND);
+    checkpoint();
+    os_sleep(2 * OS_SECOND);
+    host_enable(host);
+}
+
+/* Just after one of the renames that put the snapshot in its place. */
+static void cut_power_while_installing(struct host *host)
+{
+    const uint64_t until = os.now + 2 * TRANSFER_US;
+    (void)await_transfer(host, false);
+    for (uint64_t left = os_between(1, 3); left > 0; left--) {
+        (void)os_wait(&host->machine->disk->moments[DISK_AFTER_RENAME], until);
+    }
+    os_sleep(os_spread(1, 2 * host->machine->disk->sync_us));
+    host_cut_power(host);
+}
+
+static void interrupt_snapshot(struct host *host)
+{
+    if (!await_transfer(host, true)) {
+        return;
+    }
+    os_say("interrupts a snapshot for node %u", (unsigned)host->node);
+    switch (os_between(0, 2)) {
+    case 0:
+        lose_chunks(host);
+        return;
+    case 1:
+        restart_late(host);
+        return;
+    default:
+        cut_power_while_installing(host);
+    }
+}
+
+bool operator_await_return(void)
+{
+    struct host *host = hosts_any();
+    const uint32_t machine = host->machine->number;
+    if (operator_redundancy(host) < 3 || operator_redundancy(host) == UINT32_MAX) {
+        return false;
+    }
+    leave(host);
+    check_nodes_note_commits();
+    network.slow_us[machine] = os_spread(10 * OS_MS, 200 * OS_MS);
+    host_enable(host);
+    if (world.keeps_little) {
+        interrupt_snapshot(host);
+    }
+    const uint64_t until = os.now + HEAL_US;
+    while (!operator_sees_health()) {
+        if (os.now > until) {
+            os_fail("liveness", "node %u does not catch up", (unsigned)host->node);
+        }
+        os_sleep(os_spread(OS_MS, OS_SECOND));
+    }
+    check_nodes_have_caught_up();
+    network.slow_us[machine] = 0;
+    operator_probe_without_one();
+    return true;
+}
