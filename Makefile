@@ -80,7 +80,7 @@ fresh-debian-13: deps-ci ## the same on Debian 13
 	@tests/operate/fresh_debian.sh trixie $(THEN)
 
 lint: clang ## formatting, tidy rules, a build with clang, and clang-tidy
-	@for check in format size docs; do tests/tidy/check_$$check.sh || exit 1; done
+	@for check in format size docs; do tests/tidy/check_$$check.sh || [ $$? = 77 ] || exit 1; done
 	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang
 
 .PHONY: reference
@@ -106,6 +106,10 @@ calls: everything ## benchmark procedures in each mode, in isolation and on 3 no
 
 elastic: everything ## throughput while partitions are added and retired, a node is replaced and keys are rebalanced
 	@bench/scripts/elastic.sh $(BUILD)/bin
+
+.PHONY: catch-up
+catch-up: all ## what it costs when a node comes back, also over a link of 140 ms (root)
+	@bench/scripts/catch_up.sh $(BUILD)/bin
 
 scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
 	@bench/scripts/scaling.sh $(BUILD)/bin
