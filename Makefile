@@ -81,7 +81,7 @@ fresh-debian-13: deps-ci ## the same on Debian 13
 
 lint: clang ## formatting, tidy rules, a build with clang, and clang-tidy
 	@for check in format size docs; do tests/tidy/check_$$check.sh || [ $$? = 77 ] || exit 1; done
-	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang
+	@ANALYZER_NODES=225000 tests/tidy/check_clang_tidy.sh $(BUILD)/clang || [ $$? = 77 ]
 
 .PHONY: reference
 reference: all ## regenerate the tables in docs/reference from the code

@@ -9,6 +9,10 @@ if ! command -v clang-tidy >/dev/null; then
     echo "check_clang_tidy: clang-tidy is not installed" >&2
     exit 1
 fi
+if [[ "$(clang-tidy --version)" != *"version 14."* ]]; then
+    echo "check_clang_tidy: skipped; .clang-tidy selects the checks of version 14, and later versions add others"
+    exit 77
+fi
 
 . tests/tidy/files.sh
 new_files() { project_files "$1" | grep -vxFf tests/tidy/released_files.txt; }
