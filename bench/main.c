@@ -219,7 +219,9 @@ static int run_service(enum service_kind kind, int argc, char **argv)
     if (error[0] != '\0') {
         fprintf(stderr, "kvbench: %s\n", error);
     }
-    if (end != BENCH_END_UNAVAILABLE) {
+    if (end != BENCH_END_UNAVAILABLE && settings.html) {
+        page_write_application(stdout, service_result_json(&settings, &result));
+    } else if (end != BENCH_END_UNAVAILABLE) {
         service_report(stdout, &settings, &result);
     }
     if (end == BENCH_END_FAILURES) {

@@ -6,7 +6,9 @@
  * 2. A post appends to the timelines of the author and of all followers, in one transaction. Following adds to two numbers in one
  *    transaction. Who follows whom is kept here, in the graph.
  * 3. A user's post or follow waits for the one before it; one that is in doubt is his last. So posts of one author are in order,
- *    and in the end the numbers have to be those of the graph. */
+ *    and in the end the numbers have to be those of the graph.
+ * 4. --regroup replaces the graph but writes nothing, so each user keeps the difference
+ *    between the stored numbers and the graph's. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -47,6 +49,7 @@ struct user {
     uint32_t posts;            /* numbers that were given */
     struct chirper_post shown; /* the last one that was answered and is in his timeline */
     uint32_t doubt_following, doubt_followers; /* changes of his numbers that are in doubt */
+    int64_t extra_following, extra_followers;  /* the stored numbers minus those of the graph */
 };
 
 /* What a virtual client has asked. */
@@ -56,11 +59,13 @@ struct asked {
     kv_result *long_timeline; /* to be cut next; NULL: none */
     uint32_t *followers;      /* POST: whose timelines it goes to */
     uint32_t follower_count;
+    uint32_t regroups; /* FOLLOW, UNFOLLOW: how many there had been when it was sent */
 };
 
 struct chirper {
     struct chirper_graph graph;
     struct user *users;
+    uint8_t *homes; /* by user: the partition of the user's community, at the start */
     struct asked *asked;
     kv_step *steps;            /* scratch of a post */
     char (*names)[NAME_BYTES]; /* scratch of a command */
@@ -86,7 +91,7 @@ static kv_bytes key_of(const struct service *service, uint32_t user, int key, ch
 static void choose_ending(const struct service *service, uint32_t user, int key)
 {
     struct chirper *chirper = service->data;
-    const uint32_t wanted = user % chirper->graph.communities + 1;
+    const uint32_t wanted = chirper->homes[user];
 
     for (uint32_t ending = 0; ending < ENDINGS_MAX; ending++) {
         char name[NAME_BYTES];
@@ -151,8 +156,16 @@ static kv_status open_chirper(struct service *service)
         chirper->asked[i].followers =
             kv_alloc_zero(CHIRPER_FOLLOWERS_MAX + 1, sizeof *chirper->asked[i].followers);
     }
-    chirper_graph_init(&chirper->graph, settings->users, service->partitions,
-                       settings->locality_percent / 100, settings->follows, &service->prng);
+    const struct chirper_shape shape = {
+        .users = settings->users,
+        .communities = settings->communities > 0 ? settings->communities : service->partitions,
+        .skew = settings->skew,
+        .follows = settings->follows,
+        .locality = settings->locality_percent / 100,
+        .bot_share = settings->bot_percent / 100};
+    chirper_graph_init_shape(&chirper->graph, &shape, &service->prng);
+    chirper->homes = kv_alloc_zero(settings->users, sizeof *chirper->homes);
+    chirper_graph_place(&chirper->graph, service->partitions, chirper->homes);
     /* Where keys live is known from the first answer on. */
     status = service_insist(service, &(kv_op){.code = KV_OP_GET, .key = kv_bytes_of("chirper", 7)},
                             &result);
@@ -181,6 +194,7 @@ static void close_chirper(struct service *service)
     }
     chirper_graph_close(&chirper->graph);
     kv_free(chirper->users);
+    kv_free(chirper->homes);
     kv_free(chirper->asked);
     kv_free(chirper->steps);
     kv_free(chirper->names);
@@ -277,6 +291,7 @@ static kv_status begin_follow(struct service_player *player, uint32_t what)
     const kv_status status = kv_submit(service->client, &op, service_on_done, player);
 
     player->op = what;
+    asked->regroups = service->result->regroups;
     chirper->users[asked->user].following = status == KV_OK;
     return status;
 }
@@ -308,11 +323,35 @@ static bool choose_user(struct service_player *player, uint32_t what)
     return false;
 }
 
+/* Adds the numbers of the graph, times `sign`, to the users' differences. */
+static void add_graph_to_extras(struct chirper *chirper, int64_t sign)
+{
+    for (uint32_t user = 0; user < chirper->graph.users; user++) {
+        chirper->users[user].extra_following += sign * chirper->graph.following[user].count;
+        chirper->users[user].extra_followers += sign * chirper->graph.followers[user].count;
+    }
+}
+
+static void maybe_regroup(struct service *service, uint64_t now_us)
+{
+    struct chirper *chirper = service->data;
+    const uint64_t interval_ms = service->settings->regroup_ms;
+    const uint64_t due = interval_ms == 0 ? 0 : (now_us - service->begun_us) / 1000 / interval_ms;
+
+    if (due > service->result->regroups) {
+        add_graph_to_extras(chirper, 1);
+        chirper_graph_regroup(&chirper->graph, &service->prng);
+        add_graph_to_extras(chirper, -1);
+        service->result->regroups = (uint32_t)due;
+    }
+}
+
 static kv_status begin(struct service_player *player)
 {
     const uint64_t draw = kv_prng_below(&player->service->prng, 10000);
     uint32_t what = TIMELINE;
 
+    maybe_regroup(player->service, player->begun_us);
     if (asked_of(player)->long_timeline != NULL) {
         return begin_cut(player);
     }
@@ -374,7 +413,11 @@ static void note_follow(struct service_player *player, kv_status status)
     user->following = doubt;
     user->doubt_following += doubt;
     other->doubt_followers += doubt;
-    if (status == KV_OK && player->op == FOLLOW) {
+    if (status == KV_OK && asked->regroups != player->service->result->regroups) {
+        /* It changed the stored numbers, but its graph is gone. */
+        user->extra_following += player->op == FOLLOW ? 1 : -1;
+        other->extra_followers += player->op == FOLLOW ? 1 : -1;
+    } else if (status == KV_OK && player->op == FOLLOW) {
         chirper_graph_follow(&chirper->graph, asked->user, asked->other);
     } else if (status == KV_OK) {
         chirper_graph_unfollow(&chirper->graph, asked->user, asked->other);
@@ -406,8 +449,8 @@ static void check_number(struct service *service, uint32_t user, int key, kv_byt
     const struct chirper *chirper = service->data;
     const struct user *who = &chirper->users[user];
     const bool following = key == KEY_FOLLOWING;
-    const uint32_t known =
-        following ? chirper->graph.following[user].count : chirper->graph.followers[user].count;
+    const int64_t known = following ? chirper->graph.following[user].count + who->extra_following
+                                    : chirper->graph.followers[user].count + who->extra_followers;
     const uint32_t doubt = following ? who->doubt_following : who->doubt_followers;
     char text[16] = "";
     long number;
@@ -416,8 +459,8 @@ static void check_number(struct service *service, uint32_t user, int key, kv_byt
              value.size > 0 ? (const char *)value.data : "");
     number = strtol(text, NULL, 10);
     if (number + (long)doubt < (long)known || number > (long)known + (long)doubt) {
-        service_complain(service, "user %u %s %u, but the store says %s (%u in doubt)", user,
-                         following ? "follows" : "is followed by", known, text, doubt);
+        service_complain(service, "user %u %s %" PRId64 ", but the store says %s (%u in doubt)",
+                         user, following ? "follows" : "is followed by", known, text, doubt);
     }
 }
 

@@ -6,6 +6,8 @@
 #ifndef KV_BENCH_SERVICE_H
 #define KV_BENCH_SERVICE_H
 
+#include <jansson.h>
+
 #include "bench/load/options.h"
 #include "bench/load/run.h"
 #include "bench/load/series.h"
@@ -19,7 +21,13 @@
     X(USERS, "users", 'u', "N", CHIRPER, "users; default: 1000, at most 20000")                    \
     X(FOLLOWS, "follows", 0, "N", CHIRPER, "users that each user follows initially; default: 8")   \
     X(LOCALITY, "locality", 'l', "PERCENT", CHIRPER,                                               \
-      "percentage of followed users in the same partition; default: 90")                           \
+      "percentage of followed users in the same community; default: 90")                           \
+    X(COMMUNITIES, "communities", 0, "N", CHIRPER, "communities; default: one per partition")      \
+    X(SKEW, "skew", 0, "N", CHIRPER, "the largest community is N times the smallest; default: 1")  \
+    X(BOT, "bot", 0, "PERCENT", CHIRPER,                                                           \
+      "user 0 follows this share of all users: a hot key; default: 0")                             \
+    X(REGROUP, "regroup", 0, "TIME", CHIRPER,                                                      \
+      "change all communities at this interval; default: never")                                   \
     X(MULTI, "multi", 'm', "PERCENT", COUNTER,                                                     \
       "percentage of operations that increment two counters atomically; default: 10")              \
     X(SECONDS, "seconds", 's', "S", ALL, "duration of the run; default: 10")                       \
@@ -35,7 +43,7 @@
     X(ENDPOINTS, "endpoints", 0, "HOST:PORT,...", ALL,                                             \
       "nodes of the cluster; default: $KV_ENDPOINTS")                                              \
     X(CLUSTER, "cluster", 0, "PATH", ALL, "cluster file or its directory; default: $KV_CLUSTER")   \
-    X(OUTPUT, "output", 'o', "FORMAT", ALL, "plain (default) or json")                             \
+    X(OUTPUT, "output", 'o', "FORMAT", ALL, "plain (default), json or html")                       \
     X(PROGRESS, "progress", 0, NULL, ALL, "print progress on stderr every second")                 \
     X(HELP, "help", 'h', NULL, ALL, "print this help")
 
@@ -50,6 +58,8 @@ enum service_kind {
 #define SERVICE_SHOP_KEYS        20
 #define SERVICE_USERS_MAX        20000
 #define SERVICE_FOLLOWS_MAX      100
+#define SERVICE_SKEW_MAX         1000
+#define SERVICE_REGROUP_MS_MIN   1000 /* drawing a graph holds up all clients */
 #define SERVICE_CLIENTS_MAX      1000
 #define SERVICE_PREFIX_BYTES_MAX 40
 
@@ -57,6 +67,10 @@ struct service_settings {
     enum service_kind kind;
     uint32_t counters;
     uint32_t users, follows;
+    uint32_t communities; /* 0: one per partition */
+    uint32_t skew;
+    double bot_percent;
+    uint64_t regroup_ms; /* 0: never */
     bool scatter;
     double locality_percent;
     double multi_percent;
@@ -72,7 +86,7 @@ struct service_settings {
     uint64_t timeout_ms;
     const char *endpoints; /* borrowed from argv */
     const char *cluster;
-    bool json;
+    bool json, html;
     bool progress;
 };
 
@@ -86,12 +100,21 @@ void service_options_help(enum service_kind kind, FILE *out);
 
 #define SERVICE_VERDICT_BYTES 256
 
+/* The operations of one interval of the timeline that succeeded on known partitions, by kind. */
+struct service_interval {
+    uint64_t ok[SERVICE_OPS_MAX];
+    uint64_t partitions[SERVICE_OPS_MAX]; /* that they were on, added up */
+    uint64_t several;                     /* of all kinds: those on more than one */
+};
+
 struct service_result {
     const char *const *op_names; /* NULL behind the last */
     struct bench_series series[SERVICE_OPS_MAX];
     uint64_t partitions[SERVICE_OPS_MAX]; /* that operations were on, added up */
     uint64_t several[SERVICE_OPS_MAX];    /* operations on more than one */
     struct bench_timeline timeline;
+    struct service_interval intervals[BENCH_TIMELINE_MAX];
+    uint32_t regroups; /* how often the communities have changed */
     uint64_t runtime_us;
     struct bench_fault_result faults[BENCH_FAULTS_MAX];
     uint64_t in_doubt; /* operations whose outcome nobody was told */
@@ -158,6 +181,10 @@ enum bench_end service_run(const struct service_settings *settings, const char *
                            const char *cluster, const volatile sig_atomic_t *interrupt,
                            struct service_result *ret, char error[BENCH_RUN_ERROR_BYTES]);
 void service_result_close(struct service_result *result);
+
+/* Returns the result as a new JSON object, which the caller releases. */
+json_t *service_result_json(const struct service_settings *settings,
+                            const struct service_result *result);
 
 void service_report(FILE *out, const struct service_settings *settings,
                     const struct service_result *result);

@@ -39,6 +39,50 @@ static const char *set_shops(const char *text, struct service_settings *settings
     return sound ? NULL : "a number from 1 to 5000";
 }
 
+static const char *set_output(const char *text, struct service_settings *settings)
+{
+    settings->json = strcmp(text, "json") == 0;
+    settings->html = strcmp(text, "html") == 0;
+    return settings->json || settings->html || strcmp(text, "plain") == 0 ? NULL
+                                                                          : "plain, json or html";
+}
+
+/* The options that shape chirper's graph. */
+static const char *set_graph(enum service_option option, const char *text,
+                             struct service_settings *settings)
+{
+    if (option == SERVICE_OPTION_USERS) {
+        return bench_option_u32(text, 2, SERVICE_USERS_MAX, &settings->users)
+                   ? NULL
+                   : "a number from 2 to 20000";
+    }
+    if (option == SERVICE_OPTION_FOLLOWS) {
+        return bench_option_u32(text, 1, SERVICE_FOLLOWS_MAX, &settings->follows)
+                   ? NULL
+                   : "a number from 1 to 100";
+    }
+    if (option == SERVICE_OPTION_COMMUNITIES) {
+        return bench_option_u32(text, 1, SERVICE_USERS_MAX, &settings->communities)
+                   ? NULL
+                   : "a number from 1 to 20000";
+    }
+    if (option == SERVICE_OPTION_SKEW) {
+        return bench_option_u32(text, 1, SERVICE_SKEW_MAX, &settings->skew)
+                   ? NULL
+                   : "a number from 1 to 1000";
+    }
+    if (option == SERVICE_OPTION_REGROUP) {
+        return bench_parse_time(text, &settings->regroup_ms) &&
+                       settings->regroup_ms >= SERVICE_REGROUP_MS_MIN
+                   ? NULL
+                   : "a duration of at least 1s, with a unit, such as 90s";
+    }
+    KV_ASSERT(option == SERVICE_OPTION_LOCALITY || option == SERVICE_OPTION_BOT);
+    double *percent =
+        option == SERVICE_OPTION_BOT ? &settings->bot_percent : &settings->locality_percent;
+    return bench_parse_percent(text, percent) ? NULL : "a percentage: 0 to 100";
+}
+
 static const char *set(void *context, int option, const char *text)
 {
     struct parsing *parsing = context;
@@ -55,16 +99,13 @@ static const char *set(void *context, int option, const char *text)
         settings->scatter = true;
         return NULL;
     case SERVICE_OPTION_USERS:
-        return bench_option_u32(text, 2, SERVICE_USERS_MAX, &settings->users)
-                   ? NULL
-                   : "a number from 2 to 20000";
     case SERVICE_OPTION_FOLLOWS:
-        return bench_option_u32(text, 1, SERVICE_FOLLOWS_MAX, &settings->follows)
-                   ? NULL
-                   : "a number from 1 to 100";
     case SERVICE_OPTION_LOCALITY:
-        return bench_parse_percent(text, &settings->locality_percent) ? NULL
-                                                                      : "a percentage: 0 to 100";
+    case SERVICE_OPTION_COMMUNITIES:
+    case SERVICE_OPTION_SKEW:
+    case SERVICE_OPTION_BOT:
+    case SERVICE_OPTION_REGROUP:
+        return set_graph((enum service_option)option, text, settings);
     case SERVICE_OPTION_MULTI:
         return bench_parse_percent(text, &settings->multi_percent) ? NULL
                                                                    : "a percentage: 0 to 100";
@@ -99,8 +140,7 @@ static const char *set(void *context, int option, const char *text)
         settings->cluster = text;
         return NULL;
     case SERVICE_OPTION_OUTPUT:
-        settings->json = strcmp(text, "json") == 0;
-        return settings->json || strcmp(text, "plain") == 0 ? NULL : "plain or json";
+        return set_output(text, settings);
     case SERVICE_OPTION_PROGRESS:
         settings->progress = true;
         return NULL;
@@ -126,6 +166,7 @@ bool service_options_parse(enum service_kind kind, int argc, char *const *argv,
                                            .counters = kind == SHOPS ? 200 * SERVICE_SHOP_KEYS : 64,
                                            .users = 1000,
                                            .follows = 8,
+                                           .skew = 1,
                                            .locality_percent = 90,
                                            .multi_percent = 10,
                                            .seconds = 10,

@@ -4,6 +4,7 @@
 #include <jansson.h>
 
 #include "bench/apps/service.h"
+#include "multicast/base/bytes.h"
 
 static double per(uint64_t part, uint64_t whole)
 {
@@ -83,6 +84,64 @@ static json_t *series_json(const struct bench_series *series, uint64_t partition
     return json;
 }
 
+/* Adds to an interval of the timeline how many partitions its operations were on. */
+static void set_partitions(json_t *json, const char *const *op_names,
+                           const struct service_interval *interval)
+{
+    json_t *partitions = json_object();
+    uint64_t ok = 0;
+
+    for (uint32_t i = 0; op_names[i] != NULL; i++) {
+        ok += interval->ok[i];
+        if (interval->ok[i] > 0) {
+            set(partitions, op_names[i], json_real(per(interval->partitions[i], interval->ok[i])));
+        }
+    }
+    set(json, "several_percent",
+        ok > 0 ? json_real(100 * per(interval->several, ok)) : json_null());
+    set(json, "partitions", partitions);
+}
+
+/* All kinds of operations together. */
+static void set_totals(json_t *json, const struct service_result *result)
+{
+    struct bench_series *all = kv_alloc_zero(1, sizeof *all);
+    uint64_t partitions = 0, several = 0;
+
+    for (uint32_t i = 0; result->op_names[i] != NULL; i++) {
+        bench_series_merge(all, &result->series[i]);
+        partitions += result->partitions[i];
+        several += result->several[i];
+    }
+    set(json, "all", series_json(all, partitions, several));
+    set(json, "failed", integer(all->failed.count));
+    kv_free(all);
+}
+
+/* The faults that were injected and the changes of communities. */
+static json_t *events_json(const struct service_settings *settings,
+                           const struct service_result *result)
+{
+    json_t *array = json_array();
+
+    for (uint32_t i = 0; i < settings->fault_count; i++) {
+        const struct bench_fault *fault = &settings->faults[i];
+
+        if (result->faults[i].done) {
+            json_t *what = json_sprintf("%s %u", bench_fault_name(fault->verb), fault->node);
+
+            (void)json_array_append_new(
+                array, json_pack("{so so}", "at_ms", integer(fault->at_ms), "what", what));
+        }
+    }
+    for (uint32_t i = 1; i <= result->regroups; i++) {
+        json_t *at_ms = integer(i * settings->regroup_ms);
+
+        (void)json_array_append_new(array, json_pack("{so ss}", "at_ms", at_ms, "what", "regroup"));
+    }
+    return array;
+}
+
 static json_t *timeline_json(const struct service_settings *settings,
                              const struct service_result *result)
 {
@@ -98,13 +157,14 @@ static json_t *timeline_json(const struct service_settings *settings,
         set(json, "p50_us", integer(bench_interval_quantile(interval, 5000)));
         set(json, "p99_us", integer(bench_interval_quantile(interval, 9900)));
         set(json, "max_us", integer(interval->max_us));
+        set_partitions(json, result->op_names, &result->intervals[i]);
         (void)json_array_append_new(array, json);
     }
     return array;
 }
 
-static void report_json(FILE *out, const struct service_settings *settings,
-                        const struct service_result *result)
+json_t *service_result_json(const struct service_settings *settings,
+                            const struct service_result *result)
 {
     json_t *json = json_object(), *operations = json_object();
     uint64_t done = 0;
@@ -123,6 +183,11 @@ static void report_json(FILE *out, const struct service_settings *settings,
     } else {
         set(json, "users", json_integer(settings->users));
         set(json, "locality_percent", json_real(settings->locality_percent));
+        set(json, "communities",
+            settings->communities > 0 ? integer(settings->communities) : json_null());
+        set(json, "skew", integer(settings->skew));
+        set(json, "bot_percent", json_real(settings->bot_percent));
+        set(json, "scatter", json_boolean(settings->scatter));
     }
     set(json, "clients", json_integer(settings->clients));
     set(json, "runtime_us", integer(result->runtime_us));
@@ -134,19 +199,28 @@ static void report_json(FILE *out, const struct service_settings *settings,
     set(json, "throughput", json_real(1e6 * per(done, result->runtime_us)));
     set(json, "by_operation", operations);
     set(json, "timeline", timeline_json(settings, result));
+    set(json, "events", events_json(settings, result));
+    set_totals(json, result);
     set(json, "in_doubt", integer(result->in_doubt));
     set(json, "correct", json_boolean(!result->wrong));
     set(json, "text", json_string(result->verdict));
     set(json, "client", json_loads(result->stats, 0, NULL));
-    json_dumpf(json, out, JSON_INDENT(2));
-    fputc('\n', out);
-    json_decref(json);
+    return json;
 }
 
 void service_report(FILE *out, const struct service_settings *settings,
                     const struct service_result *result)
 {
-    (settings->json ? report_json : report_plain)(out, settings, result);
+    json_t *json;
+
+    if (!settings->json) {
+        report_plain(out, settings, result);
+        return;
+    }
+    json = service_result_json(settings, result);
+    json_dumpf(json, out, JSON_INDENT(2));
+    fputc('\n', out);
+    json_decref(json);
 }
 
 void service_result_close(struct service_result *result)

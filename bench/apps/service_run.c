@@ -50,6 +50,17 @@ kv_status service_insist(struct service *service, const kv_op *op, kv_result **r
     }
 }
 
+static void count_partitions(struct service_result *all, uint64_t interval, uint32_t op,
+                             uint32_t partitions)
+{
+    struct service_interval *counts =
+        &all->intervals[interval < BENCH_TIMELINE_MAX ? interval : BENCH_TIMELINE_MAX - 1];
+
+    counts->ok[op]++;
+    counts->partitions[op] += partitions;
+    counts->several += partitions > 1;
+}
+
 void service_on_done(void *context, kv_status status, kv_result *result)
 {
     struct service_player *player = context;
@@ -65,6 +76,11 @@ void service_on_done(void *context, kv_status status, kv_result *result)
     bench_series_add(&all->series[player->op], outcome, now - player->begun_us);
     bench_timeline_add(&all->timeline, (now - service->begun_us) / interval_us,
                        outcome != BENCH_OUTCOME_OK, now - player->begun_us);
+    /* The client does not learn the partitions of a command that the oracle ran for it. */
+    if (outcome == BENCH_OUTCOME_OK && kv_result_partitions(result) > 0) {
+        count_partitions(all, (now - service->begun_us) / interval_us, player->op,
+                         kv_result_partitions(result));
+    }
     all->partitions[player->op] += kv_result_partitions(result);
     all->several[player->op] += kv_result_partitions(result) > 1;
     all->in_doubt += kv_status_in_doubt(status) ? 1 : 0;

@@ -179,6 +179,17 @@ static void add_faults(struct plot *plot, const json_t *result)
     }
 }
 
+static void add_events(struct plot *plot, const json_t *result)
+{
+    const json_t *events = value_at(result, "run.events"), *event;
+    size_t i;
+
+    json_array_foreach(events, i, event)
+    {
+        plot_mark_add(plot, number_at(event, "at_ms") / 1e3, text_at(event, "what"));
+    }
+}
+
 /* A figure of the timeline. The last interval has the stragglers only, if there are others. */
 static void draw_timeline(FILE *out, const struct group *groups, size_t count, const char *title,
                           const char *figure, const char *label, enum plot_axis axis)
@@ -196,12 +207,14 @@ static void draw_timeline(FILE *out, const struct group *groups, size_t count, c
 
         json_array_foreach(timeline, k, interval)
         {
-            if (line != NULL && (k + 1 < size || size == 1)) {
+            if (line != NULL && (k + 1 < size || size == 1) &&
+                json_is_number(value_at(interval, figure))) {
                 plot_point_add(line, number_at(interval, "second"),
                                number_at(interval, figure) / (rate ? length : 1));
             }
         }
         add_faults(&plot, groups[i].middle);
+        add_events(&plot, groups[i].middle);
     }
     plot_write(out, &plot);
     plot_close(&plot);
@@ -293,6 +306,10 @@ static void draw_facet(FILE *out, const struct group *groups, size_t count)
     }
     draw_curves(out, groups, count, "Latency by percentile");
     draw_timeline(out, groups, count, "Throughput over time", "operations", "operations/s",
+                  PLOT_LINEAR);
+    draw_timeline(out, groups, count, "Commands that span partitions", "several_percent",
+                  "% of all commands", PLOT_LINEAR);
+    draw_timeline(out, groups, count, "Partitions per post", "partitions.post", "partitions",
                   PLOT_LINEAR);
     draw_timeline(out, groups, count, "Latency over time", "p99_us", "99th percentile, us",
                   PLOT_LOG);
@@ -402,6 +419,40 @@ void page_write(FILE *out, json_t *const *results, const char *const *names, siz
     kv_free(page.groups);
 }
 
+/* Gives the result of an application the form of a run. Anything else, also NULL, is returned as it
+ * is. It takes over the reference, and returns one. */
+static json_t *page_result_of(json_t *result)
+{
+    static const char *const copied[] = {
+        "clients", "users", "locality_percent", "communities",  "skew", "bot_percent",
+        "scatter", "shops", "counters",         "multi_percent"};
+    json_t *settings;
+
+    if (value_at(result, "run") != NULL || value_at(result, "all") == NULL ||
+        value_at(result, "throughput") == NULL) {
+        return result;
+    }
+    settings = json_pack("{ss ss ss}", "driver", "kv", "workload", text_at(result, "tool"), "loop",
+                         "closed");
+    for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++) {
+        json_t *value = json_object_get(result, copied[i]);
+
+        if (value != NULL) {
+            (void)json_object_set(settings, copied[i], value);
+        }
+    }
+    return json_pack("{so so}", "settings", settings, "run", result);
+}
+
+void page_write_application(FILE *out, json_t *result)
+{
+    static const char *const names[] = {"this run"};
+    json_t *run = page_result_of(result);
+
+    page_write(out, &run, names, 1);
+    json_decref(run);
+}
+
 int page_main(int argc, char **argv)
 {
     json_t *results[PAGE_RESULTS_MAX];
@@ -412,14 +463,15 @@ int page_main(int argc, char **argv)
     json_set_alloc_funcs(kv_alloc, kv_free);
     if (argc < 2 || argc - 1 > PAGE_RESULTS_MAX || argv[1][0] == '-') {
         fputs("usage: kvbench report FILE... >PAGE.html\n"
-              "Writes one HTML page with plots from up to 1000 results of kvbench run -o json.\n",
+              "Writes one HTML page with plots from up to 1000 results of kvbench run -o json,\n"
+              "or of kvbench chirper, shops or counter -o json.\n",
               stderr);
         return BENCH_END_USAGE;
     }
     for (; end == BENCH_END_OK && count < (size_t)argc - 1; count++) {
         json_error_t error;
 
-        results[count] = json_load_file(names[count], 0, &error);
+        results[count] = page_result_of(json_load_file(names[count], 0, &error));
         if (value_at(results[count], "run.throughput") == NULL) {
             fprintf(stderr, "kvbench: %s is not a result of kvbench run -o json: %s\n",
                     names[count], results[count] == NULL ? error.text : "it contains no run");

@@ -15,6 +15,9 @@
 /* results: objects, borrowed; names: of the files, for those that have no other. count >= 1. */
 void page_write(FILE *out, json_t *const *results, const char *const *names, size_t count);
 
+/* Writes the page of one result of an application, such as kvbench chirper, and releases it. */
+void page_write_application(FILE *out, json_t *result);
+
 /* kvbench report FILE...: read them and write the page to stdout. Exit status of kvbench. */
 int page_main(int argc, char **argv);
 

@@ -76,4 +76,11 @@ say "timelines are right while nodes are killed and started again"
 expect 0 kvbench chirper --users 30 --follows 4 --seconds 5 --timeout 10s --at 1s kill 2 --at 2s restart 2 -o json
 same "the timelines are right" true "$(jq .correct <<<"$out")"
 same "everything took place" true "$(jq '[.by_operation[].ok > 0] | all' <<<"$out")"
+
+say "and while the communities change; the result can be plotted"
+expect 0 kvbench chirper --users 60 --communities 5 --skew 3 --bot 50 --regroup 1s \
+    --seconds 2 --timeout 10s --prefix regroup: -o json
+same "the timelines are right" true "$(jq .correct <<<"$out")"
+expect 0 kvbench report <(echo "$out")
+has "the page" "kvbench chirper" "$out"
 done_

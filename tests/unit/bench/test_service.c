@@ -14,6 +14,7 @@
 #include "bench/apps/chirper_timeline.h"
 #include "bench/apps/counter_check.h"
 #include "bench/apps/service.h"
+#include "bench/report/page.h"
 
 static void counts_in_any_order_are_fine_if_each_has_its_own_sum(void **state)
 {
@@ -209,6 +210,53 @@ static void what_is_no_post_is_found(void **state)
     }
 }
 
+static void communities_can_be_unequal_and_stay_whole_where_they_fit(void **state)
+{
+    const struct chirper_shape shape = {.users = 1000, .communities = 20, .skew = 4, .follows = 8};
+    struct chirper_graph graph;
+    struct kv_prng prng;
+    uint8_t homes[1000];
+    uint32_t counts[5] = {0};
+
+    (void)state;
+    kv_prng_init(&prng, 1);
+    chirper_graph_init_shape(&graph, &shape, &prng);
+    assert_in_range(graph.by_community[0].size, 78, 82);
+    assert_in_range(graph.by_community[19].size, 19, 21);
+    chirper_graph_place(&graph, 4, homes);
+    for (uint32_t user = 0; user < shape.users; user++) {
+        const uint32_t first = graph.by_community[graph.community_of[user]].first;
+
+        assert_int_equal(homes[user], homes[graph.members[first]]);
+        counts[homes[user]]++;
+        assert_in_range(counts[homes[user]], 1, 275);
+    }
+    chirper_graph_close(&graph);
+}
+
+static void regrouping_changes_the_communities_and_keeps_the_bot(void **state)
+{
+    const struct chirper_shape shape = {
+        .users = 1000, .communities = 8, .skew = 1, .follows = 8, .locality = 1, .bot_share = 0.5};
+    struct chirper_graph graph;
+    struct kv_prng prng;
+    uint32_t stayed = 0;
+
+    (void)state;
+    kv_prng_init(&prng, 1);
+    chirper_graph_init_shape(&graph, &shape, &prng);
+    chirper_graph_regroup(&graph, &prng);
+    for (uint32_t user = 1; user < shape.users; user++) {
+        stayed += graph.community_of[user] == user % 8;
+        assert_int_equal(graph.following[user].count, 8);
+        assert_int_equal(graph.community_of[graph.following[user].users[0]],
+                         graph.community_of[user]);
+    }
+    assert_in_range(stayed, 80, 170);
+    assert_in_range(graph.following[0].count, 450, 560);
+    chirper_graph_close(&graph);
+}
+
 static struct service_settings settings;
 static char error[BENCH_ERROR_BYTES];
 
@@ -251,6 +299,48 @@ static void each_application_has_its_options(void **state)
     assert_string_equal(error, "--users \"1\": must be a number from 2 to 20000");
     assert_false(parse(SERVICE_CHIRPER, "now", &help));
     assert_string_equal(error, "unexpected argument \"now\"");
+}
+
+static void the_graph_has_options_and_older_abbreviations_still_work(void **state)
+{
+    bool help;
+
+    (void)state;
+    assert_true(parse(SERVICE_CHIRPER, "--communities 3 --skew 4 --bot 50 --regroup 90s", &help));
+    assert_int_equal(settings.communities, 3);
+    assert_int_equal(settings.skew, 4);
+    assert_true(settings.bot_percent == 50);
+    assert_int_equal(settings.regroup_ms, 90000);
+    assert_false(parse(SERVICE_CHIRPER, "--communities 0", &help));
+    assert_false(parse(SERVICE_CHIRPER, "--skew 0", &help));
+    assert_false(parse(SERVICE_CHIRPER, "--regroup 10ms", &help));
+    assert_true(parse(SERVICE_CHIRPER, "--sc --cli 2 --u 9 --f 2 --l 5 --h", &help));
+}
+
+static void the_page_plots_spanning_commands_and_throughput(void **state)
+{
+    static const char *const names[] = {"post", NULL};
+    static struct service_result result = {.op_names = names, .runtime_us = 3000000, .regroups = 1};
+    char *text = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&text, &size);
+    bool help;
+
+    (void)state;
+    assert_true(parse(SERVICE_CHIRPER, "--regroup 1s -o html", &help));
+    for (uint32_t second = 0; second < 3; second++) {
+        bench_timeline_add(&result.timeline, second, false, 100);
+        result.intervals[second] = (struct service_interval){{1}, {2}, 1};
+    }
+    assert_true(settings.html);
+    page_write_application(out, service_result_json(&settings, &result));
+    assert_int_equal(fclose(out), 0);
+    assert_non_null(strstr(text, "Throughput over time"));
+    assert_non_null(strstr(text, "Commands that span partitions"));
+    assert_non_null(strstr(text, "Partitions per post"));
+    assert_non_null(strstr(text, ">regroup<"));
+    free(text);
+    service_result_close(&result);
 }
 
 static void the_help_of_an_application_has_its_options_only(void **state)
@@ -311,6 +401,10 @@ int main(void)
         cmocka_unit_test(an_answered_post_has_to_be_there_unless_it_may_have_been_cut),
         cmocka_unit_test(what_is_no_post_is_found),
         cmocka_unit_test(each_application_has_its_options),
+        cmocka_unit_test(communities_can_be_unequal_and_stay_whole_where_they_fit),
+        cmocka_unit_test(regrouping_changes_the_communities_and_keeps_the_bot),
+        cmocka_unit_test(the_graph_has_options_and_older_abbreviations_still_work),
+        cmocka_unit_test(the_page_plots_spanning_commands_and_throughput),
         cmocka_unit_test(the_help_of_an_application_has_its_options_only),
         cmocka_unit_test(the_report_says_what_was_done_and_the_verdict),
     };
