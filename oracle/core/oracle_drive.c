@@ -14,9 +14,6 @@
 #define LOOK_PAUSE_US  1000
 #define ROUND_PAUSE_US 100000
 
-/* How long a plan is tried. */
-#define TRIAL_US 5000000
-
 /* [W4] Keys away from home beyond which the planner sends no more away: each has an entry here and a stub. */
 #define PLACED_MAX 1000000
 
@@ -80,14 +77,14 @@ void oracle_drive_moved(struct oracle_machine *machine, const struct wire_answer
     }
     placement_pace_end(&drive->pace, machine->context.id.sequence);
     drive->halvings -= drive->halvings > 0;
-    for (uint32_t i = 0; i < answer->place_count && drive->moving; i++) {
+    for (uint32_t i = 0; i < answer->place_count && drive->phase == ORACLE_DRIVE_MOVING; i++) {
         struct oracle_planned *planned = answer->places[i].verdict == WIRE_VERDICT_OK
                                              ? oracle_planner_key(&drive->planner, move->keys[i])
                                              : NULL;
         if (planned != NULL) {
             drive->told.moved++;
-            drive->told.moved_again += planned->moves > 0;
-            oracle_planned_moved(planned, move->target, drive->now);
+            drive->told.moved_again += planned->moved;
+            oracle_planner_moved(&drive->planner, planned, move->target, drive->now);
         }
     }
 }
@@ -146,7 +143,8 @@ void oracle_drive_hear(void *state, kv_slice hint)
            machine->directory.wanted.rebalance != WIRE_REBALANCE_OFF) {
         struct oracle_planned *keys[PLACEMENT_HINT_KEYS_MAX];
         uint32_t count = 0;
-        for (uint32_t left = wire_read_array(&reader, PLACEMENT_HINT_KEYS_MAX); left > 0; left--) {
+        const uint32_t sampled = wire_read_array(&reader, PLACEMENT_HINT_KEYS_MAX);
+        for (uint32_t i = 0; i < sampled; i++) {
             const kv_slice key = wire_read_bytes(&reader, KV_KEY_BYTES_MAX);
             keys[count] = key.size == 0 ? NULL : oracle_planner_key(&machine->drive.planner, key);
             if (keys[count] != NULL) {
@@ -154,7 +152,8 @@ void oracle_drive_hear(void *state, kv_slice hint)
             }
         }
         if (count > 1) {
-            oracle_planner_see(&machine->drive.planner, keys, count);
+            oracle_planner_see(&machine->drive.planner, keys, count,
+                               sampled == PLACEMENT_HINT_KEYS_MAX);
         }
     }
 }
@@ -179,41 +178,91 @@ static void find_planned(struct oracle_machine *machine)
     }
 }
 
-static void end_trial(struct oracle_drive *drive)
+static kv_group_set serving_partitions(const struct oracle_machine *machine)
+{
+    const struct wire_directory *directory = &machine->directory;
+    const kv_group_set groups = kv_group_set_up_to(directory->partitions);
+    const kv_group_set serving = {groups.bits & ~directory->wanted.retired.bits};
+    return kv_group_set_without(serving, KV_GROUP_ORACLE);
+}
+
+/* Returns whether the plan should be carried out. */
+static bool end_trial(struct oracle_drive *drive)
 {
     const struct oracle_trial *trial = &drive->planner.trial;
+    const enum oracle_plan_verdict verdict = oracle_planner_end_trial(&drive->planner);
+    const bool gains = verdict != ORACLE_PLAN_USELESS;
     struct oracle_rebalance *told = &drive->told;
-    const bool good = oracle_trial_is_good(trial);
     told->trials++;
     told->commands = trial->commands;
     told->crossing = trial->crossing;
-    told->crossing_after = good ? trial->crossing_after : trial->crossing;
-    told->planned = 0;
-    for (uint32_t i = 0; i < drive->planner.key_count && good; i++) {
-        told->planned += drive->planner.keys[i]->target != 0;
+    told->crossing_after = gains ? trial->crossing_after : trial->crossing;
+    told->planned = gains ? drive->planner.target_count : 0;
+    return verdict == ORACLE_PLAN_READY;
+}
+
+static void continue_plan(struct oracle_drive *drive)
+{
+    if (oracle_planner_work(&drive->planner)) {
+        drive->phase = ORACLE_DRIVE_TRYING;
+        drive->trial_until = kv_instant_add(drive->now, ORACLE_TRIAL_US);
     }
-    drive->moving = good;
-    drive->done = 0;
+}
+
+static void begin_plan(struct oracle_machine *machine)
+{
+    struct oracle_drive *drive = &machine->drive;
+    const kv_group_set serving = serving_partitions(machine);
+    if (serving.bits != 0) {
+        oracle_planner_begin(&drive->planner, serving, drive->now);
+    }
+    drive->phase = ORACLE_DRIVE_PLANNING;
+    continue_plan(drive);
+}
+
+/* Puts the next MOVE of the plan into machine->dispatch, or else begins the next plan. [W4] A plan
+ * is dropped if a partition was added or retired since it began. */
+static void continue_moves(struct oracle_machine *machine)
+{
+    if (machine->directory.wanted.rebalance == WIRE_REBALANCE_ON &&
+        machine->drive.planner.serving.bits == serving_partitions(machine).bits) {
+        find_planned(machine);
+    }
+    if (machine->dispatch.key_count == 0) {
+        begin_plan(machine);
+    }
 }
 
 static void rebalance(struct oracle_machine *machine)
 {
-    const struct wire_directory *directory = &machine->directory;
     struct oracle_drive *drive = &machine->drive;
-    if (!drive->moving) {
-        end_trial(drive);
+    switch (drive->phase) {
+    case ORACLE_DRIVE_TRYING:
+        if (end_trial(drive)) {
+            drive->phase = ORACLE_DRIVE_MOVING;
+            drive->done = 0;
+            continue_moves(machine);
+        } else {
+            begin_plan(machine);
+        }
+        return;
+    case ORACLE_DRIVE_MOVING:
+        continue_moves(machine);
+        return;
+    case ORACLE_DRIVE_PLANNING:
+        continue_plan(drive);
+        return;
     }
-    if (drive->moving && directory->wanted.rebalance == WIRE_REBALANCE_ON) {
-        find_planned(machine);
-    }
-    if (machine->dispatch.key_count == 0) {
-        const kv_group_set serving = {kv_group_set_up_to(directory->partitions).bits &
-                                      ~directory->wanted.retired.bits};
-        (void)oracle_planner_plan(&drive->planner, kv_group_set_without(serving, KV_GROUP_ORACLE),
-                                  drive->now);
-        drive->moving = false;
-        drive->trial_until = kv_instant_add(drive->now, TRIAL_US);
-    }
+    KV_UNREACHABLE();
+}
+
+/* The leader may go on emptying retired partitions, but a plan must not outlive `rebalance off`. */
+static void stop_planning(struct oracle_drive *drive)
+{
+    oracle_planner_clear(&drive->planner);
+    drive->phase = ORACLE_DRIVE_TRYING;
+    drive->trial_until = (kv_instant){0};
+    drive->told = (struct oracle_rebalance){0};
 }
 
 kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_instant now,
@@ -226,6 +275,9 @@ kv_instant oracle_drive(void *state, const struct wire_directory *copy, kv_insta
     if (copy == NULL || (!plans && !strays)) {
         oracle_drive_clear(drive);
         return KV_INSTANT_NEVER;
+    }
+    if (!plans) {
+        stop_planning(drive);
     }
     drive->now = now;
     if (placement_pace_waits(&drive->pace, now, /* gentle */ true)) {

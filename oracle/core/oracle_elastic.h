@@ -12,6 +12,13 @@ struct oracle_machine;
 /* Set in the entry of a placed key that the oracle has moved there, not a person [B6]. */
 #define ORACLE_PLACED_OWN 0x80u
 
+/* The planner's cycle. It begins with the trial of an empty plan, which is due at once. */
+enum oracle_drive_phase {
+    ORACLE_DRIVE_TRYING,   /* a plan is compared with new samples, until `trial_until` */
+    ORACLE_DRIVE_MOVING,   /* it is carried out */
+    ORACLE_DRIVE_PLANNING, /* the next one is made, a slice at a time */
+};
+
 /* What a member does as a leader. No part of the state. */
 struct oracle_drive {
     kv_instant now;
@@ -21,7 +28,7 @@ struct oracle_drive {
     struct kv_buffer next; /* key at which the search for those of retired partitions goes on */
     struct oracle_planner planner;
     kv_instant trial_until;
-    bool moving;   /* the plan is being carried out */
+    enum oracle_drive_phase phase;
     uint32_t done; /* keys of the planner that have no target any more */
     struct oracle_rebalance told;
 };

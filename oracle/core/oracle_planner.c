@@ -1,68 +1,74 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_planner: see the header.
+/* oracle_planner: the counts, the phases of a plan, and its trial.
  *
- * 1. The keys of the strongest pairs are joined into bunches, as long as a bunch stays small beside a partition.
- * 2. One bunch after the other goes where most of it and of its partners are, if there is room.
- * 3. Any counts have pairs that chance has made. So a plan is tried on the commands that come behind it, and only those decide. */
+ *   SAMPLING -> AGING_KEYS -> AGING_PAIRS -> DESCRIBING -> PARTITIONING -> TARGETING -> SAMPLING
+ *
+ * Samples are ignored while a plan is made, so the tables hold still between its slices. Any counts
+ * contain pairs that arose by chance, so a plan is judged only by the samples that follow it. */
 #include "oracle/core/oracle_planner.h"
 
 #include <string.h>
 
+#include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 
-/* What one sighting counts; each plan forgets a part of all counts, and what is below a quarter of one. */
-#define SIGHTING       256u
-#define FORGOTTEN_PART 20
+/* [W2] Each plan forgets this part of all counts, and drops what is less than COUNT_MIN. */
+#define FORGOTTEN_PART 8
+#define COUNT_MIN      (ORACLE_SAMPLE / 4)
 
-/* Strengths of pairs that are told apart, in halves of a sighting. */
-#define STRENGTHS 256u
+/* [W2] The workload has changed if a trial of at least so many commands needs this multiple of the
+ * visits that the last applied plan promised. The next plan then keeps a part of each count. */
+#define CHANGE_COMMANDS_MIN 100
+#define CHANGE_VISITS_MIN   1.25
+#define CHANGE_KEPT_PART    16
 
-/* [W2, W4] Bunches in a partition at least, and its load at most, in percent of the mean. */
-#define BUNCHES_MIN      8
-#define LOAD_PERCENT_MAX 115
-
-/* Of the keys of one command each is paired with so many of the next ones: work grows with the keys, not with their square. */
+/* Each key of a sample is paired with this many of the next ones, so that the work grows with the
+ * number of keys and not with its square. */
 #define PARTNERS_MAX 4
 
-/* [W3] After its first move; twice as long after each further one, so many times. */
+/* The work of one slice, in visits to a key or pair: about a millisecond. A visit that follows a
+ * pointer or probes a hash table costs more. */
+#define SLICE_COST_MAX 65536
+#define ENTRY_COST     8
+
+/* [W3] A plan must save one visit to a partition in this many commands, one in this many commands
+ * with a moving key, and this many standard deviations. */
+#define COMMANDS_PER_VISIT_MAX 100
+#define AFFECTED_PER_VISIT_MAX 4
+#define DEVIATIONS_MIN         5
+
+/* [W3] Plans are still improving while each gains more than this multiple of the previous one. */
+#define IMPROVEMENT_MIN 1.1
+
+/* [W3] A plan is decisive if it saves one visit in this many commands with a moving key. */
+#define AFFECTED_PER_VISIT_DECISIVE 2
+
+/* [W4] A plan that ends an overload need not gain, once so many plans in a row have seen one. The
+ * last of them aims only at balance, which moves few keys. It may add one visit for this many. */
+#define RELIEVING_PLANS_MIN 3
+#define VISITS_PER_LOSS_MIN 10
+
+/* [W3] The shortest rest of a key that has moved, and how often it can double. */
 #define REST_US            UINT64_C(60000000)
-#define REST_DOUBLINGS_MAX 10
+#define REST_DOUBLINGS_MAX 4
 
 #define SLOTS              ((size_t)2 * ORACLE_PLANNER_PAIRS_MAX)
 #define NONE               UINT32_MAX
-
-struct oracle_pair {
-    uint32_t keys[2]; /* ascending */
-    uint32_t count;
-};
-
-/* A key while a plan is made; the one that is its own `root` speaks for its bunch. */
-struct vertex {
-    uint32_t root;
-    uint32_t next; /* in the ring of its bunch */
-    uint32_t
-        first_end; /* of the pairs that lead out of the bunch: 2 * pair + which key is the other one */
-    uint64_t load; /* of the bunch */
-};
-
-struct plan {
-    struct oracle_planner *planner;
-    kv_group_set serving;
-    kv_instant now;
-    struct vertex *vertices;
-    uint32_t *next; /* of pairs of one strength; later, of ends */
-    uint64_t loads[KV_GROUPS_MAX];
-    uint64_t mean;
-};
 
 /* ---- Counting ---- */
 
 void oracle_planner_clear(struct oracle_planner *planner)
 {
+    struct oracle_planned *planned = planner->by_key;
     HASH_CLEAR(hh, planner->by_key);
-    for (uint32_t i = 0; i < planner->key_count; i++) {
-        kv_free(planner->keys[i]);
+    /* The array of keys has a gap while they are aged, but their list is always complete. */
+    while (planned != NULL) {
+        struct oracle_planned *next = planned->hh.next;
+        kv_free(planned);
+        planned = next;
     }
+    oracle_partitioner_destroy(&planner->partitioner);
+    kv_free(planner->renumbered);
     kv_free(planner->keys);
     kv_free(planner->pairs);
     kv_free(planner->slots);
@@ -72,6 +78,9 @@ void oracle_planner_clear(struct oracle_planner *planner)
 struct oracle_planned *oracle_planner_key(struct oracle_planner *planner, kv_slice key)
 {
     struct oracle_planned *planned = NULL;
+    if (planner->phase != ORACLE_PLANNER_SAMPLING) {
+        return NULL;
+    }
     HASH_FIND(hh, planner->by_key, key.data, key.size, planned);
     if (planned != NULL || planner->key_count == ORACLE_PLANNER_KEYS_MAX) {
         return planned;
@@ -89,6 +98,11 @@ struct oracle_planned *oracle_planner_key(struct oracle_planner *planner, kv_sli
     return planned;
 }
 
+static uint32_t add_saturating(uint32_t a, uint32_t b)
+{
+    return a > UINT32_MAX - b ? UINT32_MAX : a + b;
+}
+
 static void count_pair(struct oracle_planner *planner, uint32_t a, uint32_t b, uint32_t count)
 {
     const struct oracle_pair pair = {{a < b ? a : b, a < b ? b : a}, count};
@@ -97,7 +111,7 @@ static void count_pair(struct oracle_planner *planner, uint32_t a, uint32_t b, u
     for (; planner->slots[slot] != 0; slot = (slot + 1) % SLOTS) {
         struct oracle_pair *known = &planner->pairs[planner->slots[slot] - 1];
         if (memcmp(known->keys, pair.keys, sizeof pair.keys) == 0) {
-            known->count += count;
+            known->count = add_saturating(known->count, count);
             return;
         }
     }
@@ -107,211 +121,291 @@ static void count_pair(struct oracle_planner *planner, uint32_t a, uint32_t b, u
     }
 }
 
-static uint8_t place_after(const struct oracle_planned *planned)
+static void count_in_trial(struct oracle_trial *trial, struct oracle_planned *const *keys,
+                           uint32_t count)
 {
-    return planned->target != 0 ? planned->target : planned->owner;
-}
-
-void oracle_planner_see(struct oracle_planner *planner, struct oracle_planned *const *keys,
-                        uint32_t count)
-{
-    struct oracle_trial *trial = &planner->trial;
     kv_group_set before = {0};
     kv_group_set after = {0};
+    bool affected = false;
     for (uint32_t i = 0; i < count; i++) {
-        keys[i]->load += SIGHTING;
+        const bool moves = keys[i]->target != 0;
         before.bits |= UINT64_C(1) << keys[i]->owner;
-        after.bits |= UINT64_C(1) << place_after(keys[i]);
-        for (uint32_t j = i + 1; j < count && j <= i + PARTNERS_MAX; j++) {
-            count_pair(planner, keys[i]->number, keys[j]->number, SIGHTING);
-        }
+        after.bits |= UINT64_C(1) << (moves ? keys[i]->target : keys[i]->owner);
+        affected = affected || moves;
     }
     const int64_t saved = kv_group_set_count(before) - kv_group_set_count(after);
     trial->commands++;
+    trial->affected += affected;
     trial->crossing += kv_group_set_count(before) > 1;
     trial->crossing_after += kv_group_set_count(after) > 1;
+    trial->visits += (uint64_t)kv_group_set_count(before);
     trial->saved += saved;
     trial->squares += (uint64_t)(saved * saved);
 }
 
-/* A visit in a hundred commands, and five standard deviations. */
-bool oracle_trial_is_good(const struct oracle_trial *trial)
+void oracle_planner_see(struct oracle_planner *planner, struct oracle_planned *const *keys,
+                        uint32_t count, bool truncated)
 {
-    return trial->saved * 100 > (int64_t)trial->commands &&
-           (uint64_t)(trial->saved * trial->saved) > 25 * trial->squares;
-}
-
-void oracle_planned_moved(struct oracle_planned *planned, kv_group_id to, kv_instant now)
-{
-    planned->owner = (uint8_t)to.value;
-    planned->rests_until = kv_instant_add(now, REST_US << planned->moves);
-    planned->moves =
-        planned->moves < REST_DOUBLINGS_MAX ? (uint8_t)(planned->moves + 1) : planned->moves;
-}
-
-/* A table that is full keeps only what was seen twice. */
-static void forget(struct oracle_planner *planner, kv_instant now)
-{
-    const uint32_t keys = planner->key_count;
-    const uint32_t pairs = planner->pair_count;
-    const uint32_t least_load = keys == ORACLE_PLANNER_KEYS_MAX ? SIGHTING : SIGHTING / 4;
-    const uint32_t least_count = pairs == ORACLE_PLANNER_PAIRS_MAX ? SIGHTING : SIGHTING / 4;
-    uint32_t *numbers = kv_alloc_zero(keys, sizeof *numbers);
-    planner->key_count = planner->pair_count = 0;
-    for (uint32_t i = 0; i < keys && planner->by_key != NULL; i++) {
-        struct oracle_planned *planned = planner->keys[i];
-        planned->load -= planned->load / FORGOTTEN_PART;
-        planned->target = 0;
-        if (planned->load < least_load && kv_instant_reached(planned->rests_until, now)) {
-            numbers[i] = NONE;
-            HASH_DELETE(hh, planner->by_key, planned);
-            kv_free(planned);
-        } else {
-            numbers[i] = planned->number = planner->key_count++;
-            planner->keys[planned->number] = planned;
+    KV_ASSERT(planner->phase == ORACLE_PLANNER_SAMPLING);
+    for (uint32_t i = 0; i < count; i++) {
+        keys[i]->load = add_saturating(keys[i]->load, ORACLE_SAMPLE);
+        if (truncated) {
+            keys[i]->truncated_load = add_saturating(keys[i]->truncated_load, ORACLE_SAMPLE);
+        }
+        for (uint32_t j = i + 1; j < count && j <= i + PARTNERS_MAX; j++) {
+            count_pair(planner, keys[i]->number, keys[j]->number, ORACLE_SAMPLE);
         }
     }
-    memset(planner->slots, 0, SLOTS * sizeof *planner->slots);
-    for (uint32_t i = 0; i < pairs; i++) {
-        const struct oracle_pair pair = planner->pairs[i];
-        if (pair.count > least_count && numbers[pair.keys[0]] != NONE &&
-            numbers[pair.keys[1]] != NONE) {
-            count_pair(planner, numbers[pair.keys[0]], numbers[pair.keys[1]],
-                       pair.count - pair.count / FORGOTTEN_PART);
-        }
-    }
-    kv_free(numbers);
+    count_in_trial(&planner->trial, keys, count);
 }
 
-/* ---- Planning ---- */
+/* ---- Trials and rests ---- */
 
-static struct vertex *bunch_of(const struct plan *plan, uint32_t key)
+static bool is_worthwhile(const struct oracle_trial *trial)
 {
-    struct vertex *vertices = plan->vertices;
-    while (vertices[key].root != key) {
-        vertices[key].root = vertices[vertices[key].root].root;
-        key = vertices[key].root;
-    }
-    return &vertices[key];
+    const double saved = (double)trial->saved;
+    return saved * COMMANDS_PER_VISIT_MAX > (double)trial->commands &&
+           saved * AFFECTED_PER_VISIT_MAX > (double)trial->affected &&
+           saved * saved > DEVIATIONS_MIN * DEVIATIONS_MIN * (double)trial->squares;
 }
 
-static void join(const struct plan *plan, const struct oracle_pair *pair)
+static bool is_needed_for_balance(const struct oracle_planner *planner)
 {
-    struct vertex *a = bunch_of(plan, pair->keys[0]);
-    struct vertex *b = bunch_of(plan, pair->keys[1]);
-    if (a != b && a->load + b->load <= plan->mean / BUNCHES_MIN) {
-        const uint32_t next = a->next;
-        a->next = b->next;
-        b->next = next;
-        a->load += b->load;
-        b->root = a->root;
-    }
+    const struct oracle_trial *trial = &planner->trial;
+    return planner->relieving_plans >= RELIEVING_PLANS_MIN &&
+           -trial->saved * VISITS_PER_LOSS_MIN < (int64_t)trial->visits;
 }
 
-static void make_bunches(const struct plan *plan)
+static bool has_workload_changed(const struct oracle_planner *planner)
 {
-    const struct oracle_planner *planner = plan->planner;
-    uint32_t first[STRENGTHS];
-    memset(first, 0xff, sizeof first);
-    for (uint32_t i = 0; i < planner->pair_count; i++) {
-        const uint32_t halves = planner->pairs[i].count / (SIGHTING / 2);
-        const uint32_t strength = halves < STRENGTHS ? halves : STRENGTHS - 1;
-        plan->next[i] = first[strength];
-        first[strength] = i;
-    }
-    for (uint32_t strength = STRENGTHS - 1; strength >= 2;
-         strength--) { /* one sighting is less by now */
-        for (uint32_t i = first[strength]; i != NONE; i = plan->next[i]) {
-            join(plan, &planner->pairs[i]);
-        }
-    }
-    for (uint32_t end = 0; end < 2 * planner->pair_count; end++) {
-        const struct oracle_pair *pair = &planner->pairs[end / 2];
-        struct vertex *bunch = bunch_of(plan, pair->keys[1 - end % 2]);
-        if (bunch != bunch_of(plan, pair->keys[end % 2])) {
-            plan->next[end] = bunch->first_end;
-            bunch->first_end = end;
-        }
-    }
+    const struct oracle_trial *trial = &planner->trial;
+    const double promised = planner->promised_visits * (double)trial->commands;
+    return promised > 0 && trial->commands >= CHANGE_COMMANDS_MIN &&
+           (double)trial->visits > promised * CHANGE_VISITS_MIN;
 }
 
-static bool may_move(const struct plan *plan, const struct oracle_planned *planned)
+enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner)
 {
-    return !planned->fixed && kv_instant_reached(planned->rests_until, plan->now);
-}
-
-/* 0: nowhere is room. Keys that have to stay pull harder than those that would only like to. */
-static uint8_t best_partition(const struct plan *plan, const struct vertex *bunch)
-{
-    const struct oracle_planner *planner = plan->planner;
-    uint64_t pull[KV_GROUPS_MAX] = {0};
-    uint64_t there[KV_GROUPS_MAX] = {0};
-    uint32_t key = bunch->root;
-    uint8_t best = 0;
-    do {
-        const struct oracle_planned *planned = planner->keys[key];
-        there[planned->owner] += planned->load;
-        pull[planned->owner] += may_move(plan, planned) ? planned->load / 8 : planned->load;
-        key = plan->vertices[key].next;
-    } while (key != bunch->root);
-    for (uint32_t end = bunch->first_end; end != NONE; end = plan->next[end]) {
-        const struct oracle_pair *pair = &planner->pairs[end / 2];
-        pull[place_after(planner->keys[pair->keys[end % 2]])] += pair->count;
+    KV_ASSERT(planner->phase == ORACLE_PLANNER_SAMPLING);
+    const struct oracle_trial *trial = &planner->trial;
+    const double gain = (double)trial->saved / (double)(trial->commands + 1);
+    const bool improving = gain > planner->previous_gain * IMPROVEMENT_MIN;
+    planner->previous_gain = gain;
+    planner->outdated = has_workload_changed(planner);
+    if (planner->outdated) {
+        /* This happens once per applied plan, or a fluctuating workload would never be learned. */
+        planner->promised_visits = 0;
+        planner->previous_gain = 0;
+        return is_worthwhile(trial) ? ORACLE_PLAN_IMPROVING : ORACLE_PLAN_USELESS;
     }
-    for (kv_group_set left = plan->serving; left.bits != 0;) {
-        const uint8_t g = (uint8_t)kv_group_set_take(&left).value;
-        const uint64_t comes = bunch->load - there[g];
-        const bool room =
-            comes == 0 || 100 * (plan->loads[g] + comes) <= LOAD_PERCENT_MAX * plan->mean;
-        pull[g] += comes == 0 ? pull[g] / 2 + UINT64_C(3) * SIGHTING : 0; /* [W3] */
-        best = room && pull[g] > pull[best] ? g : best;
+    const bool worthwhile = is_worthwhile(trial);
+    if (!worthwhile && !is_needed_for_balance(planner)) {
+        return ORACLE_PLAN_USELESS;
     }
-    return best;
+    /* Keys rest after a move, so a hasty plan would keep a better one out. */
+    if (worthwhile && improving) {
+        return ORACLE_PLAN_IMPROVING;
+    }
+    planner->previous_gain = 0;
+    planner->relieving_plans = 0;
+    planner->promised_visits =
+        (double)((int64_t)trial->visits - trial->saved) / (double)trial->commands;
+    planner->decisive = trial->saved * AFFECTED_PER_VISIT_DECISIVE >= (int64_t)trial->affected;
+    return ORACLE_PLAN_READY;
 }
 
-static uint32_t place_bunch(struct plan *plan, const struct vertex *bunch)
+/* [W3] A key that keeps moving for small gains rests ever longer. A decisive plan shows that the
+ * workload has changed, and each minute that a key stayed beyond its rest undoes a doubling. */
+static uint8_t next_rest_doublings(const struct oracle_planner *planner,
+                                   const struct oracle_planned *planned, kv_instant now)
 {
-    const uint8_t best = best_partition(plan, bunch);
-    uint32_t key = bunch->root;
-    uint32_t moves = 0;
-    do {
-        struct oracle_planned *planned = plan->planner->keys[key];
-        if (best != 0 && planned->owner != best && may_move(plan, planned)) {
-            plan->loads[planned->owner] -= planned->load;
-            plan->loads[best] += planned->load;
-            planned->target = best;
-            moves++;
-        }
-        key = plan->vertices[key].next;
-    } while (key != bunch->root);
-    return moves;
-}
-
-uint32_t oracle_planner_plan(struct oracle_planner *planner, kv_group_set serving, kv_instant now)
-{
-    struct plan plan = {.planner = planner, .serving = serving, .now = now};
-    const int partitions = kv_group_set_count(serving);
-    uint32_t moves = 0;
-    planner->trial = (struct oracle_trial){0};
-    if (planner->key_count == 0 || partitions == 0) {
+    if (!planned->moved || planner->decisive) {
         return 0;
     }
-    forget(planner, now);
-    plan.vertices = kv_alloc_zero(planner->key_count + 1, sizeof *plan.vertices);
-    plan.next = kv_alloc_zero(planner->pair_count + 1, 2 * sizeof *plan.next);
-    for (uint32_t i = 0; i < planner->key_count; i++) {
-        const struct oracle_planned *planned = planner->keys[i];
-        plan.vertices[i] =
-            (struct vertex){.root = i, .next = i, .first_end = NONE, .load = planned->load};
-        plan.loads[planned->owner] += planned->load;
-        plan.mean += planned->load;
+    const bool rested = kv_instant_reached(planned->rests_until, now);
+    const uint64_t halvings = rested ? (now.us - planned->rests_until.us) / REST_US : 0;
+    const uint64_t doubled = planned->rest_doublings + 1u;
+    const uint64_t doublings = doubled > halvings ? doubled - halvings : 0;
+    return (uint8_t)(doublings < REST_DOUBLINGS_MAX ? doublings : REST_DOUBLINGS_MAX);
+}
+
+void oracle_planner_moved(const struct oracle_planner *planner, struct oracle_planned *planned,
+                          kv_group_id to, kv_instant now)
+{
+    planned->rest_doublings = next_rest_doublings(planner, planned, now);
+    planned->rests_until = kv_instant_add(now, REST_US << planned->rest_doublings);
+    planned->owner = (uint8_t)to.value;
+    planned->moved = true;
+}
+
+/* ---- Making a plan ---- */
+
+static uint32_t decayed(const struct oracle_planner *planner, uint32_t count)
+{
+    return planner->outdated ? count / CHANGE_KEPT_PART : count - count / FORGOTTEN_PART;
+}
+
+/* [W2] The count that entry i needs to stay in its table. A full table makes room by dropping from
+ * its older half what was seen only once. The newer half is spared, since the plan needs it. */
+static uint32_t count_to_stay(const struct oracle_planner *planner, uint32_t i, uint32_t capacity)
+{
+    const bool purged = planner->aged_count == capacity && i < capacity / 2;
+    return purged ? ORACLE_SAMPLE : COUNT_MIN;
+}
+
+static bool is_resting(const struct oracle_planner *planner, const struct oracle_planned *planned)
+{
+    return !kv_instant_reached(planned->rests_until, planner->begun);
+}
+
+static void age_key(struct oracle_planner *planner, uint32_t i)
+{
+    struct oracle_planned *planned = planner->keys[i];
+    planned->load = decayed(planner, planned->load);
+    planned->truncated_load = decayed(planner, planned->truncated_load);
+    if (planned->load < count_to_stay(planner, i, ORACLE_PLANNER_KEYS_MAX) &&
+        !is_resting(planner, planned)) {
+        planner->renumbered[i] = NONE;
+        KV_ASSERT(planner->by_key != NULL);
+        HASH_DELETE(hh, planner->by_key, planned);
+        kv_free(planned);
+        return;
     }
-    plan.mean /= (uint64_t)partitions;
-    make_bunches(&plan);
-    for (uint32_t i = 0; i < planner->key_count; i++) {
-        moves += plan.vertices[i].root == i ? place_bunch(&plan, &plan.vertices[i]) : 0;
+    planned->number = planner->key_count++;
+    planner->keys[planned->number] = planned;
+    planner->renumbered[i] = planned->number;
+}
+
+/* The pairs that stay are counted again, into the same array, at an index of at most i. */
+static void age_pair(struct oracle_planner *planner, uint32_t i)
+{
+    const struct oracle_pair pair = planner->pairs[i];
+    const uint32_t a = planner->renumbered[pair.keys[0]];
+    const uint32_t b = planner->renumbered[pair.keys[1]];
+    const uint32_t count = decayed(planner, pair.count);
+    if (a != NONE && b != NONE && count >= count_to_stay(planner, i, ORACLE_PLANNER_PAIRS_MAX)) {
+        count_pair(planner, a, b, count);
     }
-    kv_free(plan.vertices);
-    kv_free(plan.next);
-    return moves;
+}
+
+static void describe_key(struct oracle_planner *planner, uint32_t i)
+{
+    const struct oracle_planned *planned = planner->keys[i];
+    const struct oracle_vertex vertex = {
+        .load = planned->load,
+        .truncated_load = planned->truncated_load,
+        .owner = planned->owner,
+        .moved = planned->moved,
+        .movable = !planned->fixed && !is_resting(planner, planned),
+    };
+    oracle_partitioner_set_key(planner->partitioner, i, vertex);
+}
+
+static void target_key(struct oracle_planner *planner, uint32_t i)
+{
+    planner->keys[i]->target = oracle_partitioner_target(planner->partitioner, i);
+    planner->target_count += planner->keys[i]->target != 0;
+}
+
+static void enter_phase(struct oracle_planner *planner, enum oracle_planner_phase phase)
+{
+    planner->phase = phase;
+    planner->position = 0;
+}
+
+void oracle_planner_begin(struct oracle_planner *planner, kv_group_set serving, kv_instant now)
+{
+    KV_ASSERT(planner->phase == ORACLE_PLANNER_SAMPLING && serving.bits != 0);
+    planner->serving = serving;
+    planner->begun = now;
+    planner->trial = (struct oracle_trial){0};
+    planner->target_count = 0;
+    if (planner->key_count == 0) {
+        return;
+    }
+    planner->renumbered = kv_alloc(planner->key_count * sizeof *planner->renumbered);
+    planner->aged_count = planner->key_count;
+    planner->key_count = 0;
+    enter_phase(planner, ORACLE_PLANNER_AGING_KEYS);
+}
+
+static void begin_aging_pairs(struct oracle_planner *planner)
+{
+    memset(planner->slots, 0, SLOTS * sizeof *planner->slots);
+    planner->aged_count = planner->pair_count;
+    planner->pair_count = 0;
+    enter_phase(planner, ORACLE_PLANNER_AGING_PAIRS);
+}
+
+static void begin_describing(struct oracle_planner *planner)
+{
+    const bool balances = planner->relieving_plans == RELIEVING_PLANS_MIN - 1;
+    const enum oracle_goal goal = balances ? ORACLE_GOAL_BALANCE : ORACLE_GOAL_COMMUNITIES;
+    kv_free(planner->renumbered);
+    planner->renumbered = NULL;
+    planner->partitioner = oracle_partitioner_new(planner->key_count, planner->pairs,
+                                                  planner->pair_count, planner->serving, goal);
+    enter_phase(planner, ORACLE_PLANNER_DESCRIBING);
+}
+
+static void end_plan(struct oracle_planner *planner)
+{
+    const bool relieves = oracle_partitioner_relieves(planner->partitioner);
+    planner->relieving_plans = relieves ? planner->relieving_plans + 1 : 0;
+    oracle_partitioner_destroy(&planner->partitioner);
+    enter_phase(planner, ORACLE_PLANNER_SAMPLING);
+}
+
+/* Visits the next of `count` entries while the budget lasts. Returns true after the last one. */
+static bool visit_entries(struct oracle_planner *planner, uint32_t count, int64_t *budget,
+                          void (*visit)(struct oracle_planner *, uint32_t))
+{
+    for (; planner->position<count && * budget> 0; planner->position++) {
+        visit(planner, planner->position);
+        *budget -= ENTRY_COST;
+    }
+    return planner->position == count;
+}
+
+static void continue_phase(struct oracle_planner *planner, int64_t *budget)
+{
+    switch (planner->phase) {
+    case ORACLE_PLANNER_AGING_KEYS:
+        if (visit_entries(planner, planner->aged_count, budget, age_key)) {
+            begin_aging_pairs(planner);
+        }
+        return;
+    case ORACLE_PLANNER_AGING_PAIRS:
+        if (visit_entries(planner, planner->aged_count, budget, age_pair)) {
+            begin_describing(planner);
+        }
+        return;
+    case ORACLE_PLANNER_DESCRIBING:
+        if (visit_entries(planner, planner->key_count, budget, describe_key)) {
+            enter_phase(planner, ORACLE_PLANNER_PARTITIONING);
+        }
+        return;
+    case ORACLE_PLANNER_PARTITIONING:
+        if (oracle_partitioner_work(planner->partitioner, budget)) {
+            enter_phase(planner, ORACLE_PLANNER_TARGETING);
+        }
+        return;
+    case ORACLE_PLANNER_TARGETING:
+        if (visit_entries(planner, planner->key_count, budget, target_key)) {
+            end_plan(planner);
+        }
+        return;
+    case ORACLE_PLANNER_SAMPLING:
+        break;
+    }
+    KV_UNREACHABLE();
+}
+
+bool oracle_planner_work(struct oracle_planner *planner)
+{
+    int64_t budget = SLICE_COST_MAX;
+    while (planner->phase != ORACLE_PLANNER_SAMPLING && budget > 0) {
+        continue_phase(planner, &budget);
+    }
+    return planner->phase == ORACLE_PLANNER_SAMPLING;
 }

@@ -1,46 +1,88 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_planner: which keys are used together, and where they had better be. Pure, and no part of the state: a wrong plan costs speed,
- * never an answer. [docs/protocol/elastic.md, W1-W4; after DynaStar] */
+/* oracle_planner: counts which keys are used together, and plans where they should be. It is pure,
+ * and not part of the replicated state: a wrong plan costs speed, but never changes an answer.
+ * [docs/protocol/elastic.md, W1-W4; after DynaStar]
+ *
+ * The caller repeats a cycle: it begins a plan, calls oracle_planner_work until the plan is
+ * complete, reports samples for the length of a trial, and moves the keys if the plan is ready. */
 #ifndef ORACLE_ORACLE_PLANNER_H
 #define ORACLE_ORACLE_PLANNER_H
 
 #include "multicast/base/bytes.h"
 #include "multicast/base/hash_table.h"
 #include "multicast/base/ids.h"
+#include "oracle/core/oracle_partitioner.h"
 
-/* Keys and pairs that are counted: a plan for all of them takes some milliseconds. */
+/* The keys and pairs that are counted. They bound the planner's memory and the work of a plan. */
 #define ORACLE_PLANNER_KEYS_MAX  131072
 #define ORACLE_PLANNER_PAIRS_MAX 262144
+
+/* [W3] How long a plan is tried. */
+#define ORACLE_TRIAL_US 5000000
 
 struct oracle_planned {
     UT_hash_handle hh;
     uint32_t number;
-    uint32_t load;  /* sightings */
-    uint8_t owner;  /* as it was seen last */
-    uint8_t target; /* 0: the plan leaves it where it is */
-    bool fixed;     /* a person has placed it */
-    uint8_t moves;
+    uint32_t load;           /* in units of ORACLE_SAMPLE */
+    uint32_t truncated_load; /* the part of it from samples that may lack keys */
+    uint8_t owner;           /* as it was last seen */
+    uint8_t target;          /* 0: the plan leaves it where it is */
+    bool fixed;              /* the planner must not move it */
+    bool moved;              /* the planner has moved it before */
+    uint8_t rest_doublings;  /* of its last rest */
     kv_instant rests_until;
     uint8_t key[];
 };
 
-/* What the plan would have done to the commands that were seen since it was made. */
+/* What the plan would have done to the commands that were sampled since it was made. */
 struct oracle_trial {
     uint64_t commands;
-    uint64_t crossing, crossing_after; /* over several partitions */
+    uint64_t affected;                 /* commands with a key that would move */
+    uint64_t crossing, crossing_after; /* commands on several partitions */
+    uint64_t visits;                   /* to partitions, with the present placement */
     int64_t saved;                     /* visits to partitions */
-    uint64_t squares;                  /* of what each command saves */
+    uint64_t squares;                  /* the sum of the squares of what each command saves */
 };
 
-/* Zero-initialise. */
+enum oracle_plan_verdict {
+    ORACLE_PLAN_USELESS,   /* it gains too little, or only by chance */
+    ORACLE_PLAN_IMPROVING, /* it gains, but the next plan is likely to be better */
+    ORACLE_PLAN_READY,     /* its keys should move */
+};
+
+enum oracle_planner_phase {
+    ORACLE_PLANNER_SAMPLING, /* no plan is being made */
+    ORACLE_PLANNER_AGING_KEYS,
+    ORACLE_PLANNER_AGING_PAIRS,
+    ORACLE_PLANNER_DESCRIBING, /* the keys to the partitioner */
+    ORACLE_PLANNER_PARTITIONING,
+    ORACLE_PLANNER_TARGETING,
+};
+
+/* Zero-initialise it, and release it with oracle_planner_clear. */
 struct oracle_planner {
     struct oracle_planned *by_key; /* uthash */
-    struct oracle_planned **keys;  /* by number */
+    struct oracle_planned **keys;  /* by number, the oldest first */
     uint32_t key_count;
-    struct oracle_pair *pairs;
+    struct oracle_pair *pairs; /* the oldest first */
     uint32_t pair_count;
-    uint32_t *slots; /* a hash of the pairs */
+    uint32_t *slots; /* a hash table of the pairs: their index plus 1, or 0 */
+
+    enum oracle_planner_phase phase;
+    kv_group_set serving; /* the partitions of the latest plan */
+    kv_instant begun;     /* the time of the latest plan */
+    uint32_t position;    /* in the loop of the phase */
+    uint32_t aged_count;  /* the size of the table that is being aged, before that began */
+    uint32_t *renumbered; /* while aging: the new number of each key */
+    struct oracle_partitioner *partitioner;
+
+    uint32_t target_count;    /* keys that the latest plan moves */
+    uint32_t relieving_plans; /* the latest plans in a row that would end an overload */
     struct oracle_trial trial;
+    double previous_gain; /* visits per command that the previous plan saved; 0 if it was applied */
+    double promised_visits; /* per command, by the last plan that was applied; 0: none is watched */
+    bool outdated;          /* the last trial showed that the workload has changed */
+    bool decisive;          /* the plan of the last trial gained much for each key that it moves */
 };
 
 static inline kv_slice oracle_planned_key(const struct oracle_planned *planned)
@@ -48,22 +90,28 @@ static inline kv_slice oracle_planned_key(const struct oracle_planned *planned)
     return kv_slice_of(planned->key, planned->hh.keylen);
 }
 
-/* The entry of a key, valid until the next plan; the caller keeps `owner` and `fixed` right. NULL: there is no room. */
+/* Returns the entry of a key, which the planner owns and may free during the next plan. The caller
+ * keeps `owner` and `fixed` up to date. Returns NULL if the table is full, or during a plan. */
 struct oracle_planned *oracle_planner_key(struct oracle_planner *planner, kv_slice key);
 
-/* One command has used these. */
+/* Counts a sample of one command. It is `truncated` if the command may have had more keys. */
 void oracle_planner_see(struct oracle_planner *planner, struct oracle_planned *const *keys,
-                        uint32_t count);
+                        uint32_t count, bool truncated);
 
-/* Give keys targets among the partitions that serve, forget a little, and begin a trial. Returns how many keys are to move. */
-uint32_t oracle_planner_plan(struct oracle_planner *planner, kv_group_set serving, kv_instant now);
+/* Begins a plan for the partitions in `serving`, at least one. No plan may be under way. */
+void oracle_planner_begin(struct oracle_planner *planner, kv_group_set serving, kv_instant now);
 
-/* [W3] Whether a plan has stood its trial: it gains, and not by chance. */
-bool oracle_trial_is_good(const struct oracle_trial *trial);
+/* Does one slice of the plan. Returns true once the keys have targets and the trial begins. */
+bool oracle_planner_work(struct oracle_planner *planner);
 
-/* The key has moved, and rests. */
-void oracle_planned_moved(struct oracle_planned *planned, kv_group_id to, kv_instant now);
+/* [W3] Judges the plan by its trial. Call it once for each plan. */
+enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner);
 
+/* [W3] Notes that a key has moved, and begins its rest. */
+void oracle_planner_moved(const struct oracle_planner *planner, struct oracle_planned *planned,
+                          kv_group_id to, kv_instant now);
+
+/* Frees everything, in any phase, and leaves the planner as if zero-initialised. */
 void oracle_planner_clear(struct oracle_planner *planner);
 
 #endif

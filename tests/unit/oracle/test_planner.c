@@ -36,7 +36,7 @@ static void see_a_pair(struct world *world)
     const uint32_t step = 1 + (uint32_t)kv_prng_below(&world->prng, world->together - 1);
     const uint32_t b = a - a % world->together + (a + step) % world->together;
     struct oracle_planned *keys[] = {entry_of(world, a), entry_of(world, b)};
-    oracle_planner_see(&world->planner, keys, 2);
+    oracle_planner_see(&world->planner, keys, 2, false);
 }
 
 static void run(struct world *world)
@@ -49,17 +49,20 @@ static void run(struct world *world)
     }
     for (uint64_t round = 1; round <= ROUNDS; round++) {
         const kv_instant now = {round * ROUND_US};
-        (void)oracle_planner_plan(&world->planner, serving, now);
+        oracle_planner_begin(&world->planner, serving, now);
+        while (!oracle_planner_work(&world->planner)) {
+        }
         for (uint32_t i = 0; i < SEEN; i++) {
             see_a_pair(world);
         }
-        for (uint32_t key = 0; key < KEYS && oracle_trial_is_good(&world->planner.trial); key++) {
+        const bool ready = oracle_planner_end_trial(&world->planner) == ORACLE_PLAN_READY;
+        for (uint32_t key = 0; key < KEYS && ready; key++) {
             struct oracle_planned *planned = entry_of(world, key);
             if (planned->target != 0) {
                 world->owners[key] = planned->target;
                 world->moves[key]++;
                 world->all_moves++;
-                oracle_planned_moved(planned, (kv_group_id){planned->target}, now);
+                oracle_planner_moved(&world->planner, planned, (kv_group_id){planned->target}, now);
             }
         }
     }
@@ -100,12 +103,78 @@ static void what_a_person_has_placed_stays(void **state)
     }
 }
 
+/* Moves the key `idle_minutes` after the end of its rest, and returns its next rest in minutes. */
+static uint64_t rest_after(const struct oracle_planner *planner, struct oracle_planned *planned,
+                           uint64_t idle_minutes)
+{
+    const kv_instant now = kv_instant_add(planned->rests_until, idle_minutes * 60000000);
+    oracle_planner_moved(planner, planned, (kv_group_id){1}, now);
+    return (planned->rests_until.us - now.us) / 60000000;
+}
+
+static void a_rest_grows_with_marginal_moves_and_shrinks_again(void **state)
+{
+    (void)state;
+    struct oracle_planner planner = {0};
+    struct oracle_planned *planned = oracle_planner_key(&planner, kv_slice_of_text("key"));
+    for (uint64_t minutes = 1; minutes <= 16; minutes *= 2) {
+        assert_int_equal(rest_after(&planner, planned, 0), minutes);
+    }
+    assert_int_equal(rest_after(&planner, planned, 0), 16);
+    assert_int_equal(rest_after(&planner, planned, 3), 4);
+    planner.decisive = true;
+    assert_int_equal(rest_after(&planner, planned, 0), 1);
+    oracle_planner_clear(&planner);
+}
+
+/* Sixteen shops come together, and then one of them gets six times the sales of the others. */
+static void an_overload_that_the_planner_has_caused_is_ended_by_few_moves(void **state)
+{
+    (void)state;
+    enum { USED = 16 * SHOP };
+    static struct world world = {.together = SHOP};
+    const kv_group_set serving = kv_group_set_without(kv_group_set_up_to(2), KV_GROUP_ORACLE);
+    uint32_t loads[3] = {0};
+    for (uint32_t key = 0; key < USED; key++) {
+        world.owners[key] = (uint8_t)(1 + key % 2);
+    }
+    for (uint64_t round = 1; round <= ROUNDS; round++) {
+        const kv_instant now = {round * ROUND_US};
+        oracle_planner_begin(&world.planner, serving, now);
+        while (!oracle_planner_work(&world.planner)) {
+        }
+        for (uint32_t i = 0; i < USED * 10; i++) {
+            const uint32_t key = i % USED;
+            const uint32_t other = key - key % SHOP + (key + 1 + i / USED) % SHOP;
+            struct oracle_planned *keys[] = {entry_of(&world, key), entry_of(&world, other)};
+            for (int k = round > ROUNDS / 2 && key < SHOP ? 6 : 1; k > 0; k--) {
+                oracle_planner_see(&world.planner, keys, 2, false);
+                loads[world.owners[key]] += round == ROUNDS;
+            }
+        }
+        const bool ready = oracle_planner_end_trial(&world.planner) == ORACLE_PLAN_READY;
+        for (uint32_t key = 0; key < USED && ready; key++) {
+            struct oracle_planned *planned = entry_of(&world, key);
+            if (planned->target != 0) {
+                world.owners[key] = planned->target;
+                world.all_moves += round > ROUNDS / 2;
+                oracle_planner_moved(&world.planner, planned, (kv_group_id){planned->target}, now);
+            }
+        }
+    }
+    assert_in_range(200 * loads[1] / (loads[1] + loads[2]), 85, 115);
+    assert_in_range(world.all_moves, 1, USED / 4);
+    oracle_planner_clear(&world.planner);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(shops_come_together_without_ping_pong_and_in_balance),
         cmocka_unit_test(random_pairs_are_never_moved),
         cmocka_unit_test(what_a_person_has_placed_stays),
+        cmocka_unit_test(a_rest_grows_with_marginal_moves_and_shrinks_again),
+        cmocka_unit_test(an_overload_that_the_planner_has_caused_is_ended_by_few_moves),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* planner_model: the real planner on the real graph of `kvbench chirper --scatter`, without a
+ * cluster. Commands are sampled as by rule W1, time is counted, and moves take no time. */
+#ifndef TESTS_UNIT_ORACLE_PLANNER_MODEL_H
+#define TESTS_UNIT_ORACLE_PLANNER_MODEL_H
+
+#include "bench/apps/chirper_graph.h"
+
+struct model_settings {
+    struct chirper_shape shape;
+    uint32_t partitions;
+    uint32_t commands_per_second; /* with several keys: half are posts, half follow or unfollow */
+    uint64_t seed;
+};
+
+/* What happened in a period. */
+struct model_figures {
+    double per_post;       /* partitions */
+    double ideal_per_post; /* the same with the placement of chirper_graph_place */
+    double load; /* key accesses of the busiest partition, at the end, relative to the mean */
+    double ideal_load;
+    uint32_t moves;
+};
+
+struct model;
+
+struct model *model_new(const struct model_settings *settings);
+void model_destroy(struct model **model);
+
+/* Runs for a number of seconds, which is a multiple of the length of a trial. */
+struct model_figures model_run(struct model *model, uint32_t seconds);
+
+/* Changes all communities. */
+void model_regroup(struct model *model);
+
+#endif

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The planner as the oracle's leader drives it: hints come in, and MOVEs go out. No MOVE is ever
+ * executed, so every plan finds the keys at their homes. [W2-W4] */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <time.h>
+
+#include <cmocka.h>
+
+#include "multicast/base/prng.h"
+#include "multicast/wire/packer.h"
+#include "oracle/core/oracle_internal.h"
+
+enum { PARTITIONS = 4, SHOPS = 200, SHOP_KEYS = 10, HINT_SAMPLES = 100, TURNS_MAX = 5000 };
+
+struct leader {
+    struct machine machine;
+    struct oracle_machine *oracle;
+    struct kv_prng prng;
+    kv_instant now;
+    uint32_t moves;       /* MOVEs that were sent */
+    kv_group_set targets; /* of them */
+    uint64_t stall_us;    /* the most CPU time that one call took */
+};
+
+static uint64_t cpu_us(void)
+{
+    struct timespec time;
+    assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time), 0);
+    return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_nsec / 1000;
+}
+
+static void note_stall(struct leader *leader, uint64_t begun_us)
+{
+    const uint64_t took_us = cpu_us() - begun_us;
+    leader->stall_us = took_us > leader->stall_us ? took_us : leader->stall_us;
+}
+
+/* Sends a hint whose samples are pairs of keys from one of `sets` sets of `size` keys. */
+static void hear(struct leader *leader, uint32_t sets, uint32_t size)
+{
+    struct kv_buffer hint = {0};
+    for (uint32_t i = 0; i < HINT_SAMPLES; i++) {
+        const uint64_t set = kv_prng_below(&leader->prng, sets);
+        const uint64_t first = kv_prng_below(&leader->prng, size);
+        const uint64_t second = (first + kv_prng_between(&leader->prng, 1, size - 1)) % size;
+        const uint64_t keys[] = {set * size + first, set * size + second};
+        wire_pack_array(&hint, 2);
+        wire_pack_bytes(&hint, kv_slice_of(&keys[0], sizeof keys[0]));
+        wire_pack_bytes(&hint, kv_slice_of(&keys[1], sizeof keys[1]));
+    }
+    const uint64_t begun_us = cpu_us();
+    oracle_drive_hear(leader->oracle, kv_buffer_slice(&hint));
+    note_stall(leader, begun_us);
+    kv_buffer_close(&hint);
+}
+
+/* Calls the driver once, and advances the time to when it wants the next call. */
+static void turn(struct leader *leader)
+{
+    struct oracle_machine *oracle = leader->oracle;
+    struct machine_errand errand = {.number = 1};
+    const uint64_t begun_us = cpu_us();
+    const kv_instant next = oracle_drive(oracle, &oracle->directory, leader->now, &errand);
+    note_stall(leader, begun_us);
+    leader->now = kv_instant_min(next, kv_instant_add(leader->now, ORACLE_TRIAL_US));
+    if (errand.body.size > 0) {
+        leader->moves++;
+        leader->targets.bits |= kv_group_set_of(oracle->dispatch.target).bits;
+    }
+}
+
+static void turn_with_shops(struct leader *leader)
+{
+    for (int i = 0; i < 25 && leader->oracle->drive.phase == ORACLE_DRIVE_TRYING; i++) {
+        hear(leader, SHOPS, SHOP_KEYS);
+    }
+    turn(leader);
+}
+
+static void run_until(struct leader *leader, enum oracle_drive_phase phase)
+{
+    for (uint32_t turns = 0; leader->oracle->drive.phase != phase; turns++) {
+        assert_in_range(turns, 0, TURNS_MAX);
+        turn_with_shops(leader);
+    }
+}
+
+static int setup(void **state)
+{
+    struct leader *leader = kv_alloc_zero(1, sizeof *leader);
+    leader->machine = oracle_machine_new(PARTITIONS, 0);
+    leader->oracle = leader->machine.state;
+    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_ON;
+    kv_prng_init(&leader->prng, 1);
+    *state = leader;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct leader *leader = *state;
+    leader->machine.ops->destroy(leader->machine.state);
+    kv_free(leader);
+    return 0;
+}
+
+/* It prints the longest stall, but asserts only what does not depend on the machine's speed. */
+static void full_tables_are_planned_in_many_slices(void **state)
+{
+    struct leader *leader = *state;
+    const struct oracle_drive *drive = &leader->oracle->drive;
+    uint32_t slices = 0;
+    while (drive->planner.pair_count < ORACLE_PLANNER_PAIRS_MAX) {
+        hear(leader, PARTITIONS, ORACLE_PLANNER_KEYS_MAX / PARTITIONS + 2000);
+    }
+    assert_int_equal(drive->planner.key_count, ORACLE_PLANNER_KEYS_MAX);
+    do {
+        turn(leader);
+        hear(leader, SHOPS, SHOP_KEYS);
+        slices++;
+    } while (drive->phase == ORACLE_DRIVE_PLANNING);
+    assert_in_range(slices, 100, TURNS_MAX);
+    assert_in_range(drive->planner.pair_count, ORACLE_PLANNER_PAIRS_MAX / 3,
+                    ORACLE_PLANNER_PAIRS_MAX * 2 / 3);
+    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
+    turn(leader);
+    print_message("%u slices, longest stall %.1f ms\n", slices, (double)leader->stall_us / 1000);
+}
+
+static void a_leader_can_step_down_after_any_slice(void **state)
+{
+    struct leader *leader = *state;
+    const struct oracle_drive *drive = &leader->oracle->drive;
+    bool planning = true;
+    for (uint32_t slices = 1; planning; slices += 1 + slices / 2) {
+        /* Several slices age the keys, and the rare keys are dropped meanwhile. */
+        for (int i = 0; i < 80; i++) {
+            hear(leader, 1, 20000);
+        }
+        for (uint32_t i = 0; i < drive->planner.key_count; i += 4) {
+            drive->planner.keys[i]->load = 1;
+        }
+        for (uint32_t i = 0; i < slices && planning; i++) {
+            turn(leader);
+            planning = drive->phase == ORACLE_DRIVE_PLANNING;
+        }
+        assert_true(planning || slices > 1);
+        (void)oracle_drive(leader->oracle, NULL, leader->now, &(struct machine_errand){0});
+        assert_int_equal(drive->planner.key_count, 0);
+    }
+    assert_int_equal(leader->moves, 0);
+    run_until(leader, ORACLE_DRIVE_MOVING);
+}
+
+static void no_key_is_sent_to_a_partition_that_retires_during_a_plan(void **state)
+{
+    struct leader *leader = *state;
+    const kv_group_id retired = {PARTITIONS};
+    run_until(leader, ORACLE_DRIVE_MOVING);
+    leader->oracle->directory.wanted.retired = kv_group_set_of(retired);
+    leader->targets = (kv_group_set){0};
+    run_until(leader, ORACLE_DRIVE_TRYING);
+    run_until(leader, ORACLE_DRIVE_MOVING);
+    run_until(leader, ORACLE_DRIVE_TRYING);
+    assert_false(kv_group_set_has(leader->targets, retired));
+    assert_int_equal(kv_group_set_count(leader->targets), PARTITIONS - 1);
+}
+
+static void rebalance_off_drops_the_plan_while_a_partition_is_emptied(void **state)
+{
+    struct leader *leader = *state;
+    struct oracle_machine *oracle = leader->oracle;
+    oracle->directory.wanted.retired = kv_group_set_of((kv_group_id){PARTITIONS});
+    run_until(leader, ORACLE_DRIVE_MOVING);
+    oracle->places.counts[PARTITIONS] = 1;
+    oracle->directory.wanted.rebalance = WIRE_REBALANCE_OFF;
+    leader->moves = 0;
+    turn(leader);
+    oracle->directory.wanted.rebalance = WIRE_REBALANCE_ON;
+    for (int i = 0; i < 10; i++) {
+        turn(leader);
+    }
+    assert_int_equal(leader->moves, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(full_tables_are_planned_in_many_slices, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_leader_can_step_down_after_any_slice, setup, teardown),
+        cmocka_unit_test_setup_teardown(no_key_is_sent_to_a_partition_that_retires_during_a_plan,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(rebalance_off_drops_the_plan_while_a_partition_is_emptied,
+                                        setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The planner's targets on chirper's graphs, in the model of planner_model.h. [W2-W4] */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/oracle/planner_model.h"
+
+/* Partitions per post, relative to the ideal placement: a minute after the start or a change. */
+#define STEADY_RATIO_MAX  1.15
+#define CHANGED_RATIO_MAX 1.20
+
+/* [W4] The true load of the busiest partition, relative to the mean. */
+#define LOAD_MAX 1.15
+
+static struct model_settings chirper(uint32_t users, uint32_t communities, uint32_t partitions)
+{
+    const struct chirper_shape shape = {
+        .users = users, .communities = communities, .skew = 1, .follows = 8, .locality = 0.9};
+    return (struct model_settings){
+        .shape = shape, .partitions = partitions, .commands_per_second = 1000, .seed = 1};
+}
+
+/* Runs for a minute, and judges the posts of the following ten seconds. Returns the load. */
+static double check_posts(struct model *model, double ratio_max)
+{
+    const uint32_t moves = model_run(model, 60).moves;
+    const struct model_figures figures = model_run(model, 10);
+    print_message("partitions per post %.2f (ideal %.2f), load %.2f (ideal %.2f), %u moves\n",
+                  figures.per_post, figures.ideal_per_post, figures.load, figures.ideal_load,
+                  moves);
+    assert_true(figures.per_post <= figures.ideal_per_post * ratio_max);
+    return figures.load;
+}
+
+static void check_minute(struct model *model, double ratio_max)
+{
+    assert_true(check_posts(model, ratio_max) <= LOAD_MAX);
+}
+
+/* If the first plan misjudges the load, the planner can correct it only after the keys' rest. */
+static void check_corrected(struct model_settings settings)
+{
+    struct model *model = model_new(&settings);
+    (void)check_posts(model, STEADY_RATIO_MAX);
+    check_minute(model, STEADY_RATIO_MAX);
+    model_destroy(&model);
+}
+
+static void check_steady(struct model_settings settings)
+{
+    struct model *model = model_new(&settings);
+    check_minute(model, STEADY_RATIO_MAX);
+    model_destroy(&model);
+}
+
+static void separate_communities_are_found_and_then_left_alone(void **state)
+{
+    (void)state;
+    struct model_settings settings = chirper(1000, 8, 8);
+    settings.shape.locality = 1;
+    struct model *model = model_new(&settings);
+    check_minute(model, STEADY_RATIO_MAX);
+    assert_int_equal(model_run(model, 60).moves, 0);
+    model_destroy(&model);
+}
+
+static void communities_of_ten_thousand_users_are_found(void **state)
+{
+    (void)state;
+    struct model_settings settings = chirper(10000, 8, 8);
+    settings.commands_per_second = 1500;
+    check_steady(settings);
+}
+
+static void communities_that_change_every_two_minutes_are_followed(void **state)
+{
+    (void)state;
+    const struct model_settings settings = chirper(1000, 8, 8);
+    struct model *model = model_new(&settings);
+    check_minute(model, STEADY_RATIO_MAX);
+    for (int i = 0; i < 2; i++) {
+        (void)model_run(model, 50);
+        model_regroup(model);
+        check_minute(model, CHANGED_RATIO_MAX);
+    }
+    model_destroy(&model);
+}
+
+static void unequal_communities_are_found(void **state)
+{
+    (void)state;
+    struct model_settings settings = chirper(1000, 8, 8);
+    settings.shape.skew = 4;
+    check_corrected(settings);
+}
+
+static void more_communities_than_partitions_are_found(void **state)
+{
+    (void)state;
+    check_steady(chirper(1000, 40, 8));
+}
+
+static void fewer_communities_than_partitions_are_split(void **state)
+{
+    (void)state;
+    check_steady(chirper(1000, 4, 8));
+}
+
+static void a_key_in_every_post_does_not_merge_communities(void **state)
+{
+    (void)state;
+    struct model_settings settings = chirper(1000, 8, 8);
+    settings.shape.bot_share = 1;
+    check_steady(settings);
+}
+
+static void communities_are_found_on_2_3_and_32_partitions(void **state)
+{
+    (void)state;
+    check_steady(chirper(500, 2, 2));
+    check_steady(chirper(500, 3, 3));
+    check_corrected(chirper(2000, 32, 32));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(separate_communities_are_found_and_then_left_alone),
+        cmocka_unit_test(communities_of_ten_thousand_users_are_found),
+        cmocka_unit_test(communities_that_change_every_two_minutes_are_followed),
+        cmocka_unit_test(unequal_communities_are_found),
+        cmocka_unit_test(more_communities_than_partitions_are_found),
+        cmocka_unit_test(fewer_communities_than_partitions_are_split),
+        cmocka_unit_test(a_key_in_every_post_does_not_merge_communities),
+        cmocka_unit_test(communities_are_found_on_2_3_and_32_partitions),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
