@@ -140,11 +140,12 @@ static bool read_ahead(kv_client *client, uint64_t cut, uint32_t group, uint64_t
                        uint64_t until_us)
 {
     struct kv_read_ahead *ahead = &client->read_ahead;
-    const kv_node_id node = client->imagers[group];
     if (ahead->chunk_bytes == 0 || ahead->cut != cut || ahead->group != group ||
-        ahead->next != offset || offset >= ahead->first.total || node.value == 0) {
+        ahead->next != offset || offset >= ahead->first.total ||
+        client->imagers[group].value == 0) {
         return false;
     }
+    const kv_node_id node = client->imagers[group];
     while (ahead->asked < ahead->first.total &&
            ahead->asked - offset < KV_READ_AHEAD_MAX * ahead->chunk_bytes) {
         const struct wire_backup_request request = {
@@ -267,13 +268,15 @@ kv_status kv_backup_read(kv_client *client, uint64_t cut, uint32_t group, uint64
     const struct wire_backup_request request = {
         .step = WIRE_BACKUP_READ, .cut = cut, .offset = offset};
     struct backup_listener listener = {.listener = {hear}, .group = group, .client = client};
+    /* First, because a turn without its listener would drop the chunks that have arrived. */
+    if (client != NULL && !client->in_callback &&
+        read_ahead(client, cut, group, offset, until_us)) {
+        *ret = piece_of(client, &client->read_ahead.first, offset);
+        return KV_OK;
+    }
     const kv_status begun = begin(client, until_us);
     if (begun != KV_OK || group > client_partitions(client->core)) {
         return begun != KV_OK ? begun : KV_INVALID;
-    }
-    if (read_ahead(client, cut, group, offset, until_us)) {
-        *ret = piece_of(client, &client->read_ahead.first, offset);
-        return KV_OK;
     }
     stop_reading_ahead(&client->read_ahead);
     do {

@@ -10,9 +10,6 @@
 /* Election timeouts without a leader after which a replica is isolated: an election takes two. */
 #define ISOLATED_TIMEOUTS 5
 
-/* A leader offers its snapshot again much sooner, as long as a replica needs it. */
-#define SNAPSHOT_FAILURE_US 10000000
-
 void node_problem(struct kv_buffer *notes, enum problem kind, const char *format, ...)
 {
     char text[NODE_ERROR_BYTES];
@@ -90,8 +87,7 @@ static void note_member(const struct node *node, const struct node_member *membe
                            "(ulimit -v), or add partitions"
                          : "free space on its disk");
     }
-    if (member->snapshot_failed_at.us != 0 &&
-        node->now.us - member->snapshot_failed_at.us < SNAPSHOT_FAILURE_US) {
+    if (node_transfer_lacks_room(node, member)) {
         node_problem(ret, PROBLEM_SNAPSHOT_FAILS,
                      "a replica of group %u cannot catch up, because this node cannot store the "
                      "snapshot; free twice the size of the group above the disk's reserve",

@@ -47,6 +47,11 @@ for _ in 1 2 3 4 5; do expect 0 write base 100; done
 checkpoint 1 2
 for node in 1 2; do await 30 has_few_segments "$node" 3; done
 
+say "and none is kept for a replica that needs a snapshot anyway"
+expect 0 write base 80
+checkpoint 1 2
+for node in 1 2; do await 30 has_few_segments "$node" 3; done
+
 say "one snapshot is enough, although checkpoints and a backup fall into it"
 echo "3 bytes_per_second=1000000" >"$KV_LINK_FAULTS"
 kvctl cluster restart 3 --timeout 2s >/dev/null 2>&1
@@ -75,4 +80,19 @@ for node in 1 2; do await 30 has_few_segments "$node" 6; done
 say "without a majority, status says what to do"
 expect 0 kvctl cluster kill 2
 expect_soon 9 "start the missing nodes" kvctl status
+
+say "after a restart, older entries in the same segment do not count as missed"
+expect 0 kvctl cluster destroy
+export KVD_OPTIONS="--segment-mib 16 --keep-leaders"
+start --nodes 3 --partitions 1
+for _ in 1 2 3 4; do expect 0 write base 20; done
+await 60 status_is '[.groups[1].members[].applied] | min == max'
+expect 0 kvctl cluster kill 3
+expect 0 write missed 1
+checkpoint 1 2
+expect 0 kvctl cluster restart 1 2 --timeout 60s
+expect 0 write missed 1
+expect 0 kvctl cluster restart 3 --timeout 60s
+await 60 kvctl status
+same "snapshots" 0 "$(snapshots)"
 done_

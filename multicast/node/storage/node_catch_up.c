@@ -116,12 +116,13 @@ static void replay(struct node *node, struct node_member *member,
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     struct reading reading = {.next = {wanted->previous.value + 1}, .last = base};
     struct file_error error;
-    if (wanted->previous.value < kept->floor.value ||
-        (wanted->with_entries && node->replay.reads == READS_PER_TURN_MAX)) {
-        return; /* the next flush asks again, or knows better */
+    if (wanted->previous.value < kept->floor.value) {
+        return; /* the next flush knows better */
     }
-    node->replay.reads += wanted->with_entries ? 1 : 0;
-    if (wanted->with_entries && read_entries(node, member, &reading, &error) != STATUS_OK) {
+    /* Past the limit the APPEND goes out empty, so the replica still hears from its leader. */
+    const bool reads = wanted->with_entries && node->replay.reads < READS_PER_TURN_MAX;
+    node->replay.reads += reads ? 1 : 0;
+    if (reads && read_entries(node, member, &reading, &error) != STATUS_OK) {
         node_complain(node, NODE_WARN,
                       "group %u: cannot read the kept log, so node %u gets a snapshot: %s",
                       (unsigned)member->group.value, (unsigned)wanted->node.value, error.text);

@@ -44,7 +44,8 @@ void node_keep_on_report(struct node_member *member, const struct wire_message *
     const struct wire_config *config = raft_config(order_raft(member->order));
     for (uint32_t i = 0; i < config->count && reply->success; i++) {
         if (kv_node_equal(config->members[i].node, message->from)) {
-            member->keep.reports[i] = (struct node_keep_report){message->from, reply->match};
+            member->keep.reports[i] =
+                (struct node_keep_report){.node = message->from, .index = reply->match};
         }
     }
 }
@@ -84,30 +85,49 @@ struct need {
 
 static const struct need no_need = {{UINT64_MAX}, false};
 
+static const struct node_keep_report *report_of(const struct node_member *member, uint32_t position)
+{
+    static const struct node_keep_report none;
+    const struct node_keep_report *report = &member->keep.reports[position];
+    const kv_node_id other = raft_config(order_raft(member->order))->members[position].node;
+    return kv_node_equal(report->node, other) ? report : &none;
+}
+
+/* A learner stops before an entry that it cannot execute, and only a snapshot helps it. It gets one
+ * only if the entries are gone, so its need outweighs those of absent replicas. */
+static bool has_stalled_learner(const struct raft *raft)
+{
+    const struct wire_config *config = raft_config(raft);
+    for (uint32_t i = 0; i < config->count; i++) {
+        struct raft_follower follower;
+        if (!config->members[i].voter && raft_follower(raft, config->members[i].node, &follower) &&
+            follower.answers && follower.stalled && !follower.receives_snapshot &&
+            follower.match.value < raft_snapshot_index(raft).value) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Of the replica at this position in the configuration. Until it has reported, it needs all. It
  * may have more than it reports, because a restart forgets what is committed. */
 static struct need need_of(const struct node_member *member, uint32_t position)
 {
     const struct raft *raft = order_raft(member->order);
     const struct wire_config_member *other = &raft_config(raft)->members[position];
-    const struct node_keep_report *report = &member->keep.reports[position];
-    struct need need = {kv_node_equal(report->node, other->node) ? report->index : (kv_index){0},
-                        false};
-    struct raft_follower follower;
-    if (raft_follower(raft, other->node, &follower)) {
-        if (follower.receives_snapshot) {
-            return follower.snapshot.value == 0
-                       ? no_need
-                       : (struct need){follower.snapshot, follower.answers};
-        }
-        /* A learner stops before an entry that it cannot execute, and only a snapshot helps it. */
-        if (!other->voter && follower.stalled) {
-            return no_need;
-        }
-        need.index = follower.match.value > need.index.value ? follower.match : need.index;
-        need.at_any_cost = follower.answers && follower.snapshot.value != 0;
+    const struct node_keep_report *report = report_of(member, position);
+    struct raft_follower follower = {0};
+    (void)raft_follower(raft, other->node, &follower);
+    const bool at_any_cost = follower.answers && !follower.stalled && follower.snapshot.value != 0;
+    if (follower.receives_snapshot) {
+        return follower.snapshot.value == 0 ? no_need
+                                            : (struct need){follower.snapshot, at_any_cost};
     }
-    return need;
+    if (report->is_overrun && !follower.answers) {
+        return no_need; /* it will get a snapshot */
+    }
+    return (struct need){
+        follower.match.value > report->index.value ? follower.match : report->index, at_any_cost};
 }
 
 /* ---- What it costs ---- */
@@ -125,11 +145,22 @@ static uint64_t first_for_checkpoints(const struct node *node)
     return first;
 }
 
+/* The record that made a replica blank must stay. */
+static bool may_prune(const struct node *node)
+{
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (raft_is_blank(order_raft(node->members[i].order))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 uint64_t node_keep_bytes(const struct node *node)
 {
     const uint64_t needed = first_for_checkpoints(node);
     const uint64_t first = log_segment_first_on_disk(node->log);
-    return needed > first ? (needed - first) * node->settings.segment_bytes : 0;
+    return needed > first && may_prune(node) ? (needed - first) * node->settings.segment_bytes : 0;
 }
 
 /* Segments, each the first of its kind. */
@@ -154,6 +185,25 @@ static uint64_t first_within(const struct node *node, uint64_t needed, uint64_t 
     return excess(needed, bytes / settings->segment_bytes);
 }
 
+static uint64_t checkpoint_bytes(const struct node_member *member)
+{
+    return member->compact.file_bytes - member->compact.free_bytes;
+}
+
+/* Segments are deleted by the thread that writes snapshots, backups and compacted copies, so the
+ * room for those has to be free before they begin. */
+static uint64_t bytes_for_copies(const struct node *node)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (node_transfer_lacks_room(node, &node->members[i])) {
+            return UINT64_MAX;
+        }
+        bytes += checkpoint_bytes(&node->members[i]);
+    }
+    return bytes;
+}
+
 /* Usually the kept log leaves much of the disk to checkpoints and snapshots. But without its log a
  * snapshot would have to be sent again, so that log may take all but the reserve. */
 static struct room room_of(const struct node *node)
@@ -161,23 +211,38 @@ static struct room room_of(const struct node *node)
     const uint64_t reserve = node->settings.reserve_bytes;
     const uint64_t bytes = node->space.is_low ? 0 : node->space.free_bytes + node->space.kept_bytes;
     const uint64_t needed = first_for_checkpoints(node);
+    const uint64_t spare = excess(excess(bytes, 2 * reserve), bytes_for_copies(node));
     return (struct room){.needed = needed,
-                         .usual = first_within(node, needed, excess(bytes, 2 * reserve) / 2),
+                         .usual = first_within(node, needed, spare / 2),
                          .at_any_cost =
                              first_within(node, needed, excess(bytes, node_space_enough(reserve)))};
 }
 
+/* A restart finds the floor at the start of a segment. Until a replica has reported, up to a
+ * segment of the entries from before the restart may be ones that it has. */
+static uint64_t doubtful_bytes(const struct node *node, const struct node_member *member)
+{
+    const struct node_kept *kept = &member->keep.entries;
+    const kv_index recovered = member->keep.recovered;
+    if (recovered.value <= kept->floor.value || recovered.value > kept->last.value) {
+        return 0;
+    }
+    const uint64_t bytes =
+        node_kept_bytes_to(kept, recovered) - node_kept_bytes_to(kept, kept->floor);
+    return bytes < node->settings.segment_bytes ? bytes : node->settings.segment_bytes;
+}
+
 /* Whether the entries after `floor`, up to the checkpoint, cost at most as much as a snapshot. */
 static bool is_worthwhile(const struct node *node, const struct node_member *member, kv_index floor,
-                          uint64_t needed)
+                          uint64_t needed, uint64_t doubtful)
 {
     const struct node_kept *kept = &member->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     const uint64_t segment = node_kept_mark(kept, (kv_index){floor.value + 1})->place.segment;
     const uint64_t held = segment < needed ? (needed - segment) * node->settings.segment_bytes : 0;
     const uint64_t sent = node_kept_bytes_to(kept, base) - node_kept_bytes_to(kept, floor);
-    return sent + held / SEGMENT_BYTES_PER_SENT_BYTE <=
-           member->compact.file_bytes - member->compact.free_bytes;
+    const uint64_t cost = sent + held / SEGMENT_BYTES_PER_SENT_BYTE;
+    return cost <= checkpoint_bytes(member) + doubtful + doubtful / SEGMENT_BYTES_PER_SENT_BYTE;
 }
 
 /* The floor that one other replica justifies; the checkpoint's index if it is not to be served. */
@@ -187,13 +252,29 @@ static kv_index floor_for(const struct node *node, const struct node_member *mem
     const struct node_kept *kept = &member->keep.entries;
     const kv_index base = raft_snapshot_index(order_raft(member->order));
     const kv_index from = need.index.value > kept->floor.value ? need.index : kept->floor;
+    const uint64_t doubtful = need.index.value == 0 ? doubtful_bytes(node, member) : 0;
     if (from.value >= base.value ||
-        (!need.at_any_cost && !is_worthwhile(node, member, from, room->needed))) {
+        (!need.at_any_cost && !is_worthwhile(node, member, from, room->needed, doubtful))) {
         return base;
     }
     const kv_index fits =
         node_kept_floor_from(kept, need.at_any_cost ? room->at_any_cost : room->usual);
     return fits.value > from.value ? fits : from;
+}
+
+/* Later entries are of no use to a replica that lacks one below the new floor. */
+static void note_overrun(struct node_member *member, kv_index floor)
+{
+    const struct wire_config *config = raft_config(order_raft(member->order));
+    if (floor.value <= member->keep.entries.floor.value) {
+        return;
+    }
+    for (uint32_t i = 0; i < config->count; i++) {
+        if (need_of(member, i).index.value < floor.value) {
+            member->keep.reports[i] =
+                (struct node_keep_report){.node = config->members[i].node, .is_overrun = true};
+        }
+    }
 }
 
 static void raise_floor(const struct node *node, struct node_member *member,
@@ -203,12 +284,14 @@ static void raise_floor(const struct node *node, struct node_member *member,
     const struct wire_config *config = raft_config(raft);
     kv_index floor = raft_snapshot_index(raft);
     KV_ASSERT(member->keep.entries.floor.value <= floor.value); /* KL4 */
-    for (uint32_t i = 0; i < config->count; i++) {
+    const bool keeps = !has_stalled_learner(raft);
+    for (uint32_t i = 0; i < config->count && keeps; i++) {
         if (!kv_node_equal(config->members[i].node, node->self)) {
             const kv_index wanted = floor_for(node, member, need_of(member, i), room);
             floor = wanted.value < floor.value ? wanted : floor;
         }
     }
+    note_overrun(member, floor);
     node_kept_raise(&member->keep.entries, floor);
 }
 
@@ -270,14 +353,11 @@ static enum status anchor_floor(struct node *node, const struct node_member *mem
 void node_keep_prune(struct node *node)
 {
     uint64_t first = log_segment_now(node->log);
-    if (first == log_segment_first(node->log) || node->failure != STATUS_OK) {
+    if (first == log_segment_first(node->log) || node->failure != STATUS_OK || !may_prune(node)) {
         return;
     }
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_member *member = &node->members[i];
-        if (raft_is_blank(order_raft(member->order))) {
-            return; /* the record that made it so must stay */
-        }
         const uint64_t needed =
             node_retention_first(&member->retention, member->keep.entries.floor); /* KL5 */
         first = needed < first ? needed : first;

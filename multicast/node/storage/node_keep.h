@@ -25,8 +25,10 @@ struct node_keep {
     struct node_keep_report {
         kv_node_id node; /* none: the slot is free */
         kv_index index;  /* committed, and synced there */
+        bool is_overrun; /* since then, entries that it lacks were given up */
     } reports[KV_MEMBERS_MAX];
-    kv_index told; /* its own last report */
+    kv_index recovered; /* the checkpoint's index when the node started */
+    kv_index told;      /* its own last report */
     kv_instant tell_at;
 };
 

@@ -256,6 +256,7 @@ static enum status restore_member(struct node *node, struct node_member *member,
                             known ? point.term : (kv_term){0});
         } else if (known) {
             node_kept_anchor(&member->keep.entries, point.index, point.term);
+            member->keep.recovered = point.index;
         }
     }
     kv_buffer_close(&mark);

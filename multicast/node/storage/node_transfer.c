@@ -167,6 +167,15 @@ static void close_incoming(struct node_incoming *incoming)
     *incoming = (struct node_incoming){.refused = incoming->refused};
 }
 
+/* A leader offers its snapshot again much sooner, as long as a replica needs it. */
+#define SNAPSHOT_FAILURE_US 10000000
+
+bool node_transfer_lacks_room(const struct node *node, const struct node_member *member)
+{
+    return member->snapshot_failed_at.us != 0 &&
+           node->now.us - member->snapshot_failed_at.us < SNAPSHOT_FAILURE_US;
+}
+
 /* It is stored, and then a checkpoint is made of it, beside the own one. The reserve is for what this node does anyway. */
 #define INCOMING_TIMES 2
 

@@ -49,6 +49,9 @@ void node_transfer_send(struct node *node, struct node_member *member,
 void node_transfer_receive(struct node *node, struct node_member *member,
                            const struct raft_chunk_received *received);
 
+/* Whether the disk recently had no room for a snapshot of this replica. */
+bool node_transfer_lacks_room(const struct node *node, const struct node_member *member);
+
 /* Begin what is due, if the writer is free. */
 void node_transfer_begin_due(struct node *node, struct node_member *member);
 

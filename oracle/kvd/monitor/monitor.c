@@ -78,6 +78,10 @@ static void on_first_turn(const struct monitor *monitor, struct node *node)
     tell_service_manager();
 }
 
+/* The doctor judges the syncs of the last one or two periods that had any, but none that are old. */
+#define SYNC_PERIOD_US UINT64_C(5000000)
+#define SYNC_OLD_US    UINT64_C(60000000)
+
 static void on_turn(struct node_observer *self, struct node *node, kv_instant now)
 {
     struct monitor *monitor = (struct monitor *)self;
@@ -92,6 +96,9 @@ static void on_turn(struct node_observer *self, struct node *node, kv_instant no
     pthread_mutex_unlock(&monitor->snapshot_lock);
     monitor->publish_at = kv_instant_add(now, PUBLISH_US);
     monitor_traces_expire(monitor, now);
+    if (now.us - monitor->sync_period_at.us >= SYNC_OLD_US) {
+        monitor->sync_before[0] = monitor->sync;
+    }
     if (first) {
         on_first_turn(monitor, node);
     }
@@ -170,9 +177,6 @@ static void on_turned_away(struct node_observer *self, enum wire_outcome outcome
         latency_bump(&((struct monitor *)self)->turned_away[outcome], 1);
     }
 }
-
-/* The doctor judges the syncs of the last one or two such periods. */
-#define SYNC_PERIOD_US UINT64_C(5000000)
 
 static void on_synced(struct node_observer *self, uint64_t took_us)
 {
