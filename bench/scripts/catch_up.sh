@@ -27,7 +27,7 @@ soon() {
     done
 }
 healthy() { soon kvctl status --timeout 2s; }
-stop() { for node in "$@"; do kill -9 "${pids[$node]}" && wait "${pids[$node]}" || true; unset "pids[$node]"; done 2>/dev/null; }
+stop() { for node in "$@"; do { kill -9 "${pids[$node]}" && wait "${pids[$node]}"; } || true; unset "pids[$node]"; done 2>/dev/null; }
 trap 'stop "${!pids[@]}"; umount "$work/far"; rm -rf "$work"' EXIT
 
 start() {
