@@ -39,6 +39,7 @@
 #include "multicast/base/prng.h"
 #include "multicast/base/status.h"
 #include "multicast/base/trace.h"
+#include "multicast/raft/raft_catch_up.h"
 #include "multicast/wire/message.h"
 
 struct raft;
@@ -96,22 +97,6 @@ struct raft_link {
     bool crowded; /* nothing more for replicas that catch up, so that others find room */
     bool behind;  /* what was sent there is still leaving */
     bool arriving; /* something from there is on its way in */
-};
-
-/* What the driver has on disk for replicas that are behind. Zero: nothing. */
-struct raft_stock {
-    uint64_t kept;        /* entries up to the snapshot index that it can replay */
-    kv_index image;       /* the snapshot that it has ready to send, which may be an older one */
-    uint64_t image_bytes; /* of that */
-};
-
-/* The answer to a raft_replay_wanted: the same `node` and `previous`, and the entries after it. */
-struct raft_replay {
-    kv_node_id node;
-    kv_index previous;
-    kv_term previous_term;
-    uint32_t count; /* 0, if none were wanted */
-    struct wire_entry *const *entries;
 };
 
 enum raft_event_kind {
@@ -174,22 +159,6 @@ struct raft_send {
 struct raft_chunk_wanted {
     struct wire_message message;
 };
-
-/* An APPEND is to continue after `previous`, which is below the snapshot index. The driver answers
- * with REPLAY, or else by a smaller stock. It may put off a wish for entries, which the next FLUSH
- * repeats. It reads at most RAFT_CATCH_UP_BYTES_MAX, but one entry at least, and none above the
- * snapshot index. */
-struct raft_replay_wanted {
-    kv_node_id node;
-    kv_index previous;
-    bool with_entries; /* else it is a heartbeat */
-};
-
-/* Bytes of one APPEND to a replica that catches up: other messages wait for at most one of them. */
-#define RAFT_CATCH_UP_BYTES_MAX (256 * 1024)
-
-/* Bytes of an entry in an APPEND beside its body; an upper estimate, for such limits. */
-#define RAFT_ENTRY_OVERHEAD_BYTES 128
 
 /* A piece of a snapshot has arrived: the driver stores it and answers with SNAPSHOT_RECEIVED or, when the whole is there
  * and good, installs it and answers with SNAPSHOT_INSTALLED. A snapshot at or below commit is never offered. */
@@ -287,25 +256,6 @@ uint64_t raft_silence_us(const struct raft *raft,
 /* A later SNAPSHOT_SAVED would make that member start again, unless the driver keeps a stock. */
 bool raft_is_sending_snapshot(const struct raft *raft);
 kv_index raft_durable(const struct raft *raft); /* the last entry that is synced */
-
-/* Whether this replica, by its own judgement, could not take part in a commit soon: it has no
- * leader, or has lacked for an election timeout what its leader has committed. A replica starts so. */
-bool raft_is_recovering(const struct raft *raft);
-
-/* Another replica, as its leader sees it. */
-struct raft_follower {
-    bool answers;   /* within the last election timeout */
-    bool behind;    /* it lacks what was committed an election timeout ago, or needs a snapshot */
-    bool stalled;   /* it has taken nothing for RAFT_STALL_TIMEOUTS election timeouts */
-    kv_index match; /* 0: not known */
-    kv_index snapshot; /* that it is being sent, or is still catching up from; 0: none */
-    bool receives_snapshot;
-    uint64_t snapshot_offset; /* bytes of it that have arrived */
-};
-#define RAFT_STALL_TIMEOUTS 30
-
-/* False: this replica does not lead, or that node is not another replica of the group. */
-bool raft_follower(const struct raft *raft, kv_node_id node, struct raft_follower *ret);
 
 /* The entry at index, borrowed; NULL unless snapshot index < index <= last. */
 struct wire_entry *raft_entry(const struct raft *raft, kv_index index);
