@@ -34,4 +34,13 @@ await 60 kvctl status
 lead 1 --to 3
 expect 0 kvctl call '{a}' count
 same "at the new replica" 4 "$out"
+
+say "so does a checkpoint, although the log is kept for replicas that are behind"
+rm "$KV_CLUSTER/procedures/$old"
+lose_disk 2
+await 60 is_told
+expect 0 kvctl checkpoint 1
+expect 0 kvctl checkpoint 3
+await 90 kvctl status
+expect 0 grep 'group 1: installed a snapshot' "$KV_CLUSTER/node-2/log"
 done_
