@@ -188,6 +188,12 @@ enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner
 {
     KV_ASSERT(planner->phase == ORACLE_PLANNER_SAMPLING);
     const struct oracle_trial *trial = &planner->trial;
+    /* So few commands cannot show a gain. If they counted as a plan without one, the plan of every
+     * burst of commands would seem to improve, and none would be applied. */
+    if (trial->commands <= (uint64_t)DEVIATIONS_MIN * DEVIATIONS_MIN) {
+        planner->outdated = false;
+        return ORACLE_PLAN_USELESS;
+    }
     const double gain = (double)trial->saved / (double)(trial->commands + 1);
     const bool improving = gain > planner->previous_gain * IMPROVEMENT_MIN;
     planner->previous_gain = gain;

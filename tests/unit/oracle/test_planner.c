@@ -167,6 +167,29 @@ static void an_overload_that_the_planner_has_caused_is_ended_by_few_moves(void *
     oracle_planner_clear(&world.planner);
 }
 
+static void commands_that_come_in_bursts_are_planned_for(void **state)
+{
+    (void)state;
+    static struct world world = {.together = SHOP};
+    const kv_group_set serving = kv_group_set_without(kv_group_set_up_to(2), KV_GROUP_ORACLE);
+    bool ready = false;
+    kv_prng_init(&world.prng, 1);
+    for (uint32_t key = 0; key < KEYS; key++) {
+        world.owners[key] = (uint8_t)(1 + key % 2);
+    }
+    for (uint64_t round = 1; round <= ROUNDS && !ready; round++) {
+        oracle_planner_begin(&world.planner, serving, (kv_instant){round * ROUND_US});
+        while (!oracle_planner_work(&world.planner)) {
+        }
+        for (uint32_t i = 0; i < (round % 2 == 0 ? SEEN : 0); i++) {
+            see_a_pair(&world);
+        }
+        ready = oracle_planner_end_trial(&world.planner) == ORACLE_PLAN_READY;
+    }
+    assert_true(ready);
+    oracle_planner_clear(&world.planner);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -175,6 +198,7 @@ int main(void)
         cmocka_unit_test(what_a_person_has_placed_stays),
         cmocka_unit_test(a_rest_grows_with_marginal_moves_and_shrinks_again),
         cmocka_unit_test(an_overload_that_the_planner_has_caused_is_ended_by_few_moves),
+        cmocka_unit_test(commands_that_come_in_bursts_are_planned_for),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
