@@ -227,6 +227,8 @@ static void continue_moves(struct oracle_machine *machine)
     if (machine->directory.wanted.rebalance == WIRE_REBALANCE_ON &&
         machine->drive.planner.serving.bits == serving_partitions(machine).bits) {
         find_planned(machine);
+    } else {
+        oracle_planner_drop_plan(&machine->drive.planner);
     }
     if (machine->dispatch.key_count == 0) {
         begin_plan(machine);

@@ -220,6 +220,11 @@ enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner
     return ORACLE_PLAN_READY;
 }
 
+void oracle_planner_drop_plan(struct oracle_planner *planner)
+{
+    planner->promised_visits = 0;
+}
+
 /* [W3] A key that keeps moving for small gains rests ever longer. A decisive plan shows that the
  * workload has changed, and each minute that a key stayed beyond its rest undoes a doubling. */
 static uint8_t next_rest_doublings(const struct oracle_planner *planner,

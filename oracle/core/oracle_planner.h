@@ -107,6 +107,9 @@ bool oracle_planner_work(struct oracle_planner *planner);
 /* [W3] Judges the plan by its trial. Call it once for each plan. */
 enum oracle_plan_verdict oracle_planner_end_trial(struct oracle_planner *planner);
 
+/* [W2] Notes that a ready plan is not carried out, so that later trials are not held to it. */
+void oracle_planner_drop_plan(struct oracle_planner *planner);
+
 /* [W3] Notes that a key has moved, and begins its rest. */
 void oracle_planner_moved(const struct oracle_planner *planner, struct oracle_planned *planned,
                           kv_group_id to, kv_instant now);

@@ -185,6 +185,20 @@ static void rebalance_off_drops_the_plan_while_a_partition_is_emptied(void **sta
     assert_int_equal(leader->moves, 0);
 }
 
+/* The commands go on spanning partitions, which must not be taken for a change of the workload. */
+static void a_plan_that_is_only_shown_keeps_the_counts(void **state)
+{
+    struct leader *leader = *state;
+    const struct oracle_drive *drive = &leader->oracle->drive;
+    leader->oracle->directory.wanted.rebalance = WIRE_REBALANCE_DRY;
+    while (drive->told.trials < 12) {
+        turn_with_shops(leader);
+        assert_false(drive->planner.outdated);
+    }
+    assert_true(drive->told.crossing_after < drive->told.crossing / 10);
+    assert_int_equal(leader->moves, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -194,6 +208,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(rebalance_off_drops_the_plan_while_a_partition_is_emptied,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(a_plan_that_is_only_shown_keeps_the_counts, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
