@@ -409,18 +409,20 @@ static void note_follow(struct service_player *player, kv_status status)
     const struct asked *asked = asked_of(player);
     struct user *user = &chirper->users[asked->user], *other = &chirper->users[asked->other];
     const bool doubt = kv_status_in_doubt(status);
+    const bool same_graph = asked->regroups == player->service->result->regroups;
 
     user->following = doubt;
     user->doubt_following += doubt;
     other->doubt_followers += doubt;
-    if (status == KV_OK && asked->regroups != player->service->result->regroups) {
-        /* It changed the stored numbers, but its graph is gone. */
+    if (status != KV_OK) {
+        return;
+    }
+    if (same_graph && player->op == UNFOLLOW) {
+        chirper_graph_unfollow(&chirper->graph, asked->user, asked->other);
+    } else if (!same_graph || !chirper_graph_follow(&chirper->graph, asked->user, asked->other)) {
+        /* It changed the stored numbers, but its graph is gone or has no room for it. */
         user->extra_following += player->op == FOLLOW ? 1 : -1;
         other->extra_followers += player->op == FOLLOW ? 1 : -1;
-    } else if (status == KV_OK && player->op == FOLLOW) {
-        chirper_graph_follow(&chirper->graph, asked->user, asked->other);
-    } else if (status == KV_OK) {
-        chirper_graph_unfollow(&chirper->graph, asked->user, asked->other);
     }
 }
 

@@ -141,7 +141,6 @@ static void draw_follows(struct chirper_graph *graph, struct kv_prng *prng)
     }
     for (uint32_t other = 1; other < graph->users && graph->shape.bot_share > 0; other++) {
         if (kv_prng_unit(prng) < graph->shape.bot_share &&
-            graph->followers[other].count < CHIRPER_FOLLOWERS_MAX &&
             !chirper_graph_follows(graph, 0, other)) {
             chirper_graph_follow(graph, 0, other);
         }
@@ -248,11 +247,15 @@ bool chirper_graph_follows(const struct chirper_graph *graph, uint32_t user, uin
     return list_has(&graph->following[user], other);
 }
 
-void chirper_graph_follow(struct chirper_graph *graph, uint32_t user, uint32_t other)
+bool chirper_graph_follow(struct chirper_graph *graph, uint32_t user, uint32_t other)
 {
     KV_ASSERT(user != other && !chirper_graph_follows(graph, user, other));
+    if (graph->followers[other].count == CHIRPER_FOLLOWERS_MAX) {
+        return false;
+    }
     list_add(&graph->following[user], other);
     list_add(&graph->followers[other], user);
+    return true;
 }
 
 void chirper_graph_unfollow(struct chirper_graph *graph, uint32_t user, uint32_t other)

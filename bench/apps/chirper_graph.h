@@ -69,8 +69,11 @@ bool chirper_graph_draw(struct chirper_graph *graph, uint32_t user, struct kv_pr
 
 bool chirper_graph_follows(const struct chirper_graph *graph, uint32_t user, uint32_t other);
 
-/* Does not follow him yet; does. */
-void chirper_graph_follow(struct chirper_graph *graph, uint32_t user, uint32_t other);
+/* `user` must not follow `other` yet. Returns false, and changes nothing, if `other` has
+ * CHIRPER_FOLLOWERS_MAX followers: more may have come since the draw. */
+bool chirper_graph_follow(struct chirper_graph *graph, uint32_t user, uint32_t other);
+
+/* `user` must follow `other`. */
 void chirper_graph_unfollow(struct chirper_graph *graph, uint32_t user, uint32_t other);
 
 #endif

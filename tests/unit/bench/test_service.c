@@ -150,6 +150,25 @@ static void follows_and_unfollows_keep_both_sides(void **state)
     chirper_graph_close(&graph);
 }
 
+/* Several clients can draw a user who has room for only one more follower. */
+static void follows_in_flight_do_not_exceed_the_most_followers(void **state)
+{
+    const struct chirper_shape shape = {
+        .users = CHIRPER_FOLLOWERS_MAX + 2, .communities = 1, .skew = 1};
+    struct chirper_graph graph;
+    struct kv_prng prng;
+
+    (void)state;
+    kv_prng_init(&prng, 1);
+    chirper_graph_init_shape(&graph, &shape, &prng);
+    for (uint32_t user = 1; user < shape.users; user++) {
+        assert_int_equal(chirper_graph_follow(&graph, user, 0), user <= CHIRPER_FOLLOWERS_MAX);
+    }
+    assert_int_equal(graph.followers[0].count, CHIRPER_FOLLOWERS_MAX);
+    assert_false(chirper_graph_follows(&graph, shape.users - 1, 0));
+    chirper_graph_close(&graph);
+}
+
 /* A timeline of posts given as author, number, author, number ... */
 static const char *check(const uint32_t *numbers, size_t count, struct chirper_post last)
 {
@@ -397,6 +416,7 @@ int main(void)
         cmocka_unit_test(the_graph_has_a_few_very_popular_users),
         cmocka_unit_test(locality_is_the_share_of_the_own_community),
         cmocka_unit_test(follows_and_unfollows_keep_both_sides),
+        cmocka_unit_test(follows_in_flight_do_not_exceed_the_most_followers),
         cmocka_unit_test(posts_of_one_author_are_in_order_and_there_once),
         cmocka_unit_test(an_answered_post_has_to_be_there_unless_it_may_have_been_cut),
         cmocka_unit_test(what_is_no_post_is_found),
