@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* operator_return: a node comes back after an absence, over a link that is slow and breaks. As in
  * the manual's upgrade, the operator goes on to the next node as soon as status allows it. */
+#include <string.h>
+
 #include "multicast/node/node_internal.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/operator.h"
@@ -113,6 +115,15 @@ static void interrupt_snapshot(struct host *host)
     }
 }
 
+/* Five voters are healthy while one is unreachable, and then status says nothing about its log. */
+static bool status_vouches_for(const struct host *host)
+{
+    struct os_process *status = operator_kvctl("status --timeout 1s");
+    return os_join(status) == 0 &&
+           (operator_redundancy(host) < 5 ||
+            strstr((const char *)status->output.data, " unreachable ") == NULL);
+}
+
 bool operator_await_return(void)
 {
     struct host *host = hosts_any();
@@ -128,7 +139,7 @@ bool operator_await_return(void)
         interrupt_snapshot(host);
     }
     const uint64_t until = os.now + HEAL_US;
-    while (!operator_sees_health()) {
+    while (!status_vouches_for(host)) {
         if (os.now > until) {
             os_fail("liveness", "node %u does not catch up", (unsigned)host->node);
         }
