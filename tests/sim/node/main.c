@@ -81,6 +81,7 @@ static void start(struct job *job)
         (void)mallopt(M_PERTURB, GARBAGE);
     }
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
+    world.lone_only = planted_awake == PLANTED_LONE_REPLICA_UNSEEN; /* others rarely show it */
     planted_awake = job->repeats && options.all_planted ? PLANTED_NONE : planted_awake;
     kv_prng_init(&os.prng, job->seed);
     os.result = &job->result;

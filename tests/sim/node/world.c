@@ -74,6 +74,9 @@ static int begin(void *unused)
            " us, latency %" PRIu64 " us, syncs about %" PRIu64 " us",
            world.segment_bytes, world.checkpoint_bytes, world.checkpoint_us, network.latency_us,
            world.machines[1].disk->sync_us);
+    if (world.lone_only && (world.replicas > 1 || world.partitions > 1)) {
+        os_finish();
+    }
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
         world_certify(&world.machines[i], 0, "admin");
     }

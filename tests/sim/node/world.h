@@ -59,6 +59,7 @@ extern struct world {
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
     bool transactions;    /* the profile of transactions.h */
+    bool lone_only;       /* end at once, unless there is one partition with one replica */
     bool tells_decisions; /* of the protocol cores, in the trace */
 } world;
 
