@@ -142,6 +142,7 @@ class Monitor(Case):
         for finding in ("sync: node 2 does not sync", "space: node 2", "--reserve-mib is 1048576 at node 2", "limits: node 3 can open only 500",
                         "clock: node 2: .* behind" if shim.exists() else "."):
             self.assertRegex(findings(code=9), finding)
+        self.assertIn("sync: node 3: syncs of the last seconds", findings(code=9))
         kill(1)
         until(lambda: "ports: node 1 does not answer" in findings(code=None, timeout="1s"))
 

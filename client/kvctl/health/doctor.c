@@ -65,8 +65,8 @@ static void check_sync(struct doctor *doctor, const struct patient *patient)
     const double p99_ms = latency_quantile_ms(&sync, 0.99);
     if (median_ms > SYNC_MEDIAN_MS_MAX || p99_ms > SYNC_P99_MS_MAX) {
         find(doctor, PROBLEM_SLOW_SYNC, "put its data directory on a dedicated SSD",
-             "node %u: %s took %.1f ms (median), %.1f ms (p99)", patient->node.node,
-             before != NULL ? "its recent syncs" : "syncs since its start", median_ms, p99_ms);
+             "node %u: syncs %s took %.1f ms (median), %.1f ms (p99)", patient->node.node,
+             before != NULL ? "of the last seconds" : "since its start", median_ms, p99_ms);
     }
     if (json_is_true(machine_field(patient, "no_sync"))) {
         find(doctor, health_no_sync_kind(doctor->survey->status),
