@@ -216,7 +216,7 @@ const char *names_lookup_answer(struct names_lookup *lookup, struct names_addres
 bool names_is_loopback_endpoint(const char *text)
 {
     struct names_endpoint endpoint;
-    struct names_addresses numeric;
+    struct names_addresses numeric = {0};
     if (!names_parse(text, &endpoint)) {
         return false;
     }

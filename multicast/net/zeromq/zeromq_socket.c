@@ -11,7 +11,6 @@
 
 #include <errno.h>
 #include <string.h>
-#include <string.h>
 
 #include "multicast/base/assert.h"
 

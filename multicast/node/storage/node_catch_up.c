@@ -184,9 +184,10 @@ static void measure(const struct node *node, const struct node_member *member, k
     const kv_index has = follower->receives_snapshot ? follower->snapshot : follower->match;
     const uint64_t log_bytes = node_kept_bytes_to(kept, has);
     if (!kv_node_equal(facts->node, other)) {
-        *progress = (struct node_progress){.facts = {other, kv_group_set_of(member->group)},
-                                           .log_bytes = log_bytes,
-                                           .at = node->now};
+        *progress = (struct node_progress){
+            .facts = {.node = other, .groups = kv_group_set_of(member->group)},
+            .log_bytes = log_bytes,
+            .at = node->now};
     }
     const uint64_t gained = follower->receives_snapshot
                                 ? gain(follower->snapshot_offset, progress->snapshot_offset)
