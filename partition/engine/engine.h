@@ -195,6 +195,11 @@ enum engine_admission {
 enum engine_admission engine_admit(const struct engine *engine, kv_message_id id, uint64_t floor,
                                    struct engine_reply *ret);
 
+/* The same without the question of room. Use it unless engine_fits has just seen the message: the
+ * bytes of the last command may have been freed. */
+enum engine_admission engine_look_up(const struct engine *engine, kv_message_id id, uint64_t floor,
+                                     struct engine_reply *ret);
+
 /* That command is about to be ordered: a TICK may be due now, so that a CLOSE goes with it. */
 void engine_expect(struct engine *engine);
 

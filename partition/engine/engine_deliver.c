@@ -287,12 +287,9 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
     engine_answer(engine, session, &reply, WIRE_VERDICT_UNSUPPORTED);
 }
 
-enum engine_admission engine_admit(const struct engine *engine, kv_message_id id, uint64_t floor,
-                                   struct engine_reply *ret)
+static inline enum engine_admission admit(const struct engine *engine, kv_message_id id,
+                                          uint64_t floor, bool full, struct engine_reply *ret)
 {
-    const struct machine *machine = &engine->machine;
-    const bool full = engine->waiting_count >= ENGINE_RUNS_MAX ||
-                      (machine->ops->full != NULL && machine->ops->full(machine->state));
     if (kv_session_is_none(id.session)) {
         if (engine_run_find(engine, id) != NULL) {
             return ENGINE_RUNNING;
@@ -317,4 +314,19 @@ enum engine_admission engine_admit(const struct engine *engine, kv_message_id id
         return ENGINE_SESSION_UNKNOWN;
     }
     KV_UNREACHABLE();
+}
+
+enum engine_admission engine_admit(const struct engine *engine, kv_message_id id, uint64_t floor,
+                                   struct engine_reply *ret)
+{
+    const struct machine *machine = &engine->machine;
+    const bool full = engine->waiting_count >= ENGINE_RUNS_MAX ||
+                      (machine->ops->full != NULL && machine->ops->full(machine->state));
+    return admit(engine, id, floor, full, ret);
+}
+
+enum engine_admission engine_look_up(const struct engine *engine, kv_message_id id, uint64_t floor,
+                                     struct engine_reply *ret)
+{
+    return admit(engine, id, floor, false /* full */, ret);
 }

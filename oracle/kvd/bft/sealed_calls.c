@@ -179,9 +179,8 @@ static void execute_lease(struct sealed_store *store, const struct sealed_call *
 {
     struct engine_reply record;
     const enum engine_admission admission =
-        engine_admit(store->engine, call->id, call->floor, &record);
-    /* BUSY is about the last command that the engine has opened, which differs after a restart. */
-    const bool fresh = admission == ENGINE_ADMIT || admission == ENGINE_BUSY;
+        engine_look_up(store->engine, call->id, call->floor, &record);
+    const bool fresh = admission == ENGINE_ADMIT;
     const enum wire_verdict said = admission == ENGINE_RECORDED ? WIRE_VERDICT_OK
                                    : fresh                      ? sealed_execute_lease(store, call)
                                    : admission == ENGINE_SESSION_UNKNOWN
@@ -268,7 +267,7 @@ bool sealed_store_collect(void *state, seal_digest client, struct sealed_answer 
         return false;
     }
     const enum engine_admission admission =
-        engine_admit(store->engine, ret->id, /* floor */ 0, &record);
+        engine_look_up(store->engine, ret->id, /* floor */ 0, &record);
     if (admission == ENGINE_RECORDED) {
         ret->outcome = SEALED_ANSWERED;
         ret->timestamp = record.timestamp;
