@@ -13,9 +13,11 @@ for program in "$programs"/fuzz_*; do
     mkdir -p "$work/$name"
     [ -d "$here/corpus/$name" ] && cp -r "$here/corpus/$name/." "$work/$name/"
     echo "== $name: $seconds s"
+    status=0
     "$program" -max_total_time="$seconds" -max_len=65536 -rss_limit_mb=2048 -print_final_stats=1 \
-        -artifact_prefix="$programs/" "$work/$name" 2>&1 | grep -E 'stat::number_of_executed_units|SUMMARY|ERROR|Test unit written' || true
-    [ "${PIPESTATUS[0]}" = 0 ] || { echo "fuzz: $name found something; see $programs"; exit 1; }
+        -artifact_prefix="$programs/" "$work/$name" >"$work/$name.log" 2>&1 || status=$?
+    grep -E 'stat::number_of_executed_units|SUMMARY|ERROR|Test unit written' "$work/$name.log" || true
+    [ "$status" = 0 ] || { echo "fuzz: $name found something; see $programs"; exit 1; }
     count=$((count + 1))
 done
 echo "$count fuzzers ran clean"
