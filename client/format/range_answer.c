@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/format/operation.h"
+#include "multicast/base/assert.h"
 
 /* ---- Deleting ---- */
 
@@ -76,6 +77,8 @@ static kv_status read_side(const struct reading *reading, struct wire_range side
                            uint32_t *rows_left)
 {
     struct kvctl_range_answer *answer = reading->answer;
+    KV_ASSERT(*rows_left > 0); /* a limit of 0 would ask for a full page */
+    KV_ASSERT(answer->page_count < sizeof answer->pages / sizeof answer->pages[0]);
     kv_op op = *reading->op;
     op.from = kvctl_bytes(side.from);
     op.to = kvctl_bytes(side.to);

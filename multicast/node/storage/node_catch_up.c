@@ -59,6 +59,7 @@ static void consider(const struct node_kept *kept, struct reading *reading,
         entry->term.value != node_kept_term(kept, entry->index).value) {
         return;
     }
+    KV_ASSERT(!is_complete(reading));
     reading->bytes += entry->body_size + RAFT_ENTRY_OVERHEAD_BYTES;
     reading->is_full = reading->count > 0 && reading->bytes > RAFT_CATCH_UP_BYTES_MAX;
     if (!reading->is_full) {
@@ -88,6 +89,8 @@ static enum status read_entries(struct node *node, struct node_member *member,
     const bool continues = catch_up->next.value == reading->next.value;
     struct log_place place = continues ? catch_up->place : (struct log_place){0};
     uint64_t read_bytes = 0;
+    KV_ASSERT(reading->next.value > member->keep.entries.floor.value); /* KL5 */
+    KV_ASSERT(reading->next.value <= reading->last.value);
     if (node->replay.browser == NULL) {
         node->replay.browser = log_browser_new(node->log);
     }
