@@ -1,7 +1,7 @@
 # kvsim-node: the product's own objects on a simulated operating system (docs/simulator.md).
 set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
-  serial.c transactions.c)
+  operator_isolation.c outage.c serial.c transactions.c)
 add_library(kv_sim_node OBJECT ${sources})
 
 # The linker can redirect LMDB's calls only if it is linked statically. It comes first, so that the shared one is not used.
@@ -40,7 +40,7 @@ target_compile_definitions(kvsim-node-planted PRIVATE HAS_PLANTED=1)
 # The seeds are fixed, so that a test fails for everybody or for nobody; `make sim` takes fresh ones. One real thread has no races.
 if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   add_test(NAME sim.node_few COMMAND kvsim-node --seeds 10 --first 1)
-  add_test(NAME sim.node COMMAND kvsim-node --seeds 100 --first 11)
+  add_test(NAME sim.node COMMAND kvsim-node --seeds 100 --first 11 --counts)
   add_test(NAME sim.node_planted COMMAND kvsim-node-planted --all-planted --first 1)
   add_test(NAME sim.transactions COMMAND kvsim-node --transactions --seeds 60 --first 1)
   add_test(NAME sim.transactions_planted COMMAND kvsim-node-planted --transactions --all-planted --seeds 100 --first 1)

@@ -41,6 +41,11 @@ static kv_client *open_client(const char *addresses, uint64_t timeout_ms)
     return client;
 }
 
+kv_client *clients_open(uint64_t timeout_ms)
+{
+    return open_client(hosts_addresses().of, timeout_ms);
+}
+
 static void let_run(kv_client *client, uint64_t us)
 {
     const uint64_t until = os.now + us;
@@ -194,7 +199,7 @@ void clients_kill(void)
 
 void clients_probe(void)
 {
-    kv_client *client = open_client(hosts_addresses().of, PROBE_MS);
+    kv_client *client = clients_open(PROBE_MS);
     const char *failed = workload_probe(client);
     if (failed != NULL) {
         os_fail("health", "status says healthy, but %s fails: %s", failed, kv_client_error(client));
@@ -216,7 +221,7 @@ void clients_span_end(struct clients_span *span)
 void clients_verify(const struct clients_span *restored)
 {
     const struct clients_span all = {.first_era = workload.first_era, .last_era = workload.era};
-    kv_client *client = open_client(hosts_addresses().of, FINISH_US / OS_MS);
+    kv_client *client = clients_open(FINISH_US / OS_MS);
     workload_read_all(client, restored != NULL ? restored : &all, restored == NULL);
     kv_client_close(&client);
     record_check(world.drift_permille);

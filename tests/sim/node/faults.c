@@ -5,9 +5,13 @@
 #include <inttypes.h>
 
 #include "tests/sim/node/network.h"
-#include "tests/sim/node/world.h"
+#include "tests/sim/node/outage.h"
 
 #define LASTS_US_MAX (8 * OS_SECOND)
+
+/* Longer than elections, leases and most clients' timeouts. */
+#define OUTAGE_US_MIN (4 * OS_SECOND)
+#define OUTAGE_US_MAX (30 * OS_SECOND)
 
 static struct {
     enum faults_mode mode;
@@ -15,13 +19,18 @@ static struct {
 } faults;
 
 /* Wait for as long as a fault lasts. A lasting one stays while faults are frozen. */
-static void endure(bool lasting)
+static void endure_for(uint64_t us, bool lasting)
 {
-    const uint64_t until = os.now + os_spread(30 * OS_MS, LASTS_US_MAX);
+    const uint64_t until = os.now + us;
     while ((faults.mode == FAULTS_RAGE && os.now < until) ||
            (faults.mode == FAULTS_FROZEN && lasting)) {
         (void)os_wait(&faults, faults.mode == FAULTS_RAGE ? until : OS_NEVER);
     }
+}
+
+static void endure(bool lasting)
+{
+    endure_for(os_spread(30 * OS_MS, LASTS_US_MAX), lasting);
 }
 
 /* Half of the crashes fall into a sync, or just after a rename. False: faults have ended. */
@@ -163,6 +172,26 @@ static void set_clock(struct host *host)
     host->machine->wall_base_us += os_one_in(2) ? by_us : -by_us;
 }
 
+static void stop_group(struct host *unused)
+{
+    (void)unused;
+    const struct outage outage = outage_begin(outage_machines_of(outage_draw_group()));
+    endure_for(os_spread(OUTAGE_US_MIN, OUTAGE_US_MAX), true);
+    outage_end(&outage);
+}
+
+static void move_group_away(struct host *unused)
+{
+    (void)unused;
+    const uint64_t machines = outage_machines_of(outage_draw_group());
+    if (network.distant == 0 && machines != 0) {
+        network.distant = machines;
+        os_count(COUNT_DISTANT);
+        endure_for(os_spread(OUTAGE_US_MIN, OUTAGE_US_MAX), false);
+        network.distant = 0;
+    }
+}
+
 static const struct fault {
     const char *name;
     void (*strike)(struct host *host);
@@ -179,6 +208,8 @@ static const struct fault {
     {"full disk", fill_disk},
     {"failed sync", fail_sync},
     {"clock jump", set_clock},
+    {"outage of a group", stop_group},
+    {"distant group", move_group_away},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])

@@ -22,6 +22,9 @@
 #define REPEAT_ONE_IN 20
 #define GARBAGE       0x5a
 
+/* With --counts, up to so many times the seeds run while a count is still zero. */
+#define COUNTS_SEEDS_FACTOR 4
+
 /* Larger blocks are mapped, so that calloc does not touch them: LMDB asks for megabytes. */
 #define LAZY_BYTES (256 * 1024)
 
@@ -48,7 +51,7 @@ static const struct {
 static struct {
     const char *program;
     uint64_t first, seeds, jobs;
-    bool trace, all_planted;
+    bool trace, all_planted, counts;
 } options = {.seeds = 1, .jobs = 1};
 
 struct job {
@@ -60,6 +63,7 @@ struct job {
 
 struct totals {
     uint64_t seeds, violations, virtual_us, operations, faults, digest;
+    uint64_t counts[COUNTS], seeds_with[COUNTS];
 };
 
 static void start(struct job *job)
@@ -117,14 +121,41 @@ static bool judge(struct job *job, int ended, struct totals *totals)
     totals->operations += result->operations;
     totals->faults += result->faults;
     totals->digest ^= result->digest;
+    for (enum count count = 0; count < COUNTS; count++) {
+        totals->counts[count] += result->counts[count];
+        totals->seeds_with[count] += result->counts[count] > 0;
+    }
     if (result->report.failed && (totals->violations++ == 0 || !options.all_planted)) {
         printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  replay: %s --seed %" PRIu64
-               " --trace%s%s%s\n",
+               " --trace%s%s%s%s\n",
                job->seed, result->report.checker, result->report.text, options.program, job->seed,
                world.transactions ? " --transactions" : "",
+               world.checks_isolation ? " --isolation" : "",
                planted_awake == PLANTED_NONE ? "" : " --planted ", bugs[planted_awake].name);
     }
     return true;
+}
+
+static bool lacks_a_count(const struct totals *totals)
+{
+    bool lacks = false;
+    for (enum count count = 0; count < COUNTS; count++) {
+        lacks = lacks || totals->counts[count] == 0;
+    }
+    return options.counts && lacks;
+}
+
+static void print_counts(const struct totals *totals)
+{
+    static const char *const texts[] = {
+#define X(NAME, text) text,
+        COUNT_MAP(X)
+#undef X
+    };
+    for (enum count count = 0; count < COUNTS; count++) {
+        printf("%8" PRIu64 " in %5" PRIu64 " seeds: %s\n", totals->counts[count],
+               totals->seeds_with[count], texts[count]);
+    }
 }
 
 static struct totals run_seeds(struct job *jobs, uint64_t seeds)
@@ -133,7 +164,8 @@ static struct totals run_seeds(struct job *jobs, uint64_t seeds)
     uint64_t started = 0;
     uint64_t running = 0;
     for (;;) {
-        const bool more = started < seeds && (!options.all_planted || totals.violations == 0);
+        const uint64_t wanted = lacks_a_count(&totals) ? COUNTS_SEEDS_FACTOR * seeds : seeds;
+        const bool more = started < wanted && (!options.all_planted || totals.violations == 0);
         struct job *job = jobs;
         int ended = 0;
         if (!more && running == 0) {
@@ -181,6 +213,9 @@ static _Noreturn void usage(FILE *to, int status)
         "       kvsim-node-planted --all-planted                   find every planted bug\n"
         "       kvsim-node-planted --planted NAME ...              run with one of them\n"
         "--transactions selects that profile and its bugs; with --seeds, only those found so soon\n"
+        "--isolation    a stopped partition must not stall commands that do not need it\n"
+        "--counts       print how often rare events have happened; each must, if need be in more "
+        "seeds\n"
         "exit status: 0 no violation (or all bugs found), 1 otherwise, 2 usage\n",
         to);
     exit(status);
@@ -218,6 +253,8 @@ static void read_options(int argc, char **argv)
                                           {"help", no_argument, NULL, 'h'},
                                           {"decisions", no_argument, NULL, 'd'},
                                           {"transactions", no_argument, NULL, 'x'},
+                                          {"isolation", no_argument, NULL, 'i'},
+                                          {"counts", no_argument, NULL, 'c'},
                                           {NULL, 0, NULL, 0}};
     options.program = argv[0];
     options.first = kv_unix_us();
@@ -240,6 +277,12 @@ static void read_options(int argc, char **argv)
             break;
         case 'x':
             world.transactions = true;
+            break;
+        case 'i':
+            world.checks_isolation = true;
+            break;
+        case 'c':
+            options.counts = true;
             break;
         case 'd':
         case 't':
@@ -268,9 +311,12 @@ int main(int argc, char **argv)
         return find_all_planted(jobs);
     }
     const struct totals totals = run_seeds(jobs, options.seeds);
+    if (options.counts) {
+        print_counts(&totals);
+    }
     printf("%" PRIu64 " seeds from %" PRIu64 ": %" PRIu64 " violations; %" PRIu64
            " virtual seconds, %" PRIu64 " operations, %" PRIu64 " faults; digest %016" PRIx64 "\n",
            totals.seeds, options.first, totals.violations, totals.virtual_us / OS_SECOND,
            totals.operations, totals.faults, totals.digest);
-    return totals.violations == 0 ? EXIT_SUCCESS : EXIT_VIOLATION;
+    return totals.violations == 0 && !lacks_a_count(&totals) ? EXIT_SUCCESS : EXIT_VIOLATION;
 }

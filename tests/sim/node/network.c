@@ -84,8 +84,10 @@ static void drop_inbox(struct link *link)
 
 static uint64_t draw_latency(const struct link *link)
 {
-    return os_between(network.latency_us / 2, 2 * network.latency_us + network.slow_us[link->from] +
-                                                  network.slow_us[link->to]);
+    const bool far = (network.distant >> link->from & 1) != (network.distant >> link->to & 1);
+    const uint64_t slow_us = network.slow_us[link->from] + network.slow_us[link->to];
+    return (far ? network.distance_us : 0) +
+           os_between(network.latency_us / 2, 2 * network.latency_us + slow_us);
 }
 
 static struct link *new_link(struct link_set *set, uint32_t from, uint32_t to)

@@ -115,10 +115,13 @@ void operator_lay_out(uint32_t nodes, uint32_t replicas, uint32_t partitions)
                 host_address(&world.hosts[i]).of);
     }
     fputs("groups:\n", text);
+    const uint32_t shared = nodes - replicas * (uint32_t)__builtin_popcountll(world.apart.bits);
+    uint32_t taken = shared;
     for (uint32_t group = 0; group <= partitions; group++) {
+        const bool apart = kv_group_set_has(world.apart, (kv_group_id){(uint16_t)group});
         fprintf(text, "  - {id: %u, members: [", group);
         for (uint32_t i = 0; i < replicas; i++) {
-            fprintf(text, "%s%u", i == 0 ? "" : ", ", (group + i) % nodes + 1);
+            fprintf(text, "%s%u", i == 0 ? "" : ", ", apart ? ++taken : (group + i) % shared + 1);
         }
         fputs("]}\n", text);
     }
@@ -392,6 +395,7 @@ static const struct task {
     {"lets faults rage", let_faults_rage, 4},
     {"audits health", audit_health, 3},
     {"lets a node come back", operator_await_return, 12},
+    {"stops a partition", operator_stop_partition, 32},
     {"restarts all nodes", restart_all, 1},
     {"administers", administer, 2},
     {"manages a user", manage_user, 3},

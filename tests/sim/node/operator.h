@@ -31,7 +31,8 @@ void operator_await_health(void);
 /* Repair all faults, and wait for health. */
 void operator_settle(void);
 
-/* Give the first `nodes` hosts ids and a cluster file, and no data. They are not started yet. */
+/* Give the first `nodes` hosts ids and a cluster file, and no data. They are not started yet.
+ * The groups of world.apart get the last of them. */
 void operator_lay_out(uint32_t nodes, uint32_t replicas, uint32_t partitions);
 
 /* The fewest voters that any group with a replica on this host has; UINT32_MAX without a group. */
@@ -53,5 +54,9 @@ bool operator_salvage(void);
 /* ---- operator_return.c ---- */
 
 bool operator_await_return(void);
+
+/* ---- operator_isolation.c ---- */
+
+bool operator_stop_partition(void);
 
 #endif

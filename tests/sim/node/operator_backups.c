@@ -123,6 +123,7 @@ static void restore_all(struct backup backup, const struct backup *wrong)
         backup.partitions < world.nodes ? backup.partitions + 1 : world.nodes;
     struct host *odd = wrong == NULL ? NULL : &world.hosts[os_between(0, with_data - 1)];
     hosts_forget_cluster();
+    world.apart = (kv_group_set){0};
     const uint32_t replicas = world.nodes == 1 || os_one_in(4) ? 1 : 3;
     const struct host *forgotten = /* it gets its data from the others */
         odd == NULL && replicas == 3 && os_one_in(4) ? &world.hosts[os_between(0, 2)] : NULL;

@@ -223,7 +223,8 @@ bool operator_retire_partition(void)
     const struct wire_directory *map = hosts_map();
     const kv_group_id group = {(uint16_t)os_between(1, map->partitions)};
     const uint32_t buckets = wire_homes_count(&map->wanted.homes, group);
-    const uint64_t step_us = network.latency_us + world.machines[1].disk->sync_us;
+    const uint64_t step_us = network.latency_us + world.machines[1].disk->sync_us +
+                             (network.distant != 0 ? network.distance_us : 0);
     if (kv_group_set_has(map->wanted.retired, group) || buckets == KV_BUCKETS ||
         buckets * step_us > RETIRE_US || (buckets > FEW_BUCKETS && !os_one_in(4))) {
         return false;

@@ -13,6 +13,7 @@
 
 #include "multicast/base/bytes.h"
 #include "multicast/base/prng.h"
+#include "tests/sim/node/counts.h"
 #include "tests/sim/sim_report.h"
 
 #define OS_NEVER     UINT64_MAX
@@ -57,6 +58,7 @@ struct os_result {
     bool finished;
     uint64_t digest; /* of everything that has happened */
     uint64_t virtual_us, operations, faults;
+    uint64_t counts[COUNTS];
 };
 
 extern struct os {
@@ -67,6 +69,11 @@ extern struct os {
     FILE *trace;             /* NULL: none */
     struct os_result *result;
 } os;
+
+static inline void os_count(enum count count)
+{
+    os.result->counts[count]++;
+}
 
 /* Run `first` as a process of `machine`, until something calls os_finish or os_fail. */
 _Noreturn void os_run(struct os_machine *machine, int (*first)(void *context), void *context);

@@ -543,7 +543,8 @@ void transactions_run(void)
     struct os_process *clients[CLIENTS_MAX];
     const uint32_t count = (uint32_t)os_between(2, CLIENTS_MAX);
     const bool grows = os_one_in(4), rages = os_one_in(6);
-    const uint64_t write_us = 4 * network.latency_us + world.machines[1].disk->sync_us;
+    const uint64_t write_us = 4 * network.latency_us + world.machines[1].disk->sync_us +
+                              (network.distant != 0 ? network.distance_us : 0);
     run.think_us = os_spread(write_us / 8, 2 * write_us) + (rages ? 20 * OS_MS : 0);
     run.enabled = os_between(0, (1 << KINDS) - 1) | 3;
     run.watch_count = 1;

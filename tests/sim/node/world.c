@@ -64,6 +64,27 @@ static void draw_machines(void)
     }
 }
 
+/* One group gets nodes of its own, or several do. The last of them may be distant for good. */
+static void draw_apart(void)
+{
+    world.replicas = os_one_in(3) ? 1 : 3;
+    world.partitions = world.partitions > 1 ? world.partitions : 2;
+    world.apart = kv_group_set_of(
+        os_one_in(8) ? KV_GROUP_ORACLE : (kv_group_id){(uint16_t)os_between(1, world.partitions)});
+    if (world.replicas == 1 && os_one_in(2)) {
+        world.apart = kv_group_set_without(kv_group_set_up_to(world.partitions), KV_GROUP_ORACLE);
+    } else if (os_one_in(8)) {
+        world.apart.bits |= kv_group_set_of((kv_group_id){1}).bits;
+    }
+    world.nodes = world.replicas * (1 + (uint32_t)__builtin_popcountll(world.apart.bits));
+    os_count(COUNT_APART);
+    if (os_one_in(3)) {
+        network.distant = ((UINT64_C(1) << world.replicas) - 1)
+                          << (1 + world.nodes - world.replicas);
+        os_count(COUNT_DISTANT);
+    }
+}
+
 static int begin(void *unused)
 {
     os_say("%u nodes, %u replicas, %u partitions, level held at %u, %u workers, secure %d, "
@@ -74,6 +95,8 @@ static int begin(void *unused)
            " us, latency %" PRIu64 " us, syncs about %" PRIu64 " us",
            world.segment_bytes, world.checkpoint_bytes, world.checkpoint_us, network.latency_us,
            world.machines[1].disk->sync_us);
+    os_say("groups %" PRIx64 " are apart; machines %04" PRIx64 " are %" PRIu64 " us away",
+           world.apart.bits, network.distant, network.distance_us);
     if (world.lone_only && (world.replicas > 1 || world.partitions > 1)) {
         os_finish();
     }
@@ -109,6 +132,10 @@ void world_run(void)
         world.level_held = 0;
         world.procedures = false;
     }
+    if (os_one_in(4)) {
+        draw_apart();
+    }
+    network.distance_us = os_spread(10 * OS_MS, 100 * OS_MS);
     network.latency_us = os_spread(50, 10 * OS_MS);
     network.bloat = os_one_in(4) ? (uint32_t)os_spread(16, 512) : 1;
     draw_machines();

@@ -6,6 +6,7 @@
 #ifndef KV_SIM_NODE_WORLD_H
 #define KV_SIM_NODE_WORLD_H
 
+#include "client/lib/kv.h"
 #include "multicast/base/problem.h"
 #include "multicast/wire/directory.h"
 #include "tests/sim/node/disk.h"
@@ -45,6 +46,7 @@ struct host {
 
 extern struct world {
     uint32_t nodes, replicas, partitions; /* of the first cluster file */
+    kv_group_set apart;                   /* groups to which it gives nodes of their own */
     uint32_t level_held;                  /* 0: none */
     uint32_t drift_permille;              /* most that a monotonic clock is off */
     uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes, chunk_bytes;
@@ -58,13 +60,20 @@ extern struct world {
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
-    bool transactions;    /* the profile of transactions.h */
-    bool lone_only;       /* end at once, unless there is one partition with one replica */
-    bool tells_decisions; /* of the protocol cores, in the trace */
+    bool transactions;     /* the profile of transactions.h */
+    bool checks_isolation; /* a stopped partition must not stall the others */
+    bool lone_only;        /* end at once, unless there is one partition with one replica */
+    bool tells_decisions;  /* of the protocol cores, in the trace */
 } world;
 
 #define EACH_HOST(host)                                                                            \
     for (struct host * (host) = world.hosts; (host) < world.hosts + WORLD_HOSTS; (host)++)
+
+/* In a set of machines. */
+static inline uint64_t host_bit(const struct host *host)
+{
+    return UINT64_C(1) << host->machine->number;
+}
 
 struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
@@ -146,6 +155,9 @@ struct clients_span {
 };
 
 void clients_begin(void);
+
+/* A client of the running process, for the nodes that are enabled now. */
+kv_client *clients_open(uint64_t timeout_ms);
 
 /* Calls of procedures may begin. */
 void clients_allow_calls(void);

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* operator_isolation: one partition is stopped, and commands that do not need it have to finish.
+ *
+ * The partition stops under commands that span it. Afterwards a lease session ends, and a backup, a
+ * scan and further spanning commands are attempted. It returns only when the probes are done.
+ *
+ * The probes avoid what may wait (docs/guarantees.md). They use keys that nobody has named before
+ * the stop, and no scans, watches or lease sessions. No bucket migrates meanwhile. */
+#include <string.h>
+
+#include "client/lib/kv.h"
+#include "partition/command/call.h"
+#include "tests/sim/node/operator.h"
+#include "tests/sim/node/outage.h"
+
+/* For one command: ten election timeouts. */
+#define PROBE_MS   10000
+
+#define ROUNDS_MAX 4
+
+struct key {
+    char text[24];
+};
+
+struct isolation {
+    kv_group_id stopped;
+    struct wire_homes homes;
+    struct key spanned[2]; /* on a running partition, and on the stopped one */
+    struct os_process *spanner;
+};
+
+static kv_bytes bytes_of(const struct key *key)
+{
+    return kv_bytes_of(key->text, strlen(key->text));
+}
+
+/* A key that has never been used, on the stopped partition or else on any other. */
+static struct key new_key(const struct isolation *isolation, bool stopped)
+{
+    static uint32_t count;
+    struct key key;
+    uint8_t home = 0;
+    do {
+        (void)snprintf(key.text, sizeof key.text, "outage%u", ++count);
+        home = isolation->homes.of[wire_bucket_in(&isolation->homes, kv_slice_of_text(key.text))];
+    } while ((home == isolation->stopped.value) != stopped);
+    return key;
+}
+
+/* Leaves a lease session to expire, and then writes to two partitions until it is killed. */
+static int span(void *context)
+{
+    const struct isolation *isolation = context;
+    const struct key keys[] = {isolation->spanned[0], isolation->spanned[1]};
+    const kv_bytes names[] = {bytes_of(&keys[0]), bytes_of(&keys[1])};
+    const kv_op lease = {.code = KV_OP_SESSION, .ttl_ms = (uint32_t)os_spread(200, 3000)};
+    kv_client *client = clients_open(os_spread(200, 4000));
+    if (os_one_in(2)) {
+        (void)kv_execute(client, &lease, NULL);
+    }
+    for (;;) {
+        (void)kv_mput(client, names, names, 2);
+        os_wake(isolation, os.now);
+        os_sleep(os_spread(OS_MS, 100 * OS_MS));
+    }
+    return 0;
+}
+
+static void start_spanner(struct isolation *isolation)
+{
+    isolation->spanned[0] = new_key(isolation, /* stopped */ false);
+    isolation->spanned[1] = new_key(isolation, /* stopped */ true);
+    isolation->spanner = os_spawn(&world.machines[0], "spanner", span, isolation);
+    world_identify(isolation->spanner);
+}
+
+/* Without --isolation, a command that is not served only ends the probes. */
+static bool is_served(const struct isolation *isolation, const kv_client *client, const char *what,
+                      kv_status status)
+{
+    if (status == KV_OK) {
+        os_count(COUNT_SERVED_IN_OUTAGE);
+    } else if (world.checks_isolation) {
+        os_fail("isolation", "only partition %u is stopped, but %s on others ends with %s: %s",
+                (unsigned)isolation->stopped.value, what, kv_status_name(status),
+                kv_client_error(client));
+    }
+    return status == KV_OK;
+}
+
+/* A new client. One of its keys is also named by commands that need the stopped partition. */
+static bool probe(const struct isolation *isolation)
+{
+    const struct key fresh[] = {new_key(isolation, /* stopped */ false),
+                                new_key(isolation, /* stopped */ false)};
+    const kv_bytes keys[] = {bytes_of(&fresh[0]), bytes_of(&fresh[1]),
+                             bytes_of(&isolation->spanned[0])};
+    const struct {
+        const char *what;
+        kv_op op;
+    } probes[] = {
+        {"a put", {.code = KV_OP_PUT, .key = keys[0], .value = keys[0]}},
+        {"a get", {.code = KV_OP_GET, .key = keys[0]}},
+        {"a put of a key of a spanning command", {.code = KV_OP_PUT, .key = keys[2]}},
+        {"an mput", {.code = KV_OP_MPUT, .keys = keys, .values = keys, .count = 3}},
+        {"an mget", {.code = KV_OP_MGET, .keys = keys, .count = 3}},
+        {"a lock", {.code = KV_OP_LOCK, .keys = keys, .count = 2, .ttl_ms = 200}},
+        {"a put after a lock's expiry", {.code = KV_OP_PUT, .key = keys[1]}},
+    };
+    kv_client *client = clients_open(PROBE_MS);
+    bool served = true;
+    for (size_t i = 0; i < sizeof probes / sizeof probes[0] && served; i++) {
+        served =
+            is_served(isolation, client, probes[i].what, kv_execute(client, &probes[i].op, NULL));
+    }
+    kv_client_close(&client);
+    return served;
+}
+
+/* A further node fails and restarts, if all other groups can spare it. */
+static void kill_another(const struct isolation *isolation, uint64_t stopped)
+{
+    struct host *host = hosts_any();
+    if ((stopped & host_bit(host)) == 0 &&
+        outage_spares_others(isolation->stopped, stopped | host_bit(host))) {
+        host_kill(host);
+    }
+}
+
+static bool can_stop(kv_group_id group)
+{
+    const struct wire_directory *map = hosts_map();
+    const uint32_t buckets = wire_homes_count(&map->homes, group);
+    return buckets > 0 && buckets < KV_BUCKETS &&
+           memcmp(map->homes.of, map->wanted.homes.of, sizeof map->homes.of) == 0 &&
+           outage_spares_others(group, outage_machines_of(group));
+}
+
+bool operator_stop_partition(void)
+{
+    static const char *const attempts[] = {"backup attempt.kvb", "scan --prefix probe", "status"};
+    struct isolation isolation = {.stopped = outage_draw_group()};
+    if (!can_stop(isolation.stopped)) {
+        return false;
+    }
+    operator_settle();
+    if (!can_stop(isolation.stopped)) {
+        return false;
+    }
+    isolation.homes = hosts_map()->homes;
+    start_spanner(&isolation);
+    struct os_process *before = isolation.spanner;
+    (void)os_wait(&isolation, OS_NEVER);
+    os_sleep(os_spread(OS_MS, 200 * OS_MS));
+    const struct outage outage = outage_begin(outage_machines_of(isolation.stopped));
+    start_spanner(&isolation);
+    struct os_process *attempt = operator_kvctl("%s --timeout 5s", attempts[os_between(0, 2)]);
+    if (os_one_in(3)) {
+        os_sleep(os_spread(OS_MS, OS_SECOND));
+        kill_another(&isolation, outage.machines);
+    }
+    bool served = true;
+    for (uint64_t left = os_between(1, ROUNDS_MAX); left > 0 && served; left--) {
+        os_sleep(os_spread(100 * OS_MS, 4 * OS_SECOND));
+        served = probe(&isolation);
+    }
+    outage_end(&outage);
+    os_exit(before, OS_KILLED);
+    os_exit(isolation.spanner, OS_KILLED);
+    os_exit(attempt, OS_KILLED);
+    operator_await_health();
+    return true;
+}
