@@ -4,12 +4,16 @@
  * 1. After each iteration of a node's loop: check_raft and check_digest, across all replicas.
  * 2. When a vote or an acknowledgement leaves, or a checkpoint is begun: the log holds its term,
  *    and its index unless an earlier checkpoint does. What the log holds is decoded from the bytes
- *    that have become durable. */
+ *    that have become durable. That includes messages to other groups on the same node.
+ * 3. [placement.md, R4] A deposed leader does not answer a read of several keys from a state that
+ *    may include a vote which it heard after the read arrived and after its successor was elected.
+ *    A client could prove such an answer wrong only by a rare sequence of writes under a lock. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "multicast/log/log_format.h"
 #include "multicast/node/node_internal.h"
+#include "partition/command/command.h"
 #include "tests/sim/check_digest.h"
 #include "tests/sim/check_raft.h"
 #include "tests/sim/node/world.h"
@@ -17,8 +21,12 @@
 static struct group {
     struct check_raft raft;
     struct check_digest digest;
-    uint64_t first;                    /* position that was seen first; a restore starts high */
-    uint64_t sampled[CHECK_NODES_MAX]; /* position of each node's last digest */
+    uint64_t first;                     /* position that was seen first; a restore starts high */
+    uint64_t sampled[CHECK_NODES_MAX];  /* position of each node's last digest */
+    uint64_t newest_term;               /* that has had a leader */
+    uint64_t led_term[CHECK_NODES_MAX]; /* in which each node led last */
+    kv_instant voted_deposed
+        [CHECK_NODES_MAX]; /* when it last heard a vote after a later term's election */
 } groups[KV_GROUPS_MAX];
 
 /* ---- 1 ---- */
@@ -34,6 +42,7 @@ void check_nodes_opened(const struct host *host)
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
         groups[g].raft.members[host->node] = (struct check_raft_promise){0};
         groups[g].sampled[host->node] = 0;
+        groups[g].voted_deposed[host->node] = (kv_instant){0};
     }
 }
 
@@ -57,6 +66,12 @@ static void observe_raft(const struct node *node, const struct node_member *memb
     check->group = member->group;
     skip_restored(check, order_raft(member->order));
     check_raft_observe(check, &os.result->report, node->self, order_raft(member->order));
+    if (raft_role(order_raft(member->order)) == RAFT_LEADER) {
+        struct group *group = &groups[member->group.value];
+        const uint64_t term = raft_term(order_raft(member->order)).value;
+        group->led_term[node->self.value] = term;
+        group->newest_term = term > group->newest_term ? term : group->newest_term;
+    }
 }
 
 void check_nodes_turned(const struct host *host)
@@ -197,6 +212,51 @@ void check_nodes_on_send(const struct host *host, kv_slice frame)
             check_promise(host, message.group, vote->term, (kv_index){0});
         } else if (message.kind == WIRE_MESSAGE_APPEND_REPLY && reply->success) {
             check_promise(host, message.group, reply->term, reply->match);
+        } else if (message.kind == WIRE_MESSAGE_ACK) {
+            const struct wire_ack *ack = &message.as.ack;
+            check_promise(host, ack->speaker.group, ack->speaker.term, ack->index);
         }
+    }
+}
+
+/* ---- 3 ---- */
+
+OS_WRAP(order_hear, bool, (struct order * order, const struct wire_message *message),
+        (order, message))
+{
+    const bool heard = __real_order_hear(order, message);
+    const struct host *host = hosts_own();
+    if (heard && message->kind == WIRE_MESSAGE_SIGNAL && host != NULL && host->open != NULL) {
+        struct group *group = &groups[message->group.value];
+        if (group->led_term[host->node] < group->newest_term) {
+            group->voted_deposed[host->node] = host->open->now;
+        }
+    }
+    return heard;
+}
+
+static bool reads_several_keys(kv_slice body)
+{
+    static struct wire_command command;
+    if (wire_command_decode(body, &command) != STATUS_OK || command.view.id != 0) {
+        return false;
+    }
+    return command.op == WIRE_OP_SCAN || (command.op == WIRE_OP_MGET && command.key_count > 1 &&
+                                          !kv_slice_equal(command.keys[0], command.keys[1]));
+}
+
+OS_WRAP(node_port_answer_read, void,
+        (const struct node_port *port, const struct node_read_answer *answer), (port, answer))
+{
+    const struct node_member *member = port->member;
+    const struct node_read *read = &member->reads[answer->token];
+    const unsigned node = port->node->self.value;
+    const bool doubtful = read->arrived.us < groups[member->group.value].voted_deposed[node].us &&
+                          reads_several_keys(kv_buffer_slice(&read->body));
+    const uint64_t served = member->reads_served;
+    __real_node_port_answer_read(port, answer);
+    if (doubtful && member->reads_served != served) {
+        os_fail("read", "group %u: node %u answers a read after a vote that it heard when deposed",
+                (unsigned)member->group.value, node);
     }
 }

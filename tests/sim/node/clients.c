@@ -3,6 +3,7 @@
  * starts, and has to follow the cluster from there. */
 #include <string.h>
 
+#include "tests/sim/node/expiry.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/workload.h"
 
@@ -29,6 +30,7 @@ static struct client_program {
 } programs[WORLD_CLIENTS];
 
 static uint32_t program_count;
+static struct os_process *sleeper;
 static bool finishing;
 
 static kv_client *open_client(const char *addresses, uint64_t timeout_ms)
@@ -46,7 +48,7 @@ kv_client *clients_open(uint64_t timeout_ms)
     return open_client(hosts_addresses().of, timeout_ms);
 }
 
-static void let_run(kv_client *client, uint64_t us)
+void clients_let_run(kv_client *client, uint64_t us)
 {
     const uint64_t until = os.now + us;
     while (os.now < until && !finishing) {
@@ -73,7 +75,7 @@ static void watch(kv_client *client)
     kv_change change;
     while (!finishing &&
            kv_watch_open(client, kv_bytes_of("", 0), NULL, 0, 2000, &watch) != KV_OK) {
-        let_run(client, OS_SECOND);
+        clients_let_run(client, OS_SECOND);
     }
     record_stop();
     for (uint64_t until = OS_NEVER; watch != NULL;) {
@@ -110,11 +112,11 @@ static int run_program(void *context)
         switch (program->role) {
         case ROLE_BUSY:
         case ROLE_FICKLE:
-            let_run(client, os_between(0, 2 * program->think_us));
+            clients_let_run(client, os_between(0, 2 * program->think_us));
             workload_step(client);
             break;
         case ROLE_IDLE:
-            let_run(client, OS_SECOND);
+            clients_let_run(client, OS_SECOND);
             break;
         case ROLE_ASLEEP:
             (void)os_wait(&finishing, OS_NEVER);
@@ -128,6 +130,22 @@ static int run_program(void *context)
     if (program->role != ROLE_ASLEEP || knows_a_node(addresses.of)) {
         must_succeed(client);
     }
+    kv_client_close(&client);
+    return 0;
+}
+
+/* Learns the cluster map at the beginning, and scans by that old map at the end. */
+static int sleep_then_scan(void *unused)
+{
+    (void)unused;
+    kv_client *client = clients_open(PROBE_MS);
+    while (!finishing && kv_get(client, kv_bytes_of("sleeper", 7), NULL) != KV_NOT_FOUND) {
+        os_sleep(OS_SECOND);
+    }
+    while (!finishing) {
+        (void)os_wait(&finishing, OS_NEVER);
+    }
+    workload_scan_all(client);
     kv_client_close(&client);
     return 0;
 }
@@ -173,6 +191,8 @@ void clients_begin(void)
         }
         start(program);
     }
+    sleeper = os_spawn(&world.machines[0], "sleeper", sleep_then_scan, NULL);
+    world_identify(sleeper);
 }
 
 void clients_allow_calls(void)
@@ -187,6 +207,7 @@ void clients_finish(void)
     for (uint32_t i = 0; i < program_count; i++) {
         (void)os_join(programs[i].process);
     }
+    (void)os_join(sleeper);
 }
 
 void clients_kill(void)
@@ -195,6 +216,7 @@ void clients_kill(void)
     for (uint32_t i = 0; i < program_count; i++) {
         os_exit(programs[i].process, OS_KILLED);
     }
+    os_exit(sleeper, OS_KILLED);
 }
 
 void clients_probe(void)
@@ -223,6 +245,9 @@ void clients_verify(const struct clients_span *restored)
     const struct clients_span all = {.first_era = workload.first_era, .last_era = workload.era};
     kv_client *client = clients_open(FINISH_US / OS_MS);
     workload_read_all(client, restored != NULL ? restored : &all, restored == NULL);
+    if (restored == NULL && !world.mistaken) {
+        expiry_await_all(client);
+    }
     kv_client_close(&client);
     record_check(world.drift_permille);
     if (restored != NULL) {

@@ -8,7 +8,15 @@
     X(APART, "clusters with a group on nodes of its own")                                          \
     X(DISTANT, "distant groups")                                                                   \
     X(OUTAGES, "outages of a whole group")                                                         \
-    X(SERVED_IN_OUTAGE, "commands served while another partition was stopped")
+    X(ISOLATION_PROBES, "commands sent while another partition was stopped")                       \
+    X(SERIAL, "operations in histories that were found strictly serializable")                     \
+    X(LEASED, "keys bound to lease sessions")                                                      \
+    X(LEASE_EXPIRED, "reads of a key whose lease had expired")                                     \
+    X(DATE_EXPIRED, "reads of a key after its expiry date")                                        \
+    X(PLANNED_MOVES, "keys moved by the planner")                                                  \
+    X(VERIFIED, "settlements of verified calls, at each replica")                                  \
+    X(CLIENT_ENDED, "client sessions ended by another client")                                     \
+    X(VIEW_EVICTED, "reads of a missing view at a replica that has evicted views")
 
 enum count {
 #define X(NAME, text) COUNT_##NAME,

@@ -105,6 +105,19 @@ static void pause_node(struct host *host)
     }
 }
 
+void faults_depose_reader(void)
+{
+    const struct host *host = hosts_await_waiting_read(os.now + OS_SECOND);
+    struct os_process *kvd = host != NULL ? host->kvd : NULL;
+    if (kvd != NULL && !kvd->paused && (faults.mode == FAULTS_RAGE || world.transactions)) {
+        os.result->faults++;
+        os_say("pauses node %u, at which a read waits", (unsigned)host->node);
+        kvd->paused = true;
+        (void)os_wait(&faults, os.now + os_between(2 * OS_SECOND, 3 * OS_SECOND));
+        kvd->paused = false;
+    }
+}
+
 static void cut_routes(uint32_t machine, uint64_t to, uint64_t from, bool cut)
 {
     for (uint32_t other = 0; other < OS_MACHINES; other++) {
@@ -228,18 +241,23 @@ static void *strike(void *context)
     return NULL;
 }
 
+void faults_provoke(void)
+{
+    uint64_t kind = 0;
+    do {
+        kind = os_between(0, KINDS - 1);
+    } while ((faults.enabled >> kind & 1) == 0);
+    if (faults.mode == FAULTS_RAGE) {
+        (void)os_thread(strike, (void *)&kinds[kind]);
+    }
+}
+
 static int rage(void *unused)
 {
     (void)unused;
     for (;;) {
-        uint64_t kind = 0;
         os_sleep(os_between(1, 2 * faults.gap_us));
-        do {
-            kind = os_between(0, KINDS - 1);
-        } while ((faults.enabled >> kind & 1) == 0);
-        if (faults.mode == FAULTS_RAGE) {
-            (void)os_thread(strike, (void *)&kinds[kind]);
-        }
+        faults_provoke();
     }
     return 0;
 }

@@ -21,9 +21,12 @@ enum { EXIT_BAD_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_BAD_CONFIG = 78 };
 
 static struct wire_directory newest_map;
 
+/* Where a read was last seen waiting. Its address is a channel. */
+static struct host *reader;
+
 /* ---- Inside of kvd ---- */
 
-static struct host *own_host(void)
+struct host *hosts_own(void)
 {
     const uint32_t number = os.self->machine->number;
     return number >= 1 && number <= WORLD_HOSTS ? &world.hosts[number - 1] : NULL;
@@ -44,15 +47,15 @@ OS_WRAP(node_open, enum status,
     small.log_bytes_max = world.log_bytes_max;
     small.scrub_us = 4 * world.checkpoint_us;
     const enum status status = __real_node_open(&small, ret, error);
-    own_host()->open = *ret;
-    own_host()->has_served = own_host()->has_served || *ret != NULL;
-    check_nodes_opened(own_host());
+    hosts_own()->open = *ret;
+    hosts_own()->has_served = hosts_own()->has_served || *ret != NULL;
+    check_nodes_opened(hosts_own());
     return status;
 }
 
 OS_WRAP(node_close, void, (struct node * *node), (node))
 {
-    own_host()->open = NULL;
+    hosts_own()->open = NULL;
     __real_node_close(node);
 }
 
@@ -61,7 +64,13 @@ OS_WRAP(node_turn, bool, (struct node * node), (node))
     os_sleep(os_between(1, TURN_US_MAX));
     const bool busy = __real_node_turn(node);
     if (node->failure == STATUS_OK) {
-        check_nodes_turned(own_host());
+        check_nodes_turned(hosts_own());
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        if (node->members[i].reads_running > 0) {
+            reader = hosts_own();
+            os_wake(&reader, os.now);
+        }
     }
     return busy;
 }
@@ -71,7 +80,7 @@ OS_WRAP(node_writer_start, void,
 {
     __real_node_writer_start(node, member, job);
     if (job == NODE_JOB_WRITE && node->failure == STATUS_OK) {
-        check_nodes_on_checkpoint(own_host(), member->group, member->cut.point.index);
+        check_nodes_on_checkpoint(hosts_own(), member->group, member->cut.point.index);
     }
 }
 
@@ -108,9 +117,25 @@ OS_WRAP(monitor_log, void, (enum node_severity severity, const char *message, vo
 
 static void on_send(kv_slice frame)
 {
-    if (own_host() != NULL && own_host()->open != NULL) {
-        check_nodes_on_send(own_host(), frame);
+    if (hosts_own() != NULL && hosts_own()->open != NULL) {
+        check_nodes_on_send(hosts_own(), frame);
     }
+}
+
+/* Groups on one node make each other the same promises as groups on different nodes. */
+OS_WRAP(node_outbox_take_local, bool,
+        (struct node_outbox * outbox, bool synced, struct wire_frame_writer *ret),
+        (outbox, synced, ret))
+{
+    const bool taken = __real_node_outbox_take_local(outbox, synced, ret);
+    if (taken) {
+        struct wire_frame_writer copy = *ret;
+        copy.bytes = (struct kv_buffer){0};
+        kv_buffer_append(&copy.bytes, ret->bytes.data, ret->bytes.size);
+        on_send(wire_frame_finish(&copy));
+        kv_buffer_close(&copy.bytes);
+    }
+    return taken;
 }
 
 /* For each node: its highest incarnation, and whether a later one was ever named lower. That takes
@@ -124,7 +149,7 @@ OS_WRAP(node_witness_start, uint64_t, (struct node_witness * witness, uint64_t a
         (witness, at_least))
 {
     const uint64_t start = __real_node_witness_start(witness, at_least);
-    const uint16_t node = own_host()->node;
+    const uint16_t node = hosts_own()->node;
     if (start > incarnations[node].highest) {
         incarnations[node].highest = start;
     } else {
@@ -311,6 +336,11 @@ void host_cut_power(struct host *host)
         disk_cut_power(host->machine->disk);
         host->machine->monotonic_base_us = os_spread(10 * OS_SECOND, 60 * OS_SECOND);
     }
+}
+
+struct host *hosts_await_waiting_read(uint64_t until)
+{
+    return os_wait(&reader, until) ? reader : NULL;
 }
 
 void host_empty_disk(struct host *host)

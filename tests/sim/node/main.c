@@ -48,6 +48,17 @@ static const struct {
 #undef X
 };
 
+static const enum world_need needs[PLANTED_COUNT] = {
+    [PLANTED_BOOTSTRAP_AGAIN] = WORLD_NEEDS_ONE_REPLICA,
+    [PLANTED_LONE_REPLICA_UNSEEN] = WORLD_NEEDS_LONE_REPLICA,
+    [PLANTED_SNAPSHOT_FILE_SYNC] = WORLD_NEEDS_SNAPSHOTS,
+    [PLANTED_SNAPSHOT_DIRECTORY_SYNC] = WORLD_NEEDS_SNAPSHOTS,
+    [PLANTED_CHUNK_OUT_OF_ORDER] = WORLD_NEEDS_SNAPSHOTS,
+    [PLANTED_RESUME_OTHER_SNAPSHOT] = WORLD_NEEDS_SNAPSHOTS,
+    [PLANTED_STAMP_OF_LAST_KEY] = WORLD_NEEDS_PARTITIONS,
+    [PLANTED_READ_NOT_CONFIRMED_AGAIN] = WORLD_NEEDS_PARTITIONS,
+};
+
 static struct {
     const char *program;
     uint64_t first, seeds, jobs;
@@ -85,7 +96,7 @@ static void start(struct job *job)
         (void)mallopt(M_PERTURB, GARBAGE);
     }
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
-    world.lone_only = planted_awake == PLANTED_LONE_REPLICA_UNSEEN; /* others rarely show it */
+    world.need = needs[planted_awake];
     planted_awake = job->repeats && options.all_planted ? PLANTED_NONE : planted_awake;
     kv_prng_init(&os.prng, job->seed);
     os.result = &job->result;

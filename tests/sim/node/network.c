@@ -18,6 +18,9 @@
 /* TCP repeats a SYN after this time. */
 #define SYN_US OS_SECOND
 
+/* How many frames there are for each that network.spike_us delays. */
+#define SPIKE_ONE_IN 4
+
 /* The kernel holds so much for a connection; the rest waits in the sender. */
 #define KERNEL_BYTES ((size_t)256 * 1024)
 
@@ -86,7 +89,9 @@ static uint64_t draw_latency(const struct link *link)
 {
     const bool far = (network.distant >> link->from & 1) != (network.distant >> link->to & 1);
     const uint64_t slow_us = network.slow_us[link->from] + network.slow_us[link->to];
-    return (far ? network.distance_us : 0) +
+    const uint64_t spike_us = network.spike_us[link->from];
+    return (spike_us != 0 && os_one_in(SPIKE_ONE_IN) ? os_between(0, spike_us) : 0) +
+           (far ? network.distance_us : 0) +
            os_between(network.latency_us / 2, 2 * network.latency_us + slow_us);
 }
 

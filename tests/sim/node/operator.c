@@ -345,10 +345,11 @@ static bool use_old_copy(void)
 {
     struct disk *shelf = disk_new(0);
     struct host *host = hosts_any();
-    operator_settle();
     if (hosts_count() == 1) { /* nobody could notice */
         return false;
     }
+    transactions_end_bursts();
+    operator_settle();
     await_links(host);
     disk_put(shelf, WORLD_DATA, disk_find(host->machine->disk, WORLD_DATA));
     clients_probe(); /* other nodes do not remember the last moments */
@@ -368,6 +369,7 @@ static bool lose_needed_disk(void)
     if (operator_redundancy(host) >= 3 || hosts_count() == 1) {
         return false;
     }
+    transactions_end_bursts();
     host_disable(host, false);
     world.mistaken = true;
     host_empty_disk(host);
@@ -405,7 +407,8 @@ static const struct task {
     {"adds a node", operator_add_node, 2},
     {"removes a node", operator_remove_node, 2},
     {"changes the number of replicas", operator_change_replicas, 3},
-    {"adds a partition", operator_add_partition, 2},
+    {"adds a partition", operator_add_partition, 5},
+    {"rebalances", operator_rebalance, 2},
     {"retires a partition", operator_retire_partition, 2},
     {"takes a backup", operator_back_up, 1},
     {"restores a backup", operator_restore, 2},
@@ -422,11 +425,25 @@ static const struct task *draw_task(void)
         /* An old copy is hardest to notice where commands need no messages between nodes. */
         const bool telling =
             task->run == use_old_copy && world.replicas == 1 && world.partitions == 1;
-        const uint64_t weight = (telling ? 16 : 1) * (uint64_t)task->weight;
+        /* Only then can one node with a new disk found a group again on its own. */
+        const bool risky = task->run == operator_change_replicas && world.replicas == 1;
+        const uint64_t weight = (telling ? 16 : risky ? 3 : 1) * (uint64_t)task->weight;
         total += weight;
         chosen = os_between(1, total) <= weight ? task : chosen;
     }
     return chosen;
+}
+
+/* Afterwards the cluster knows only what its checkpoints hold, which the final reads then judge. */
+static void restart_from_checkpoints(void)
+{
+    (void)os_join(operator_kvctl("checkpoint --timeout 5s"));
+    os_say("kills all nodes");
+    EACH_HOST(host)
+    {
+        host_kill(host);
+    }
+    operator_settle();
 }
 
 int operator_run(void *unused)
@@ -452,8 +469,14 @@ int operator_run(void *unused)
     }
     if (world.procedures) {
         operator_insist("procedures use " PROCEDURES_FILE);
+        if (!os_one_in(3)) {
+            static const char *const modes[] = {"verify", "verify", "verify", "order", "turns"};
+            operator_insist(
+                world_format("procedures mode " PROCEDURES_TAG " %s", modes[os_between(0, 4)]).of);
+        }
         clients_allow_calls();
     }
+    transactions_begin_bursts();
     for (uint64_t left = os_between(1, TASKS_MAX); left > 0 && !world.mistaken;) {
         const struct task *task = draw_task();
         faults_set(FAULTS_RAGE);
@@ -464,7 +487,11 @@ int operator_run(void *unused)
     if (world.mistaken) {
         judge_mistake();
     } else {
+        transactions_end_bursts();
         operator_settle();
+        if (hosts_map()->moves > 0 || os_one_in(8)) {
+            restart_from_checkpoints();
+        }
         clients_finish();
         clients_verify(NULL);
     }

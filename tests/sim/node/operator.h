@@ -59,4 +59,8 @@ bool operator_await_return(void);
 
 bool operator_stop_partition(void);
 
+/* ---- operator_planner.c ---- */
+
+bool operator_rebalance(void);
+
 #endif

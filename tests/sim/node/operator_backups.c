@@ -7,6 +7,7 @@
 #include "oracle/kvd/kvd.h"
 #include "partition/backup/backup_file.h"
 #include "tests/sim/node/operator.h"
+#include "tests/sim/node/transactions.h"
 
 /* Long enough for nodes that differ to find out. */
 #define COMPARE_US (6 * OS_SECOND)
@@ -93,6 +94,7 @@ static void restore_node(struct host *host, const struct backup *backup, uint64_
 
 static void stop_all(void)
 {
+    transactions_end_bursts();
     faults_set(FAULTS_CALM);
     os_sleep(OS_MS);
     clients_kill();

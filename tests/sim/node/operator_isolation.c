@@ -78,9 +78,8 @@ static void start_spanner(struct isolation *isolation)
 static bool is_served(const struct isolation *isolation, const kv_client *client, const char *what,
                       kv_status status)
 {
-    if (status == KV_OK) {
-        os_count(COUNT_SERVED_IN_OUTAGE);
-    } else if (world.checks_isolation) {
+    os_count(COUNT_ISOLATION_PROBES);
+    if (status != KV_OK && world.checks_isolation) {
         os_fail("isolation", "only partition %u is stopped, but %s on others ends with %s: %s",
                 (unsigned)isolation->stopped.value, what, kv_status_name(status),
                 kv_client_error(client));

@@ -179,7 +179,7 @@ bool operator_change_replicas(void)
         add(spare_host(), "node add");
     }
     operator_insist(world_format("node even --replicas %u", replicas).of);
-    if (os_one_in(2)) { /* the cluster file still has the old number */
+    if (world.replicas == 1 || os_one_in(2)) { /* the cluster file still has the old number */
         (void)operator_replace_disk();
     }
     return true;

@@ -2,7 +2,8 @@
 
 mutate(multicast/node/node_effects.c
   "bool waits = sends[i].after > member->durable;"
-  "bool waits = sends[i].after > member->durable && !PLANTED(ACK_BEFORE_SYNC);")
+  "bool waits = sends[i].after > member->durable && !PLANTED(ACK_BEFORE_SYNC) &&
+     !(PLANTED(LOCAL_ACK_BEFORE_SYNC) && kv_node_equal(message->to, node->self));")
 
 mutate(multicast/log/log_segment.c
   "(status = file_sync(io, segment->handle, segment->path.text, error)) != STATUS_OK ||"
@@ -90,6 +91,17 @@ mutate(multicast/node/storage/node_writer.c
   "job == NODE_JOB_PREPARE) &&"
   "job == NODE_JOB_PREPARE) && !PLANTED(CHECKPOINT_AHEAD) &&")
 
+# Reads across partitions (placement.md, R4 and R6; elastic.md, B10)
+mutate(partition/kv/kv_read.c
+  "const uint64_t facts[] = {hash,"
+  "const uint64_t facts[] = {PLANTED(STAMP_OF_LAST_KEY) ? 0 : hash,")
+mutate(multicast/node/node_reads.c
+  "if (answer->leads_at.us <= read->arrived.us) {"
+  "if (answer->leads_at.us <= read->arrived.us || PLANTED(READ_NOT_CONFIRMED_AGAIN)) {")
+mutate(partition/kv/kv_save.c
+  "kv_le_write_timestamp(ret, left[g]);"
+  "kv_le_write_timestamp(ret, PLANTED(CHECKPOINT_FORGETS_MOVES) ? (kv_timestamp){0} : left[g]);")
+
 # ---- Snapshots and transactions (docs/protocol/snapshots.md) ----
 
 mutate(partition/kv/kv_views.c
@@ -102,7 +114,7 @@ mutate(partition/kv/kv_views.c
 
 mutate(partition/kv/kv_execute.c
   "(void)store_remove(machine->rows, key);"
-  "const uint32_t views = machine->views.count; machine->views.count = PLANTED(MOVES_NOT_COPIED) ? 0 : views; (void)store_remove(machine->rows, key); machine->views.count = views;")
+  "const uint32_t views = machine->views.count; machine->views.count = PLANTED(MOVES_NOT_COPIED) ? 0 : views; (void)store_remove(machine->rows, key); machine->views.count = PLANTED(MOVES_NOT_COPIED) ? views : machine->views.count;")
 
 mutate(partition/kv/kv_views.c
   "views->last_id += views->last_id == UINT64_MAX ? 2 : 1;"

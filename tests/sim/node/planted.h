@@ -30,6 +30,10 @@
     X(MIXED_RESTORES, "mixed_restores", 1000)                                                      \
     X(CLIENT_STAYS, "client_stays", 1000)                                                          \
     X(ALARM_IGNORED, "alarm_ignored", 1000)                                                        \
+    X(STAMP_OF_LAST_KEY, "stamp_of_last_key", 300)                                                 \
+    X(READ_NOT_CONFIRMED_AGAIN, "read_not_confirmed_again", 200)                                   \
+    X(LOCAL_ACK_BEFORE_SYNC, "local_ack_before_sync", 50)                                          \
+    X(CHECKPOINT_FORGETS_MOVES, "checkpoint_forgets_moves", 200)                                   \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 1000)
 
 /* The same for the profile of transactions.h. */

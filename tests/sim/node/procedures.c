@@ -5,6 +5,7 @@
 #include <elf.h>
 
 #include "partition/calls/kv_procedure.h"
+#include "partition/engine/engine.h"
 
 static void count(kv_call *call)
 {
@@ -24,6 +25,13 @@ void procedures_install(struct disk *disk)
     disk_put(disk, PROCEDURES_DIRECTORY, &(struct disk_file){.is_directory = true});
     disk_put_bytes(disk, PROCEDURES_DIRECTORY "/" PROCEDURES_FILE ".so",
                    kv_slice_of(&head, sizeof head));
+}
+
+OS_WRAP(engine_on_settle, void, (struct engine * engine, struct machine_calls settle),
+        (engine, settle))
+{
+    os_count(COUNT_VERIFIED);
+    __real_engine_on_settle(engine, settle);
 }
 
 OS_WRAP(dlopen, void *, (const char *path, int flags), (path, flags))

@@ -8,6 +8,8 @@
 #define PROCEDURES_DIRECTORY "procedures"
 #define PROCEDURES_FILE      "counters"
 
+#define PROCEDURES_TAG       "{calls}"
+
 /* Adds 1 to the row that its argument names, and answers with the sum. */
 #define PROCEDURES_COUNT "count"
 

@@ -16,6 +16,10 @@ static struct history history;
 /* By machine: a machine has one such process at a time. */
 static const struct os_process *recorded[OS_MACHINES];
 
+/* By machine: the number of the last PUT that was submitted, and the session that ran it. */
+static uint32_t last_submitted[OS_MACHINES];
+static kv_session_id last_sessions[OS_MACHINES];
+
 static struct pending {
     const struct os_process *process; /* NULL: it is free */
     const void *context;
@@ -30,6 +34,11 @@ void record_process(const struct os_process *process)
 void record_stop(void)
 {
     recorded[os.self->machine->number] = NULL;
+}
+
+kv_session_id record_last_session(void)
+{
+    return last_sessions[os.self->machine->number];
 }
 
 uint64_t record_moment(void)
@@ -64,6 +73,9 @@ static void on_submit(const struct client_submit *submit)
         slot++;
     }
     *slot = (struct pending){os.self, submit->context, ask(command, submit->stale_ok)};
+    if (command->op == WIRE_OP_PUT) {
+        last_submitted[os.self->machine->number] = slot->number;
+    }
     const kv_slice key = command->key_count > 0 ? command->keys[0] : kv_slice_of("", 0);
     os_trace("operation %u: %s of %u keys: %.*s", slot->number, wire_op_name(command->op),
              command->key_count, (int)key.size, (const char *)key.data);
@@ -74,6 +86,10 @@ static void on_complete(const struct client_completion *completion)
     for (struct pending *slot = pending; slot < pending + PENDING_MAX; slot++) {
         if (slot->process == os.self && slot->context == completion->context) {
             complete(slot->number, completion);
+            if (slot->number == last_submitted[os.self->machine->number]) {
+                last_sessions[os.self->machine->number] =
+                    history.operations[slot->number].id.session;
+            }
             slot->process = NULL;
             os_trace("operation %u: %s", slot->number,
                      completion->answer != NULL ? wire_verdict_name(completion->answer->verdict)
@@ -87,8 +103,9 @@ static void on_complete(const struct client_completion *completion)
 static bool is_recorded(const struct client_submit *submit)
 {
     const struct wire_command *command = submit->command;
-    return command->op != WIRE_OP_SCAN && command->op != WIRE_OP_CALL && submit->aim == NULL &&
-           command->ranges.count == 0 && (command->op != WIRE_OP_MGET || command->number == 0);
+    return command->op != WIRE_OP_SESSION_CLOSE && command->op != WIRE_OP_SCAN &&
+           command->op != WIRE_OP_CALL && submit->aim == NULL && command->ranges.count == 0 &&
+           (command->op != WIRE_OP_MGET || command->number == 0);
 }
 
 OS_WRAP(client_step, enum status,

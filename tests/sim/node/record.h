@@ -4,6 +4,7 @@
 #define KV_SIM_NODE_RECORD_H
 
 #include "client/lib/kv.h"
+#include "multicast/base/ids.h"
 #include "tests/sim/node/os.h"
 
 /* Record what this process asks of the library from now on, except scans and calls; or stop that. */
@@ -12,6 +13,9 @@ void record_stop(void);
 
 /* The process is gone: nobody knows what became of its operations. */
 void record_on_exit(struct os_process *process);
+
+/* The client session of the last recorded PUT of this machine, once that has completed. */
+kv_session_id record_last_session(void);
 
 /* A new moment, after all others. */
 uint64_t record_moment(void);

@@ -153,4 +153,5 @@ void serial_check(void)
                 history[furthest].what, history[furthest].began, history[furthest].ended);
     }
     os.result->operations += history_size;
+    os.result->counts[COUNT_SERIAL] += tried_count < STATES_MAX ? history_size : 0;
 }

@@ -19,13 +19,21 @@
 /* The workload ends here, which leaves room for what is under way. */
 #define OPERATIONS_MAX (SERIAL_OPERATIONS_MAX * 3 / 4)
 
-#define WATCHES_MAX    64
-#define CHANGES_MAX    512
+/* Of one burst, and of all. */
+#define BURST_OPERATIONS 60
+#define BURST_US_MAX     (4 * OS_SECOND)
+#define BURSTS_MAX       2
+
+#define WATCHES_MAX      64
+#define CHANGES_MAX      512
 
 static const char names[SERIAL_KEYS + 1][3] = {"t0", "t1", "t2", "t3", "t4", "t5", "t6"};
 
 static struct {
     bool over;
+    bool bursts_end;
+    struct os_process *bursts; /* NULL: no further burst will begin */
+    unsigned moved;            /* keys that a client has tried to move */
     uint64_t think_us, enabled;
     uint32_t written;
     /* What each watch saw of each key: the listed value, then its changes. [0] saw everything. */
@@ -356,6 +364,7 @@ static void run_write(kv_client *client)
         values[op.count++] = write_new(&operation, second, &room[1]);
         op.policy = os_one_in(4) ? (kv_policy)os_between(KV_POLICY_MOVE, KV_POLICY_BORROW)
                                  : KV_POLICY_DEFAULT;
+        run.moved |= op.policy == KV_POLICY_MOVE ? operation.writes : 0;
     }
     const kv_status status = kv_execute(client, &op, NULL);
     end(&operation, status == KV_NOT_FOUND ? KV_OK : status);
@@ -369,6 +378,83 @@ static void run_get(kv_client *client)
     const kv_status status = kv_get(client, key_of(key), &result);
     serial_read(&operation, key, number_of(kv_result_value(result, 0)));
     end(&operation, status == KV_NOT_FOUND ? KV_OK : status);
+    kv_result_free(result);
+}
+
+static void run_mget(kv_client *client)
+{
+    struct serial_operation operation = begin("mget");
+    const uint32_t first = any_key();
+    const uint32_t count = os_one_in(2) ? SERIAL_KEYS : (uint32_t)os_between(2, SERIAL_KEYS);
+    kv_bytes keys[SERIAL_KEYS];
+    kv_result *result = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        keys[i] = key_of((first + i) % SERIAL_KEYS);
+    }
+    if (kv_mget(client, keys, count, &result) == KV_OK) {
+        for (uint32_t i = 0; i < count; i++) {
+            serial_read(&operation, index_of(keys[i]), number_of(kv_result_value(result, i)));
+        }
+        end(&operation, KV_OK);
+    }
+    kv_result_free(result);
+}
+
+/* A scan reads each partition at one moment. A key that may have moved counts on its own. */
+static void run_scan(kv_client *client)
+{
+    const struct serial_operation began = begin("scan");
+    uint32_t values[SERIAL_KEYS] = {0};
+    uint32_t parts[SERIAL_KEYS];
+    kv_result *result = NULL;
+    if (kv_scan(client, key_of(0), key_of(SERIAL_KEYS), 0, &result) != KV_OK) {
+        return;
+    }
+    for (uint32_t i = 0; i < kv_result_count(result); i++) {
+        values[index_of(kv_result_key(result, i))] = number_of(kv_result_value(result, i));
+    }
+    kv_result_free(result);
+    const struct wire_directory *map = hosts_map();
+    for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+        const bool at_home = map->wanted.version == 0 && (run.moved >> key & 1) == 0;
+        parts[key] = at_home
+                         ? map->homes.of[wire_bucket_in(&map->homes, kv_slice_of(names[key], 2))]
+                         : KV_GROUPS_MAX + key;
+    }
+    for (unsigned left = (1u << SERIAL_KEYS) - 1; left != 0;) {
+        struct serial_operation operation = began;
+        for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+            if (parts[key] == parts[__builtin_ctz(left)]) {
+                serial_read(&operation, key, values[key]);
+            }
+        }
+        left &= ~operation.reads;
+        end(&operation, KV_OK);
+    }
+}
+
+/* One TXN that reads some keys and writes others. */
+static void run_steps(kv_client *client)
+{
+    struct serial_operation operation = begin("txn");
+    const uint32_t first = any_key();
+    const uint32_t count = (uint32_t)os_between(2, 4);
+    kv_step steps[SERIAL_KEYS];
+    struct value room[SERIAL_KEYS];
+    kv_result *result = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        const uint32_t key = (first + i) % SERIAL_KEYS;
+        steps[i] = os_one_in(3)
+                       ? (kv_step){.code = KV_STEP_GET, .key = key_of(key)}
+                       : kv_step_of(KV_STEP_PUT, key_of(key), write_new(&operation, key, &room[i]));
+    }
+    const kv_status status = kv_txn(client, NULL, 0, steps, count, NULL, 0, &result);
+    for (uint32_t i = 0; i < count && status == KV_OK; i++) {
+        if (steps[i].code == KV_STEP_GET) {
+            serial_read(&operation, index_of(steps[i].key), number_of(kv_result_value(result, i)));
+        }
+    }
+    end(&operation, status);
     kv_result_free(result);
 }
 
@@ -392,6 +478,7 @@ static void run_delete_range(kv_client *client)
 static void run_move(kv_client *client)
 {
     const kv_bytes key = key_of(any_key());
+    run.moved |= 1u << index_of(key);
     (void)kv_move(client, &key, 1, (uint32_t)os_between(1, world.partitions + 1), NULL);
 }
 
@@ -419,26 +506,22 @@ static void run_locked(kv_client *client)
     (void)kv_unlock(client, op.token);
 }
 
-/* A seed always has the first two, and half of the others. */
+/* A seed always has the first two, and half of the others. A burst has the first BURST_KINDS, and a
+ * quarter of the others. */
+#define BURST_KINDS 6
 static void (*const kinds[])(kv_client *client) = {
-    run_write,       run_write, run_snapshot,     run_snapshot, run_listing, run_transaction,
-    run_transaction, run_get,   run_delete_range, run_move,     run_locked};
+    run_write,       run_write,    run_mget,         run_mget,    run_scan,
+    run_steps,       run_snapshot, run_snapshot,     run_listing, run_transaction,
+    run_transaction, run_get,      run_delete_range, run_move,    run_locked};
 #define KINDS (sizeof kinds / sizeof kinds[0])
-
-static kv_client *open_client(uint64_t timeout_ms)
-{
-    const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = timeout_ms};
-    kv_client *client = NULL;
-    if (kv_client_open(hosts_addresses().of, &options, &client) != KV_OK) {
-        os_fail("client", "no client can be opened");
-    }
-    return client;
-}
 
 static int work(void *unused)
 {
     (void)unused;
-    kv_client *client = open_client(os_spread(200, 8000));
+    if (hosts_count() == 0) {
+        return 0;
+    }
+    kv_client *client = clients_open(os_spread(200, 8000));
     while (!run.over && serial_size() < OPERATIONS_MAX) {
         const uint64_t kind = os_between(0, KINDS - 1);
         if ((run.enabled >> kind & 1) != 0) {
@@ -455,7 +538,7 @@ static int work(void *unused)
 static int watch_all(void *stop)
 {
     static const kv_watch_position start[] = {{1, 1}, {2, 1}, {3, 1}};
-    kv_client *client = open_client(1000);
+    kv_client *client = clients_open(1000);
     kv_watch *watch = NULL;
     kv_change change;
     while (kv_watch_open(client, kv_bytes_of("t", 1), start, world.partitions, 1000, &watch) !=
@@ -496,7 +579,9 @@ static void check_watches(void)
 static void disturb(void)
 {
     struct host *host = hosts_any();
-    if (os_one_in(3)) {
+    if (os_one_in(4)) {
+        faults_depose_reader();
+    } else if (os_one_in(3)) {
         host_kill(host);
     } else if (os_one_in(2)) {
         (void)os_join(operator_kvctl("leader transfer %u --timeout 1s",
@@ -509,7 +594,7 @@ static void disturb(void)
 /* Every key can be found. */
 static void read_at_the_end(void)
 {
-    kv_client *client = open_client(60000);
+    kv_client *client = clients_open(60000);
     for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
         struct serial_operation operation = begin("last get");
         kv_result *value = NULL;
@@ -537,14 +622,96 @@ static struct os_process *spawn(uint32_t client, int (*program)(void *context), 
     return process;
 }
 
+/* About what a write takes. */
+static uint64_t write_time_us(void)
+{
+    return 4 * network.latency_us + world.machines[1].disk->sync_us +
+           (network.distant != 0 ? network.distance_us : 0);
+}
+
+/* Then a whole write fits between the parts of one read of several partitions. */
+static void draw_spikes(uint32_t client)
+{
+    network.spike_us[1 + WORLD_HOSTS + client] = client % 2 == 0 ? 4 * write_time_us() : 0;
+}
+
+static void await_operations(uint32_t count)
+{
+    const uint32_t wanted = serial_size() + count;
+    const uint64_t until = os.now + BURST_US_MAX / 2;
+    while (serial_size() < wanted && os.now < until) {
+        os_sleep(4 * write_time_us());
+    }
+}
+
+static void burst(void)
+{
+    struct os_process *clients[CLIENTS_MAX];
+    run.over = false;
+    run.think_us = os_spread(write_time_us() / 16, write_time_us() / 2);
+    const uint64_t some = os_between(0, (1 << KINDS) - 1);
+    run.enabled = (some & os_between(0, (1 << KINDS) - 1)) | ((1 << BURST_KINDS) - 1);
+    for (uint32_t i = 0; i < CLIENTS_MAX; i++) {
+        draw_spikes(i);
+        clients[i] = spawn(i, work, NULL);
+    }
+    await_operations(BURST_OPERATIONS / 2);
+    if (os_one_in(3)) {
+        faults_provoke();
+    } else {
+        faults_depose_reader();
+    }
+    await_operations(BURST_OPERATIONS / 2);
+    run.over = true;
+    for (uint32_t i = 0; i < CLIENTS_MAX; i++) {
+        (void)os_join(clients[i]);
+        network.spike_us[1 + WORLD_HOSTS + i] = 0;
+    }
+}
+
+/* It never exits, because the faults that it provokes are its threads. */
+static int run_bursts(void *unused)
+{
+    (void)unused;
+    for (uint64_t left = os_between(1, BURSTS_MAX); left > 0 && !run.bursts_end; left--) {
+        if (!os_wait(&run.bursts_end, os.now + os_spread(100 * OS_MS, 12 * OS_SECOND))) {
+            burst();
+        }
+    }
+    run.bursts = NULL;
+    (void)os_wait(NULL, OS_NEVER);
+    return 0;
+}
+
+void transactions_begin_bursts(void)
+{
+    run.bursts = os_spawn(&world.machines[0], "bursts", run_bursts, NULL);
+}
+
+void transactions_end_bursts(void)
+{
+    if (run.bursts_end) {
+        return;
+    }
+    run.bursts_end = true;
+    os_wake(&run.bursts_end, os.now);
+    while (run.bursts != NULL) {
+        os_sleep(100 * OS_MS);
+    }
+    if (serial_size() > 0) {
+        operator_settle();
+        read_at_the_end();
+        serial_check();
+    }
+}
+
 void transactions_run(void)
 {
     static bool stop;
     struct os_process *clients[CLIENTS_MAX];
     const uint32_t count = (uint32_t)os_between(2, CLIENTS_MAX);
     const bool grows = os_one_in(4), rages = os_one_in(6);
-    const uint64_t write_us = 4 * network.latency_us + world.machines[1].disk->sync_us +
-                              (network.distant != 0 ? network.distance_us : 0);
+    const uint64_t write_us = write_time_us();
     run.think_us = os_spread(write_us / 8, 2 * write_us) + (rages ? 20 * OS_MS : 0);
     run.enabled = os_between(0, (1 << KINDS) - 1) | 3;
     run.watch_count = 1;

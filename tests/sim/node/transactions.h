@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* transactions: the profile of that name. A few clients use snapshots, list-then-watch, interactive
+/* transactions: the profile of that name. A few clients use MGETs, scans, snapshots, list-then-watch, interactive
  * transactions and ranges on six keys, with hardly a pause, beside locks, moves, a new partition
  * and faults. serial.h judges what they saw, and a watch from the beginning judges their watches. */
 #ifndef KV_SIM_NODE_TRANSACTIONS_H
@@ -9,6 +9,12 @@
 
 /* The operator's part, in a cluster that has been started. */
 void transactions_run(void);
+
+/* In the main profile, the same clients work in short bursts, each with a fault in its middle.
+ * Ending waits for the last burst, reads all keys, and checks the history; it repairs all faults
+ * if there were bursts. It has to precede a restore or a mistake, and may be repeated. */
+void transactions_begin_bursts(void);
+void transactions_end_bursts(void);
 
 /* Set ret[b] for the buckets of its keys. */
 void transactions_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS]);

@@ -9,7 +9,7 @@
 #include "multicast/base/assert.h"
 #include "partition/command/call.h"
 #include "partition/command/trim.h"
-#include "tests/sim/check_lives.h"
+#include "tests/sim/node/expiry.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/transactions.h"
@@ -21,7 +21,7 @@
  * that a procedure keeps, which is a row of TAG. */
 #define REGISTERS "rstu"
 #define LETTERS   REGISTERS "anblp"
-#define TAG       "{calls}"
+#define TAG       PROCEDURES_TAG
 
 /* Transfers among these keep their sum at zero. */
 #define ACCOUNTS 6
@@ -185,24 +185,6 @@ static void draw_transfer(struct request *request)
     request->op.policy = (kv_policy)os_between(KV_POLICY_DEFAULT, KV_POLICY_BORROW);
 }
 
-/* Set a new key with a ttl, or read one of the last ones. */
-static void draw_brief(struct request *request)
-{
-    static uint32_t count, lost, first_era; /* a restore goes back to before the last keys */
-    struct name name;
-    lost = first_era == workload.first_era ? lost : count;
-    first_era = workload.first_era;
-    const bool sets = count == lost || os_one_in(3);
-    count += sets;
-    (void)snprintf(name.of, sizeof name.of, CHECK_LIVES_PREFIX "%u",
-                   count - (sets ? 0 : (uint32_t)os_between(0, count > lost + 3 ? 3 : 0)));
-    add_key(request, name);
-    request->op = (kv_op){.code = sets ? KV_OP_PUT : KV_OP_GET,
-                          .key = request->keys[0],
-                          .value = request->values[0],
-                          .ttl_ms = sets ? (uint32_t)os_spread(50, 10000) : 0};
-}
-
 /* ---- Operations that block ---- */
 
 static void run_swap(kv_client *client)
@@ -258,22 +240,34 @@ static void record_row(const struct name *key, const kv_result *result, uint64_t
 }
 
 /* A scan is a linearizable read of each key in its range, even of one that moves meanwhile. */
-static void run_scan(kv_client *client)
+static void scan_eras(kv_client *client, uint32_t first_era, uint32_t last_era)
 {
-    const uint32_t era = workload.era;
     const uint64_t from = record_moment();
-    const struct name first = key_of(era, 'a');
-    const struct name last = key_of(era, 'z');
+    const struct name first = first_era == last_era ? key_of(first_era, 'a') : (struct name){"0"};
+    const struct name last = first_era == last_era ? key_of(last_era, 'z') : (struct name){":"};
     kv_result *result = NULL;
     if (world.level_held == 0 &&
-        kv_scan(client, bytes_of(first.of), bytes_of(last.of), 0, &result) == KV_OK) {
+        kv_scan(client, bytes_of(first.of), bytes_of(last.of), 0, &result) == KV_OK &&
+        !kv_result_more(result)) {
         const uint64_t to = record_moment();
-        for (const char *letter = LETTERS; *letter != 'p'; letter++) {
-            const struct name key = key_of(era, *letter);
-            record_row(&key, result, from, to);
+        for (uint32_t era = first_era; era <= last_era; era++) {
+            for (const char *letter = LETTERS; *letter != 'p'; letter++) {
+                const struct name key = key_of(era, *letter);
+                record_row(&key, result, from, to);
+            }
         }
     }
     kv_result_free(result);
+}
+
+static void run_scan(kv_client *client)
+{
+    scan_eras(client, workload.era, workload.era);
+}
+
+void workload_scan_all(kv_client *client)
+{
+    scan_eras(client, workload.first_era, workload.era);
 }
 
 static const kv_op all_accounts = {
@@ -335,10 +329,23 @@ static const struct {
     void (*draw)(struct request *request);
     void (*run)(kv_client *client);
 } kinds[] = {
-    {draw_get, NULL},      {draw_count, NULL}, {NULL, run_call},     {draw_put, NULL},
-    {draw_append, NULL},   {draw_large, NULL}, {draw_several, NULL}, {draw_move, NULL},
-    {draw_transfer, NULL}, {draw_brief, NULL}, {NULL, run_swap},     {NULL, run_locked},
-    {NULL, run_scan},      {NULL, run_bank},
+    {draw_get, NULL},
+    {draw_count, NULL},
+    {NULL, run_call},
+    {draw_put, NULL},
+    {draw_append, NULL},
+    {draw_large, NULL},
+    {draw_several, NULL},
+    {draw_move, NULL},
+    {draw_transfer, NULL},
+    {NULL, expiry_run_ttl},
+    {NULL, run_swap},
+    {NULL, run_locked},
+    {NULL, run_scan},
+    {NULL, run_bank},
+    {NULL, expiry_run_lease},
+    {NULL, expiry_run_date},
+    {NULL, expiry_run_client_end},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])
@@ -374,8 +381,8 @@ void workload_step(kv_client *client)
 void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS])
 {
     struct request accounts = {0};
+    transactions_mark_buckets(homes, ret);
     if (world.transactions) {
-        transactions_mark_buckets(homes, ret);
         return;
     }
     on_accounts(&accounts);

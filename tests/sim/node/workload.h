@@ -21,6 +21,9 @@ void workload_draw(void);
 /* Run one to four random operations at once, until all have completed. */
 void workload_step(kv_client *client);
 
+/* Read the keys of all eras by one scan. */
+void workload_scan_all(kv_client *client);
+
 /* Set ret[b] for the buckets of the keys that are in use now, or soon. */
 void workload_mark_buckets(const struct wire_homes *homes, bool ret[KV_BUCKETS]);
 

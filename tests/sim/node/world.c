@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "multicast/base/assert.h"
 #include "multicast/net/keys.h"
 #include "multicast/wire/level.h"
 #include "tests/sim/node/network.h"
@@ -85,6 +86,23 @@ static void draw_apart(void)
     }
 }
 
+static bool meets_need(void)
+{
+    switch (world.need) {
+    case WORLD_NEEDS_NOTHING:
+        return true;
+    case WORLD_NEEDS_ONE_REPLICA:
+        return world.replicas == 1;
+    case WORLD_NEEDS_LONE_REPLICA:
+        return world.replicas == 1 && world.partitions == 1;
+    case WORLD_NEEDS_SNAPSHOTS:
+        return world.replicas == 3 && world.keeps_little;
+    case WORLD_NEEDS_PARTITIONS:
+        return world.replicas == 3 && world.partitions > 1;
+    }
+    KV_UNREACHABLE();
+}
+
 static int begin(void *unused)
 {
     os_say("%u nodes, %u replicas, %u partitions, level held at %u, %u workers, secure %d, "
@@ -97,7 +115,7 @@ static int begin(void *unused)
            world.machines[1].disk->sync_us);
     os_say("groups %" PRIx64 " are apart; machines %04" PRIx64 " are %" PRIu64 " us away",
            world.apart.bits, network.distant, network.distance_us);
-    if (world.lone_only && (world.replicas > 1 || world.partitions > 1)) {
+    if (!meets_need()) {
         os_finish();
     }
     for (uint32_t i = 0; i < OS_MACHINES; i++) {
@@ -126,6 +144,8 @@ void world_run(void)
     world.workers = os_one_in(4) ? (uint32_t)os_between(1, 2) : 0;
     world.secure = world.level_held == 0 && os_one_in(4);
     world.procedures = os_one_in(5);
+    world.view_bytes_max = os_one_in(4) ? os_spread(64, 1024) : 0;
+    world.sessions_max = os_one_in(4) ? (uint32_t)os_between(8, 16) : 0;
     if (world.transactions) {
         world.nodes = world.replicas = os_one_in(8) ? 1 : 3;
         world.partitions = os_one_in(8) ? 1 : (uint32_t)os_between(2, 3);

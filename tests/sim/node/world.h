@@ -44,13 +44,24 @@ struct host {
     } durable[KV_GROUPS_MAX];
 };
 
+/* What a planted bug needs in order to show. Skipping other worlds shortens the search. */
+enum world_need {
+    WORLD_NEEDS_NOTHING,
+    WORLD_NEEDS_ONE_REPLICA,  /* of each group, at first */
+    WORLD_NEEDS_LONE_REPLICA, /* of a single partition */
+    WORLD_NEEDS_SNAPSHOTS,    /* three replicas that keep little */
+    WORLD_NEEDS_PARTITIONS    /* several, with three replicas */
+};
+
 extern struct world {
     uint32_t nodes, replicas, partitions; /* of the first cluster file */
     kv_group_set apart;                   /* groups to which it gives nodes of their own */
     uint32_t level_held;                  /* 0: none */
     uint32_t drift_permille;              /* most that a monotonic clock is off */
     uint64_t segment_bytes, checkpoint_bytes, checkpoint_us, reserve_bytes, chunk_bytes;
-    uint64_t log_bytes_max; /* 0: the default */
+    uint64_t log_bytes_max;  /* 0: the default */
+    uint64_t view_bytes_max; /* 0: the default */
+    uint32_t sessions_max;   /* 0: the default */
     uint32_t workers;
     bool secure;       /* all connections have certificates */
     bool keeps_little; /* nodes keep no log for absent replicas, so that snapshots are common */
@@ -62,7 +73,7 @@ extern struct world {
     bool mistaken;
     bool transactions;     /* the profile of transactions.h */
     bool checks_isolation; /* a stopped partition must not stall the others */
-    bool lone_only;        /* end at once, unless there is one partition with one replica */
+    enum world_need need;  /* end at once in a world that lacks this */
     bool tells_decisions;  /* of the protocol cores, in the trace */
 } world;
 
@@ -89,6 +100,9 @@ _Noreturn void world_run(void);
 
 void hosts_begin(void);
 
+/* The host of the running process, or NULL. */
+struct host *hosts_own(void);
+
 /* Have the service manager keep kvd running; or end it, by SIGTERM or SIGKILL, and wait for that. */
 void host_enable(struct host *host);
 void host_disable(struct host *host, bool gracefully);
@@ -97,6 +111,9 @@ void host_disable(struct host *host, bool gracefully);
 void host_kill(struct host *host);
 void host_cut_power(struct host *host);
 void hosts_look(void);
+
+/* Wait until a read waits for a command at some node, and return its host; NULL at `until`. */
+struct host *hosts_await_waiting_read(uint64_t until);
 
 /* Remove its data; and give it the certificate of its id. */
 void host_empty_disk(struct host *host);
@@ -146,6 +163,12 @@ enum faults_mode {
 void faults_begin(void);
 void faults_set(enum faults_mode mode);
 
+/* Begin one more fault now, if faults rage. */
+void faults_provoke(void);
+
+/* Pause a leader at which a read waits, until its group has had the time to replace it. */
+void faults_depose_reader(void);
+
 /* ---- clients.c ---- */
 
 /* Between two moments of the history, and which keys had been used by then. */
@@ -158,6 +181,9 @@ void clients_begin(void);
 
 /* A client of the running process, for the nodes that are enabled now. */
 kv_client *clients_open(uint64_t timeout_ms);
+
+/* Let the library run for so long, or until the clients have to finish. */
+void clients_let_run(kv_client *client, uint64_t us);
 
 /* Calls of procedures may begin. */
 void clients_allow_calls(void);
