@@ -123,7 +123,7 @@ redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvg
 	@mkdir -p $(BUILD)/redis-apps && cp tests/gate/apps/package.json $(BUILD)/redis-apps
 	@npm install --prefix $(BUILD)/redis-apps --ignore-scripts --no-audit --no-fund --silent
 	@cd tests/gate && KV_BIN=$(abspath $(BUILD))/bin NODE_PATH=$(abspath $(BUILD))/redis-apps/node_modules KV_JOBS=100000 \
-		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_failover
+		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_failover test_job_costs
 
 compare: everything ## benchmark against Debian's etcd, ZooKeeper and Redis, in interleaved rounds (root)
 	@bench/scripts/compare.sh $(BUILD)/bin

@@ -266,9 +266,6 @@ void client_search(struct client *client);
 bool client_add_endpoint(struct client *client, kv_slice endpoint);
 
 /* The limits in force: the cluster's, or the compiled ones until a node has answered. */
-struct client_limits {
-    uint32_t key_bytes_max, value_bytes_max, command_keys_max;
-};
 struct client_limits client_limits(const struct client *client);
 
 /* Node with this id (1..KV_NODES_MAX): its endpoint, empty if there is none. */

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_gather: see the header. */
-#include <string.h>
-
 #include "client/core/client_internal.h"
 #include "multicast/base/assert.h"
 
@@ -19,6 +17,7 @@ struct gather_part {
 };
 
 struct gather_row {
+    kv_slice key;      /* only while the parts are encoded, which overwrites the client's command */
     uint32_t at, size; /* in `values` */
     uint8_t owner;
     bool present;
@@ -52,7 +51,7 @@ kv_slice client_gather_body(const struct client_operation *operation, kv_group_i
 }
 
 static void encode_part(struct client *client, struct client_operation *operation,
-                        const kv_slice *keys, kv_group_id group)
+                        kv_group_id group)
 {
     struct client_gather *gather = operation->gather;
     struct gather_part *part = &gather->parts[group.value];
@@ -60,7 +59,7 @@ static void encode_part(struct client *client, struct client_operation *operatio
     wire_command_begin(command, WIRE_OP_MGET);
     for (uint32_t i = 0; i < gather->key_count; i++) {
         if (gather->rows[i].owner == group.value) {
-            command->keys[command->key_count++] = keys[i];
+            command->keys[command->key_count++] = gather->rows[i].key;
         }
     }
     *part = (struct gather_part){.key_count = command->key_count};
@@ -94,8 +93,6 @@ bool client_gather_start(struct client *client, struct client_operation *operati
         return false;
     }
     const uint32_t count = command->key_count;
-    kv_slice keys[KV_COMMAND_KEYS_MAX]; /* `command` may be the scratch that the parts need */
-    memcpy(keys, command->keys, count * sizeof *keys);
     struct client_gather *gather = kv_alloc(sizeof *gather + count * sizeof *gather->rows);
     gather->key_count = count;
     gather->versions = versions;
@@ -105,12 +102,12 @@ bool client_gather_start(struct client *client, struct client_operation *operati
     operation->mode = WIRE_REQUEST_READ;
     operation->destinations = (kv_group_set){0};
     for (uint32_t i = 0; i < count; i++) {
-        gather->rows[i] = (struct gather_row){.owner = client->owners[i]};
+        gather->rows[i] = (struct gather_row){.key = command->keys[i], .owner = client->owners[i]};
         operation->destinations.bits |= kv_group_set_of((kv_group_id){client->owners[i]}).bits;
     }
     kv_buffer_clear(&operation->body);
     for (kv_group_set left = operation->destinations; left.bits != 0;) {
-        encode_part(client, operation, keys, kv_group_set_take(&left));
+        encode_part(client, operation, kv_group_set_take(&left));
     }
     operation->recoded = false;
     client->counters.multi_partition += !operation->several && !client_is_alone(operation);

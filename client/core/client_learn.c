@@ -8,6 +8,8 @@
  *    passed over. */
 #include "client/core/client_internal.h"
 
+#include <string.h>
+
 static bool client_is_sensible(struct client *client, const struct wire_command *command,
                                const struct wire_place *place)
 {
@@ -81,8 +83,9 @@ void client_learn_no_about(struct client *client, kv_slice body, kv_group_set gr
 {
     const struct wire_answer *answer = &client->answer;
     const struct wire_command *command = client_decode(client, body);
-    bool told[KV_COMMAND_KEYS_MAX] = {false};
+    bool told[KV_COMMAND_KEYS_MAX];
     bool taught = false;
+    memset(told, 0, command->key_count * sizeof *told);
     for (uint32_t i = 0; i < answer->place_count; i++) {
         const struct wire_place *place = &answer->places[i];
         if (client_is_sensible(client, command, place)) {

@@ -3,6 +3,9 @@
 #ifndef KV_CLIENT_CLIENT_LIMITS_H
 #define KV_CLIENT_CLIENT_LIMITS_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 #include "multicast/base/limits.h"
 
 /* Bytes by which naming the owners makes a body larger, at most, beside one for each key. */
@@ -75,5 +78,20 @@
 
 /* Time that the end of a session is given to be heard. */
 #define CLIENT_CLOSE_US (1000 * 1000)
+
+/* What a cluster takes. */
+struct client_limits {
+    uint32_t key_bytes_max, value_bytes_max, command_keys_max;
+};
+
+/* Whether they admit commands of WIRE_LEVEL_LARGE. */
+static inline bool client_limits_are_large(struct client_limits limits)
+{
+    return limits.command_keys_max > KV_BATCH_KEYS_MAX;
+}
+
+/* Why a command is refused that was submitted before the cluster had told its limits. */
+#define CLIENT_WHY_LARGE                                                                           \
+    "this cluster allows at most 1024 keys, 1024 guards and steps, and 16 ranges"
 
 #endif

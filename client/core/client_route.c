@@ -200,6 +200,11 @@ void client_route(struct client *client, struct client_operation *operation,
         client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_NO_PARTITION);
         return;
     }
+    if (!client_limits_are_large(client->limits) && wire_command_is_large(command) &&
+        operation->sendings == 0) {
+        client_fail(client, operation, CLIENT_REFUSED, CLIENT_WHY_LARGE);
+        return;
+    }
     if (operation->choice == CLIENT_TARGET_HOME) {
         client_fix_target(client, operation, client_home_of(client, command->keys[0]));
         operation->choice = CLIENT_TARGET_HOME; /* wherever that is at the next attempt */

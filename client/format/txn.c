@@ -14,6 +14,8 @@ static const struct kvctl_step_form guards[] = {KVCTL_GUARD_MAP(X)};
 static const struct kvctl_step_form steps[] = {KVCTL_STEP_MAP(X)};
 #undef X
 
+_Static_assert(WIRE_RANGES_MAX <= 32, "`continued` has a bit for each range");
+
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 static bool is_word(const char *word, const char *name)
@@ -84,8 +86,11 @@ static bool add_step(struct kvctl_txn *txn, enum kvctl_txn_part part, const kv_s
     if (all == KV_TXN_STEPS_MAX) {
         return false;
     }
-    txn->steps[part] =
-        kv_realloc(txn->steps[part], (txn->counts[part] + 1) * sizeof(*txn->steps[part]));
+    const size_t count = txn->counts[part];
+    if ((count & (count - 1)) == 0) { /* the capacity is the next power of two */
+        txn->steps[part] =
+            kv_realloc(txn->steps[part], (count == 0 ? 1 : 2 * count) * sizeof *step);
+    }
     txn->steps[part][txn->counts[part]++] = *step;
     return true;
 }

@@ -27,7 +27,7 @@ endforeach()
 kv_library(gate_doors
   access/account.c access/address.c access/budget.c access/tls.c zeromq/zeromq.c
   redis/batch/bundle.c redis/batch/commit.c redis/batch/direct.c redis/batch/fetch.c redis/batch/queue.c redis/batch/round.c
-  redis/batch/recent.c redis/batch/script.c redis/batch/task.c
+  redis/batch/recent.c redis/batch/room.c redis/batch/script.c redis/batch/task.c
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/values.c
   redis/server/census.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c redis/server/wide.c
   redis/server/channels.c redis/server/connection.c redis/server/door.c redis/server/errands.c redis/server/greeting.c
@@ -48,7 +48,7 @@ kv_fuzzer(pages ${tests}/fuzz/fuzz_pages.c LIBS gate_pages)
 kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
 if(KV_TESTS)
   # Debian's Python, which has Debian's clients.
-  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts queues placed pages import export apps.Quick)
+  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts rounds queues placed pages import export apps.Quick)
     add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
     set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
   endforeach()

@@ -140,13 +140,14 @@ static void offer_commands(struct prompt *prompt)
 /* Those that can be typed. */
 static void offer_keys(struct prompt *prompt)
 {
-    const struct kvctl_options silent = {.given = {KVCTL_WITH(QUIET)},
-                                         .timeout_ms = OFFER_TIMEOUT_MS};
+    static struct kvctl_options silent; /* too large for the stack, or for the program file */
     kv_op op = {
         .code = KV_OP_KEYS, .from = {prompt->typed, strlen(prompt->typed)}, .limit = OFFERS_MAX};
     struct kv_buffer text = {0};
     kv_client *client = NULL;
     kv_result *page = NULL;
+    silent.given[KVCTL_OPTION_QUIET] = true;
+    silent.timeout_ms = OFFER_TIMEOUT_MS;
     kvctl_prefix_end(op.from, &text);
     op.to = kv_bytes_of(text.data, text.size);
     if (op.from.size == 0) { /* The gateway's reserved keys come first, and cannot be typed. */

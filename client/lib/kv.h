@@ -260,7 +260,7 @@ typedef struct kv_op {
     uint32_t limit;       /* SCAN, HISTORY: rows; 0: 1000, which is also the most of one page */
     uint64_t deadline_us; /* of kv_now_us; 0: now + timeout_ms; UINT64_MAX: never */
     bool stale_ok;        /* reads of one partition: any member's state will do; fast, may be old */
-    /* TXN: without guards `steps` are done. At most 1024 of all three together. */
+    /* TXN: without guards `steps` are done. At most kv_client_steps_max in all. */
     const kv_step *guards;
     const kv_step *steps;
     const kv_step *otherwise;
@@ -599,7 +599,7 @@ typedef struct kv_tx kv_tx;
 kv_status kv_tx_begin(kv_client *client, kv_tx **ret);
 
 /* The reads of a snapshot; and PUT, MPUT, DELETE and DELETE_RANGE, which take effect at the commit and have no result. All puts must
- * have the same ttl_ms and session. KV_TOO_LARGE: more than 1024 keys read and written, 16 ranges or 4 MiB. */
+ * have the same ttl_ms and session. KV_TOO_LARGE: more than kv_client_steps_max keys read and written, 32 ranges or 4 MiB. */
 kv_status kv_tx_execute(kv_tx *tx, const kv_op *op, kv_result **ret);
 
 /* All of the writes or none. KV_LOCKED: a key is locked. A transaction that only reads needs no commit. */
@@ -616,6 +616,10 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
 
 /* The partition that a key is in, as far as this client knows; 0 if it has not heard from the cluster yet. */
 uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key);
+
+/* How many guards and steps a transaction may have, and how many keys a command: 16384, or 1024
+ * below feature level 13 and in a BFT service. Until the cluster has answered it is the former. */
+uint32_t kv_client_steps_max(const kv_client *client);
 
 /* Counters since open, as one JSON object; the text is valid until the next call. */
 const char *kv_client_stats_json(kv_client *client);

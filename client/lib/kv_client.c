@@ -175,10 +175,11 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
     settings.policy = kv_policy_of(wanted.policy);
     settings.cluster_name = kv_slice_of_text(wanted.cluster_name);
 
-    kv_client *client = calloc(1, sizeof *client);
+    kv_client *client = malloc(sizeof *client);
     if (client == NULL) {
         return KV_CLOSED;
     }
+    kv_clear_sparse(client, sizeof *client);
     client->transport = transport;
     if (!kv_try(client, kv_open_work, &settings) || client->core == NULL ||
         !kv_keys_open(client, &wanted, texts.texts[0]) ||
@@ -529,6 +530,12 @@ int kv_client_timeout_ms(const kv_client *client)
 uint32_t kv_client_outstanding(const kv_client *client)
 {
     return client->spent ? client->flying : client_outstanding(client->core);
+}
+
+uint32_t kv_client_steps_max(const kv_client *client)
+{
+    const bool large = !client->spent && client_limits_are_large(client_limits(client->core));
+    return large ? KV_TXN_STEPS_MAX : KV_BATCH_KEYS_MAX;
 }
 
 uint32_t kv_client_partition_of(const kv_client *client, kv_bytes key)

@@ -65,9 +65,10 @@ static kv_status kv_add_value(kv_client *client, kv_bytes value)
     return status;
 }
 
-static kv_status kv_check_count(kv_client *client, uint32_t count)
+static kv_status kv_check_count(kv_client *client, uint32_t count, uint32_t ceiling)
 {
-    const uint32_t max = client_limits(client->core).command_keys_max;
+    const uint32_t told = client_limits(client->core).command_keys_max;
+    const uint32_t max = told < ceiling ? told : ceiling;
     if (count > max) {
         kv_set_error(client, "the command has %u keys, at most %u are allowed", count, max);
         return KV_TOO_LARGE;
@@ -81,7 +82,7 @@ static kv_status kv_add_many(kv_client *client, const kv_op *op, bool values)
         kv_set_error(client, "keys or values are missing");
         return KV_INVALID;
     }
-    kv_status status = kv_check_count(client, op->count);
+    kv_status status = kv_check_count(client, op->count, KV_COMMAND_KEYS_MAX);
     for (uint32_t i = 0; i < op->count && status == KV_OK; i++) {
         status = kv_add_key(client, op->keys[i]);
         if (status == KV_OK && values) {
@@ -239,8 +240,8 @@ static kv_status kv_add_range(kv_client *client, const kv_step *given, enum wire
     if (status != KV_OK) {
         return status;
     }
-    if (ranges->count == WIRE_RANGES_MAX) {
-        kv_set_error(client, "a transaction has at most %d ranges", WIRE_RANGES_MAX);
+    if (ranges->count == kv_ranges_max(client)) {
+        kv_set_error(client, "a transaction has at most %u ranges", kv_ranges_max(client));
         return KV_TOO_LARGE;
     }
     if (wire_command_has_token(&client->command)) {
@@ -313,9 +314,9 @@ static kv_status kv_add_txn(kv_client *client, const kv_op *op)
     const kv_step *const lists[] = {op->guards, op->steps, op->otherwise};
     const uint32_t counts[] = {op->guard_count, op->step_count, op->otherwise_count};
     const uint64_t all = (uint64_t)counts[0] + counts[1] + counts[2];
-    if (all == 0 || all > KV_TXN_STEPS_MAX) {
-        kv_set_error(client, "the transaction has %llu guards and steps, 1 to %d are allowed",
-                     (unsigned long long)all, KV_TXN_STEPS_MAX);
+    if (all == 0 || all > kv_client_steps_max(client)) {
+        kv_set_error(client, "the transaction has %llu guards and steps, 1 to %u are allowed",
+                     (unsigned long long)all, kv_client_steps_max(client));
         return all == 0 ? KV_INVALID : KV_TOO_LARGE;
     }
     for (uint32_t list = 0; list < 3; list++) {
@@ -409,7 +410,7 @@ static kv_status kv_add_call(kv_client *client, const kv_op *op)
     }
     kv_status status = kv_check_bytes(client, op->expect, "procedure name", 1, WIRE_NAME_BYTES_MAX);
     status = status == KV_OK ? kv_check_value(client, op->value) : status;
-    status = status == KV_OK ? kv_check_count(client, op->count) : status;
+    status = status == KV_OK ? kv_check_count(client, op->count, KV_BATCH_KEYS_MAX) : status;
     kv_buffer_clear(&client->names);
     for (uint32_t i = 0; i < op->count && op->keys != NULL && status == KV_OK; i++) {
         status =

@@ -157,7 +157,13 @@ struct kv_client {
 /* kv_command.c: check an operation and make it client->command. */
 kv_status kv_read_op(kv_client *client, const kv_op *op);
 
-/* The same outside of kv_try. */
+/* Ranges that a transaction may have in this cluster. */
+static inline uint32_t kv_ranges_max(const kv_client *client)
+{
+    return kv_client_steps_max(client) > KV_BATCH_KEYS_MAX ? WIRE_RANGES_MAX : WIRE_RANGES_MAX / 2;
+}
+
+/* kv_read_op outside of kv_try. */
 kv_status kv_check_op(kv_client *client, const kv_op *op);
 
 /* The next submission is client->command as it is; `aim` may be NULL, and must last until then. */

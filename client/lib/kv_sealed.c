@@ -298,7 +298,7 @@ static void welcome(kv_client *client)
                                          .groups = groups,
                                          .key_bytes_max = KV_KEY_BYTES_MAX,
                                          .value_bytes_max = KV_VALUE_BYTES_MAX,
-                                         .command_keys_max = KV_COMMAND_KEYS_MAX,
+                                         .command_keys_max = KV_BATCH_KEYS_MAX,
                                          .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX}});
 }
 

@@ -387,10 +387,23 @@ struct lookup {
     bool touches;                       /* the views without a key of it are asked too */
     kv_result *kept[2 * KV_GROUPS_MAX]; /* that the rows borrow from */
     uint32_t kept_count;
-    uint8_t believed[KV_COMMAND_KEYS_MAX];
-    bool sought[KV_COMMAND_KEYS_MAX];
-    struct wire_row rows[KV_COMMAND_KEYS_MAX];
+    uint8_t *believed; /* these two lie after the rows */
+    bool *sought;
+    struct wire_row rows[];
 };
+
+/* NULL: there is no memory. */
+static struct lookup *lookup_new(kv_client *client, uint32_t count)
+{
+    const size_t key_bytes = sizeof(struct wire_row) + sizeof(uint8_t) + sizeof(bool);
+    struct lookup *lookup = kv_try_alloc(client, sizeof *lookup + count * key_bytes);
+    if (lookup != NULL) {
+        lookup->count = count;
+        lookup->believed = (uint8_t *)(lookup->rows + count);
+        lookup->sought = (bool *)(lookup->believed + count);
+    }
+    return lookup;
+}
 
 static bool is_asked(const struct lookup *lookup, uint32_t i, uint32_t group, bool believed)
 {
@@ -454,7 +467,6 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
     kv_client *client = snapshot->client;
     const uint64_t now_us = kv_now_us();
     lookup->touches = snapshot->touched_us == 0 || now_us - snapshot->touched_us > TOUCH_US;
-    lookup->count = op->code == KV_OP_MGET ? op->count : 1;
     for (uint32_t i = 0; i < lookup->count; i++) {
         const kv_bytes given = op->code == KV_OP_MGET ? op->keys[i] : op->key;
         const kv_slice key = kv_slice_of(given.data, given.size);
@@ -522,7 +534,7 @@ kv_status kv_snapshot_execute(kv_snapshot *snapshot, const kv_op *op, kv_result 
     }
     kv_status status = kv_check_op(client, op);
     if (status == KV_OK && of_keys) {
-        struct lookup *lookup = kv_try_alloc(client, sizeof *lookup);
+        struct lookup *lookup = lookup_new(client, op->code == KV_OP_MGET ? op->count : 1);
         if (lookup == NULL) {
             return KV_CLOSED;
         }

@@ -105,15 +105,16 @@ static struct tx_key *find(const kv_tx *tx, kv_slice key)
 static kv_status too_large(kv_tx *tx)
 {
     kv_set_error(tx->client,
-                 "a transaction has at most %d reads and writes, %d ranges and %d bytes; read a "
+                 "a transaction has at most %u reads and writes, %u ranges and %d bytes; read a "
                  "snapshot, or split the transaction",
-                 KV_TXN_STEPS_MAX, WIRE_RANGES_MAX, KV_BODY_BYTES_MAX);
+                 kv_client_steps_max(tx->client), kv_ranges_max(tx->client), KV_BODY_BYTES_MAX);
     return KV_TOO_LARGE;
 }
 
 static bool is_full(const kv_tx *tx)
 {
-    return tx->guards + tx->writes == KV_TXN_STEPS_MAX || tx->key_count == KV_TXN_STEPS_MAX;
+    const uint32_t max = kv_client_steps_max(tx->client);
+    return tx->guards + tx->writes >= max || tx->key_count >= max;
 }
 
 /* The transaction is not full. */
@@ -159,7 +160,7 @@ static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
         }
     }
     if (kept == tx->ranges + tx->range_count) {
-        if (tx->range_count == WIRE_RANGES_MAX || is_full(tx)) {
+        if (tx->range_count >= kv_ranges_max(tx->client) || is_full(tx)) {
             return too_large(tx);
         }
         tx->range_count++;
@@ -277,7 +278,7 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
     struct wire_command *command = &client->command;
     const kv_result *found = NULL;
     if (client->sealed != NULL || client_level(client->core).number < WIRE_LEVEL_RANGES ||
-        tx->read_bytes > REREAD_BYTES_MAX || tx->guards + count > KV_COMMAND_KEYS_MAX) {
+        tx->read_bytes > REREAD_BYTES_MAX || tx->guards + count > kv_client_steps_max(client)) {
         return false;
     }
     for (uint32_t i = 0; i < tx->range_count; i++) {
@@ -316,7 +317,8 @@ static kv_status read_ordered(kv_tx *tx, uint32_t count)
 {
     kv_status status = KV_OK;
     for (uint32_t done = 0, part = 0; done < count && status == KV_OK; done += part) {
-        const uint32_t room = (KV_TXN_STEPS_MAX - tx->guards) / 2;
+        const uint32_t max = kv_client_steps_max(tx->client);
+        const uint32_t room = max > tx->guards ? (max - tx->guards) / 2 : 0;
         const kv_result *found = NULL;
         if (room == 0) {
             return too_large(tx);

@@ -5,11 +5,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "multicast/base/assert.h"
 
 /* The first allocation of a buffer: most commands fit. */
 #define BUFFER_BYTES_FIRST 256
+
+/* Zeroed blocks from this size on are cleared by the kernel, in units that any page size divides. */
+#define SPARSE_BYTES_MIN  (1024 * 1024)
+#define SPARSE_UNIT_BYTES ((size_t)64 * 1024)
 
 /* sysexits has no code for this; 12 is ENOMEM. */
 #define EXIT_NO_MEMORY 12
@@ -44,8 +49,29 @@ void *kv_alloc(size_t size)
     return memory;
 }
 
+/* Clients and state machines have arrays for the largest command, and mostly use their first few
+ * elements. calloc would touch all pages of a block that it recycles. */
+void kv_clear_sparse(void *block, size_t size)
+{
+    uint8_t *memory = block;
+    if (size < SPARSE_BYTES_MIN) {
+        memset(memory, 0, size);
+        return;
+    }
+    const size_t head = -(uintptr_t)memory % SPARSE_UNIT_BYTES;
+    const size_t units = (size - head) / SPARSE_UNIT_BYTES * SPARSE_UNIT_BYTES;
+    const size_t dropped = madvise(memory + head, units, MADV_DONTNEED) == 0 ? units : 0;
+    memset(memory, 0, head);
+    memset(memory + head + dropped, 0, size - head - dropped);
+}
+
 void *kv_alloc_zero(size_t count, size_t size)
 {
+    if (count == 1 && size >= SPARSE_BYTES_MIN) {
+        void *block = kv_alloc(size);
+        kv_clear_sparse(block, size);
+        return block;
+    }
     void *memory = calloc(count == 0 ? 1 : count, size == 0 ? 1 : size);
     if (memory == NULL) {
         no_memory(count * size);

@@ -27,6 +27,9 @@ struct kv_buffer {
 /* Memory, never NULL: ends the process (exit status 12) when there is none. kv_alloc_zero clears it. */
 void *kv_alloc(size_t size) __attribute__((malloc, returns_nonnull));
 void *kv_alloc_zero(size_t count, size_t size) __attribute__((malloc, returns_nonnull));
+
+/* Zero a block of the heap. The pages of a large one take no memory until they are used. */
+void kv_clear_sparse(void *block, size_t size);
 void *kv_realloc(void *memory, size_t size) __attribute__((returns_nonnull));
 void kv_free(void *memory);
 

@@ -21,11 +21,16 @@
 /* Bytes of a value: two copies of the largest command still fit one frame and one log batch. */
 #define KV_VALUE_BYTES_MAX (1024 * 1024)
 
-/* Keys of one command: bounds the time one command may hold the ordering thread (about 1 ms). */
-#define KV_COMMAND_KEYS_MAX 1024
+/* Keys of one command: bounds the time one command may hold the ordering thread (tens of ms). The
+ * items of a vote on twice as many would not fit beside KV_SIGNAL_BYTES_MAX. */
+#define KV_COMMAND_KEYS_MAX 16384
 
 /* Guards and steps of one TXN: as many as it may have keys, for the same reason. */
-#define KV_TXN_STEPS_MAX 1024
+#define KV_TXN_STEPS_MAX 16384
+
+/* Both limits below WIRE_LEVEL_LARGE. At every level it bounds procedure calls, BFT services, and
+ * what a node or gateway batches by itself. It decides replicated outcomes, so it never changes. */
+#define KV_BATCH_KEYS_MAX 1024
 
 /* Bytes of a command or an answer body: the largest value, its key and room for headers, or many small ones. */
 #define KV_BODY_BYTES_MAX (4 * 1024 * 1024)

@@ -68,7 +68,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .groups = groups,
         .key_bytes_max = KV_KEY_BYTES_MAX,
         .value_bytes_max = KV_VALUE_BYTES_MAX,
-        .command_keys_max = KV_COMMAND_KEYS_MAX,
+        .command_keys_max = level >= WIRE_LEVEL_LARGE ? KV_COMMAND_KEYS_MAX : KV_BATCH_KEYS_MAX,
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
     };
     node_outbox_answer(&node->outbox, &back, &message);

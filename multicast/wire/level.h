@@ -35,11 +35,13 @@ enum {
     WIRE_LEVEL_TRIM = 11,
     /* Ranges in a TXN and in its votes; an MGET that gives versions. */
     WIRE_LEVEL_RANGES = 12,
+    /* Commands with more than KV_BATCH_KEYS_MAX keys or steps, or WIRE_RANGES_MAX / 2 ranges. */
+    WIRE_LEVEL_LARGE = 13,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_RANGES
+#define WIRE_VERSION     WIRE_LEVEL_LARGE
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -10,8 +10,9 @@
 #include "multicast/base/ids.h"
 #include "multicast/base/limits.h"
 
-/* Changes of one command in one group at most: one for each key. */
-#define WIRE_WATCH_PLACES KV_COMMAND_KEYS_MAX
+/* Changes of one command in one group that have an index; watchers of further ones get a gap.
+ * Clients store indexes, so this never changes. */
+#define WIRE_WATCH_PLACES 1024
 
 /* Bytes of changes in an answer, beyond which no other change is put into it: a few frames' worth, so that others are not held up. */
 #define WIRE_WATCH_BYTES_MAX (256 * 1024)

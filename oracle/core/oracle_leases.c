@@ -9,6 +9,7 @@
  *    What it leads to, a REVOKE, names the renewals that it knows of, and does nothing if there was another one.
  * 3. UNLOCK ends a lease the same way: by a REVOKE, which no renewal beats any more. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "oracle/core/oracle_internal.h"
 
@@ -140,6 +141,11 @@ static const struct wire_command *lease_asked(struct oracle_machine *machine,
     return &machine->dispatch;
 }
 
+static int compare_keys(const void *left, const void *right)
+{
+    return kv_slice_compare(*(const kv_slice *)left, *(const kv_slice *)right);
+}
+
 bool oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret)
 {
     struct wire_command *command = &machine->command;
@@ -149,14 +155,12 @@ bool oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret)
     }
     const struct wire_command *lock = lease_asked(machine, lease);
     for (uint32_t i = 0; i < command->key_count; i++) {
-        uint32_t at = 0;
-        while (at < lock->key_count && !kv_slice_equal(lock->keys[at], command->keys[i])) {
-            at++;
-        }
-        if (at == lock->key_count) {
+        const kv_slice *held =
+            bsearch(&command->keys[i], lock->keys, lock->key_count, sizeof *held, compare_keys);
+        if (held == NULL) {
             return false;
         }
-        command->owners[i] = lock->owners[at];
+        command->owners[i] = lock->owners[held - lock->keys];
     }
     command->exec = false;
     command->owner_count = command->key_count;

@@ -74,8 +74,8 @@ bool calls_outcome_open(kv_slice bytes, kv_slice tag, uint32_t count, struct cal
     }
     ret->rows = reader;
     for (uint32_t rows = 0; calls_outcome_next_row(&reader, &row); rows++) {
-        wire_reader_require(&reader, rows < KV_COMMAND_KEYS_MAX &&
-                                         kv_slice_equal(wire_tag_of(row.key), tag));
+        wire_reader_require(&reader,
+                            rows < KV_BATCH_KEYS_MAX && kv_slice_equal(wire_tag_of(row.key), tag));
     }
     return reader.status == STATUS_OK;
 }

@@ -176,7 +176,7 @@ static void on_refuse(kv_call *call, const char *why)
 static kv_text signal_named(struct calls_task *task, const char *signal)
 {
     require(task, strlen(signal) <= WIRE_NAME_BYTES_MAX, "a signal name may have at most 64 bytes");
-    charge(task, CALLS_MEMORY_BYTES_MAX / KV_COMMAND_KEYS_MAX /
+    charge(task, CALLS_MEMORY_BYTES_MAX / KV_BATCH_KEYS_MAX /
                      2); /* each may be compared with all who wait, on the node's thread */
     return keep(task, kv_text_of(signal));
 }

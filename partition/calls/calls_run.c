@@ -49,14 +49,14 @@ static void make_room(struct calls_task *task)
                      ? touch->row->hh.keylen + touch->value.size + WIRE_BODY_ITEM_BYTES_MAX
                      : 0;
     }
-    if (keys > KV_COMMAND_KEYS_MAX || bytes > most) {
+    if (keys > KV_BATCH_KEYS_MAX || bytes > most) {
         task->verdict = WIRE_VERDICT_TOO_LARGE;
         task->answer =
             kv_text_of("a call may change at most 1024 keys and 4 MiB (1020 KiB in verify mode)");
         keys = 0;
         bytes = task->answer.size;
     }
-    if (atomic_fetch_add(&attempt->keys, keys) + keys > KV_COMMAND_KEYS_MAX ||
+    if (atomic_fetch_add(&attempt->keys, keys) + keys > KV_BATCH_KEYS_MAX ||
         atomic_fetch_add(&attempt->bytes, bytes) + bytes > most) {
         task->verdict = CALLS_PUT_OFF;
         task->answer = (kv_text){0};
@@ -120,8 +120,8 @@ static void read_names(struct calls_task *task)
 {
     struct wire_reader reader = wire_reader_of(task->asked->asked.names);
     struct turns_call *call = &task->task.call;
-    const size_t most = wire_reader_rest(&reader) < KV_COMMAND_KEYS_MAX ? wire_reader_rest(&reader)
-                                                                        : KV_COMMAND_KEYS_MAX;
+    const size_t most = wire_reader_rest(&reader) < KV_BATCH_KEYS_MAX ? wire_reader_rest(&reader)
+                                                                      : KV_BATCH_KEYS_MAX;
     call->names = task->names = kv_alloc((most + 1) * sizeof *task->names);
     while (wire_reader_rest(&reader) > 0 && call->name_count < most) {
         const bool looks = wire_read_bool(&reader);
@@ -173,7 +173,7 @@ static void write_outcome(const struct calls_attempt *attempt)
 {
     struct calls_batch *batch = attempt->batch;
     struct calls_end ends[TURNS_CALLS_MAX];
-    struct wire_row rows[KV_COMMAND_KEYS_MAX];
+    struct wire_row rows[KV_BATCH_KEYS_MAX];
     size_t changed = 0;
     for (uint32_t i = 0; i < batch->plan.count; i++) {
         const struct calls_task *task = &attempt->tasks[i];

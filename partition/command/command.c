@@ -80,6 +80,9 @@ uint16_t wire_command_level(const struct wire_command *command)
 {
     uint16_t level =
         command->trimmed_for.value != 0 ? WIRE_LEVEL_TRIM : wire_op_row(command->op)->level;
+    if (wire_command_is_large(command)) {
+        return WIRE_LEVEL_LARGE;
+    }
     if (command->ranges.count > 0) {
         return WIRE_LEVEL_RANGES;
     }

@@ -194,6 +194,13 @@ static inline uint32_t wire_command_step_count(const struct wire_command *comman
            command->branch_count[WIRE_BRANCH_ELSE];
 }
 
+/* Whether it needs WIRE_LEVEL_LARGE. */
+static inline bool wire_command_is_large(const struct wire_command *command)
+{
+    return command->key_count > KV_BATCH_KEYS_MAX || command->ranges.count > WIRE_RANGES_MAX / 2 ||
+           wire_command_step_count(command) + command->ranges.count > KV_BATCH_KEYS_MAX;
+}
+
 /* Whether each of its values concerns only the owner of its key [placement.md, H1]. */
 static inline bool wire_command_may_trim(const struct wire_command *command)
 {

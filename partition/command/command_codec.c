@@ -75,7 +75,7 @@ static bool keys_differ(const struct wire_command *command)
     if (ascending >= command->key_count) {
         return true;
     }
-    const kv_slice *sorted[KV_COMMAND_KEYS_MAX];
+    const kv_slice **sorted = kv_alloc(command->key_count * sizeof *sorted);
     for (uint32_t i = 0; i < command->key_count; i++) {
         sorted[i] = &command->keys[i];
     }
@@ -84,6 +84,7 @@ static bool keys_differ(const struct wire_command *command)
     for (uint32_t i = 1; i < command->key_count; i++) {
         differ = differ && !kv_slice_equal(*sorted[i - 1], *sorted[i]);
     }
+    kv_free(sorted);
     return differ;
 }
 

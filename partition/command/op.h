@@ -8,7 +8,7 @@
 #include "multicast/base/limits.h"
 
 /* Each row of a COPY has two values. */
-#define WIRE_COPY_ROWS_MAX (KV_COMMAND_KEYS_MAX / 2)
+#define WIRE_COPY_ROWS_MAX (KV_BATCH_KEYS_MAX / 2)
 
 /* X(NAME, name, number, keys min, keys max, values per key,
  *   KIND, STEP, USE, ROLE, LEVEL, FULL DISK, ROWS, TRAITS, "meaning") */
@@ -101,7 +101,7 @@
       "them")                                                                                      \
     X(CALL, call, 60, 1, 1, 3, CALLS, NONE, NONE, WRITER, CALLS, NO, ONE,                          \
       COUNTS, "run a procedure on the keys of a tag (call.h)")                                     \
-    X(CLOSE, close, 61, 1, KV_COMMAND_KEYS_MAX, 0, CALLS, NONE, NONE, NODE, CALLS, NO, NEVER,      \
+    X(CLOSE, close, 61, 1, KV_BATCH_KEYS_MAX, 0, CALLS, NONE, NONE, NODE, CALLS, NO, NEVER,        \
       COUNTS, "by a partition to itself: open calls of a tag are a batch")                         \
     X(SETTLE, settle, 62, 1, 1, 1, CALLS, NONE, NONE, ADMIN, CALLS, NO, NONE,                      \
       TOKEN | COUNTS, "what has come of the batch of `token`")                                     \

@@ -10,8 +10,9 @@
 
 struct wire_reader;
 
-/* Ranges of one TXN. */
-#define WIRE_RANGES_MAX 16
+/* Ranges of one TXN, and half as many below WIRE_LEVEL_LARGE. A range delete that spares the
+ * gateway's reserved keys takes two. */
+#define WIRE_RANGES_MAX 32
 
 /* Rows of one partition that the guards of a TXN, or the deletes of one branch, may cover. The
  * range's writers wait while they are read. */

@@ -245,7 +245,7 @@ static kv_instant close_next(void *state, const struct machine_lead *lead, struc
         struct kv_buffer value = {0};
         wire_command_begin(close, WIRE_OP_CLOSE);
         close->keys[0] = calls_tag_name(tag);
-        engine_keys_to_spare(lead->engine, close->keys[0], KV_COMMAND_KEYS_MAX - 1, &spared);
+        engine_keys_to_spare(lead->engine, close->keys[0], KV_BATCH_KEYS_MAX - 1, &spared);
         close->key_count = 1 + spared.count;
         plan.spares_all = spared.all;
         wire_plan_encode(&plan, &value);

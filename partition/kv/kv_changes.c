@@ -3,7 +3,9 @@
  * one that would, the rest of the ring is left as a blank. */
 #include "partition/kv/kv_changes.h"
 
+#include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "multicast/base/assert.h"
 
@@ -30,6 +32,12 @@ struct change_record {
 struct change_link {
     uint64_t before; /* kv_changes.inside_last, and */
     uint64_t newest; /* kv_changes.inside_newest, before it was added */
+};
+
+/* A change inside a lock, by a command that was delivered after one that had to wait. */
+struct overtaker {
+    uint64_t hash; /* of its key */
+    uint64_t at;   /* where its record begins */
 };
 
 _Static_assert(sizeof(struct change_record) % RECORD_ALIGN == 0, "what is behind one is aligned");
@@ -159,21 +167,75 @@ static uint8_t *key_of(struct change_record *record)
     return (uint8_t *)(record + 1) + (record->inside ? sizeof(struct change_link) : 0);
 }
 
+static uint64_t hash_of(struct change_record *record)
+{
+    return XXH3_64bits(key_of(record), record->key_size);
+}
+
+/* By hash, and then newest first. */
+static int compare_overtakers(const void *left, const void *right)
+{
+    const struct overtaker *a = left, *b = right;
+    if (a->hash != b->hash) {
+        return a->hash < b->hash ? -1 : 1;
+    }
+    return (a->at < b->at) - (a->at > b->at);
+}
+
+/* Once for each command, so that its cost is not the product of its keys and the holder's. */
+static void list_overtakers(struct kv_changes *changes, uint64_t position)
+{
+    struct kv_buffer *list = &changes->overtakers;
+    struct change_link link = {changes->inside_last, changes->inside_newest};
+    kv_buffer_clear(list);
+    kv_buffer_reserve(list, sizeof(struct overtaker));
+    while (link.newest > position && link.before >= changes->oldest) {
+        struct change_record *held = record_of(changes, link.before);
+        if (held->position > position) {
+            const struct overtaker overtaker = {hash_of(held), link.before};
+            kv_buffer_append(list, &overtaker, sizeof overtaker);
+        }
+        memcpy(&link, held + 1, sizeof link);
+    }
+    qsort(list->data, list->size / sizeof(struct overtaker), sizeof(struct overtaker),
+          compare_overtakers);
+    changes->overtaken = position;
+}
+
+/* The first overtaker whose hash is not lower, or `end`. */
+static const struct overtaker *find_overtaker(const struct overtaker *first,
+                                              const struct overtaker *end, uint64_t hash)
+{
+    while (first < end) {
+        const struct overtaker *middle = first + (end - first) / 2;
+        if (middle->hash < hash) {
+            first = middle + 1;
+        } else {
+            end = middle;
+        }
+    }
+    return first;
+}
+
 /* The record's command has waited for a lock. Each change of its key that the holder made meanwhile
  * moves up to the index before, and this change takes the last one. */
 static void put_after_holders(struct kv_changes *changes, struct change_record *record)
 {
+    if (changes->overtaken != record->position) {
+        list_overtakers(changes, record->position);
+    }
     const kv_slice key = kv_slice_of(key_of(record), record->key_size);
-    struct change_link link = {changes->inside_last, changes->inside_newest};
-    while (link.newest > record->position && link.before >= changes->oldest) {
-        struct change_record *held = record_of(changes, link.before);
-        if (held->position > record->position &&
-            kv_slice_equal(key, kv_slice_of(key_of(held), held->key_size))) {
+    const uint64_t hash = hash_of(record);
+    const struct overtaker *first = (const void *)changes->overtakers.data;
+    const struct overtaker *end = first + changes->overtakers.size / sizeof *first;
+    for (const struct overtaker *next = find_overtaker(first, end, hash);
+         next < end && next->hash == hash && next->at >= changes->oldest; next++) {
+        struct change_record *held = record_of(changes, next->at);
+        if (kv_slice_equal(key, kv_slice_of(key_of(held), held->key_size))) {
             const uint64_t shown = held->shown;
             held->shown = record->shown;
             record->shown = shown;
         }
-        memcpy(&link, held + 1, sizeof link);
     }
 }
 
@@ -196,7 +258,7 @@ static inline void add(struct kv_changes *changes, uint64_t position, kv_timesta
     if (slot->position != position) {
         *slot = (struct kv_changes_slot){.position = position, .begin = changes->written};
     }
-    KV_ASSERT(slot->count < WIRE_WATCH_PLACES);
+    KV_ASSERT(slot->count < UINT16_MAX);
     *record = (struct change_record){.position = position,
                                      .clock = version.clock.value,
                                      .bytes = bytes,
@@ -225,7 +287,7 @@ static inline void add(struct kv_changes *changes, uint64_t position, kv_timesta
     changes->written += bytes;
     slot->end = changes->written;
     slot->count++;
-    slot->gap = slot->gap || kind == KIND_GAP;
+    slot->gap = slot->gap || kind == KIND_GAP || slot->count > WIRE_WATCH_PLACES;
 }
 
 void kv_changes_add(struct kv_changes *changes, uint64_t position, kv_timestamp version,
@@ -263,7 +325,7 @@ static bool begins_with(kv_slice key, kv_slice prefix)
            (prefix.size == 0 || memcmp(key.data, prefix.data, prefix.size) == 0);
 }
 
-/* Whether the watcher misses deletions at this position. */
+/* Whether the watcher misses changes at this position. */
 static bool has_gap(const struct kv_changes *changes, const struct kv_changes_slot *slot,
                     kv_slice prefix)
 {
@@ -271,12 +333,14 @@ static bool has_gap(const struct kv_changes *changes, const struct kv_changes_sl
     uint64_t size;
     for (uint64_t at = slot->begin; at < slot->end; at += size) {
         const struct change_record *record = record_at(changes, at, &size);
-        if (record == NULL || record->kind != KIND_GAP) {
+        if (record == NULL || (record->kind != KIND_GAP && record->place < WIRE_WATCH_PLACES)) {
             continue;
         }
-        const struct wire_change bounds = change_of(changes, record);
-        if (wire_range_meets((struct wire_range){bounds.key, bounds.value},
-                             wire_range_of_prefix(prefix, room))) {
+        const struct wire_change missed = change_of(changes, record);
+        if (record->kind != KIND_GAP
+                ? begins_with(missed.key, prefix)
+                : wire_range_meets((struct wire_range){missed.key, missed.value},
+                                   wire_range_of_prefix(prefix, room))) {
             return true;
         }
     }
@@ -352,5 +416,6 @@ void kv_changes_clear(struct kv_changes *changes)
 {
     kv_free(changes->ring);
     kv_free(changes->slots);
+    kv_buffer_close(&changes->overtakers);
     *changes = (struct kv_changes){0};
 }

@@ -11,7 +11,9 @@
  *    remembers all the same, because it may be the one to go on with when another has died.
  * 4. A lock's holder overtakes the commands that wait for the lock. The changes of one key still
  *    get that key's indexes in the order of execution, the same at every member [locks.md, L9].
- *    None of them has been shown before: a watch stops at a waiting write of its keys. */
+ *    None of them has been shown before: a watch stops at a waiting write of its keys.
+ * 5. A command has WIRE_WATCH_PLACES indexes. Its further changes are kept like the others, but a
+ *    watcher of one of their keys gets a gap for the whole command. */
 #ifndef KV_KV_CHANGES_H
 #define KV_KV_CHANGES_H
 
@@ -38,7 +40,7 @@ struct kv_changes_slot {
     uint64_t position;   /* 0: of none */
     uint64_t begin, end; /* bytes ever written to the ring before its changes, and with them */
     uint32_t count;
-    bool gap; /* one of its records stands for a deleted range */
+    bool gap; /* one of its records stands for a deleted range, or has no index */
 };
 
 /* Zero-initialise. */
@@ -55,8 +57,10 @@ struct kv_changes {
     uint64_t lowest;  /* least one; 0: there is none yet */
     bool inside;  /* set by the caller: the command whose changes are added runs inside a lock */
     bool expires; /* set by the caller: a key that is removed has expired */
-    uint64_t inside_newest; /* greatest position of such a command; 0: none */
-    uint64_t inside_last;   /* where the record of the last such change begins */
+    uint64_t inside_newest;      /* greatest position of such a command; 0: none */
+    uint64_t inside_last;        /* where the record of the last such change begins */
+    struct kv_buffer overtakers; /* those that have overtaken one command, sorted by key hash */
+    uint64_t overtaken;          /* the position of that command; 0: none */
 };
 
 /* A command at this position (0: nobody knows it, and nothing is kept) has changed a key; value NULL: removed it. All changes of a

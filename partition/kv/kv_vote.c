@@ -3,6 +3,8 @@
  *
  * Only keys that the command assigns to this partition are judged, from the state as it is; nobody else can change them before the
  * command is finished. */
+#include <string.h>
+
 #include "partition/command/trim.h"
 #include "partition/kv/kv_internal.h"
 
@@ -248,7 +250,8 @@ void kv_vote_payload(struct kv_machine *machine, kv_group_id to, struct kv_buffe
     if (machine->plain && kv_is_wide(machine)) {
         return;
     }
-    bool spoken_of[KV_COMMAND_KEYS_MAX] = {false};
+    bool spoken_of[KV_COMMAND_KEYS_MAX];
+    memset(spoken_of, 0, command->key_count * sizeof *spoken_of);
     placement_vote_begin(sent);
     sent->guards_hold = own->guards_hold;
     sent->branches[WIRE_BRANCH_THEN] = own->branches[WIRE_BRANCH_THEN];

@@ -95,6 +95,7 @@ struct placement_tally {
         struct placement_bond bond;
         struct wire_place hint;
         bool has_hint;
+        uint8_t last_write[WIRE_BRANCHES]; /* the kind of its last writing step; 0: none */
     } keys[KV_COMMAND_KEYS_MAX];
     struct placement_result {
         bool present;

@@ -42,7 +42,8 @@ void placement_delete_ranges(const struct placement_tally *tally, struct store *
 {
     const struct wire_command *command = tally->command;
     const enum wire_branch branch = placement_branch_of(tally);
-    bool written[KV_COMMAND_KEYS_MAX] = {false};
+    bool written[KV_COMMAND_KEYS_MAX];
+    memset(written, 0, command->key_count * sizeof *written);
     for (uint32_t s = 0; s < wire_command_steps(command, branch); s++) {
         written[wire_command_step(command, branch, s).key] = true;
     }

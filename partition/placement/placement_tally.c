@@ -69,6 +69,20 @@ static void write_count(uint64_t count, struct placement_count *ret)
     } while (count > 0);
 }
 
+/* Of a TXN; the one step of any other command's key is found without a search. */
+static void note_last_writes(struct placement_tally *tally)
+{
+    const struct wire_command *command = tally->command;
+    const struct wire_step *step = command->steps + command->guard_count;
+    for (uint32_t branch = 0; branch < WIRE_BRANCHES; branch++) {
+        for (uint32_t s = 0; s < command->branch_count[branch]; s++, step++) {
+            if (!wire_step_only_reads(step->kind)) {
+                tally->keys[step->key].last_write[branch] = (uint8_t)step->kind;
+            }
+        }
+    }
+}
+
 void placement_tally_begin(struct placement_tally *tally, const struct wire_command *command)
 {
     tally->command = command;
@@ -84,6 +98,9 @@ void placement_tally_begin(struct placement_tally *tally, const struct wire_comm
     }
     for (uint32_t i = 0; i < command->key_count; i++) {
         tally->keys[i] = (struct placement_key){.verdict = WIRE_VERDICT_OK, .present = true};
+    }
+    if (command->op == WIRE_OP_TXN) {
+        note_last_writes(tally);
     }
     for (uint32_t i = 0; i < command->ranges.count; i++) {
         tally->ranges[i] = (struct wire_digest){0};
@@ -184,19 +201,18 @@ enum wire_verdict placement_verdict(const struct placement_tally *tally)
 bool placement_present_after(const struct placement_tally *tally, uint32_t i)
 {
     const struct wire_command *command = tally->command;
-    bool present = tally->keys[i].present;
+    const struct placement_key *key = &tally->keys[i];
     if (!wire_op_is_access(command->op)) {
         return (wire_op_row(command->op)->use & WIRE_USE_REMOVE) == 0;
     }
     const enum wire_branch branch = placement_branch_of(tally);
-    const uint32_t steps = wire_command_steps(command, branch);
-    for (uint32_t s = 0; s < steps; s++) {
-        const struct wire_step step = wire_command_step(command, branch, s);
-        if (step.key == i && !wire_step_only_reads(step.kind)) {
-            present = step.kind != WIRE_STEP_DELETE;
-        }
+    if (command->op != WIRE_OP_TXN) {
+        const enum wire_step_kind kind = wire_command_step(command, WIRE_BRANCH_THEN, i).kind;
+        const bool writes = branch == WIRE_BRANCH_THEN && !wire_step_only_reads(kind);
+        return writes ? kind != WIRE_STEP_DELETE : key->present;
     }
-    return present;
+    const uint8_t last = key->last_write[branch];
+    return last == 0 ? key->present : last != WIRE_STEP_DELETE;
 }
 
 /* ---- Answers ---- */

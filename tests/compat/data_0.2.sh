@@ -61,12 +61,12 @@ expect 0 old kvctl cluster kill 1 2 3 gate
 
 say "this version opens the store"
 start --kvd "$KV_BIN/kvd"
-await 30 status_is '.level == 12'
+await 30 status_is '.level >= 13'
 expect 4 kvctl put locked 1 --no-wait
 expect 0 kvctl unlock "$token"
 works "the store"
 
-say "it continues the series, and version 0.2 refuses the data of level 12"
+say "it continues the series, and version 0.2 refuses the data of this level"
 cp -r "$work/series" "$work/continued"
 expect 0 kvctl backup --keep 4 "$work/continued"
 has "an increment on the old chain" incr.kvb "$out"

@@ -81,7 +81,7 @@ roll new
 
 say "the level rises"
 expect 0 kvctl upgrade --timeout 60s
-await 20 status_is '.level == 12'
+await 20 status_is '.level >= 13'
 use_programs
 touch "$work/stop"
 wait "$banker"
@@ -90,7 +90,7 @@ same "the bank ends well: $(cat "$work/bank.err")" 0 "$ended"
 expect 0 jq -es 'length >= 2 and all(.correct) and (map(.transfers.ok) | add > 0)' "$work/bank.json"
 for version in old new; do await 20 has_seen $version; done
 
-say "at level 12: positions, output fields and exit codes of version $release"
+say "at the new level: positions, output fields and exit codes of version $release"
 expect_soon 5 "ends; --from" "${bins[old]}/kvctl" watch counter --timeout 100ms
 from="$(sed -n 's/^kvctl: watch: ends; --from //p' <<<"$err")"
 use_programs

@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+import urllib.request
 
 import redis
 from redis.backoff import NoBackoff
@@ -80,6 +81,14 @@ class Gate:
 
 def kvctl(*words, **options):
     return subprocess.run([program("kvctl"), *map(str, words)], stdout=subprocess.PIPE, text=True, **{"check": True, **options}).stdout.strip()
+
+
+def partition_metric(name):
+    """A metric of the first node, summed over its groups without the oracle."""
+    monitor = json.loads(kvctl("status", "-o", "json"))["nodes"][0]["monitor"]
+    with urllib.request.urlopen(monitor + "/metrics") as answer:
+        lines = answer.read().decode().splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith(name) and 'group="0"' not in line)
 
 
 def client(address, **options):

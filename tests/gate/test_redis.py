@@ -118,7 +118,7 @@ class Redis(Case):
     def test_what_is_beyond_a_limit_is_refused_and_the_connection_goes_on(self):
         self.redis.hset("h", "a", bytes(MIB // 2))
         for command, error in [(("set", "k", bytes(MIB + 1)), b"1 MiB"), (("hset", "h", "b", bytes(MIB // 2)), b"1 MiB"),
-                               (("get", "k" * 481), b"480"), (("del", *range(1025)), b"1024"), (("hmget", "h", *"a" * 9999), b"32 MiB"),
+                               (("get", "k" * 481), b"480"), (("del", *range(16385)), b"16384"), (("hmget", "h", *"a" * 9999), b"32 MiB"),
                                (("set", "k", b"\xff\xff\xffkv\x01h"), b"cannot begin"), (("get", "\0kvgate\0x"), b"reserved")]:
             self.assertRegex(self.wire(*command), b"^-ERR.*" + error)
         self.assertEqual((self.wire("hlen", "h"), self.wire("dbsize")), (b":1", b":1"))

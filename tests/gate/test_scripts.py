@@ -104,7 +104,7 @@ class Scripts(Case):
         self.assertIn(b"readonly table", self.wire("eval", "redis.call = nil", 0))
         self.assertIn(b"not allowed", self.wire("eval", "return redis.call('flushall')", 0))
         self.assertIn(b"reserved", self.wire("eval", "return redis.call('get', ARGV[1])", 0, "\0kvgate\0messages"))
-        self.assertIn(b"341", self.wire("eval", "for i = 1, 400 do redis.call('get', i) end", 0))
+        self.assertIn(b"8192", self.wire("eval", "for i = 1, 8193 do redis.call('get', i) end", 0))
         with open(f"/proc/{self.processes()[0]}/status") as status, open(f"/proc/{self.processes()[0]}/environ") as environment:
             self.assertIn("Seccomp:\t2", status.read())
             self.assertEqual((os.listdir(f"/proc/{self.processes()[0]}/fd"), environment.read()), (["0"], ""))

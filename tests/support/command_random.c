@@ -72,7 +72,7 @@ static void random_step(struct wire_random *random, bool guard, struct wire_step
 static void random_steps(struct wire_random *random, struct wire_command *command)
 {
     const uint32_t more =
-        (uint32_t)wire_random_number(random, KV_TXN_STEPS_MAX - command->key_count);
+        (uint32_t)wire_random_number(random, KV_BATCH_KEYS_MAX - command->key_count);
     const uint32_t count = command->key_count + more;
     command->guard_count = (uint32_t)wire_random_number(random, count);
     command->branch_count[WIRE_BRANCH_THEN] =
@@ -120,7 +120,9 @@ void wire_random_command(struct wire_random *random, struct wire_command *ret)
         enum wire_op op;
         uint32_t min, max, values;
     } rows[] = {
-#define X(NAME, name, number, min, max, values, ...) {WIRE_OP_##NAME, min, max, values},
+/* More keys of random sizes would exceed a body. */
+#define X(NAME, name, number, min, max, values, ...)                                               \
+    {WIRE_OP_##NAME, min, (max) < KV_BATCH_KEYS_MAX ? (max) : KV_BATCH_KEYS_MAX, values},
         WIRE_OP_MAP(X)
 #undef X
     };
@@ -177,7 +179,7 @@ void wire_random_answer(struct wire_random *random, struct wire_answer *ret)
     };
     ret->verdict = verdicts[kv_prng_below(&random->prng, sizeof verdicts / sizeof verdicts[0])];
     ret->number = (int64_t)wire_random_number(random, UINT64_MAX);
-    ret->row_count = (uint32_t)wire_random_number(random, KV_COMMAND_KEYS_MAX);
+    ret->row_count = (uint32_t)wire_random_number(random, KV_BATCH_KEYS_MAX);
     size_t value_max = ret->row_count > 3 ? 3000 : KV_VALUE_BYTES_MAX;
     for (uint32_t i = 0; i < ret->row_count; i++) {
         ret->rows[i].key = wire_random_bytes(random, KV_KEY_BYTES_MAX);
@@ -190,7 +192,7 @@ void wire_random_answer(struct wire_random *random, struct wire_answer *ret)
     ret->hint = (uint32_t)wire_random_number(random, KV_GROUPS_MAX - 1);
     ret->place_count = kv_prng_chance(&random->prng, 1, 2)
                            ? 0
-                           : (uint32_t)wire_random_number(random, KV_COMMAND_KEYS_MAX);
+                           : (uint32_t)wire_random_number(random, KV_BATCH_KEYS_MAX);
     for (uint32_t i = 0; i < ret->place_count; i++) {
         ret->places[i] = (struct wire_place){
             .key = (uint32_t)wire_random_number(random, KV_COMMAND_KEYS_MAX - 1),

@@ -8,6 +8,7 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "client/endpoints/scout.h"
 #include "client/lib/kv_users.h"
@@ -33,6 +34,7 @@ struct gate_account {
     struct proof proof;
     char name[WIRE_USER_NAME_BYTES_MAX + 1];
     uint64_t generation;
+    uint64_t rights; /* a hash of role and prefixes, as last reviewed */
     atomic_bool admin, reader, has_prefixes, reads_messages, ended;
     _Atomic uint64_t reviewed_us; /* of kv_now_us */
     pthread_mutex_t mutex;        /* of what follows */
@@ -48,6 +50,7 @@ struct gate_accounts {
     uint8_t secret[crypto_generichash_KEYBYTES];
     struct kv_scout *scout; /* tells new and idle clients where the nodes are now */
     pthread_t reviewer;
+    _Atomic uint64_t changes;
 };
 
 static kv_client_options options_of(const struct gate_account *account)
@@ -77,6 +80,7 @@ static void end(struct gate_account *account)
 {
     pthread_mutex_lock(&account->mutex);
     account->ended = true;
+    account->gate->accounts->changes++;
     kv_client_close(&account->model);
     while (account->idle_count > 0) {
         kv_client_close(&account->idle[--account->idle_count]);
@@ -94,6 +98,12 @@ static void review(struct gate_account *account, const struct wire_users *users)
         account->ended = true;
         return;
     }
+    uint64_t rights = user->role;
+    for (uint32_t i = 0; i < user->prefix_count; i++) {
+        rights = XXH3_64bits_withSeed(user->prefixes[i].data, user->prefixes[i].size, rights);
+    }
+    account->gate->accounts->changes += rights != account->rights;
+    account->rights = rights;
     account->admin = user->role == WIRE_USER_ADMIN;
     account->reader = user->role == WIRE_USER_READER;
     account->has_prefixes = user->prefix_count > 0;
@@ -226,6 +236,11 @@ void gate_accounts_close(struct gate *gate)
 bool gate_account_is_valid(const struct gate_account *account)
 {
     return account != NULL && !account->ended;
+}
+
+uint64_t gate_accounts_changes(const struct gate *gate)
+{
+    return gate->accounts->changes;
 }
 
 bool gate_account_check(struct gate_account *account, const kv_client *client)

@@ -34,6 +34,9 @@ bool gate_account_is_valid(const struct gate_account *account);
 /* The same, by what this client of it has heard. */
 bool gate_account_check(struct gate_account *account, const kv_client *client);
 
+/* Grows whenever an account ends or its rights change. */
+uint64_t gate_accounts_changes(const struct gate *gate);
+
 /* On an open cluster everybody is one. */
 bool gate_account_is_admin(const struct gate_account *account);
 

@@ -158,7 +158,7 @@ enum kvctl_output {
 
 /* Arguments of one command line: an mput of the most keys and values, and the words of the
  * command. */
-#define KVCTL_ARGUMENTS_MAX 2056
+#define KVCTL_ARGUMENTS_MAX 32776
 
 /* Of --prefix that are kept: one more than a user can have, so that too many are refused. */
 #define KVCTL_PREFIXES_MAX 17

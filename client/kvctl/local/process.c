@@ -259,14 +259,17 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
 
 int kvctl_process_run_self(const char *const *words)
 {
-    char *all[KVCTL_ARGUMENTS_MAX + 2] = {"kvctl"};
+    static char *all[KVCTL_ARGUMENTS_MAX + 2]; /* too large for the stack */
     int status = 0;
     pid_t pid;
+    all[0] = "kvctl";
+    all[1] = NULL;
     for (size_t i = 0; words[i] != NULL; i++) {
         if (i == KVCTL_ARGUMENTS_MAX) {
             return KVCTL_EXIT_USAGE;
         }
         all[i + 1] = (char *)words[i];
+        all[i + 2] = NULL;
     }
     fflush(stdout);
     if (posix_spawn(&pid, "/proc/self/exe", NULL, NULL, all, environ) != 0) {

@@ -143,6 +143,9 @@ static bool is_served(const struct sealed_store *store, const struct sealed_call
     const bool more =
         configured != 0 && !call->reads && call->id.session.registered.clock.value > configured;
     const uint32_t steps = wire_command_step_count(command);
+    if (wire_command_is_large(command)) {
+        return false; /* replicas of earlier releases cannot decode it */
+    }
     if (is_about_lease(command)) {
         return more;
     }

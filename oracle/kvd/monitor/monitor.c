@@ -106,8 +106,10 @@ static void on_turn(struct node_observer *self, struct node *node, kv_instant no
 
 static bool may_wait(kv_slice call)
 {
-    struct wire_command command;
-    return wire_command_decode(call, &command) == STATUS_OK && command.number > 0;
+    struct wire_command *command = kv_alloc(sizeof *command); /* too large for the stack */
+    const bool waits = wire_command_decode(call, command) == STATUS_OK && command->number > 0;
+    kv_free(command);
+    return waits;
 }
 
 /* Of most commands only the beginning is read, [operation, [key ...: this runs for each request. */

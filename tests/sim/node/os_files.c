@@ -320,7 +320,13 @@ OS_WRAP(mmap, void *, (void *at, size_t size, int protection, int flags, int fd,
 }
 
 OS_IGNORE(munmap, int, (void *at, size_t size), (at, size))
-OS_IGNORE(madvise, int, (void *at, size_t size, int advice), (at, size, advice))
+
+/* kv_clear_sparse zeroes the heap by MADV_DONTNEED. All other advice is about files. */
+OS_WRAP(madvise, int, (void *at, size_t size, int advice), (at, size, advice))
+{
+    return advice == MADV_DONTNEED ? __real_madvise(at, size, advice) : 0;
+}
+
 OS_IGNORE(fcntl, int, (int fd, int command, void *argument), (fd, command, argument))
 OS_IGNORE(chmod, int, (const char *path, mode_t mode), (path, mode))
 

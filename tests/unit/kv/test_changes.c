@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -255,6 +256,48 @@ static void one_look_is_bounded_and_says_where_to_go_on(void **state)
     assert_in_range(looks, 3, 8);
 }
 
+static void put_many(struct rig *rig, uint64_t position, uint32_t count, const char *value)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "%c%05u", i < WIRE_WATCH_PLACES ? 'a' : 'b', i);
+        put(rig, position, key, value);
+    }
+}
+
+static void changes_without_an_index_are_a_gap_only_for_their_watchers(void **state)
+{
+    struct rig *rig = *state;
+    put_many(rig, 1, KV_COMMAND_KEYS_MAX, "v");
+    put(rig, 2, "b", "later");
+    assert_int_equal(read_from(rig, "a", wire_watch_index(1), 2, SIZE_MAX), WIRE_WATCH_PLACES);
+    assert_false(rig->found.gap);
+    kv_buffer_clear(&rig->bytes);
+    look_from(rig, "b01024", wire_watch_index(1), 2, SIZE_MAX);
+    assert_true(rig->found.gap);
+    assert_int_equal(rig->found.next, 2 * 1024); /* as clients have stored it */
+    assert_int_equal(read_from(rig, "b", rig->found.next, 2, SIZE_MAX), 1);
+}
+
+/* After the gap a watcher reads the key again, and must not be told the holder's older value then. */
+static void a_large_write_that_waited_for_a_lock_is_the_last_change_of_its_keys(void **state)
+{
+    static const char *const keys[] = {"a00007", "b16383"};
+    struct rig *rig = *state;
+    rig->changes.inside = true;
+    put(rig, 2, keys[0], "holder");
+    put(rig, 2, keys[1], "holder");
+    rig->changes.inside = false;
+    put_many(rig, 1, KV_COMMAND_KEYS_MAX, "waiter");
+    for (size_t i = 0; i < 2; i++) {
+        struct wire_change change;
+        assert_int_equal(read_from(rig, keys[i], wire_watch_index(2), 2, SIZE_MAX), 1);
+        kv_slice bytes = kv_buffer_slice(&rig->bytes);
+        assert_true(wire_changes_take(&bytes, &change));
+        assert_true(kv_slice_equal(change.value, kv_slice_of_text("waiter")));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -275,6 +318,10 @@ int main(void)
             it_grows_with_what_is_written_and_forgets_nothing_before_it_is_full, set_up, tear_down),
         cmocka_unit_test_setup_teardown(one_look_is_bounded_and_says_where_to_go_on, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(changes_without_an_index_are_a_gap_only_for_their_watchers,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(
+            a_large_write_that_waited_for_a_lock_is_the_last_change_of_its_keys, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

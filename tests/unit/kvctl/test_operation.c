@@ -177,7 +177,7 @@ static void a_transaction_is_read_with_its_guards_and_branches(void **state)
         kv_buffer_append(&many, ",[\"get\",\"a\"]", 12);
     }
     kv_buffer_append(&many, "]}", 3);
-    assert_refused((const char *)many.data, "more than 1024");
+    assert_refused((const char *)many.data, "more than 16384");
     kv_buffer_close(&many);
 }
 

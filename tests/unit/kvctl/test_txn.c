@@ -204,7 +204,7 @@ static void more_guards_and_steps_than_a_transaction_takes_are_refused(void **st
     kvctl_txn_close(&txn);
     kv_buffer_append(&text, "get a\n", 6);
     assert_false(kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data, text.size));
-    assert_non_null(strstr(txn.error, "line 1025: more than 1024"));
+    assert_non_null(strstr(txn.error, "line 16385: more than 16384"));
     kvctl_txn_close(&txn);
     assert_false(kvctl_txn_parse(&txn, KVCTL_ENCODING_UTF8, (const char *)text.data,
                                  KVCTL_TXN_BYTES_MAX + 1));

@@ -9,14 +9,19 @@
 #include "client/gate/redis/batch/queue.h"
 #include "client/gate/redis/scripts/pool.h"
 
-/* A key of a round. The one with row 0 owns the result that it shares with those that follow. */
+/* After so many tries that failed by their guesses alone, found keys are read one by one. That
+ * bounds the tries of a script that follows a chain of keys. */
+#define GATE_MISSES_MAX 4
+
+/* A key of a round. */
 struct gate_key {
     kv_slice key;
     void *copy; /* owns the bytes of one that a script has found */
     bool needs_value;
-    kv_result *read;
+    bool used;             /* it is declared, or this run of the scripts has named it */
+    const kv_result *read; /* NULL: it is guessed */
     uint32_t row;
-    struct kv_buffer guess; /* recent.c; it counts while there is no `read` */
+    struct kv_buffer guess; /* recent.c; empty: it is guessed to be absent */
 };
 
 /* The script that a round is running. */
@@ -24,6 +29,7 @@ struct gate_script {
     struct script_run run;
     char sha[SCRIPT_SHA_BYTES + 1];
     uint32_t database;
+    bool was_hurried;          /* a run with guesses has exceeded its short time limit */
     struct redis_call *asked;  /* its redis.call that has no answer yet */
     struct redis_call *writes; /* of all scripts so far: the view borrows their words */
 };
@@ -40,10 +46,15 @@ struct gate_batch {
     /* A round's. */
     struct redis_view view;
     struct gate_key *keys; /* in the order of the view's entries */
-    uint32_t key_count, tries;
+    uint32_t key_count, key_capacity;
+    uint32_t tries, misses; /* that have failed; the latter only because of guesses */
+    struct kv_buffer reads; /* of kv_result *, which the keys borrow */
+    size_t read_bytes;
+    struct gate_seat seat;
     uint64_t tried_us, seed;
     bool reads_in_order;
-    bool scattered; /* the keys were not all read at one moment, so only a commit confirms them */
+    bool has_guessed; /* in some try, so its scripts may have found keys that they do not need */
+    bool scattered;   /* the keys were not all read at one moment, so only a commit confirms them */
     kv_token lock;
     uint32_t locked_count; /* it covers the first so many keys */
     struct gate_fetch fetch;
@@ -75,7 +86,7 @@ struct gate_queue {
     bool news;
     /* Scratch. */
     struct redis_view view;
-    kv_step steps[2 * KV_TXN_STEPS_MAX]; /* kv_submit refuses a commit with too many */
+    kv_step steps[5 * GATE_ROUND_KEYS_MAX]; /* kv_submit refuses a commit with too many */
     kv_bytes keys[KV_COMMAND_KEYS_MAX];
 };
 
@@ -88,8 +99,18 @@ void gate_round_begin(struct gate_batch *batch);
 /* Read again, after a try that has changed nothing and ended with this status. */
 void gate_round_retry(struct gate_batch *batch, kv_status status);
 
+/* The same, after a try that may have failed because of its guesses. */
+void gate_round_retry_guessed(struct gate_batch *batch);
+
 /* The same, with rows that a failed commit has read in the form of gate_round_add_reads. */
 void gate_round_retry_on(struct gate_batch *batch, kv_result *rows);
+
+/* Whether a key of this try was not read. */
+bool gate_round_has_guesses(const struct gate_batch *batch);
+
+/* [R41] False: the round has given up its memory, and starts over in gate_round_resume. */
+bool gate_round_keeps_room(struct gate_batch *batch);
+void gate_round_resume(struct gate_batch *batch);
 
 /* Append two steps for each key from `first` on. */
 kv_step *gate_round_add_reads(const struct gate_batch *batch, uint32_t first, kv_step *step);
@@ -100,8 +121,8 @@ void gate_round_go_on(struct gate_batch *batch);
 /* The computation is over, or the pager has left it. */
 void gate_round_conclude(struct gate_batch *batch);
 
-/* False: the view has all keys of a script's call. Otherwise they are read, and gate_script_go_on
- * follows unless the round starts over. */
+/* False: the view has all keys of a script's call, some perhaps as guesses. Otherwise they are read,
+ * and gate_script_go_on follows unless the round starts over. */
 bool gate_round_discover(struct gate_batch *batch, const struct redis_call *call);
 void gate_round_close(struct gate_batch *batch);
 
@@ -112,6 +133,9 @@ void gate_commit_begin(struct gate_batch *batch);
 bool gate_script_start(struct gate_batch *batch);
 void gate_script_go_on(struct gate_batch *batch);
 
+/* The running script has seen a guess, and may loop because of it. */
+void gate_script_hurry(struct gate_batch *batch);
+
 /* Abandon the script that runs, if any; free what a view that is cleared has borrowed. */
 void gate_script_stop(struct gate_batch *batch);
 void gate_script_forget(struct gate_batch *batch);
@@ -121,11 +145,20 @@ void gate_script_forget(struct gate_batch *batch);
 /* After a commit, which has a STAT row for each key from `first_row` on; stats NULL: it has none. */
 void gate_recent_note(struct gate_batch *batch, const kv_result *stats, uint32_t first_row);
 
-/* Whether every key has a guess now; add a key to a view by its guess. */
+/* Whether every key has a fresh guess now. */
 bool gate_recent_guess(struct gate_batch *batch);
+
+/* Guess a key that a script has found. */
+void gate_recent_guess_found(struct gate_batch *batch, struct gate_key *key);
+
+/* Add a key to a view by its guess. */
 void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key);
 
 /* ---- queue.c ---- */
+
+/* The cluster's limits: of guards and steps in a TXN, and of a round's keys. */
+uint32_t gate_queue_steps_max(const struct gate_queue *queue);
+uint32_t gate_queue_keys_max(const struct gate_queue *queue);
 
 /* `done` gets the batch in any case, at once if the operation is not taken. */
 void gate_batch_submit(struct gate_batch *batch, const kv_op *op, kv_done done);

@@ -18,7 +18,8 @@ static bool is_shared_read(const struct gate_batch *batch)
 static bool has_other_way(const struct gate_batch *batch)
 {
     const struct gate_task *task = TAILQ_FIRST(&batch->tasks);
-    return (!task->alone && !batch->by_steps) || task->key_count <= GATE_ROUND_KEYS_MAX;
+    return (!task->alone && !batch->by_steps) ||
+           task->key_count <= gate_queue_keys_max(batch->queue);
 }
 
 /* A round fetches pages, and takes fewer keys. */
@@ -26,14 +27,24 @@ static void on_missing_pages(struct gate_batch *batch)
 {
     if (has_other_way(batch)) {
         gate_batch_compute(batch);
+    } else if (gate_queue_keys_max(batch->queue) == GATE_ROUND_KEYS_MAX) {
+        gate_batch_split(batch, "ERR too many keys at once: at most 8192 with large collections");
     } else {
         gate_batch_split(batch, "ERR too many keys at once: at most 341 with large collections");
     }
 }
 
+/* [R41] A round can wait for room. A buffer takes up to twice its size, and is copied once. */
+static bool must_wait_for_room(const struct gate_batch *batch, size_t reply_bytes)
+{
+    return reply_bytes > GATE_ROOM_SMALL_BYTES && !batch->writes && has_other_way(batch) &&
+           !gate_room_fits(batch->queue->options.room, 4 * reply_bytes);
+}
+
 static void reply(struct gate_batch *batch, const kv_result *result)
 {
     uint32_t row = 0;
+    size_t all_bytes = 0;
     struct gate_task *task;
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
@@ -49,6 +60,11 @@ static void reply(struct gate_batch *batch, const kv_result *result)
                 kv_buffer_close(&call->reply.bytes);
                 redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
             }
+        }
+        all_bytes += bytes;
+        if (must_wait_for_room(batch, all_bytes)) {
+            gate_batch_compute(batch);
+            return;
         }
     }
     gate_batch_finish(batch);

@@ -13,7 +13,10 @@
 
 /* A commit on so few keys reads their new versions, or if a guard fails their values, so that the
  * next round or try needs no read of its own. */
-#define READ_BACK_KEYS_MAX 64
+#define READ_BACK_KEYS_MAX 512
+
+/* What the guards and steps of one key or page take in a TXN beside its key and value, about. */
+#define NAMING_BYTES 96
 
 /* An expiry time, in Unix ms, that every command has passed. */
 #define LONG_AGO_MS 1
@@ -88,6 +91,11 @@ static void on_written(void *context, kv_status status, kv_result *result)
         send_write(batch);
         return;
     }
+    if ((status == KV_REFUSED || status == KV_TOO_LARGE || status == KV_NO_SPACE) &&
+        gate_round_has_guesses(batch)) { /* a run on the true values may do something else */
+        gate_round_retry_guessed(batch);
+        return;
+    }
     if (status != KV_OK && status != KV_LOCKED && status != KV_LOCK_LOST) {
         gate_batch_fail(batch, status, batch->changes);
         return;
@@ -99,6 +107,10 @@ static void on_written(void *context, kv_status status, kv_result *result)
     gate_recent_note(batch, held && batch->reads_back ? result : NULL, batch->stats_row);
     if (!held && status == KV_OK && batch->reads_back) {
         gate_round_retry_on(batch, result);
+        return;
+    }
+    if (!held && status == KV_OK && gate_round_has_guesses(batch)) {
+        gate_round_retry_guessed(batch);
         return;
     }
     if (!held) {
@@ -187,8 +199,9 @@ static void send_write(struct gate_batch *batch)
         end = add_steps(batch, &view->entries[i], end);
     }
     batch->stats_row = (uint32_t)(end - steps);
-    batch->reads_back = !locked && view->count <= READ_BACK_KEYS_MAX &&
-                        end - guards + 3 * (ptrdiff_t)view->count <= KV_TXN_STEPS_MAX;
+    batch->reads_back =
+        !locked && view->count <= READ_BACK_KEYS_MAX &&
+        end - guards + 3 * (ptrdiff_t)view->count <= gate_queue_steps_max(batch->queue);
     for (uint32_t i = 0; i < view->count && (batch->reads_back || end == steps); i++) {
         *end++ = (kv_step){.code = KV_STEP_STAT, .key = gate_bytes(view->entries[i].key)};
     }
@@ -243,7 +256,7 @@ static void stage(struct gate_batch *batch)
     *guard = record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, batch->staged_ms);
     *end++ = items->born ? kv_step_of(KV_STEP_PUT, guard->key, guard->value)
                          : record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);
-    for (size_t bytes = 0; batch->staged_row != NULL && end < guard + KV_TXN_STEPS_MAX &&
+    for (size_t bytes = 0; batch->staged_row != NULL && end < guard + KV_BATCH_KEYS_MAX &&
                            bytes < TXN_BYTES_MAX - KV_VALUE_BYTES_MAX;
          batch->staged_row = batch->staged_row->next) {
         const struct redis_row *row = batch->staged_row;
@@ -263,8 +276,8 @@ static void stage(struct gate_batch *batch)
 void gate_commit_begin(struct gate_batch *batch)
 {
     const struct redis_view *view = &batch->view;
-    const bool guessed = view->count > 0 && batch->keys[0].read == NULL;
-    size_t steps = view->count, rows = 0, bytes = 0;
+    const bool guessed = gate_round_has_guesses(batch);
+    size_t steps = view->count, rows = 0, bytes = 0, naming_bytes = 0;
     batch->deletes_by_expiry = false;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct redis_entry *entry = &view->entries[i];
@@ -272,23 +285,28 @@ void gate_commit_begin(struct gate_batch *batch)
         kv_step room[2];
         steps += (size_t)(add_steps(batch, entry, room) - room);
         bytes += entry->changed ? entry->value.bytes.size : 0;
+        naming_bytes += entry->key.size + NAMING_BYTES;
         if (items != NULL) {
-            rows += items->born + items->home.written.count + items->home.dropped.count;
+            const size_t count =
+                items->born + items->home.written.count + items->home.dropped.count;
+            rows += count;
+            naming_bytes += count * (entry->key.size + NAMING_BYTES);
             bytes += items->home.written.bytes + items->home.dropped.bytes;
         }
     }
     batch->changes = steps > view->count;
-    batch->staged = rows > 0 && (batch->lock.clock != 0 || steps + rows > KV_TXN_STEPS_MAX ||
-                                 bytes > TXN_BYTES_MAX);
+    batch->staged = rows > 0 && (batch->lock.clock != 0 || bytes + naming_bytes > TXN_BYTES_MAX ||
+                                 steps + rows > gate_queue_steps_max(batch->queue));
     batch->staged_ms = (uint64_t)gate_unix_us() / 1000;
     batch->staged_count = batch->staged ? 0 : view->count;
     batch->staged_row = NULL;
     if (!batch->changes && !batch->scattered) {
         gate_batch_finish(batch);
-    } else if (bytes > STAGED_BYTES_MAX && !guessed) {
+    } else if ((batch->staged || bytes > STAGED_BYTES_MAX) && guessed) {
+        gate_round_retry_guessed(batch); /* too much work for a guess */
+    } else if (bytes > STAGED_BYTES_MAX) {
         gate_batch_split(batch, "ERR a write can have at most 256 MiB; nothing was changed");
-    } else if ((batch->staged && guessed) || /* too much work for a guess */
-               (batch->lock.clock != 0 && batch->locked_count < batch->key_count)) {
+    } else if (batch->lock.clock != 0 && batch->locked_count < batch->key_count) {
         gate_round_retry(batch, KV_MISMATCH);
     } else {
         stage(batch);

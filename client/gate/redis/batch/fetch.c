@@ -12,10 +12,10 @@ static const struct redis_wanted *wanted_at(const struct redis_pager *pager, siz
 }
 
 kv_op gate_fetch_next(struct gate_fetch *fetch, const struct redis_pager *pager,
-                      kv_bytes keys[KV_COMMAND_KEYS_MAX])
+                      kv_bytes keys[KV_BATCH_KEYS_MAX])
 {
     const size_t wanted = pager->wanted.size / sizeof(struct redis_wanted);
-    const size_t most = fetch->singly ? 1 : KV_COMMAND_KEYS_MAX;
+    const size_t most = fetch->singly ? 1 : KV_BATCH_KEYS_MAX;
     size_t bytes = 0;
     for (fetch->count = 0; fetch->count < wanted && fetch->count < most; fetch->count++) {
         const struct redis_wanted *page = wanted_at(pager, fetch->count);

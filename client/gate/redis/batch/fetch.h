@@ -15,7 +15,7 @@ struct gate_fetch {
 
 /* The operation for some of the wanted pages, of which there is one at least. It borrows `keys`. */
 kv_op gate_fetch_next(struct gate_fetch *fetch, const struct redis_pager *pager,
-                      kv_bytes keys[KV_COMMAND_KEYS_MAX]);
+                      kv_bytes keys[KV_BATCH_KEYS_MAX]);
 
 /* Take its outcome. KV_OK: go on while pages are wanted. KV_NOT_FOUND: a page is missing.
  * KV_BUSY: the cache is full. Failures of the store. */

@@ -47,6 +47,41 @@ struct gate_queue *gate_queue_new(kv_client *client, const struct gate_queue_opt
     return queue;
 }
 
+static struct gate_batch *batch_of(struct gate_seat *seat)
+{
+    return (struct gate_batch *)((uint8_t *)seat - offsetof(struct gate_batch, seat));
+}
+
+static void fail_rounds_in_line(struct gate_queue *queue)
+{
+    for (struct gate_seat *seat = TAILQ_FIRST(&queue->options.room->line), *next; seat != NULL;
+         seat = next) {
+        next = TAILQ_NEXT(seat, in_line);
+        if (batch_of(seat)->queue == queue) {
+            gate_batch_fail(batch_of(seat), KV_CLOSED, /* wrote */ false);
+        }
+    }
+}
+
+void gate_queues_resume(struct gate_room *room)
+{
+    struct gate_seat *seat;
+    while (!TAILQ_EMPTY(&room->line) && (seat = gate_room_admit(room, kv_now_us())) != NULL) {
+        gate_round_resume(batch_of(seat));
+    }
+}
+
+uint32_t gate_queue_steps_max(const struct gate_queue *queue)
+{
+    return queue->client == NULL ? KV_TXN_STEPS_MAX : kv_client_steps_max(queue->client);
+}
+
+uint32_t gate_queue_keys_max(const struct gate_queue *queue)
+{
+    return gate_queue_steps_max(queue) == KV_TXN_STEPS_MAX ? GATE_ROUND_KEYS_MAX
+                                                           : GATE_ROUND_SHARED_MAX;
+}
+
 void gate_queue_destroy(struct gate_queue **queue)
 {
     if (*queue == NULL) {
@@ -56,6 +91,7 @@ void gate_queue_destroy(struct gate_queue **queue)
     (*queue)->client = NULL;
     kv_client_close(&client);
     script_pool_destroy(&(*queue)->pool);
+    fail_rounds_in_line(*queue);
     (*queue)->news = true;
     gate_queue_dispatch(*queue);
     redis_view_close(&(*queue)->view);
@@ -167,6 +203,7 @@ void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
 {
     task->deadline_us = kv_now_us() + 1000 * queue->options.timeout_ms;
     task->placed = false;
+    task->direct = task->direct && task->step_count <= gate_queue_steps_max(queue);
     gate_task_each_key(task, find_lane, &(struct visit){queue, task, 0});
     if (!task->unordered) {
         ensure_claims(queue, task);
@@ -192,7 +229,7 @@ static bool can_join(const struct gate_batch *batch, const struct gate_task *tas
     return batch != NULL && batch->open && !task->alone && suits(batch, task) &&
            batch->task_count < BATCH_TASKS_MAX && batch->bytes + task->bytes <= BATCH_BYTES_MAX &&
            batch->weight + weight_in(batch, task) <=
-               (batch->direct ? KV_TXN_STEPS_MAX : GATE_ROUND_KEYS_MAX);
+               (batch->direct ? KV_BATCH_KEYS_MAX : GATE_ROUND_SHARED_MAX);
 }
 
 /* NULL: the task has to wait. */
@@ -298,6 +335,7 @@ void gate_batch_finish(struct gate_batch *batch)
     for (struct gate_task *task = TAILQ_FIRST(&batch->tasks), *next; task != NULL; task = next) {
         next = TAILQ_NEXT(task, in_queue);
         give_claims(task, NULL);
+        queue->options.room->reply_bytes += gate_task_reply_bytes(task);
         end_task(queue, task);
     }
     if (batch->lock.clock != 0) { /* if this fails, it ends by its ttl */
@@ -317,7 +355,7 @@ static void put_back(struct gate_batch *batch, bool computes)
     struct gate_task *task;
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
-        const bool fits = computes && task->key_count <= GATE_ROUND_KEYS_MAX;
+        const bool fits = computes && task->key_count <= gate_queue_keys_max(queue);
         gate_task_forget(task);
         give_claims(task, NULL);
         ensure_claims(queue, task);

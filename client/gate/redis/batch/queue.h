@@ -9,6 +9,7 @@
 #ifndef CLIENT_GATE_BATCH_QUEUE_H
 #define CLIENT_GATE_BATCH_QUEUE_H
 
+#include "client/gate/redis/batch/room.h"
 #include "client/gate/redis/batch/task.h"
 #include "client/gate/redis/scripts/frame.h"
 
@@ -24,6 +25,7 @@ struct gate_queue_options {
     uint64_t timeout_ms;
     struct ev_loop *loop;
     struct redis_cache *pages, *scripts; /* the latter: sources by SHA-1 */
+    struct gate_room *room;
     bool paging;
     void (*done)(struct gate_task *task); /* gets each task back, with its replies */
     void *context;
@@ -48,6 +50,9 @@ bool gate_queue_follow(struct gate_queue *queue, struct gate_task *earlier, stru
 /* Begin what can begin; whether that may be something. */
 void gate_queue_dispatch(struct gate_queue *queue);
 bool gate_queue_has_news(const struct gate_queue *queue);
+
+/* Continue the rounds of all queues that have waited for room, as far as there is some now. */
+void gate_queues_resume(struct gate_room *room);
 
 /* Word i as a SHA-1 in lower case; empty if it has another size. */
 kv_slice gate_script_sha_at(const struct redis_call *call, uint32_t i,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* recent: what a queue's last commits have left in their keys. A round's read goes through the log and
  * costs as much as its commit. So a round on such keys guesses that they are unchanged and skips its
- * read. The guards of the commit check the guess. [gate.md, R38] */
+ * read. The guards of the commit check the guess. [gate.md, R26, R38] */
 #include <string.h>
 
 #include "client/gate/redis/batch/batch.h"
@@ -14,6 +14,7 @@
 struct recent {
     uint64_t written_us;
     int64_t end_ms;
+    bool absent;
     uint8_t version[KV_VERSION_BYTES];
 };
 
@@ -24,8 +25,13 @@ void gate_recent_note(struct gate_batch *batch, const kv_result *stats, uint32_t
     for (uint32_t i = 0; i < batch->view.count; i++) {
         const struct redis_entry *entry = &batch->view.entries[i];
         const kv_bytes version = kv_result_version(stats, first_row + i);
-        struct recent recent = {kv_now_us(), kv_result_end(stats, first_row + i), {0}};
+        struct recent recent = {kv_now_us(), kv_result_end(stats, first_row + i), false, {0}};
         redis_cache_forget(cache, entry->key);
+        /* Scripts declare keys that seldom exist, and a busy list is often empty. */
+        if (stats != NULL && version.size == 0 && batch->keys[i].copy == NULL) {
+            recent.absent = true;
+            (void)redis_cache_add(cache, entry->key, kv_slice_of(&recent, sizeof recent), NULL);
+        }
         if (version.size == sizeof recent.version && entry->value.bytes.size <= VALUE_BYTES_MAX &&
             (entry->changed || batch->keys[i].needs_value)) {
             memcpy(recent.version, version.data, version.size);
@@ -56,9 +62,27 @@ bool gate_recent_guess(struct gate_batch *batch)
     return true;
 }
 
+/* An entry of any age is a better guess than that the key is absent. */
+void gate_recent_guess_found(struct gate_batch *batch, struct gate_key *key)
+{
+    struct recent recent;
+    kv_slice bytes;
+    if (!redis_cache_find(batch->queue->recent, key->key, /* pins */ NULL, &bytes)) {
+        return;
+    }
+    memcpy(&recent, bytes.data, sizeof recent);
+    if (recent.end_ms == 0 || recent.end_ms > batch->view.now_ms) {
+        kv_buffer_append(&key->guess, bytes.data, bytes.size);
+    }
+}
+
 void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key)
 {
     const struct recent *recent = (const struct recent *)key->guess.data;
+    if (key->guess.size == 0 || recent->absent) {
+        (void)redis_view_add(view, key->key, /* stored */ NULL);
+        return;
+    }
     const kv_slice value = {key->guess.data + sizeof *recent, key->guess.size - sizeof *recent};
     struct redis_entry *entry = redis_view_add(view, key->key, &value);
     entry->version = kv_slice_of(recent->version, sizeof recent->version);

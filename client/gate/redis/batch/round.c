@@ -1,31 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* round: tasks that are computed. [gate.md, R7, R9, R10, R25, R26, R34]
+/* round: tasks that are computed. [gate.md, R7, R9, R10, R25, R26, R34, R41]
  *
  *            /- fetch pages <-\
  *   read -> compute ----------+-> commit, guarded by the versions that were read -> done
  *    ^          \-> done, if nothing has changed: the read was at one moment    |
  *    \------------------ (lock, after some tries) <- somebody else was faster --/
  *
- * A script may name more keys while it runs. They are read then, and the script goes on. */
+ * A script may name more keys while it runs. Their values are guessed, and the commit checks them. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
 #include "client/gate/redis/batch/fetch.h"
+#include "multicast/base/assert.h"
 
 /* A lock costs several writes, so it comes late. Under it only a key's end, or a key that a script
  * finds, can make a try fail. */
 #define TRIES_UNLOCKED 8
 #define TRIES_MAX      32
 
+/* After so many, the keys that a script finds are read one by one. */
+#define TRIES_GUESSED_MAX 12
+
 /* How long others wait if the gate dies with a lock, beyond twice the time of the last try. */
 #define LOCK_TTL_MS 2000
 
-#define TOO_MANY_KEYS                                                                              \
-    "ERR too many keys at once: at most 1024 for plain reads, SET, MSET, DEL and INCR, else 341"
-_Static_assert(GATE_ROUND_KEYS_MAX == 341, "as the text says");
+_Static_assert(GATE_ROUND_KEYS_MAX == 8192 && GATE_ROUND_SHARED_MAX == 341, "as the texts say");
 
 static void send_read(struct gate_batch *batch, uint32_t first);
 static void compute(struct gate_batch *batch);
@@ -84,6 +87,27 @@ void gate_round_retry(struct gate_batch *batch, kv_status status)
     }
 }
 
+void gate_round_retry_guessed(struct gate_batch *batch)
+{
+    if (batch->misses == GATE_MISSES_MAX || batch->lock.clock != 0) {
+        gate_round_retry(batch, KV_MISMATCH);
+        return;
+    }
+    gate_script_stop(batch);
+    batch->misses++;
+    send_read(batch, 0);
+}
+
+bool gate_round_has_guesses(const struct gate_batch *batch)
+{
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        if (batch->keys[i].read == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- Pages ---- */
 
 static void send_fetch(struct gate_batch *batch);
@@ -93,6 +117,10 @@ static void send_fetch(struct gate_batch *batch);
 static void on_page_missing(struct gate_batch *batch)
 {
     uint64_t versions = 1;
+    if (gate_round_has_guesses(batch)) {
+        gate_round_retry_guessed(batch);
+        return;
+    }
     for (uint32_t i = 0; i < batch->view.count; i++) {
         const kv_slice version = batch->view.entries[i].version;
         versions = XXH3_64bits_withSeed(version.data, version.size, versions);
@@ -168,13 +196,38 @@ static void advance(struct gate_batch *batch)
     }
 }
 
+/* Those that only earlier runs have named, which would otherwise add up to the limit. */
+static void drop_unused(struct gate_batch *batch)
+{
+    uint32_t kept = 0, locked = 0;
+    KV_ASSERT(batch->view.count == batch->key_count);
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        if (!batch->keys[i].used) {
+            KV_ASSERT(!redis_entry_is_touched(&batch->view.entries[i]));
+            kv_buffer_close(&batch->keys[i].guess);
+            kv_free(batch->keys[i].copy);
+            continue;
+        }
+        locked += i < batch->locked_count;
+        batch->view.entries[kept] = batch->view.entries[i];
+        batch->keys[kept++] = batch->keys[i];
+    }
+    redis_view_truncate(&batch->view, kept);
+    batch->key_count = kept;
+    batch->locked_count = locked;
+}
+
 void gate_round_conclude(struct gate_batch *batch)
 {
     const struct redis_pager *pager = &batch->view.pager;
     const char *error = batch->reply_bytes > REDIS_REPLY_BYTES_MAX ? REDIS_REPLY_TOO_LARGE : NULL;
     gate_script_stop(batch);
+    if (error == NULL && pager->error == NULL && !gate_round_keeps_room(batch)) {
+        return;
+    }
     if (pager->wanted.size == 0 && pager->error == NULL && error == NULL &&
         redis_view_seal(&batch->view)) {
+        drop_unused(batch);
         gate_commit_begin(batch);
     } else if (pager->wanted.size > 0) {
         send_fetch(batch);
@@ -228,6 +281,9 @@ static void compute(struct gate_batch *batch)
 {
     redis_view_clear(&batch->view);
     gate_script_forget(batch);
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        batch->keys[i].used = batch->keys[i].copy == NULL;
+    }
     fill_view(batch);
     kv_prng_init(&batch->view.chance, batch->seed);
     batch->reply_bytes = 0;
@@ -240,10 +296,12 @@ static void compute(struct gate_batch *batch)
 static void forget_reads(struct gate_batch *batch)
 {
     redis_view_close(&batch->view);
+    for (size_t i = 0; i < batch->reads.size / sizeof(kv_result *); i++) {
+        kv_result_free(((kv_result **)batch->reads.data)[i]);
+    }
+    kv_buffer_clear(&batch->reads);
+    batch->read_bytes = 0;
     for (uint32_t i = 0; i < batch->key_count; i++) {
-        if (batch->keys[i].row == 0) {
-            kv_result_free(batch->keys[i].read);
-        }
         batch->keys[i].read = NULL;
         kv_buffer_close(&batch->keys[i].guess);
     }
@@ -263,6 +321,7 @@ static bool take_read(struct gate_batch *batch, kv_result *read)
 {
     const int64_t own_us = gate_unix_us(), store_us = (int64_t)kv_result_timestamp(read);
     bool overdue = false;
+    kv_buffer_append(&batch->reads, &read, sizeof(kv_result *));
     if (batch->script.asked == NULL) {
         const bool ordered = batch->reads_in_order && read != NULL;
         batch->view.now_ms = (ordered || store_us > own_us ? store_us : own_us) / 1000;
@@ -271,9 +330,24 @@ static bool take_read(struct gate_batch *batch, kv_result *read)
         const int64_t end_ms = kv_result_end(read, row + 1);
         batch->keys[i].read = read;
         batch->keys[i].row = row;
+        batch->read_bytes += kv_result_value(read, row).size;
         overdue = overdue || (end_ms != 0 && end_ms <= batch->view.now_ms);
     }
     return overdue;
+}
+
+/* The store refuses to read keys that a run on wrong guesses may have named. */
+static void start_without_guesses(struct gate_batch *batch)
+{
+    gate_script_stop(batch);
+    forget_reads(batch);
+    while (batch->key_count > 0 && batch->keys[batch->key_count - 1].copy != NULL) {
+        kv_free(batch->keys[--batch->key_count].copy);
+    }
+    batch->locked_count = MIN(batch->locked_count, batch->key_count);
+    batch->has_guessed = false;
+    batch->misses = GATE_MISSES_MAX;
+    gate_round_retry(batch, KV_MISMATCH);
 }
 
 static void on_read(void *context, kv_status status, kv_result *result)
@@ -283,6 +357,8 @@ static void on_read(void *context, kv_status status, kv_result *result)
     if (status == KV_LOCKED || status == KV_LOCK_LOST) {
         batch->reads_in_order = false; /* this one waits */
         gate_round_retry(batch, status);
+    } else if ((status == KV_REFUSED || status == KV_TOO_LARGE) && batch->has_guessed) {
+        start_without_guesses(batch);
     } else if (read == NULL) {
         gate_batch_fail(batch, status == KV_OK ? KV_CLOSED : status, /* wrote */ false);
     } else if (take_read(batch, read) && !batch->reads_in_order) {
@@ -300,17 +376,74 @@ static void on_read(void *context, kv_status status, kv_result *result)
     }
 }
 
+/* Whether another client has changed a key that was declared or read. */
+static bool has_conflict(const struct gate_batch *batch, const kv_result *rows)
+{
+    for (uint32_t i = 0; i < batch->key_count; i++) {
+        const kv_slice version = gate_slice(kv_result_version(rows, 2 * i + 1));
+        if ((batch->keys[i].read != NULL || batch->keys[i].copy == NULL) &&
+            !kv_slice_equal(version, batch->view.entries[i].version)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void gate_round_retry_on(struct gate_batch *batch, kv_result *rows)
 {
-    if (batch->tries + 1 >= TRIES_UNLOCKED) {
+    if (batch->misses < GATE_MISSES_MAX && !has_conflict(batch, rows)) {
+        batch->misses++;
+    } else if (batch->tries + 1 < TRIES_UNLOCKED) {
+        batch->tries++;
+    } else {
         gate_round_retry(batch, KV_MISMATCH);
         return;
     }
-    batch->tries++;
     batch->reads_in_order = false;
     begin_try(batch);
     on_read(batch, KV_OK, rows);
 }
+
+/* ---- Memory ---- */
+
+/* A reply counts twice, because it is copied to its connection. */
+static size_t memory_of(const struct gate_batch *batch)
+{
+    const struct redis_pager *pager = &batch->view.pager;
+    const struct redis_wanted *wanted = (const struct redis_wanted *)pager->wanted.data;
+    size_t bytes = batch->read_bytes + pager->bytes + pager->pins.bytes + 2 * batch->reply_bytes;
+    for (size_t i = 0; i < pager->wanted.size / sizeof *wanted; i++) {
+        bytes += wanted[i].bytes;
+    }
+    return bytes;
+}
+
+/* The holder of a lock goes on, because others wait for it. */
+bool gate_round_keeps_room(struct gate_batch *batch)
+{
+    const size_t bytes = memory_of(batch);
+    struct gate_task *task;
+    if (bytes <= batch->seat.bytes ||
+        gate_room_take(batch->queue->options.room, &batch->seat, bytes,
+                       /* may_wait */ batch->lock.clock == 0, kv_now_us())) {
+        return true;
+    }
+    gate_script_stop(batch);
+    forget_reads(batch);
+    gate_script_forget(batch);
+    TAILQ_FOREACH(task, &batch->tasks, in_queue)
+    {
+        gate_task_forget(task);
+    }
+    return false;
+}
+
+void gate_round_resume(struct gate_batch *batch)
+{
+    send_read(batch, 0);
+}
+
+/* ---- Requests ---- */
 
 kv_step *gate_round_add_reads(const struct gate_batch *batch, uint32_t first, kv_step *step)
 {
@@ -350,40 +483,84 @@ static void send_read(struct gate_batch *batch, uint32_t first)
 
 /* ---- Keys ---- */
 
+static void refuse_keys(struct gate_batch *batch)
+{
+    gate_batch_split(batch, gate_queue_keys_max(batch->queue) == GATE_ROUND_KEYS_MAX
+                                ? "ERR too many keys at once: at most 16384 for plain reads, SET, "
+                                  "MSET, DEL and INCR, else 8192"
+                                : "ERR too many keys at once: at most 1024 for plain reads, SET, "
+                                  "MSET, DEL and INCR, else 341");
+}
+
+static struct gate_key *append_key(struct gate_batch *batch, struct gate_key key)
+{
+    if (batch->key_count == batch->key_capacity) {
+        batch->key_capacity = 2 * batch->key_capacity + 4;
+        batch->keys = kv_realloc(batch->keys, batch->key_capacity * sizeof *batch->keys);
+    }
+    batch->keys[batch->key_count] = key;
+    return &batch->keys[batch->key_count++];
+}
+
 static void add_key(void *context, kv_slice key)
 {
     struct gate_batch *batch = context;
     if (batch->key_count <= GATE_ROUND_KEYS_MAX && redis_view_find(&batch->view, key) == NULL) {
         (void)redis_view_add(&batch->view, key, /* stored */ NULL);
-        batch->keys[batch->key_count++] = (struct gate_key){.key = key};
+        (void)append_key(batch, (struct gate_key){.key = key});
     }
+}
+
+/* The run may owe its many keys to a guess or to earlier runs. It is refused only if it has named
+ * them all, on values of one moment. */
+static void on_too_many_keys(struct gate_batch *batch)
+{
+    const uint32_t count = batch->key_count;
+    gate_script_stop(batch);
+    drop_unused(batch);
+    if (batch->scattered || batch->key_count < count) {
+        gate_round_retry(batch, KV_MISMATCH);
+    } else {
+        refuse_keys(batch);
+    }
+}
+
+static void add_found_key(struct gate_batch *batch, kv_slice key)
+{
+    void *copy = memcpy(kv_alloc(key.size), key.data, key.size);
+    struct gate_key *found = append_key(
+        batch, (struct gate_key){
+                   .key = {copy, key.size}, .copy = copy, .needs_value = true, .used = true});
+    gate_recent_guess_found(batch, found);
+    gate_recent_add_entry(&batch->view, found);
+    batch->scattered = true;
 }
 
 bool gate_round_discover(struct gate_batch *batch, const struct redis_call *call)
 {
     const uint32_t known = batch->key_count;
-    for (uint32_t i = 0; i < redis_key_count(call) && batch->key_count <= GATE_ROUND_KEYS_MAX;
-         i++) {
-        const kv_slice key = redis_key(call, i);
-        bool found = redis_view_find(&batch->view, key) != NULL;
-        for (uint32_t other = known; other < batch->key_count; other++) {
-            found = found || kv_slice_equal(batch->keys[other].key, key);
-        }
-        if (!found) {
-            void *copy = memcpy(kv_alloc(key.size), key.data, key.size);
-            batch->keys[batch->key_count++] =
-                (struct gate_key){.key = {copy, key.size}, .copy = copy, .needs_value = true};
+    for (uint32_t i = 0; i < redis_key_count(call); i++) {
+        const struct redis_entry *entry = redis_view_find(&batch->view, redis_key(call, i));
+        if (entry != NULL) {
+            batch->keys[entry - batch->view.entries].used = true;
+        } else if (batch->key_count < gate_queue_keys_max(batch->queue)) {
+            add_found_key(batch, redis_key(call, i));
+        } else {
+            on_too_many_keys(batch);
+            return true;
         }
     }
     if (batch->key_count == known) {
         return false;
     }
-    if (batch->key_count > GATE_ROUND_KEYS_MAX) {
-        gate_batch_split(batch, TOO_MANY_KEYS);
-    } else {
-        script_run_pause(&batch->script.run);
-        send_read(batch, known);
+    if (batch->misses < GATE_MISSES_MAX && batch->tries < TRIES_GUESSED_MAX) {
+        batch->has_guessed = true;
+        gate_script_hurry(batch);
+        return false;
     }
+    redis_view_truncate(&batch->view, known);
+    script_run_pause(&batch->script.run);
+    send_read(batch, known);
     return true;
 }
 
@@ -412,20 +589,18 @@ void gate_round_begin(struct gate_batch *batch)
     const struct gate_task *task;
     batch->view.pager = (struct redis_pager){.cache = batch->queue->options.pages,
                                              .converts = batch->queue->options.paging};
-    batch->keys =
-        kv_alloc((batch->scripts ? GATE_ROUND_KEYS_MAX + 1 : batch->weight) * sizeof *batch->keys);
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
         gate_task_each_key(task, add_key, batch);
     }
-    if (batch->key_count > GATE_ROUND_KEYS_MAX) {
-        gate_batch_split(batch, TOO_MANY_KEYS);
+    if (batch->key_count > gate_queue_keys_max(batch->queue)) {
+        refuse_keys(batch);
         return;
     }
     find_needed_values(batch);
     begin_try(batch);
     if (batch->writes && batch->key_count > 0 && gate_recent_guess(batch)) {
-        batch->scattered = true;
+        batch->scattered = batch->has_guessed = true;
         batch->view.now_ms = gate_unix_us() / 1000;
         compute(batch);
     } else {
@@ -442,4 +617,6 @@ void gate_round_close(struct gate_batch *batch)
         kv_free(batch->keys[i].copy);
     }
     kv_free(batch->keys);
+    kv_buffer_close(&batch->reads);
+    gate_room_leave(batch->queue->options.room, &batch->seat);
 }

@@ -8,6 +8,9 @@
 #include "client/gate/redis/batch/batch.h"
 #include "multicast/wire/packer.h"
 
+/* A wrong guess can make a script loop. Scripts that really take longer lose this time once. */
+#define GUESSED_RUN_S 0.5
+
 static struct gate_batch *batch_of(struct script_run *run)
 {
     return (struct gate_batch *)((uint8_t *)run - offsetof(struct gate_batch, script.run));
@@ -29,6 +32,13 @@ void gate_script_stop(struct gate_batch *batch)
     redis_call_destroy(&batch->script.asked);
 }
 
+void gate_script_hurry(struct gate_batch *batch)
+{
+    if (!batch->script.was_hurried) {
+        script_run_hurry(&batch->script.run, GUESSED_RUN_S);
+    }
+}
+
 void gate_script_forget(struct gate_batch *batch)
 {
     redis_call_destroy(&batch->script.writes);
@@ -43,6 +53,25 @@ static void fail_too_large(struct gate_batch *batch)
 
 /* ---- redis.call ---- */
 
+/* Give the strings that a write has set their own bytes. False: it has written a collection, whose
+ * items still borrow its words. */
+static bool detach_words(struct redis_view *view, const struct redis_call *call)
+{
+    for (uint32_t i = 0; i < redis_key_count(call); i++) {
+        if (redis_view_find(view, redis_key(call, i))->value.items != NULL) {
+            return false;
+        }
+    }
+    for (uint32_t i = 0; i < redis_key_count(call); i++) {
+        struct redis_entry *entry = redis_view_find(view, redis_key(call, i));
+        if (entry->changed && entry->value.kind == REDIS_STRING) {
+            (void)redis_value_grow(&entry->value, 0);
+            redis_view_count(view, entry);
+        }
+    }
+    return true;
+}
+
 static void answer(struct gate_batch *batch)
 {
     struct gate_script *script = &batch->script;
@@ -52,7 +81,8 @@ static void answer(struct gate_batch *batch)
         redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
     }
     script_run_answer(&script->run, kv_buffer_slice(&call->reply.bytes));
-    if (call->view == NULL || !redis_command_writes(call->command)) {
+    if (call->view == NULL || !redis_command_writes(call->command) ||
+        detach_words(&batch->view, call)) {
         redis_call_destroy(&script->asked);
         return;
     }
@@ -143,7 +173,7 @@ static void on_call(struct gate_batch *batch, uint16_t flags, kv_slice request)
     batch->script.asked = call;
     if (!admit(batch, call, flags)) {
         answer(batch);
-    } else if (!gate_round_discover(batch, call)) {
+    } else if (gate_round_keeps_room(batch) && !gate_round_discover(batch, call)) {
         gate_script_go_on(batch);
     }
 }
@@ -185,6 +215,14 @@ static void on_failure(struct script_run *run, const char *error)
     if (batch->queue->client == NULL) {
         gate_batch_fail(batch, KV_CLOSED, /* wrote */ false);
         return;
+    }
+    if (run->cut_short) {
+        batch->script.was_hurried = true;
+        gate_round_retry_guessed(batch);
+        return;
+    }
+    if (gate_round_has_guesses(batch)) {
+        batch->misses = GATE_MISSES_MAX; /* its last try must not depend on a guess */
     }
     batch->task->failure = batch->scattered && !batch->task->pardoned ? NULL : error;
     batch->task->pardoned = true;
@@ -237,5 +275,8 @@ bool gate_script_start(struct gate_batch *batch)
                      (call->reply.resp3 ? SCRIPT_RESP3 : 0) | (loads ? SCRIPT_ONLY_COMPILE : 0),
                      kv_buffer_slice(&payload));
     kv_buffer_close(&payload);
+    if (gate_round_has_guesses(batch)) {
+        gate_script_hurry(batch);
+    }
     return true;
 }

@@ -8,10 +8,15 @@
 #include "client/gate/access/gate.h"
 #include "client/gate/redis/commands/call.h"
 
-/* Different keys of commands that are computed: each may need a guard and two steps. */
-#define GATE_ROUND_KEYS_MAX (KV_TXN_STEPS_MAX / 3)
+/* Different keys of commands that are computed: reading one takes two steps. libkv refuses a commit
+ * with more than KV_TXN_STEPS_MAX guards and steps. */
+#define GATE_ROUND_KEYS_MAX (KV_TXN_STEPS_MAX / 2)
 
-#define GATE_NO_AUTH        "NOAUTH Authentication required."
+/* The same below WIRE_LEVEL_LARGE, and for tasks that share a round: each key may need a guard and
+ * two steps. */
+#define GATE_ROUND_SHARED_MAX (KV_BATCH_KEYS_MAX / 3)
+
+#define GATE_NO_AUTH          "NOAUTH Authentication required."
 
 /* A key as WATCH has seen it. */
 struct gate_watched {

@@ -67,7 +67,11 @@ bool redis_call_run(struct redis_call *call, struct redis_view *view)
 {
     call->view = view;
     call->unserved = false;
-    return redis_pager_try(&view->pager, run, call);
+    const bool ran = redis_pager_try(&view->pager, run, call);
+    for (uint32_t i = 0; redis_command_writes(call->command) && i < redis_key_count(call); i++) {
+        redis_view_count(view, redis_view_find(view, redis_key(call, i)));
+    }
+    return ran;
 }
 
 bool redis_command_writes(const struct redis_command *command)

@@ -3,8 +3,12 @@
 #include "client/gate/redis/commands/view.h"
 
 #include <string.h>
+#include <xxhash.h>
 
 #include "multicast/base/limits.h"
+
+/* So few entries are searched without a hash table. */
+#define UNINDEXED_MAX 32
 
 static void close_value(struct redis_value *value)
 {
@@ -43,8 +47,52 @@ struct redis_entry *redis_view_add(struct redis_view *view, kv_slice key, const 
     return entry;
 }
 
+/* The key's slot, or the free one where it belongs. At least half of the slots are free. */
+static uint32_t *slot_of(const struct redis_view *view, kv_slice key)
+{
+    for (uint64_t at = XXH3_64bits(key.data, key.size);; at++) {
+        uint32_t *slot = &view->slots[at % view->slot_count];
+        if (*slot == 0 || kv_slice_equal(view->entries[*slot - 1].key, key)) {
+            return slot;
+        }
+    }
+}
+
+static void update_index(struct redis_view *view)
+{
+    if (view->indexed == 0 || 2 * view->count > view->slot_count) {
+        kv_free(view->slots);
+        view->slot_count = 4 * view->count;
+        view->slots = kv_alloc_zero(view->slot_count, sizeof *view->slots);
+        view->indexed = 0;
+    }
+    for (; view->indexed < view->count; view->indexed++) {
+        uint32_t *slot = slot_of(view, view->entries[view->indexed].key);
+        *slot = *slot == 0 ? view->indexed + 1 : *slot;
+    }
+}
+
+void redis_view_truncate(struct redis_view *view, uint32_t count)
+{
+    if (count < view->count) {
+        view->count = count;
+        view->indexed = 0;
+    }
+}
+
+void redis_view_count(struct redis_view *view, struct redis_entry *entry)
+{
+    view->pager.bytes = view->pager.bytes - entry->counted + entry->value.own.size;
+    entry->counted = entry->value.own.size;
+}
+
 struct redis_entry *redis_view_find(struct redis_view *view, kv_slice key)
 {
+    if (view->count > UNINDEXED_MAX) {
+        update_index(view);
+        const uint32_t number = *slot_of(view, key);
+        return number == 0 ? NULL : &view->entries[number - 1];
+    }
     for (uint32_t i = 0; i < view->count; i++) {
         const uint32_t at = (view->found + i) % view->count;
         if (kv_slice_equal(view->entries[at].key, key)) {
@@ -87,6 +135,7 @@ void redis_view_clear(struct redis_view *view)
     }
     redis_pager_clear(&view->pager);
     view->found = 0;
+    view->indexed = 0;
 }
 
 void redis_view_close(struct redis_view *view)
@@ -94,6 +143,8 @@ void redis_view_close(struct redis_view *view)
     redis_view_clear(view);
     redis_pager_close(&view->pager);
     kv_free(view->entries);
+    kv_free(view->slots);
+    view->slots = NULL;
     view->entries = NULL;
     view->capacity = 0;
 }

@@ -27,7 +27,8 @@ struct redis_entry {
     kv_slice key;     /* as stored */
     kv_slice version; /* as it was read; empty: there was no such key */
     struct redis_value value;
-    bool changed; /* the value */
+    size_t counted; /* own bytes of its value that the pager has counted */
+    bool changed;   /* the value */
     enum redis_life life;
     int64_t end_ms; /* Unix time; 0: none */
 };
@@ -36,8 +37,10 @@ struct redis_entry {
 struct redis_view {
     struct redis_entry *entries;
     uint32_t count, capacity;
-    uint32_t found; /* last: commands mostly ask in order */
-    int64_t now_ms; /* Unix time */
+    uint32_t found;  /* last: commands mostly ask in order */
+    uint32_t *slots; /* once there are many entries, a hash table of their numbers from 1 on */
+    uint32_t slot_count, indexed; /* the table has the first `indexed` entries */
+    int64_t now_ms;               /* Unix time */
     struct kv_prng chance;
     uint64_t nonce; /* for sealing: see redis_collection_seal */
     struct redis_pager pager;
@@ -48,6 +51,12 @@ struct redis_entry *redis_view_add(struct redis_view *view, kv_slice key, const 
 
 /* NULL: it was not added. */
 struct redis_entry *redis_view_find(struct redis_view *view, kv_slice key);
+
+/* Keep only the first entries, which the caller may have rearranged. The others own nothing. */
+void redis_view_truncate(struct redis_view *view, uint32_t count);
+
+/* Charge the pager for what the entry's value owns now. */
+void redis_view_count(struct redis_view *view, struct redis_entry *entry);
 
 /* Encode the values that have changed. False: the pager says why not. */
 bool redis_view_seal(struct redis_view *view);

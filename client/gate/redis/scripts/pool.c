@@ -121,7 +121,11 @@ static void limit_cb(struct ev_loop *loop, ev_timer *limit, int events)
 {
     (void)loop, (void)events;
     _Static_assert(SCRIPT_SECONDS_MAX == 5, "as the text says");
-    end_process(limit->data, /* kills */ true, "ERR the script exceeded its limit of 5 s" NOTHING);
+    struct script_process *process = limit->data;
+    if (process->run != NULL) {
+        process->run->cut_short = process->run->seconds < SCRIPT_SECONDS_MAX;
+    }
+    end_process(process, /* kills */ true, "ERR the script exceeded its limit of 5 s" NOTHING);
 }
 
 static bool spawn(struct script_process *process)
@@ -174,7 +178,7 @@ static void assign(struct script_pool *pool)
         run->process = process;
         process->run = run;
         process->busy = true;
-        set_limit(process, SCRIPT_SECONDS_MAX);
+        set_limit(process, run->seconds);
         transmit(process);
     }
     if (run == NULL) {
@@ -304,9 +308,24 @@ void script_run_start(struct script_pool *pool, struct script_run *run, uint16_t
 {
     add_frame(&run->request, SCRIPT_RUN, flags, payload);
     run->pool = pool;
+    run->cut_short = false;
+    run->seconds = SCRIPT_SECONDS_MAX;
     run->waits_until = ev_now(pool->loop) + pool->timeout_s;
     TAILQ_INSERT_TAIL(&pool->waiting, run, in_waiting);
     assign(pool);
+}
+
+void script_run_hurry(struct script_run *run, double seconds)
+{
+    struct script_process *process = run->process;
+    if (run->seconds < SCRIPT_SECONDS_MAX ||
+        (process != NULL && ev_timer_remaining(run->pool->loop, &process->limit) <= seconds)) {
+        return;
+    }
+    run->seconds = seconds;
+    if (process != NULL) {
+        set_limit(process, seconds);
+    }
 }
 
 void script_run_pause(struct script_run *run)

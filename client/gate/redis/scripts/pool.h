@@ -22,6 +22,8 @@ struct script_run {
     void (*on_failure)(struct script_run *run, const char *error);
 
     /* The pool's. */
+    bool cut_short;           /* for on_failure: the limit of script_run_hurry has ended it */
+    double seconds;           /* its time limit */
     struct script_pool *pool; /* NULL: it is not active */
     struct script_process *process;
     TAILQ_ENTRY(script_run) in_waiting;
@@ -38,6 +40,10 @@ void script_pool_destroy(struct script_pool **pool);
 /* With the flags and payload of RUN, which are copied. */
 void script_run_start(struct script_pool *pool, struct script_run *run, uint16_t flags,
                       kv_slice payload);
+
+/* Lower the time limit of an active run to so many seconds from now, unless that was done before or
+ * its own limit comes first. It must not be paused. */
+void script_run_hurry(struct script_run *run, double seconds);
 
 /* After a CALL: stop its clock and its events until it is answered or stopped; answer it. */
 void script_run_pause(struct script_run *run);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -25,6 +26,12 @@
 /* Beyond what the process has at its start: Lua's heap, frames, and the buffers of cjson. */
 #define DATA_BYTES_MAX (6 * (size_t)SCRIPT_BYTES_MAX)
 
+/* Of Lua's heap with its garbage, which one call of a library function can pile up. */
+#define HEAP_BYTES_MAX (4 * (size_t)SCRIPT_BYTES_MAX)
+
+/* Between two forced collections, so that a script near its limit does not only collect. */
+#define GARBAGE_BYTES_MIN ((size_t)8 * 1024 * 1024)
+
 /* With a larger heap or buffer, a script's garbage is freed before the next one starts. */
 #define KEPT_BYTES_MAX (8 * 1024 * 1024)
 
@@ -34,12 +41,14 @@
 enum { FIND = 1, RUN };
 
 static struct {
+    lua_State *lua;
     size_t heap_bytes;
+    size_t collect_at; /* a heap above this size is collected and checked */
     struct kv_buffer input;
     struct redis_reply output; /* begins with room for a frame's header */
     uint16_t call_flags;
     bool aborted;
-} process;
+} process = {.collect_at = SCRIPT_BYTES_MAX};
 
 void script_sha(kv_slice bytes, char ret[SCRIPT_SHA_BYTES + 1])
 {
@@ -95,6 +104,26 @@ static struct script_frame receive_frame(kv_slice *ret_payload)
 }
 
 /* A script could catch an error of Lua's own, and go on to commit half of its work. */
+static _Noreturn void exit_full(void)
+{
+    (void)begin_frame(/* resp3 */ false);
+    send_frame(SCRIPT_FULL, 0);
+    _exit(EXIT_FAILURE);
+}
+
+/* Only what survives a collection counts against the limit. */
+static void collect_hook(lua_State *lua, lua_Debug *where)
+{
+    (void)where;
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+    if (process.heap_bytes > SCRIPT_BYTES_MAX) {
+        exit_full();
+    }
+    lua_sethook(lua, NULL, 0, 0);
+    process.collect_at = MAX(SCRIPT_BYTES_MAX, process.heap_bytes + GARBAGE_BYTES_MIN);
+}
+
+/* Lua 5.1 cannot collect during an allocation, so that is left to the script's next instruction. */
 static void *allocate(void *context, void *memory, size_t before, size_t size)
 {
     (void)context;
@@ -103,11 +132,12 @@ static void *allocate(void *context, void *memory, size_t before, size_t size)
         free(memory);
         return NULL;
     }
-    memory = process.heap_bytes > SCRIPT_BYTES_MAX ? NULL : realloc(memory, size);
+    if (size > before && process.heap_bytes > process.collect_at && !process.aborted) {
+        lua_sethook(process.lua, collect_hook, LUA_MASKCOUNT, 1);
+    }
+    memory = process.heap_bytes > HEAP_BYTES_MAX ? NULL : realloc(memory, size);
     if (memory == NULL) {
-        (void)begin_frame(/* resp3 */ false);
-        send_frame(SCRIPT_FULL, 0);
-        _exit(EXIT_FAILURE);
+        exit_full();
     }
     return memory;
 }
@@ -287,6 +317,7 @@ static void serve(lua_State *lua)
     }
     send_frame(SCRIPT_DONE, (compiled ? SCRIPT_COMPILED : 0) | (too_large ? SCRIPT_TOO_LARGE : 0));
     process.aborted = false;
+    process.collect_at = SCRIPT_BYTES_MAX;
     lua_sethook(lua, NULL, 0, 0);
     lua_settop(lua, RUN);
     lua_gc(lua, process.heap_bytes > KEPT_BYTES_MAX ? LUA_GCCOLLECT : LUA_GCRESTART, 0);
@@ -348,6 +379,7 @@ int script_process_main(void)
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* a script that loops would not notice */
     srand(arc4random());
     lua_State *lua = lua_newstate(allocate, NULL);
+    process.lua = lua;
     if (lua != NULL && open_lua(lua) && limit_memory() && confine()) {
         for (;;) {
             serve(lua);

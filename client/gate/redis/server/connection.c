@@ -55,7 +55,7 @@ static void count_memory(struct door_connection *connection)
                                     connection->task_bytes + connection->queued_bytes +
                                     connection->watched_count * KV_KEY_BYTES_MAX +
                                     connection->subscription_count * REDIS_PATTERN_BYTES_MAX;
-    connection->door->memory += memory - connection->memory;
+    connection->door->room.connection_bytes += memory - connection->memory;
     connection->memory = memory;
 }
 

@@ -16,10 +16,7 @@
 #define ACCEPTS_MAX 256
 
 /* Without a descriptor the listener stays readable, and would keep the loop spinning. */
-#define LISTENER_PAUSE_S 0.1
-
-/* Requests and replies of all connections; beyond it the one that has most is closed. [gate.md, R15] */
-#define MEMORY_BYTES_MAX   (256 * 1024 * 1024)
+#define LISTENER_PAUSE_S   0.1
 
 #define PAGE_CACHE_BYTES   ((size_t)256 * 1024 * 1024)
 #define SCRIPT_CACHE_BYTES (64 * 1024 * 1024)
@@ -137,6 +134,7 @@ static kv_status open_queue(struct door_tenant *tenant)
                                                    .loop = door->loop,
                                                    .pages = door->pages,
                                                    .scripts = door->scripts,
+                                                   .room = &door->room,
                                                    .paging = door->gate->paging,
                                                    .done = door_session_on_done,
                                                    .context = door,
@@ -232,7 +230,7 @@ static void turn_connections(struct door *door)
         next = STAILQ_NEXT(connection, in_touched);
         connection->touched = false;
         door_connection_turn(connection);
-        if (door->memory > MEMORY_BYTES_MAX) {
+        if (door->room.connection_bytes > GATE_ROOM_BYTES) { /* [gate.md, R15] */
             drop_largest(door);
         }
     }
@@ -244,7 +242,9 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     struct door *door = turn->data;
     struct door_tenant *tenant;
     door_waiters_turn(door->waiters); /* first, so that no later command overtakes them */
+    door->room.reply_bytes = 0;       /* the connections count them now */
     turn_connections(door);
+    gate_queues_resume(&door->room);
     door_census_turn(door->census);
     LIST_FOREACH(tenant, &door->tenants, in_door)
     {
@@ -321,6 +321,7 @@ struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener)
                                                                            : CONNECTIONS_MAX};
     STAILQ_INIT(&door->touched);
     STAILQ_INIT(&door->published);
+    gate_room_init(&door->room, 1000 * gate->timeout_ms);
     add_commands(door, redis_tables);
     add_commands(door, own);
     door->errands = door_errands_new(door);

@@ -134,7 +134,7 @@ struct door {
     struct redis_cache *pages, *scripts;
     const struct redis_command *commands[DOOR_COMMAND_SLOTS];
     uint32_t command_count, connection_count, connections_max, blocked_count;
-    size_t memory; /* of all connections */
+    struct gate_room room;
     int64_t accepted, processed;
     ev_tstamp opened_at;
     int64_t maxmemory; /* CONFIG SET */

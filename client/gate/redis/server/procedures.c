@@ -37,7 +37,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
     door_session_on_done(task);
 }
 
-static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_COMMAND_KEYS_MAX])
+static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_BATCH_KEYS_MAX])
 {
     uint32_t at = OPTIONS;
     if (redis_word_is(call, at, "wait") && at + 1 < call->count) {
@@ -47,7 +47,7 @@ static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_C
         at += 2;
     }
     if (redis_word_is(call, at, "keys")) {
-        for (at++; at < call->count && op->count < KV_COMMAND_KEYS_MAX; at++) {
+        for (at++; at < call->count && op->count < KV_BATCH_KEYS_MAX; at++) {
             names[op->count++] = gate_bytes(call->words[at]);
         }
     }
@@ -59,7 +59,7 @@ static void run_call(struct redis_call *call)
 {
     struct gate_task *task = call->context;
     struct door_tenant *tenant = tenant_of(task);
-    kv_bytes names[KV_COMMAND_KEYS_MAX];
+    kv_bytes names[KV_BATCH_KEYS_MAX];
     kv_op op = {.code = KV_OP_CALL,
                 .key = gate_bytes(call->words[TAG]),
                 .expect = gate_bytes(call->words[PROCEDURE]),

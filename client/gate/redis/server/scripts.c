@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* scripts: EVAL, EVALSHA and SCRIPT. A gateway caches the scripts that it has compiled. SCRIPT LOAD
  * also stores its script, in the gateway's own name, where the other gateways find it. [gate.md, R25] */
+#include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/gate/redis/server/door_internal.h"
 
 /* Any writer can store scripts, so they do not stay for ever. Clients load one again after NOSCRIPT. */
 #define STORED_MS ((int64_t)30 * 24 * 3600 * 1000)
+
+/* Of the new scripts that a cluster stores in each such period; the least that one counts for. */
+#define STORED_BYTES_MAX ((int64_t)256 * 1024 * 1024)
+#define STORED_COST_MIN  4096
 
 /* Of the scripts that one command or transaction fetches. */
 #define FETCHED_BYTES_MAX (16 * 1024 * 1024)
@@ -121,8 +127,7 @@ static bool maybe_search(struct gate_task *task)
         for (uint32_t i = by_sha ? 1 : 2; i < end; i++) {
             char room[SCRIPT_SHA_BYTES + 1];
             const kv_slice sha = gate_script_sha_at(call, i, room);
-            if (sha.size > 0 && shas.size < KV_COMMAND_KEYS_MAX * sha.size &&
-                !is_cached(task, sha) &&
+            if (sha.size > 0 && shas.size < KV_BATCH_KEYS_MAX * sha.size && !is_cached(task, sha) &&
                 (shas.size == 0 || memmem(shas.data, shas.size, sha.data, sha.size) == NULL)) {
                 kv_buffer_append(&shas, sha.data, sha.size);
             }
@@ -179,18 +184,34 @@ bool door_scripts_store(struct gate_task *task)
 
 /* ---- SCRIPT, on an errand's thread ---- */
 
+/* A new script counts against the allowance of the current period. Beyond that it stays only in
+ * this gateway's cache, as that of a reader does. */
 static void store(struct redis_call *call)
 {
     const struct door_errand *errand = call->context;
-    char sha[SCRIPT_SHA_BYTES + 1];
-    struct name name;
+    const kv_bytes source = gate_bytes(call->words[2]);
+    const int64_t cost = (int64_t)MAX(source.size, STORED_COST_MIN);
+    char sha[SCRIPT_SHA_BYTES + 1], period[SCRIPT_SHA_BYTES + 1];
+    struct name name, counter_name;
     script_sha(call->words[2], sha);
-    const kv_bytes key = name_of(sha, &name);
-    const kv_step steps[] = {kv_step_of(KV_STEP_PUT, key, gate_bytes(call->words[2])),
-                             kv_step_number(KV_STEP_LAST, key, STORED_MS)};
-    const kv_status status = door_execute_as_gate(
-        errand->gate, &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL);
-    if (status == KV_OK) {
+    (void)snprintf(period, sizeof period, "#%039lld",
+                   (long long)(gate_unix_us() / 1000 / STORED_MS));
+    const kv_bytes key = name_of(sha, &name), counter = name_of(period, &counter_name);
+    const kv_step guards[] = {kv_step_of(KV_GUARD_NE, key, source),
+                              kv_step_number(KV_GUARD_AT_MOST, counter, STORED_BYTES_MAX - cost)};
+    const kv_step steps[] = {kv_step_of(KV_STEP_PUT, key, source),
+                             kv_step_number(KV_STEP_LAST, key, STORED_MS),
+                             kv_step_number(KV_STEP_INCR, counter, cost),
+                             kv_step_number(KV_STEP_LAST, counter, STORED_MS)};
+    const kv_op op = {.code = KV_OP_TXN,
+                      .guards = guards,
+                      .guard_count = 2,
+                      .steps = steps,
+                      .step_count = 4,
+                      .otherwise = &steps[1],
+                      .otherwise_count = 1};
+    const kv_status status = door_execute_as_gate(errand->gate, &op, NULL);
+    if (status == KV_OK || status == KV_NOT_FOUND) {
         redis_text(&call->reply, sha);
     } else {
         gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ false);

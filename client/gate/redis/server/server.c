@@ -69,7 +69,8 @@ static void run_info(struct redis_call *call)
                 door->connection_count, door->connections_max, door->blocked_count);
     add_section(call, &text, "Memory",
                 "used_memory:%zu\r\nmaxmemory:%" PRId64 "\r\nmaxmemory_policy:noeviction\r\n",
-                door->memory + door->connection_count * sizeof(struct door_connection),
+                door->room.connection_bytes + door->room.round_bytes +
+                    door->connection_count * sizeof(struct door_connection),
                 door->maxmemory);
     add_section(call, &text, "Persistence",
                 "loading:0\r\nrdb_bgsave_in_progress:0\r\naof_enabled:1\r\n"

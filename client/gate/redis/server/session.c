@@ -116,17 +116,22 @@ static void run_discard(struct redis_call *call)
 static void run_watch(struct redis_call *call)
 {
     struct door_connection *connection = call->context;
-    for (uint32_t i = 1; i < call->count; i++) {
-        const struct gate_watched *known = connection->watched;
-        while (known != NULL && !kv_slice_equal(known->key, call->words[i])) {
-            known = known->next;
+    struct redis_view *view = call->view;
+    bool *known = kv_alloc_zero(view->count, sizeof *known);
+    for (const struct gate_watched *old = connection->watched; old != NULL; old = old->next) {
+        const struct redis_entry *entry = redis_view_find(view, old->key);
+        if (entry != NULL) {
+            known[entry - view->entries] = true;
         }
-        if (known == NULL && connection->watched_count <=
-                                 GATE_ROUND_KEYS_MAX) { /* one more makes EXEC name the limit */
-            gate_watched_add(&connection->watched, call->words[i], redis_entry(call, i)->version);
+    }
+    /* One key more than a round may have makes EXEC name the limit. */
+    for (uint32_t i = 0; i < view->count && connection->watched_count <= GATE_ROUND_KEYS_MAX; i++) {
+        if (!known[i]) {
+            gate_watched_add(&connection->watched, view->entries[i].key, view->entries[i].version);
             connection->watched_count++;
         }
     }
+    kv_free(known);
     redis_status(&call->reply, "OK");
 }
 

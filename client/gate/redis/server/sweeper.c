@@ -2,7 +2,8 @@
 /* sweeper: deletes the pages that no head refers to, on a thread of its own and in the gateway's own
  * name. Every gateway has one, and they need no coordination. [gate.md, R36]
  *
- * It reads each generation's record, and then its head.
+ * It reads each generation's record, and then its head: first without the log, so that an idle
+ * cluster writes nothing, and again in order if there may be work.
  *
  * 1. The head names another generation, or none: the record is revoked, so that no staged commit can
  *    succeed any more, and all pages are deleted. The record goes last, so a crash leaks nothing.
@@ -38,7 +39,7 @@ struct door_sweeper {
     pthread_cond_t woken;
     kv_client *client;
     struct redis_pager pager;
-    kv_bytes keys[KV_COMMAND_KEYS_MAX];
+    kv_bytes keys[KV_BATCH_KEYS_MAX];
 };
 
 struct generation {
@@ -57,8 +58,8 @@ static kv_status execute(struct door_sweeper *sweeper, const kv_op *op, kv_resul
 }
 
 /* Read a page of a walk over keys. False: there is none, or *ret_failed. */
-static bool next_page(struct door_sweeper *sweeper, kv_slice prefix, kv_result **page,
-                      bool *ret_failed)
+static bool next_page(struct door_sweeper *sweeper, kv_op_code code, kv_slice prefix,
+                      kv_result **page, bool *ret_failed)
 {
     struct kv_buffer from = {0}, to = {0};
     bool more = true;
@@ -71,7 +72,7 @@ static bool next_page(struct door_sweeper *sweeper, kv_slice prefix, kv_result *
     kvctl_prefix_end(gate_bytes(prefix), &to);
     kv_result_free(*page);
     *page = NULL;
-    const kv_op op = {.code = KV_OP_KEYS, .from = {from.data, from.size}, .to = {to.data, to.size}};
+    const kv_op op = {.code = code, .from = {from.data, from.size}, .to = {to.data, to.size}};
     *ret_failed = more && execute(sweeper, &op, page) != KV_OK;
     kv_buffer_close(&from);
     kv_buffer_close(&to);
@@ -137,8 +138,8 @@ static bool list_stored(struct generation *generation)
     kv_result *page = NULL;
     bool failed;
     (void)redis_page_name(generation->key, generation->id, kv_slice_of(no_id, sizeof no_id), &room);
-    while (next_page(generation->sweeper, kv_slice_of(room.bytes, REDIS_RECORD_FRONT), &page,
-                     &failed)) {
+    while (next_page(generation->sweeper, KV_OP_KEYS, kv_slice_of(room.bytes, REDIS_RECORD_FRONT),
+                     &page, &failed)) {
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
             const kv_slice name = gate_slice(kv_result_key(page, row));
             if (name.size == REDIS_PAGE_FRONT + key.size &&
@@ -277,7 +278,31 @@ static void judge(struct generation *generation)
     }
 }
 
-static void sweep(struct door_sweeper *sweeper, kv_slice name)
+/* Whether `judge` would find nothing to do, by reads that bypass the log. A wrong answer can only
+ * postpone work until the next pass. */
+static bool is_at_rest(const struct generation *generation, kv_slice record)
+{
+    struct redis_pager *pager = &generation->sweeper->pager;
+    const kv_op get = {.code = KV_OP_GET, .key = gate_bytes(generation->key)};
+    kv_result *head = NULL;
+    if (record.size != sizeof(struct gate_record) || record.data[0] != GATE_RECORD_LIVE) {
+        return false;
+    }
+    const uint64_t swept = redis_load_64(record.data + 1);
+    const bool found = swept != 0 && execute(generation->sweeper, &get, &head) == KV_OK;
+    const kv_slice bytes = gate_slice(kv_result_value(head, 0));
+    const struct redis_collection *items =
+        found && redis_is_head(bytes) && redis_kind_of(bytes) != REDIS_STRING
+            ? redis_collection_open(pager, generation->key, bytes)
+            : NULL;
+    const bool rests =
+        items != NULL && items->home.generation == generation->id && items->litter <= swept;
+    redis_pager_clear(pager);
+    kv_result_free(head);
+    return rests;
+}
+
+static void sweep(struct door_sweeper *sweeper, kv_slice name, kv_slice record)
 {
     struct redis_name room;
     if (name.size <= REDIS_RECORD_FRONT ||
@@ -291,7 +316,8 @@ static void sweep(struct door_sweeper *sweeper, kv_slice name)
         .name = gate_bytes(name),
         .key = redis_stored_key(name.data[REDIS_DATABASE_FRONT - 1], key, &room),
         .id = redis_load_64(name.data + REDIS_DATABASE_FRONT)};
-    if (!redis_is_own_key(key) && read_key(sweeper, generation.name, &generation.record) &&
+    if (!redis_is_own_key(key) && !is_at_rest(&generation, record) &&
+        read_key(sweeper, generation.name, &generation.record) &&
         kv_result_present(generation.record, 0) && read_head(&generation)) {
         judge(&generation);
     }
@@ -309,9 +335,10 @@ static void sweep_all(struct door_sweeper *sweeper)
     if (gate_account_take(sweeper->gate->own, &sweeper->client) != KV_OK) {
         return;
     }
-    while (next_page(sweeper, REDIS_OWN_KEY("G"), &page, &failed)) {
+    while (next_page(sweeper, KV_OP_SCAN, REDIS_OWN_KEY("G"), &page, &failed)) {
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
-            sweep(sweeper, gate_slice(kv_result_key(page, row)));
+            sweep(sweeper, gate_slice(kv_result_key(page, row)),
+                  gate_slice(kv_result_value(page, row)));
         }
     }
     redis_cache_empty(sweeper->pager.cache);

@@ -2,10 +2,12 @@
 /* waiters: commands that block. [gate.md, R28, R29]
  *
  * Nothing waits in the store. A command that finds nothing is parked here, and runs again when one of
- * its keys is stirred: by a round of this gateway, by a watch, and once a second in any case. So a
- * watch that fails or misses a change costs only time, and a user who loses a right is told. */
+ * its keys is stirred: by a round of this gateway, by a watch, by a poll once a second, or by a change
+ * of the users. So a watch that fails or misses a change costs only time, and a user who loses a
+ * right is told. A poll reads the keys without the log, whereas a run of a waiter is logged. */
 #include <string.h>
 #include <uthash.h>
+#include <xxhash.h>
 
 #include "client/gate/redis/server/door_internal.h"
 
@@ -14,6 +16,10 @@
 #define WOKEN_MAX 32
 
 #define POLL_S    1
+
+/* Keys of one MGET of a poll, and such MGETs in flight. Keys beyond that are stirred unseen. */
+#define LOOK_KEYS_MAX 512
+#define LOOKS_MAX     128
 
 /* A watch covers one prefix and needs a client. The first ones watch a key each. Further ones watch
  * the first bytes of a key, and the last one watches everything. */
@@ -41,6 +47,8 @@ struct line {
     TAILQ_ENTRY(line) in_stirred;
     bool stirred;
     uint64_t changed_at; /* on the waiters' clock */
+    uint64_t look;       /* the number of the MGET that last asked for it */
+    uint64_t seen;       /* a hash of the value that it gave */
     size_t size;
     uint8_t key[];
 };
@@ -68,6 +76,9 @@ struct door_waiters {
     TAILQ_HEAD(, line) stirred;
     uint64_t clock; /* counts changes */
     ev_timer poll;
+    uint64_t looks_begun;
+    uint32_t look_count;    /* in flight */
+    uint64_t users_changes; /* as of the last poll */
     struct watch watches[WATCHES_MAX];
 };
 
@@ -213,6 +224,124 @@ static void ensure_watch(struct door_waiters *waiters, kv_slice key)
         (struct door_errand){.work = open_watch, .finish = on_watch_opened, .context = unused});
 }
 
+/* ---- Polls ---- */
+
+/* One MGET: keys of one partition, in the name of one waiting user. */
+struct look {
+    struct door_waiters *waiters;
+    uint64_t number;
+    kv_client *client;
+    uint32_t count;
+    kv_bytes keys[LOOK_KEYS_MAX]; /* borrowed from their lines until it is sent */
+};
+
+/* A list or sorted set that exists can serve a pop. Anything else, such as a stream that has been
+ * read to its end, can serve a waiter only by changing. */
+static void on_seen(struct door_waiters *waiters, struct line *line, kv_slice value)
+{
+    const enum redis_kind kind = redis_kind_of(value);
+    const uint64_t hash = XXH3_64bits(value.data, value.size);
+    if (kind == REDIS_LIST || kind == REDIS_SORTED || hash != line->seen) {
+        stir(waiters, line);
+    }
+    line->seen = hash;
+}
+
+static void on_looked(void *context, kv_status status, kv_result *result)
+{
+    struct look *look = context;
+    struct door_waiters *waiters = look->waiters;
+    for (struct line *line = waiters->lines; line != NULL && status != KV_OK;
+         line = line->hh.next) {
+        if (line->look == look->number) {
+            stir(waiters, line);
+        }
+    }
+    for (uint32_t i = 0; status == KV_OK && i < kv_result_count(result); i++) {
+        struct line *line = line_of(waiters, gate_slice(kv_result_key(result, i)));
+        if (line != NULL && kv_result_present(result, i)) {
+            on_seen(waiters, line, gate_slice(kv_result_value(result, i)));
+        } else if (line != NULL) {
+            line->seen = 0;
+        }
+    }
+    waiters->look_count--;
+    kv_free(look);
+}
+
+/* It ends before the next poll begins, also if a key is locked or its partition is down. */
+static void send_look(struct look **look)
+{
+    const kv_op op = {.code = KV_OP_MGET,
+                      .keys = (*look)->keys,
+                      .count = (*look)->count,
+                      .deadline_us = kv_now_us() + (uint64_t)POLL_S * 900000};
+    const kv_status status = kv_submit((*look)->client, &op, on_looked, *look);
+    if (status != KV_OK) {
+        on_looked(*look, status, NULL);
+    }
+    *look = NULL;
+}
+
+/* `looks` has the MGET that is being filled for each partition. */
+static void add_to_look(struct door_waiters *waiters, struct look **looks, kv_client *client,
+                        struct line *line)
+{
+    const kv_bytes key = kv_bytes_of(line->key, line->size);
+    struct look **look = &looks[kv_client_partition_of(client, key)];
+    if (*look != NULL && (*look)->count == LOOK_KEYS_MAX) {
+        send_look(look);
+    }
+    if (*look == NULL && waiters->look_count == LOOKS_MAX) {
+        stir(waiters, line);
+        return;
+    }
+    if (*look == NULL) {
+        *look = kv_alloc(sizeof **look);
+        **look =
+            (struct look){.waiters = waiters, .number = ++waiters->looks_begun, .client = client};
+        waiters->look_count++;
+    }
+    (*look)->keys[(*look)->count++] = key;
+    line->look = (*look)->number;
+}
+
+/* The keys whose oldest waiter is of this tenant. */
+static void poll_tenant(struct door_waiters *waiters, const struct door_tenant *tenant)
+{
+    struct look *looks[KV_GROUPS_MAX] = {NULL};
+    for (struct line *line = waiters->lines; line != NULL; line = line->hh.next) {
+        if (connection_of(TAILQ_FIRST(&line->places)->waiter)->tenant != tenant) {
+            continue;
+        }
+        if (tenant->queue == NULL || !gate_account_is_valid(tenant->account)) {
+            stir(waiters, line);
+        } else {
+            add_to_look(waiters, looks, tenant->link.client, line);
+        }
+    }
+    for (uint32_t partition = 0; partition < KV_GROUPS_MAX; partition++) {
+        if (looks[partition] != NULL) {
+            send_look(&looks[partition]);
+        }
+    }
+}
+
+static void poll_keys(struct door_waiters *waiters)
+{
+    const uint64_t users_changes = gate_accounts_changes(waiters->door->gate);
+    const struct door_tenant *tenant;
+    if (users_changes != waiters->users_changes) {
+        waiters->users_changes = users_changes;
+        stir_all(waiters);
+        return;
+    }
+    LIST_FOREACH(tenant, &waiters->door->tenants, in_door)
+    {
+        poll_tenant(waiters, tenant);
+    }
+}
+
 static void poll_cb(struct ev_loop *loop, ev_timer *poll, int events)
 {
     (void)events;
@@ -226,7 +355,7 @@ static void poll_cb(struct ev_loop *loop, ev_timer *poll, int events)
     for (struct line *line = waiters->lines; line != NULL; line = line->hh.next) {
         ensure_watch(waiters, kv_slice_of(line->key, line->size));
     }
-    stir_all(waiters);
+    poll_keys(waiters);
 }
 
 /* ---- Waiters ---- */

@@ -24,12 +24,11 @@ static kv_status open_snapshot(const struct redis_call *call, kv_client *client,
 /* A part whose values are too large for one answer is halved. */
 static kv_status read_parts(struct redis_call *call, kv_snapshot *snapshot)
 {
-    kv_bytes keys[KV_COMMAND_KEYS_MAX];
+    kv_bytes keys[KV_BATCH_KEYS_MAX];
     kv_status status = KV_OK;
     redis_array(&call->reply, redis_key_count(call));
-    for (uint32_t at = 0, most = KV_COMMAND_KEYS_MAX; at < redis_key_count(call) &&
-                                                      status == KV_OK &&
-                                                      !redis_reply_is_too_large(&call->reply);) {
+    for (uint32_t at = 0, most = KV_BATCH_KEYS_MAX; at < redis_key_count(call) && status == KV_OK &&
+                                                    !redis_reply_is_too_large(&call->reply);) {
         kv_op op = {.code = KV_OP_MGET, .keys = keys};
         kv_result *result = NULL;
         for (; op.count < most && at + op.count < redis_key_count(call); op.count++) {
@@ -74,8 +73,7 @@ void door_maybe_widen(struct redis_call *call)
 {
     static const struct redis_command wide = {"mget",        -2, REDIS_KEYS_ALL, REDIS_WAY_ERRAND,
                                               run_wide_mget, 0};
-    if (redis_key_count(call) > KV_COMMAND_KEYS_MAX &&
-        strcmp(call->command->name, wide.name) == 0) {
+    if (redis_key_count(call) > KV_BATCH_KEYS_MAX && strcmp(call->command->name, wide.name) == 0) {
         call->command = &wide;
     }
 }

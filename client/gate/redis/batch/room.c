@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* room: see the header. */
+#include "client/gate/redis/batch/room.h"
+
+#include "client/gate/redis/commands/reply.h"
+#include "multicast/base/assert.h"
+
+void gate_room_init(struct gate_room *room, uint64_t patience_us)
+{
+    *room = (struct gate_room){.patience_us = patience_us};
+    TAILQ_INIT(&room->line);
+}
+
+bool gate_room_fits(const struct gate_room *room, size_t bytes)
+{
+    return room->connection_bytes + room->reply_bytes + room->round_bytes + bytes <=
+           GATE_ROOM_BYTES;
+}
+
+static bool is_large(const struct gate_seat *seat)
+{
+    return seat->bytes > GATE_ROOM_SMALL_BYTES;
+}
+
+static void resize(struct gate_room *room, struct gate_seat *seat, size_t bytes)
+{
+    KV_ASSERT(room->round_bytes >= seat->bytes);
+    room->large_count -= is_large(seat);
+    room->round_bytes = room->round_bytes - seat->bytes + bytes;
+    seat->bytes = bytes;
+    room->large_count += is_large(seat);
+}
+
+/* Whether the connections can take the largest reply without one of them being closed. */
+static bool takes_any_reply(const struct gate_room *room)
+{
+    return room->connection_bytes + room->reply_bytes + REDIS_REPLY_BYTES_MAX <= GATE_ROOM_BYTES;
+}
+
+bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes, bool may_wait,
+                    uint64_t now_us)
+{
+    KV_ASSERT(seat->wanted == 0);
+    if (bytes <= seat->bytes) {
+        return true;
+    }
+    const bool overtakes = !is_large(seat) && !TAILQ_EMPTY(&room->line);
+    const bool alone =
+        is_large(seat) ? room->large_count == 1 : room->large_count == 0 && takes_any_reply(room);
+    if (bytes <= GATE_ROOM_SMALL_BYTES || !may_wait ||
+        (!overtakes && (alone || gate_room_fits(room, bytes - seat->bytes)))) {
+        resize(room, seat, bytes);
+        return true;
+    }
+    if (is_large(seat)) { /* it has had its turn before all those in line */
+        TAILQ_INSERT_HEAD(&room->line, seat, in_line);
+    } else {
+        TAILQ_INSERT_TAIL(&room->line, seat, in_line);
+    }
+    resize(room, seat, 0);
+    seat->wanted = bytes;
+    seat->since_us = now_us;
+    return false;
+}
+
+/* Twice the need must fit: a round that has to stop again repeats its work. */
+struct gate_seat *gate_room_admit(struct gate_room *room, uint64_t now_us)
+{
+    struct gate_seat *seat = TAILQ_FIRST(&room->line);
+    if (seat == NULL) {
+        return NULL;
+    }
+    const bool alone = room->large_count == 0 &&
+                       (takes_any_reply(room) || now_us - seat->since_us >= room->patience_us);
+    if (!alone && !gate_room_fits(room, 2 * seat->wanted)) {
+        return NULL;
+    }
+    TAILQ_REMOVE(&room->line, seat, in_line);
+    resize(room, seat, 2 * seat->wanted);
+    seat->wanted = 0;
+    return seat;
+}
+
+void gate_room_leave(struct gate_room *room, struct gate_seat *seat)
+{
+    if (seat->wanted > 0) {
+        TAILQ_REMOVE(&room->line, seat, in_line);
+        seat->wanted = 0;
+    }
+    resize(room, seat, 0);
+}

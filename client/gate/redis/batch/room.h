@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* room: the memory that Redis connections and rounds may take together. [gate.md, R41]
+ *
+ * A round reports what it needs as it grows. If that is much and does not fit, the round gives up
+ * its memory and waits in line. One large round can always run, so no command fails for lack of room.
+ *
+ * Pure: time is an argument. One thread; all queues of a gateway share one room. */
+#ifndef CLIENT_GATE_BATCH_ROOM_H
+#define CLIENT_GATE_BATCH_ROOM_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#define GATE_ROOM_BYTES ((size_t)256 * 1024 * 1024)
+
+/* A round of up to this size never waits. */
+#define GATE_ROOM_SMALL_BYTES ((size_t)1024 * 1024)
+
+/* What one round has. Zero is nothing. */
+struct gate_seat {
+    size_t bytes;      /* the most that it has needed */
+    size_t wanted;     /* not 0: it waits for so much */
+    uint64_t since_us; /* when it began to wait */
+    TAILQ_ENTRY(gate_seat) in_line;
+};
+
+struct gate_room {
+    size_t connection_bytes; /* requests and unsent replies; the owner keeps it current */
+    size_t reply_bytes; /* of finished work, until the owner has counted them and resets this */
+
+    size_t round_bytes;
+    uint32_t large_count; /* of the seats */
+    uint64_t patience_us;
+    TAILQ_HEAD(, gate_seat) line;
+};
+
+/* A round waits for `patience_us` at most for clients to read their replies. */
+void gate_room_init(struct gate_room *room, uint64_t patience_us);
+
+/* Whether so many more bytes are within the budget. */
+bool gate_room_fits(const struct gate_room *room, size_t bytes);
+
+/* The seat needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in line. */
+bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes, bool may_wait,
+                    uint64_t now_us);
+
+/* Give the first seat in line what it wants. NULL: there is none, or no room yet. */
+struct gate_seat *gate_room_admit(struct gate_room *room, uint64_t now_us);
+
+/* Give back its memory, or its place in line. */
+void gate_room_leave(struct gate_room *room, struct gate_seat *seat);
+
+#endif
