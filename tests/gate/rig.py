@@ -85,7 +85,7 @@ def kvctl(*words, **options):
 
 def partition_metric(name):
     """A metric of the first node, summed over its groups without the oracle."""
-    monitor = json.loads(kvctl("status", "-o", "json"))["nodes"][0]["monitor"]
+    monitor = json.loads(kvctl("status", "-o", "json", check=False))["nodes"][0]["monitor"]
     with urllib.request.urlopen(monitor + "/metrics") as answer:
         lines = answer.read().decode().splitlines()
     return sum(float(line.split()[-1]) for line in lines if line.startswith(name) and 'group="0"' not in line)

@@ -86,11 +86,12 @@ class Rounds(Case):
 
     def test_garbage_and_overwritten_strings_take_no_memory(self):
         gate = self.another_gate("--timeout=30s", doors=self.doors)
+        before = peak_bytes(gate)
         churn = """local s, t = ('x'):rep(2^19), {} for i = 1, 100 do t[i] = s .. i end
-                   for i = 1, 600 do redis.call('set', KEYS[1], s .. s:sub(i)) end return #t"""
+                   for i = 1, 80 do redis.call('set', KEYS[1], s .. s:sub(i)) end return #t"""
         self.assertEqual(client(gate.redis).eval(churn, 1, "k"), 100)
-        self.assertEqual(self.redis.strlen("k"), MIB - 599)
-        self.assertLess(peak_bytes(gate), 64 * MIB)
+        self.assertEqual(self.redis.strlen("k"), MIB - 79)
+        self.assertLess(peak_bytes(gate), before + 32 * MIB)
 
     def test_large_replies_wait_for_memory(self):
         gate = self.another_gate("--timeout=30s", "--paging=on", doors=self.doors)

@@ -16,6 +16,9 @@
     X(PLANNED_MOVES, "keys moved by the planner")                                                  \
     X(VERIFIED, "settlements of verified calls, at each replica")                                  \
     X(CLIENT_ENDED, "client sessions ended by another client")                                     \
+    X(LARGE_WRITES, "writes of more than 1024 keys")                                               \
+    X(LARGE_MOVES, "moves of more than 1024 keys")                                                 \
+    X(LARGE_READS, "reads of more than 1024 keys")                                                 \
     X(VIEW_EVICTED, "reads of a missing view at a replica that has evicted views")
 
 enum count {

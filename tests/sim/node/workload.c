@@ -11,6 +11,7 @@
 #include "partition/command/trim.h"
 #include "tests/sim/node/expiry.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/large.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/transactions.h"
 
@@ -346,6 +347,7 @@ static const struct {
     {NULL, expiry_run_lease},
     {NULL, expiry_run_date},
     {NULL, expiry_run_client_end},
+    {NULL, large_run},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])
@@ -353,6 +355,7 @@ static const struct {
 void workload_draw(void)
 {
     workload.enabled = os_between(0, (1 << KINDS) - 1) | ((1 << ALWAYS) - 1);
+    large_draw();
 }
 
 void workload_step(kv_client *client)
