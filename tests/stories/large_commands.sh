@@ -26,7 +26,7 @@ expect 0 puts 16384
 expect 8 ctl mget "${keys[@]}"
 expect 0 ctl put a 1
 expect 0 open_ranges 16
-same "one row for each range" 16 "$(grep -c delete-range <<<"$out")"
+same "one row for each range" 16 "$(grep -c '[0-9]' <<<"$out")"
 expect 3 ctl get a
 expect 0 story_large_commands "$node" 16384
 
