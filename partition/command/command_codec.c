@@ -75,7 +75,7 @@ static bool keys_differ(const struct wire_command *command)
     if (ascending >= command->key_count) {
         return true;
     }
-    const kv_slice **sorted = kv_alloc(command->key_count * sizeof *sorted);
+    const kv_slice **sorted = kv_alloc(command->key_count * sizeof(const kv_slice *));
     for (uint32_t i = 0; i < command->key_count; i++) {
         sorted[i] = &command->keys[i];
     }

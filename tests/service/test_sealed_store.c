@@ -325,6 +325,14 @@ static void snapshots_and_ranges_are_refused(void **unused)
         command.trimmed_for.value = form == TRIMMED;
         assert_int_equal(submit(store, session, form + 1).outcome, SEALED_UNSUPPORTED);
     }
+    for (uint32_t count = KV_BATCH_KEYS_MAX; count <= KV_BATCH_KEYS_MAX + 1; count++) {
+        wire_command_begin(&command, WIRE_OP_MGET);
+        while (command.key_count < count) {
+            command.keys[command.key_count++] = kv_slice_of_text("a");
+        }
+        assert_int_equal(submit(store, session, count).outcome,
+                         count > KV_BATCH_KEYS_MAX ? SEALED_UNSUPPORTED : SEALED_ANSWERED);
+    }
     sealed_store_destroy(store);
 }
 
