@@ -69,6 +69,9 @@
 #define CLIENT_HELLO_US_MAX (2 * 1000 * 1000)
 #define CLIENT_REFRESH_US   (1000 * 1000)
 
+/* Endpoints that a new client greets together when the first one is silent. */
+#define CLIENT_HELLOS_SECOND 4
+
 /* Age at which a session is exchanged for a new one, so that the groups' session floors move. */
 #define CLIENT_SESSION_AGE_US (UINT64_C(86400) * 1000 * 1000)
 

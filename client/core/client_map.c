@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_map: nodes, groups and limits, and how they are learnt.
  *
- * 1. Until the first WELCOME, the endpoints are greeted in turn, each with more patience than the
- *    one before.
+ * 1. Until the first WELCOME, the client greets one endpoint, then a few, then the rest, and then
+ *    all in turn. It waits longer after each step.
  * 2. After it, nodes are connected when something is sent to them, and the endpoints only serve
  *    again when all nodes are silent, or in a search.
  * 3. A refusal concerns one endpoint. When all have refused, what waits for the map is told so at
@@ -103,6 +103,25 @@ static void client_greet_all(struct client *client)
     client->hello_at = kv_instant_add(client->now, client->hello_us);
 }
 
+/* Neighbours in the list of endpoints often hold one group, and fail together. */
+static bool client_greets_next_at_once(const struct client *client)
+{
+    const uint64_t sent = client->counters.hellos;
+    if (client->hellos_at_once > 0) {
+        return sent % client->hellos_at_once != 0;
+    }
+    return !client->map_known && sent < client->endpoint_count && sent != 1 &&
+           sent != 1 + CLIENT_HELLOS_SECOND;
+}
+
+static void client_greet_endpoints(struct client *client)
+{
+    do {
+        const uint32_t next = client->hello_turn++ % client->endpoint_count;
+        client_greet(client, client_connect_endpoint(client, next), KV_NODE_NONE);
+    } while (client_greets_next_at_once(client));
+}
+
 void client_say_hello(struct client *client)
 {
     if (client->searching) {
@@ -110,15 +129,10 @@ void client_say_hello(struct client *client)
         return;
     }
     const kv_node_id node = client_some_node(client);
-    const uint32_t slot =
-        kv_node_equal(node, KV_NODE_NONE)
-            ? client_connect_endpoint(client, client->hello_turn++ % client->endpoint_count)
-            : client_connect_node(client, node);
-    client_greet(client, slot, node);
-    if (kv_node_equal(node, KV_NODE_NONE) && client->hellos_at_once > 0 &&
-        client->counters.hellos % client->hellos_at_once != 0) {
-        client->hello_at = client->now;
-        return;
+    if (kv_node_equal(node, KV_NODE_NONE)) {
+        client_greet_endpoints(client);
+    } else {
+        client_greet(client, client_connect_node(client, node), node);
     }
     client->hello_at = kv_instant_add(client->now, client->hello_us);
     client->hello_us = client_backoff(client->hello_us, CLIENT_HELLO_US_MAX, 1);

@@ -42,6 +42,23 @@ static void endpoints_are_greeted_in_turn_until_one_answers(void **state)
     bench_expect_nothing(bench); /* a known map is not asked for without need */
 }
 
+static void three_silent_neighbours_cost_a_new_client_one_wait(void **state)
+{
+    struct bench *bench = *state;
+    struct client_settings settings = {.outstanding_max = 1, .endpoint_count = 9};
+    for (uint32_t i = 0; i < settings.endpoint_count; i++) {
+        settings.endpoints[i] = kv_slice_of_text("tcp://some:7400");
+    }
+    client_destroy(&bench->client);
+    bench->client = client_new(&settings, bench->now);
+    bench_advance(bench, CLIENT_HELLO_US - 1);
+    assert_int_equal(bench->connects, 1);
+    bench_advance(bench, 1);
+    assert_int_equal(bench->connects, 5);
+    bench_advance(bench, 2 * CLIENT_HELLO_US);
+    assert_int_equal(bench->connects, 9);
+}
+
 static void a_search_greets_every_address_once_however_many_were_added(void **state)
 {
     struct bench *bench = *state;
@@ -697,6 +714,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_bench, close_bench)
     const struct CMUnitTest tests[] = {
         TEST(endpoints_are_greeted_in_turn_until_one_answers),
+        TEST(three_silent_neighbours_cost_a_new_client_one_wait),
         TEST(a_search_greets_every_address_once_however_many_were_added),
         TEST(a_target_that_an_old_map_lacks_is_judged_by_the_next_one),
         TEST(patience_with_greetings_grows_up_to_its_limit),
