@@ -355,7 +355,8 @@ static const char *client_why_sent(const struct client_operation *operation)
                     : "none of the groups that own the keys accepted the operation";
     }
     return sent   ? "no answer from the group that owns the key"
-           : busy ? "the group that owns the key is busy"
+           : busy ? "the group that owns the key is busy, or gets no answer from another group "
+                    "that the command needs"
                   : "the group that owns the key has no leader";
 }
 

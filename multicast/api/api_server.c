@@ -65,11 +65,13 @@ static void give_answer(void *state, const struct node_port *port, const struct 
                   .id = entry->id, .timestamp = timestamp, .index = entry->index, .body = body});
 }
 
-static void deliver(void *state, const struct node_port *port, struct wire_entry *entry,
-                    kv_timestamp timestamp, uint64_t position)
+/* Positions are counted from the start of this process, as the API says. */
+static void deliver(void *state, const struct node_port *port,
+                    const struct order_delivery *delivery)
 {
     struct member *member = state;
-    (void)position; /* counted from the start of this process, as the API says */
+    struct wire_entry *entry = delivery->entry;
+    const kv_timestamp timestamp = delivery->timestamp;
     if (member->calls != NULL && kv_message_id_is_own(entry->id)) {
         api_calls_close(member->calls, port, wire_entry_body(entry));
         return;

@@ -58,6 +58,8 @@ enum problem_flag {
     X(NODE_DOWN, "node_down", ADVICE, STATUS, PLAIN, "a node does not answer")                     \
     X(NODE_REMOVED, "node_removed", ADVICE, NODE, UNREADY, "this node has been removed")           \
     X(MOVE_BLOCKED, "move_blocked", ADVICE, NODE, PRIVATE, "keys cannot move yet")                 \
+    X(GROUP_SILENT, "group_silent", ADVICE, NODE, PRIVATE,                                         \
+      "a group does not answer another group")                                                     \
     X(SHARED_MACHINE, "shared_machine", ADVICE, NODE, PLAIN,                                       \
       "a group has several replicas on one machine")                                               \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \

@@ -79,6 +79,7 @@ struct node_watching {
     uint32_t bytes;             /* of changes, beyond which there is at most one in the answer */
     kv_timestamp passed;        /* barriers up to it are not wanted */
     struct kv_buffer *barriers; /* the others are appended here */
+    bool due;                   /* it is answered now, even without news */
 };
 
 struct node_changes {
@@ -114,10 +115,12 @@ struct node_application_ops {
     const char *(*refusal)(kv_slice answer);
     /* The table of users has changed, which may concern commands that wait. May be NULL. */
     void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now);
-    /* Take a delivered message; calls come in the order of delivery. It is answered now or later. `position`: in the delivered
-     * sequence. */
-    void (*deliver)(void *state, const struct node_port *port, struct wire_entry *entry,
-                    kv_timestamp timestamp, uint64_t position);
+    /* Take a delivered message; calls come in the order of delivery. It is answered now or later. */
+    void (*deliver)(void *state, const struct node_port *port,
+                    const struct order_delivery *delivery);
+    /* A vetoed delivery has its final timestamp. It may be NULL with NODE_ISOLATION_OFF. */
+    void (*resolved)(void *state, const struct node_port *port,
+                     const struct order_resolution *resolution);
     /* A REMOTE entry is committed. NULL: the application logs none. */
     void (*remote)(void *state, const struct node_port *port, struct wire_entry *entry);
     /* What is likely to be delivered next (order.h). NULL: it has no use for that. */
@@ -144,7 +147,8 @@ struct node_application_ops {
     /* Of group 0: the directory; and, at its leader, have it changed. NULL: the cluster does not change. */
     const struct wire_directory *(*directory)(const void *state);
     void (*redirect)(void *state, const struct node_port *port, const struct wire_directory *next);
-    void (*notes)(const void *state, struct kv_buffer *ret); /* by node_note; may be NULL */
+    /* Lines of the status, by node_note. May be NULL. */
+    void (*notes)(void *state, const struct order_silence *silence, struct kv_buffer *ret);
 
     struct node_application_status (*status)(const void *state);
     void (*destroy)(void *state);
@@ -200,6 +204,15 @@ struct node_application_ops {
 struct node_application {
     const struct node_application_ops *ops;
     void *state;
+    order_classify *classify; /* order.h; NULL: its messages are delivered in timestamp order */
+    void *classify_context;   /* part of `state` */
+};
+
+/* Whether this node's leaders log offers (docs/protocol/isolation.md, I2). */
+enum node_isolation {
+    NODE_ISOLATION_OFF,
+    NODE_ISOLATION_AUTO, /* unless all groups have the same voters, and so fail together */
+    NODE_ISOLATION_ON
 };
 
 struct node_settings {
@@ -232,6 +245,8 @@ struct node_settings {
                       uint64_t *ret); /* NULL: file_free_bytes; tests say what they want */
     uint64_t company_us; /* order.h; not 0: messages wait for company, too (node_outbox.h) */
     bool oracle_first;   /* order.h */
+    enum node_isolation isolation;
+    uint64_t patience_us; /* order.h; 0: ORDER_PATIENCE_US */
     uint16_t
         level_max; /* to which the feature level may rise (node_level.h); 0: the application has no levels */
     bool balances_leaders; /* node_balance.h */

@@ -32,7 +32,7 @@ static void note_record(struct node *node, struct node_member *member,
         node->entry_bytes += bytes;
         member->held_bytes += bytes;
         member->cut.log_bytes += bytes;
-        if (persist->entry->kind == WIRE_ENTRY_PROPOSE) {
+        if (wire_entry_is_proposal(persist->entry->kind)) {
             node_sync_expect_more(node);
         }
         node_meter_pass(node,
@@ -119,8 +119,7 @@ static void execute_deliveries(struct node *node, struct node_member *member,
         member->coming_count = effects->delivery_count - i - 1;
         member->position = delivery->position;
         node_meter_deliver_entry(node, member->group, delivery->entry);
-        ops->deliver(member->application.state, &port, delivery->entry, delivery->timestamp,
-                     delivery->position);
+        ops->deliver(member->application.state, &port, delivery);
         if (wire_is_level_id(delivery->entry->id)) {
             node_level_look(node);
         }
@@ -128,9 +127,13 @@ static void execute_deliveries(struct node *node, struct node_member *member,
             node_sample_state(member, delivery->position);
         }
     }
+    for (uint32_t i = 0; i < effects->resolution_count; i++) {
+        ops->resolved(member->application.state, &port, &effects->resolutions[i]);
+    }
     hand_over_votes(member, &port, effects, false);
     struct order_forecast forecast;
-    if (ops->forecast != NULL && order_take_forecast(member->order, &forecast)) {
+    if (ops->forecast != NULL && order_take_forecast(member->order, &forecast) &&
+        forecast.position == member->position) {
         ops->forecast(member->application.state, &port, &forecast);
     }
 }

@@ -12,6 +12,7 @@ struct node_port node_port_of(struct node *node, struct node_member *member)
         .position = member->position,
         .directory = &node->directory.copy,
         .members = raft_config(order_raft(member->order)),
+        .silent = order_silent_groups(member->order),
         .leads = raft_role(order_raft(member->order)) == RAFT_LEADER,
     };
 }

@@ -36,6 +36,7 @@ struct node_port {
     uint64_t position;                      /* of the last delivery that the application has had */
     const struct wire_directory *directory; /* the node's copy */
     const struct wire_config *members;      /* of its group */
+    kv_group_set silent;                    /* node_port_submit refuses messages to these groups */
 };
 
 /* Inputs are borrowed until the call returns. */

@@ -89,7 +89,8 @@ static struct wire_watch_reply look(struct node *node, struct node_watch *watch,
                                     .from = beyond ? 0 : watch->from,
                                     .bytes = watch->bytes,
                                     .passed = watch->passed,
-                                    .barriers = &node->watches.barriers},
+                                    .barriers = &node->watches.barriers,
+                                    .due = kv_instant_reached(watch->until, node->now)},
             &node->watches.changes, &found)) {
         return reply;
     }

@@ -30,6 +30,7 @@ struct order *order_new(const struct order_settings *settings, kv_instant now)
     order->sessions.max = ORDER_SESSIONS_MAX;
     order->own.max = ORDER_OWN_MAX;
     order->trace = settings->raft.trace;
+    order_pass_init(&order->pass);
     kv_prng_init(&order->prng,
                  settings->raft.seed ^ UINT64_C(0x6f72646572)); /* "order": apart from raft's */
     snprintf(order->prefix, sizeof order->prefix, "[g%u n%u]", (unsigned)order->group.value,
@@ -42,6 +43,8 @@ void order_destroy(struct order **order)
     if (*order == NULL) {
         return;
     }
+    order_drop_candidates(*order);
+    order_pass_close(&(*order)->pass);
     order_messages_close(&(*order)->messages);
     order_tail_close(&(*order)->tail);
     order_company_drop(&(*order)->company);
@@ -97,9 +100,12 @@ static bool keeps_promise(const struct order *order, const struct wire_entry *en
     case WIRE_ENTRY_CMD:
         return above && ours && groups == 1 && entry->reach.value == entry->timestamp.clock.value;
     case WIRE_ENTRY_PROPOSE:
+    case WIRE_ENTRY_OFFER:
         return above && ours && groups > 1 && reaches;
     case WIRE_ENTRY_RESOLVE:
     case WIRE_ENTRY_VOTES:
+    case WIRE_ENTRY_PLACE:
+    case WIRE_ENTRY_VETO:
         return reaches;
     case WIRE_ENTRY_REMOTE:
     case WIRE_ENTRY_RESOLVING:
@@ -293,6 +299,7 @@ static enum status on_installed(struct order *order, const struct order_event *e
     status = order_load(order, event->snapshot);
     order->led = false; /* a leader, too, begins anew with what it has to say about the records */
     if (status == STATUS_OK && event->application_is_ahead) {
+        KV_ASSERT(order->settings.classify == NULL); /* the cursor must say what was delivered */
         order->cursor = cursor;
         order->delivered = delivered;
     }
@@ -385,6 +392,9 @@ uint32_t order_records(const struct order *order)
 bool order_has_delivered(const struct order *order, kv_index index)
 {
     const struct order_message *earliest = order->candidates.earliest;
+    if (order->settled.value >= index.value) {
+        return true; /* what still waits here waits at every replica */
+    }
     return order->scanned.value >= index.value &&
            (earliest == NULL || earliest->entry->index.value > index.value);
 }

@@ -8,19 +8,24 @@
  * Model.      order_step(event) -> effects. Every raft event passes through here. One thread.
  * Invariants. O1  A CMD or PROPOSE has ts.clock > the reach of everything before it in the log, uncommitted entries included. (rule 4)
  *             O2  A message of a session is at most once in a log.                                               (rule 6)
- *             O3  Deliveries of a member are in strictly increasing final timestamp.                            (rule 24)
+ *             O3  Each delivery is above the cursor. Deliveries that share a key, and all deliveries
+ *                 of a group without offers, are in increasing timestamp.               (rule 24, I12)
  *             O4  A delivered message is committed, its timestamp final, and key.clock <= F, the reach of the
  *                 committed prefix.                                                                          (rules 22-24)
  *             O5  The delivered sequences of two members of a group are prefixes of one another.
  *             O6  A fact (the committed proposal of a group) and a final timestamp never change.          (rules 15, 16, 19)
- *             O7  A message has the same final timestamp at all of its groups, and all deliveries are acyclic.
+ *             O7  A message has the same timestamp at all of its groups that did not veto it.
  *             O8  DONE settles only committed votes; a message is proposed only with its body. (rules 44, 45)
- *             Asserted in order_deliver.c, order_facts.c and order_invariants.c; O5-O7 in tests/sim/check_order.c.
+ *             O9  An offer is delivered only after a committed entry has placed it.             (I4)
+ *             O10 A message passes another only at a settled position of the log.              (I12)
+ *             Rules I1 to I17 are in docs/protocol/isolation.md.
+ *             Asserted in order_deliver.c, order_pass.c, order_facts.c and order_invariants.c; O5-O7 in tests/sim/check_order.c.
  * Ownership.  Inputs are borrowed until the call returns; effects are appended to the caller's struct and valid until
  *             order_effects_clear. */
 #ifndef KV_ORDER_ORDER_H
 #define KV_ORDER_ORDER_H
 
+#include "multicast/order/order_passing.h"
 #include "multicast/raft/raft.h"
 
 struct order;
@@ -39,6 +44,10 @@ struct order;
 /* The first SOFTs of a message have no body if its copies would take this much. Smaller ones are
  * cheap, and spare a retry when a group has missed the request. (rule 45) */
 #define ORDER_BARE_BYTES 512
+
+/* How long a first attempt's offer waits for a group that sends no fact. It is long for a commit,
+ * and short for the commands that share a key with the offer. (I7) */
+#define ORDER_PATIENCE_US 250000
 
 /* A follower asks for DONE itself when its leader has not told it to forget for this long. */
 #define ORDER_FOLLOWER_DONE_US 3000000
@@ -67,6 +76,9 @@ struct order_settings {
     /* A message to group 0 and others is submitted to group 0 alone, which tells the others when it has committed it, and then
      * its proposal is a fact that they tell each other: they never wait for a group 0 that has lost its quorum. */
     bool oracle_first;
+    uint64_t patience_us;     /* 0: this replica never vetoes; usually ORDER_PATIENCE_US */
+    order_classify *classify; /* NULL: nothing passes. Equal at all replicas of the group */
+    void *classify_context;   /* borrowed while the core lives */
 };
 
 /* A message on its way into the order. */
@@ -114,15 +126,26 @@ struct order_event {
 
 /* One delivered message. */
 struct order_delivery {
-    struct wire_entry *entry; /* CMD or PROPOSE; one reference, dropped by order_effects_clear */
-    kv_timestamp timestamp;   /* final */
+    struct wire_entry *entry; /* CMD, PROPOSE or OFFER; a reference until order_effects_clear */
+    kv_timestamp timestamp;   /* final, unless it is vetoed */
     uint64_t position;        /* in this group's delivered sequence, from 1 */
+    kv_timestamp cursor;      /* all messages up to it are delivered now; replicas may differ */
+    bool vetoed;              /* the application must reject it (I8) */
+};
+
+/* The final timestamp of a vetoed message, which has been delivered before (I9). */
+struct order_resolution {
+    kv_message_id id;
+    kv_timestamp timestamp;
+    kv_timestamp cursor;
 };
 
 struct order_effects {
     struct raft_effects raft;
     struct order_delivery *deliveries;
     uint32_t delivery_count, delivery_capacity;
+    struct order_resolution *resolutions; /* for the application, after the deliveries */
+    uint32_t resolution_count, resolution_capacity;
     struct wire_entry **
         remotes; /* entries with votes that have become committed, in the order of the log; one reference each */
     uint32_t remote_count, remote_capacity;
@@ -156,6 +179,7 @@ void order_restore_commit(struct order *order, kv_index index, kv_term term);
  * STATUS_EXISTS     the message is known and will be delivered; nothing changed.
  * STATUS_NOT_FOUND  the message was delivered before and its record is gone, or its session's ids are no longer known: the
  *                   application knows its answer or refuses it; nothing changed.
+ * STATUS_FULL       also if one of its groups is silent (I10); nothing changed.
  * STATUS_INVALID    destinations do not hold this group, name one that does not exist, or, with oracle_first, have group 0 among
  *                   them, and this is another one; or the body is too large. */
 KV_MUST_CHECK enum status order_step(struct order *order, const struct order_event *event,
@@ -168,11 +192,28 @@ bool order_hear(struct order *order, const struct wire_message *message);
 /* Every member of every group knows this feature level; it begins at the first. */
 void order_set_level(struct order *order, uint16_t level);
 
-/* [rule 42] A message that is the next one behind `cursor`, if its final timestamp is what it seems to be. */
+/* [I2] Whether this replica, as leader, logs OFFER instead of PROPOSE; at first it does not. Only an
+ * application whose groups vote on shared messages may ask for it. It may change at any time. */
+void order_set_offers(struct order *order, bool offers);
+
+/* [I10] The groups for which this replica, if it leads, refuses new messages. */
+kv_group_set order_silent_groups(const struct order *order);
+
+/* The groups that leave a leader's retries unanswered, and what that has caused here. */
+struct order_silence {
+    kv_group_set groups;
+    uint32_t vetoed;    /* messages that were rejected and are not resolved yet */
+    uint32_t proposals; /* PROPOSEs that lack a fact: nothing after them is delivered */
+};
+
+/* Empty at other replicas. It takes time linear in order_records. */
+struct order_silence order_silence(const struct order *order);
+
+/* [rule 42] A message that is the next one after `position`, if its final timestamp is what it seems to be. */
 struct order_forecast {
     struct wire_entry *entry; /* borrowed until the next step */
     kv_timestamp timestamp;
-    kv_timestamp cursor;
+    uint64_t position;
 };
 
 /* At a leader, once for a message. False: there is none now. */
@@ -205,7 +246,7 @@ KV_MUST_CHECK enum status order_load(struct order *order, kv_slice bytes);
 /* The raft core, for questions only. */
 const struct raft *order_raft(const struct order *order);
 
-kv_timestamp order_cursor(const struct order *order); /* final timestamp of the last delivery */
+kv_timestamp order_cursor(const struct order *order); /* everything up to it is delivered */
 uint64_t order_delivered(const struct order *order);  /* length of the delivered sequence */
 kv_index order_delivered_index(
     const struct order *order); /* the committed prefix that was looked at: the commit index */
@@ -214,7 +255,8 @@ order_undelivered(const struct order *order); /* committed messages that wait fo
 uint32_t
 order_records(const struct order *order); /* messages that are remembered with timestamps */
 
-/* Whether every message of the committed prefix at or below `index` has been delivered: what a read at `index` waits for. */
+/* Whether this replica has delivered all that any replica can have delivered from the log up to
+ * `index`: what a read at `index` waits for (I5). */
 bool order_has_delivered(const struct order *order, kv_index index);
 
 #endif

@@ -15,6 +15,16 @@ void order_emit_remote(struct order_effects *effects, struct wire_entry *entry)
     effects->remotes[effects->remote_count++] = entry;
 }
 
+void order_emit_resolution(struct order_effects *effects, struct order_resolution resolution)
+{
+    if (effects->resolution_count == effects->resolution_capacity) {
+        effects->resolution_capacity = 2 * effects->resolution_capacity + 1;
+        effects->resolutions =
+            kv_realloc(effects->resolutions, effects->resolution_capacity * sizeof resolution);
+    }
+    effects->resolutions[effects->resolution_count++] = resolution;
+}
+
 void order_effects_clear(struct order_effects *effects)
 {
     for (uint32_t i = 0; i < effects->delivery_count; i++) {
@@ -27,6 +37,7 @@ void order_effects_clear(struct order_effects *effects)
         wire_entry_drop(&effects->held[i]);
     }
     effects->delivery_count = 0;
+    effects->resolution_count = 0;
     effects->remote_count = 0;
     effects->send_count = 0;
     effects->held_count = 0;
@@ -37,6 +48,7 @@ void order_effects_close(struct order_effects *effects)
 {
     order_effects_clear(effects);
     kv_free(effects->deliveries);
+    kv_free(effects->resolutions);
     kv_free(effects->remotes);
     kv_free(effects->sends);
     kv_free(effects->held);

@@ -22,6 +22,7 @@ void order_fact_fixed(struct order *order, struct order_message *message, struct
     ORDER_TRACE(order, TRACE_DETAIL, "sequence %llu: group %u proposed clock %llu -> fact",
                 (unsigned long long)message->id.sequence, (unsigned)fact->group.value,
                 (unsigned long long)lts.clock.value);
+    order_offer_heard(order, message, fact->group);
     order_maybe_know_final(order, message);
 }
 
@@ -66,7 +67,8 @@ void order_maybe_know_final(struct order *order, struct order_message *message)
                            order->settings.retry_us); /* rule 43 */
     }
     order_final_known(order, message, final);
-    if (order->level >= WIRE_LEVEL_WIDE && order_leads(order) &&
+    const bool needs_votes = message->offer.phase != ORDER_OFFER_VETOED;
+    if (order->level >= WIRE_LEVEL_WIDE && order_leads(order) && needs_votes &&
         order_is_lean(order, message->entry)) {
         await_votes(order, message);
     } else {
@@ -83,8 +85,8 @@ void order_final_known(struct order *order, struct order_message *message, kv_ti
     KV_ASSERT(kv_timestamp_compare(message->entry->timestamp, final) <= 0);
     message->has_final = true;
     message->final = final;
-    if (message->is_candidate) {
-        order_candidates_rekey(&order->candidates, message, final);
+    if (message->is_candidate && message->offer.phase == ORDER_OFFER_NONE) { /* I4 */
+        order_pass_rekey(order, message, final);
     }
     ORDER_TRACE(order, TRACE_DETAIL, "sequence %llu: final clock %llu of group %u",
                 (unsigned long long)message->id.sequence, (unsigned long long) final.clock.value,

@@ -22,7 +22,8 @@ bool order_take_forecast(struct order *order, struct order_forecast *ret)
     struct order_message *first = order_candidates_first(&order->candidates);
     kv_timestamp likely;
     if (first == NULL || first->has_final || first->forecast || order->level < WIRE_LEVEL_CROSS ||
-        !order_leads(order) || !likely_final(first, &likely)) {
+        first->offer.phase != ORDER_OFFER_NONE || !order_leads(order) ||
+        !likely_final(first, &likely)) {
         return false;
     }
     const struct order_message *second = order_candidates_next(first);
@@ -32,6 +33,6 @@ bool order_take_forecast(struct order *order, struct order_forecast *ret)
         return false;
     }
     first->forecast = true;
-    *ret = (struct order_forecast){first->entry, likely, order->cursor};
+    *ret = (struct order_forecast){first->entry, likely, order->delivered};
     return true;
 }

@@ -10,6 +10,8 @@
 #include "multicast/base/round_trip.h"
 #include "multicast/order/order.h"
 #include "multicast/order/order_messages.h"
+#include "multicast/order/order_offer.h"
+#include "multicast/order/order_pass.h"
 #include "multicast/order/order_sessions.h"
 #include "multicast/order/order_tail.h"
 
@@ -67,7 +69,10 @@ struct order {
     uint32_t request_bytes; /* of the order_submit that is being appended; else 0 */
     kv_index scanned;       /* commit index that was looked at */
     kv_clock scanned_reach; /* F (rule 22) */
-    kv_timestamp cursor;    /* final timestamp of the last delivery (O3) */
+    kv_timestamp cursor;    /* everything up to it is delivered (O3) */
+    kv_timestamp horizon;   /* the largest timestamp delivered, or resolved after a veto (I14) */
+    uint32_t unresolved;    /* committed PROPOSEs without a committed RESOLVE */
+    kv_index settled;       /* the last index at which there was none (I5) */
     uint64_t delivered;     /* length of the delivered sequence */
     kv_instant now;
     kv_clock physical;
@@ -87,6 +92,8 @@ struct order {
     bool questions_open; /* some may be in use: saves the search for most messages */
     struct order_doubt doubts[ORDER_DOUBTS_MAX];
     uint64_t doubt_next;
+    struct order_offers offers;
+    struct order_pass pass;
     struct kv_prng prng;
     struct order_effects *effects; /* of the running step */
     struct trace *trace;
@@ -118,11 +125,16 @@ enum status order_on_submit(struct order *order, const struct order_submit *subm
 enum status order_propose(struct order *order, const struct order_submit *submit, kv_clock at_least,
                           kv_clock oracle);
 
+/* order_log.c [rule 47]: how long the other groups' copies of the trimmed request that is being
+ * appended may still be on their way. */
+uint64_t order_arrival_us(const struct order *order, const struct order_message *message);
+
 /* order_submit.c */
 enum status order_on_remote(struct order *order, const struct order_remote *remote);
 
 /* order_effects.c: takes over the reference. */
 void order_emit_remote(struct order_effects *effects, struct wire_entry *entry);
+void order_emit_resolution(struct order_effects *effects, struct order_resolution resolution);
 
 /* Whether a message with these destinations is to be ordered by group 0 first, and this is another group. */
 static inline bool order_waits_for_oracle(const struct order *order, kv_group_set destinations)
@@ -221,7 +233,11 @@ void order_on_elected(struct order *order);
 void order_schedule(struct order *order, struct order_message *message, uint64_t after_us);
 
 /* order_deliver.c */
-void order_deliver(struct order *order);
+void order_deliver(struct order *order); /* rule 24 */
+void order_deliver_one(struct order *order, struct order_message *message);
+/* Tell the application the final timestamp of a vetoed message, if it is delivered and resolved. */
+void order_maybe_release_veto(struct order *order, const struct order_message *message);
+void order_drop_candidates(struct order *order);
 void order_emit_delivery(struct order_effects *effects, const struct order_delivery *delivery);
 
 /* order_invariants.c */

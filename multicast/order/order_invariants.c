@@ -8,7 +8,8 @@ void order_check(const struct order *order)
     KV_ASSERT(order->scanned.value == raft_commit(order->raft).value);
     KV_ASSERT(order->scanned_reach.value <= order_tail_reach(order).value); /* O1 */
     KV_ASSERT(order->candidates.count <= order->messages.count);
+    KV_ASSERT(order->candidates.offers <= order->candidates.count);
     /* O4: what could be delivered has been */
-    KV_ASSERT(first == NULL || !first->has_final ||
+    KV_ASSERT(first == NULL || !order_message_is_ready(first) ||
               first->key.clock.value > order->scanned_reach.value);
 }

@@ -10,8 +10,7 @@
 /* The slowest rate, in bytes per microsecond, at which a client is expected to send. */
 #define CLIENT_BYTES_PER_US 20
 
-/* [rule 47] How long the other groups' copies of a trimmed request may still be on their way. */
-static uint64_t arrival_us(const struct order *order, const struct order_message *message)
+uint64_t order_arrival_us(const struct order *order, const struct order_message *message)
 {
     const uint64_t us = (uint64_t)order->request_bytes * message->fact_count / CLIENT_BYTES_PER_US;
     return us < KV_ROUND_TRIP_RETRY_US_MAX ? us : KV_ROUND_TRIP_RETRY_US_MAX;
@@ -19,7 +18,12 @@ static uint64_t arrival_us(const struct order *order, const struct order_message
 
 static bool is_message(enum wire_entry_kind kind)
 {
-    return kind == WIRE_ENTRY_CMD || kind == WIRE_ENTRY_PROPOSE;
+    return kind == WIRE_ENTRY_CMD || wire_entry_is_proposal(kind);
+}
+
+static bool is_placing(enum wire_entry_kind kind)
+{
+    return kind == WIRE_ENTRY_PLACE || kind == WIRE_ENTRY_VETO;
 }
 
 static void undo_from(struct order *order, kv_index index)
@@ -27,7 +31,9 @@ static void undo_from(struct order *order, kv_index index)
     struct order_tail_item *item;
     while ((item = order_tail_last(&order->tail)) != NULL && item->index.value >= index.value) {
         wire_entry_drop(&item->remote);
-        if (!is_message(item->kind)) {
+        if (is_placing(item->kind)) {
+            item->message->offer.placing = (kv_index){0};
+        } else if (!is_message(item->kind)) {
             if (item->message != NULL && item->message->resolve.value == item->index.value) {
                 item->message->resolve = (kv_index){0}; /* the knowledge stays (rule 20) */
             }
@@ -55,7 +61,7 @@ static void on_message_entry(struct order *order, struct wire_entry *entry, bool
     order_tail_push(
         &order->tail,
         (struct order_tail_item){.index = entry->index, .kind = entry->kind, .message = message});
-    if (entry->kind != WIRE_ENTRY_PROPOSE || restoring) {
+    if (entry->kind == WIRE_ENTRY_CMD || restoring) {
         return;
     }
     /* rule 17: the entry's term is the own current one, and no configuration is on its way */
@@ -68,7 +74,7 @@ static void on_message_entry(struct order *order, struct wire_entry *entry, bool
     if (order_leads(order)) {
         order_send_soft(order, message, false); /* rule 8: at once, before the local sync */
         message->proposed_at = order->now;
-        order_schedule(order, message, order_retry_us(order) + arrival_us(order, message));
+        order_schedule(order, message, order_retry_us(order) + order_arrival_us(order, message));
     }
 }
 
@@ -88,6 +94,21 @@ static void on_resolve_entry(struct order *order, const struct wire_entry *entry
     }
 }
 
+/* [I4] Only the first entry that places an offer counts, and only when it is committed. */
+static void on_placing_entry(struct order *order, const struct wire_entry *entry)
+{
+    struct order_message *message = order_messages_find(&order->messages, entry->id);
+    if (message == NULL || message->offer.phase != ORDER_OFFER_OPEN ||
+        message->offer.placing.value != 0 || message->resolve.value != 0 ||
+        kv_timestamp_compare(entry->timestamp, message->entry->timestamp) < 0) {
+        return;
+    }
+    message->offer.placing = entry->index;
+    order_tail_push(
+        &order->tail,
+        (struct order_tail_item){.index = entry->index, .kind = entry->kind, .message = message});
+}
+
 static void on_entry(struct order *order, struct wire_entry *entry, bool restoring,
                      uint64_t sequence)
 {
@@ -95,7 +116,12 @@ static void on_entry(struct order *order, struct wire_entry *entry, bool restori
     switch (entry->kind) {
     case WIRE_ENTRY_CMD:
     case WIRE_ENTRY_PROPOSE:
+    case WIRE_ENTRY_OFFER:
         on_message_entry(order, entry, restoring, sequence);
+        return;
+    case WIRE_ENTRY_PLACE:
+    case WIRE_ENTRY_VETO:
+        on_placing_entry(order, entry);
         return;
     case WIRE_ENTRY_RESOLVE:
         on_resolve_entry(order, entry);
@@ -151,13 +177,21 @@ static void commit_message(struct order *order, struct order_message *message)
         return;
     }
     order_candidates_insert(&order->candidates, message,
-                            message->has_final ? message->final : message->entry->timestamp);
+                            order_message_is_ready(message) ? message->final
+                                                            : message->entry->timestamp);
+    if (message->offer.phase == ORDER_OFFER_NONE) {
+        if (order->unresolved == 0) {
+            order->settled.value = message->entry->index.value - 1;
+        }
+        order->unresolved++;
+    }
     if (order_leads(order) && !message->has_final) {
         if (order_waits_for_commit(order)) {
             order_send_soft(order, message, false); /* with its own proposal as a fact */
         } else {
             order_send_fixes(order, message); /* rule 13 */
         }
+        order_offer_await(order, message, order->now);
     }
     order_maybe_know_final(order, message);
 }
@@ -170,6 +204,13 @@ static void commit_resolve(struct order *order, struct order_message *message,
             vote->kind == WIRE_ENTRY_VOTES ? vote->destinations : kv_group_set_of(vote->source);
     }
     message->resolve_committed = true;
+    if (message->offer.phase == ORDER_OFFER_NONE) {
+        KV_ASSERT(order->unresolved > 0);
+        order->unresolved--;
+    } else if (message->offer.phase == ORDER_OFFER_OPEN) {
+        order_offer_place(order, message, ORDER_OFFER_PLACED, message->final);
+    }
+    order_maybe_release_veto(order, message);
     if (order_leads(order)) {
         order_send_dones(order, message); /* rule 34, unasked */
     }
@@ -177,6 +218,25 @@ static void commit_resolve(struct order *order, struct order_message *message,
                    order_leads(order) ? order_retry_us(order) : ORDER_FOLLOWER_DONE_US);
     message->retries = 0;
     order_maybe_forget(order, message);
+}
+
+static void commit_placing(struct order *order, const struct order_tail_item *item)
+{
+    const struct wire_entry *entry = raft_entry(order->raft, item->index);
+    order_offer_place(order, item->message,
+                      entry->kind == WIRE_ENTRY_VETO ? ORDER_OFFER_VETOED : ORDER_OFFER_PLACED,
+                      entry->timestamp);
+}
+
+/* [I12] What passes must not depend on how many entries a replica learns to be committed at once,
+ * nor on facts that only some replicas have. */
+static void deliver_at(struct order *order, kv_index index)
+{
+    order->scanned_reach = raft_entry(order->raft, index)->reach;
+    order_deliver(order);
+    if (order->unresolved == 0) {
+        order_pass(order);
+    }
 }
 
 void order_scan_committed(struct order *order)
@@ -191,11 +251,16 @@ void order_scan_committed(struct order *order)
         order_tail_pop_first(&order->tail);
         if (is_message(settled.kind)) {
             commit_message(order, settled.message);
+        } else if (is_placing(settled.kind)) {
+            commit_placing(order, &settled);
         } else if (settled.message != NULL) {
             commit_resolve(order, settled.message, settled.remote);
         }
         if (settled.remote != NULL) {
             order_emit_remote(order->effects, settled.remote);
+        }
+        if (order->candidates.offers > 0) {
+            deliver_at(order, settled.index);
         }
     }
     const struct wire_entry *last = raft_entry(order->raft, commit);
@@ -203,4 +268,7 @@ void order_scan_committed(struct order *order)
         order->scanned_reach = last->reach; /* rule 22 */
     }
     order->scanned = commit;
+    if (order->unresolved == 0) {
+        order->settled = commit;
+    }
 }

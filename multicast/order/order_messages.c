@@ -47,6 +47,7 @@ struct order_message *order_messages_add(struct order_messages *messages, struct
         message->final = entry->timestamp;
         return message;
     }
+    message->offer.phase = entry->kind == WIRE_ENTRY_OFFER ? ORDER_OFFER_OPEN : ORDER_OFFER_NONE;
     uint64_t others = entry->destinations.bits & ~kv_group_set_of(self).bits;
     message->facts = kv_alloc_zero((size_t)__builtin_popcountll(others), sizeof *message->facts);
     while (others != 0) {
@@ -135,7 +136,7 @@ bool order_message_all_done(const struct order_message *message)
 }
 
 /* Keys are distinct: a timestamp belongs to one message of this log (safety argument 3); the index is a defence. */
-static int compare_candidates(const struct order_message *a, const struct order_message *b)
+int order_message_compare(const struct order_message *a, const struct order_message *b)
 {
     int order = kv_timestamp_compare(a->key, b->key);
     if (order != 0) {
@@ -147,8 +148,8 @@ static int compare_candidates(const struct order_message *a, const struct order_
 }
 
 RB_HEAD(order_tree, order_message);
-RB_PROTOTYPE_INTERNAL(order_tree, order_message, link, compare_candidates, static)
-RB_GENERATE_INTERNAL(order_tree, order_message, link, compare_candidates, static)
+RB_PROTOTYPE_INTERNAL(order_tree, order_message, link, order_message_compare, static)
+RB_GENERATE_INTERNAL(order_tree, order_message, link, order_message_compare, static)
 _Static_assert(sizeof(struct order_tree) == sizeof(struct order_message *),
                "the tree's head is its root");
 
@@ -182,6 +183,7 @@ void order_candidates_insert(struct order_candidates *candidates, struct order_m
     }
     candidates->latest = message;
     candidates->count++;
+    candidates->offers += message->offer.phase != ORDER_OFFER_NONE;
 }
 
 void order_candidates_rekey(struct order_candidates *candidates, struct order_message *message,
@@ -208,6 +210,7 @@ void order_candidates_remove(struct order_candidates *candidates, struct order_m
     }
     message->is_candidate = false;
     candidates->count--;
+    candidates->offers -= message->offer.phase != ORDER_OFFER_NONE;
 }
 
 struct order_message *order_candidates_first(const struct order_candidates *candidates)

@@ -8,7 +8,9 @@
  *   -> committed        the prefix holds it; it is a candidate with key lts          [order_log.c]
  *   -> final            every group's fact is known, or a RESOLVE told: key gts      [order_facts.c]
  *   -> delivered        smallest key, final, clock <= F                              [order_deliver.c]
- *   -> forgotten        delivered, RESOLVE committed, every group reported DONE      [order_facts.c] */
+ *   -> forgotten        delivered, RESOLVE committed, every group reported DONE      [order_facts.c]
+ *
+ * An OFFER keeps the key lts until a committed entry places it.                      [order_offer.c] */
 #ifndef KV_ORDER_MESSAGES_H
 #define KV_ORDER_MESSAGES_H
 
@@ -26,6 +28,19 @@ struct order_fact {
     kv_timestamp ack_lts;
     uint16_t acks; /* members of that group, by the rank of their ids in this configuration: */
     uint64_t ack_digest;
+};
+
+enum order_offer_phase {
+    ORDER_OFFER_NONE, /* the message is a CMD or a PROPOSE */
+    ORDER_OFFER_OPEN,
+    ORDER_OFFER_PLACED,
+    ORDER_OFFER_VETOED
+};
+
+struct order_offer {
+    enum order_offer_phase phase;
+    kv_index placing; /* of its uncommitted PLACE or VETO; 0: none */
+    kv_instant since; /* when this replica, as leader, began to wait for facts; 0: it never did */
 };
 
 struct order_message {
@@ -50,6 +65,8 @@ struct order_message {
     kv_instant proposed_at; /* by this member; 0: by another */
     kv_instant retry_at;
     uint32_t retries;
+    struct order_offer offer;
+    struct order_claims *claims; /* of a candidate that order_pass.c has looked at; else NULL */
     struct order_message *later,
         *earlier; /* undelivered ones of the committed prefix, in the order of the log */
     struct order_message *next, *previous; /* all PROPOSEs, oldest first: what timers walk over */
@@ -82,11 +99,22 @@ static inline bool order_message_is_command(const struct order_message *message)
     return message->entry->kind == WIRE_ENTRY_CMD;
 }
 
+/* Whether a candidate's sort key is the timestamp that it will be delivered with (O9). */
+static inline bool order_message_is_ready(const struct order_message *message)
+{
+    return message->offer.phase == ORDER_OFFER_NONE ? message->has_final
+                                                    : message->offer.phase != ORDER_OFFER_OPEN;
+}
+
 struct order_candidates {
     struct order_message *rbh_root;
     struct order_message *earliest, *latest; /* by index */
     uint32_t count;
+    uint32_t offers; /* among them */
 };
+
+/* The sort order of two candidates: <0, 0, >0 like memcmp. */
+int order_message_compare(const struct order_message *a, const struct order_message *b);
 
 /* Candidates come in the order of the log. */
 void order_candidates_insert(struct order_candidates *candidates, struct order_message *message,

@@ -3,6 +3,8 @@
  *
  *   u64 version, F, cursor clock, cursor group, delivered, record count; then for each record, in the order of the log:
  *   u64 flags, final clock, final group, bytes, and the entry; then the sessions. All little endian.
+ *   The entry of a placed or vetoed offer is followed by the clock and group of its sort key, and the
+ *   sessions by those of the horizon if that is above the cursor. Only offers cause either (I17).
  *
  * Facts are volatile and left out; so are uncommitted messages, which are in the log, and the ids of the application's own messages: those
  * of before are asked about. */
@@ -15,21 +17,43 @@
 #define FLAG_FINAL     1u
 #define FLAG_RESOLVED  2u
 #define FLAG_DELIVERED 4u
-#define FLAGS_ALL      7u
+#define FLAG_PLACED    8u
+#define FLAG_VETOED    16u
+#define FLAGS_ALL      31u
+
+static void save_timestamp(struct kv_buffer *ret, kv_timestamp timestamp)
+{
+    kv_le_write_u64(ret, timestamp.clock.value);
+    kv_le_write_u64(ret, timestamp.group.value);
+}
+
+static bool load_timestamp(kv_slice *bytes, kv_timestamp *ret)
+{
+    uint64_t group;
+    if (!kv_le_take_u64(bytes, &ret->clock.value) || !kv_le_take_u64(bytes, &group)) {
+        return false;
+    }
+    ret->group.value = (uint16_t)group;
+    return group < KV_GROUPS_MAX;
+}
 
 static void save_record(const struct order_message *message, struct kv_buffer *ret)
 {
     uint64_t flags = (message->has_final ? FLAG_FINAL : 0) |
                      (message->resolve_committed ? FLAG_RESOLVED : 0) |
-                     (message->delivered ? FLAG_DELIVERED : 0);
+                     (message->delivered ? FLAG_DELIVERED : 0) |
+                     (message->offer.phase == ORDER_OFFER_PLACED ? FLAG_PLACED : 0) |
+                     (message->offer.phase == ORDER_OFFER_VETOED ? FLAG_VETOED : 0);
     struct kv_buffer entry = {0};
     wire_entry_encode(message->entry, &entry);
     kv_le_write_u64(ret, flags);
-    kv_le_write_u64(ret, message->final.clock.value);
-    kv_le_write_u64(ret, message->final.group.value);
+    save_timestamp(ret, message->final);
     kv_le_write_u64(ret, entry.size);
     kv_buffer_append(ret, entry.data, entry.size);
     kv_buffer_close(&entry);
+    if ((flags & (FLAG_PLACED | FLAG_VETOED)) != 0) {
+        save_timestamp(ret, message->key);
+    }
 }
 
 /* Undelivered commands are only among the candidates; PROPOSEs have a list of their own. Both are in the order of the log,
@@ -71,6 +95,9 @@ void order_save(const struct order *order, struct kv_buffer *ret)
     }
     kv_buffer_close(&number);
     order_sessions_save(&order->sessions, ret);
+    if (kv_timestamp_compare(order->horizon, order->cursor) > 0) {
+        save_timestamp(ret, order->horizon);
+    }
 }
 
 void order_save_clean(kv_timestamp cut, uint64_t delivered, struct kv_buffer *ret)
@@ -93,6 +120,22 @@ bool order_saved_delivered(kv_slice bytes, uint64_t *ret)
            kv_le_take_u64(&bytes, &group) && kv_le_take_u64(&bytes, ret);
 }
 
+/* The sort key of a record that is being loaded, and an offer's phase. False: the flags do not fit
+ * the entry. */
+static bool load_key(struct order_message *message, uint64_t flags, kv_slice *bytes)
+{
+    if ((flags & (FLAG_PLACED | FLAG_VETOED)) == 0) {
+        message->key = order_message_is_ready(message) ? message->final : message->entry->timestamp;
+        return message->offer.phase == ORDER_OFFER_NONE ||
+               (flags & (FLAG_RESOLVED | FLAG_DELIVERED)) == 0; /* O9 */
+    }
+    if (message->offer.phase == ORDER_OFFER_NONE) {
+        return false;
+    }
+    message->offer.phase = (flags & FLAG_VETOED) != 0 ? ORDER_OFFER_VETOED : ORDER_OFFER_PLACED;
+    return load_timestamp(bytes, &message->key);
+}
+
 static bool load_record(struct order *order, kv_slice *bytes)
 {
     uint64_t flags, clock, group, size;
@@ -108,7 +151,7 @@ static bool load_record(struct order *order, kv_slice *bytes)
     bytes->data += size;
     bytes->size -= (size_t)size;
     const struct order_message *latest = order->candidates.latest;
-    bool good = (entry->kind == WIRE_ENTRY_CMD || entry->kind == WIRE_ENTRY_PROPOSE) &&
+    bool good = (entry->kind == WIRE_ENTRY_CMD || wire_entry_is_proposal(entry->kind)) &&
                 kv_group_set_has(entry->destinations, order->group) &&
                 order_messages_find(&order->messages, entry->id) == NULL &&
                 entry->index.value <= raft_snapshot_index(order->raft).value &&
@@ -117,14 +160,15 @@ static bool load_record(struct order *order, kv_slice *bytes)
         struct order_message *message = order_messages_add(&order->messages, entry, order->group);
         message->committed = true;
         message->has_final = message->has_final || (flags & FLAG_FINAL) != 0;
-        if (entry->kind == WIRE_ENTRY_PROPOSE) {
+        if (entry->kind != WIRE_ENTRY_CMD) {
             message->final = (kv_timestamp){{clock}, {(uint16_t)group}};
         }
         message->resolve_committed = (flags & FLAG_RESOLVED) != 0;
         message->delivered = (flags & FLAG_DELIVERED) != 0;
-        if (!message->delivered) {
-            order_candidates_insert(&order->candidates, message,
-                                    message->has_final ? message->final : entry->timestamp);
+        order->unresolved += entry->kind == WIRE_ENTRY_PROPOSE && !message->resolve_committed;
+        good = load_key(message, flags, bytes);
+        if (good && !message->delivered) {
+            order_candidates_insert(&order->candidates, message, message->key);
         }
         order_take_oracle(order, message);
         order_schedule(order, message, ORDER_FOLLOWER_DONE_US);
@@ -135,9 +179,8 @@ static bool load_record(struct order *order, kv_slice *bytes)
 
 static void forget_everything(struct order *order)
 {
-    while (order->candidates.earliest != NULL) {
-        order_candidates_remove(&order->candidates, order->candidates.earliest);
-    }
+    order_drop_candidates(order);
+    order->unresolved = 0;
     order_messages_close(&order->messages);
     order_tail_close(&order->tail);
 }
@@ -162,9 +205,12 @@ enum status order_load(struct order *order, kv_slice bytes)
             return STATUS_CORRUPT;
         }
     }
-    if (order_sessions_load(&order->sessions, &bytes) != STATUS_OK || bytes.size != 0) {
+    order->horizon = order->cursor;
+    if (order_sessions_load(&order->sessions, &bytes) != STATUS_OK ||
+        (bytes.size != 0 && !load_timestamp(&bytes, &order->horizon)) || bytes.size != 0) {
         return STATUS_CORRUPT;
     }
+    order->settled = order->unresolved == 0 ? order->scanned : (kv_index){0};
     order_sessions_start(&order->own, (kv_session_id){order->cursor});
     /* What the log holds behind the snapshot. */
     for (uint64_t i = order->scanned.value + 1; i <= raft_last(order->raft).value; i++) {

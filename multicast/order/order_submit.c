@@ -27,8 +27,8 @@ static struct wire_entry *make_entry(const struct order *order, const struct ord
                                      kv_clock at_least, kv_clock oracle)
 {
     bool alone = kv_group_set_count(submit->destinations) == 1;
-    struct wire_entry *entry =
-        wire_entry_new(alone ? WIRE_ENTRY_CMD : WIRE_ENTRY_PROPOSE, submit->body);
+    struct wire_entry *entry = wire_entry_new(
+        alone ? WIRE_ENTRY_CMD : order_proposal_kind(order, submit->id), submit->body);
     uint64_t above_tail = order_tail_reach(order).value + 1, now = order_now(order).value;
     entry->id = submit->id;
     entry->destinations = submit->destinations;
@@ -74,9 +74,25 @@ enum status order_propose(struct order *order, const struct order_submit *submit
                 (unsigned long long)entry->timestamp.clock.value,
                 (unsigned long long)entry->reach.value);
     order->request_bytes = submit->request_bytes;
+    const bool offers = entry->kind == WIRE_ENTRY_OFFER;
     const enum status status = order_append(order, entry);
+    if (offers && status == STATUS_OK) {
+        struct order_message *message = order_messages_find(&order->messages, submit->id);
+        order_offer_await(order, message,
+                          kv_instant_add(order->now, order_arrival_us(order, message)));
+    }
     order->request_bytes = 0;
     return status;
+}
+
+/* [I10] Each offer to a silent group would be vetoed, and leave a record until the group returns. */
+static enum status propose_unless_silent(struct order *order, const struct order_submit *submit)
+{
+    if ((submit->destinations.bits & order->offers.silent.bits) != 0 && order_leads(order) &&
+        order_messages_find(&order->messages, submit->id) == NULL) {
+        return STATUS_FULL;
+    }
+    return order_propose(order, submit, (kv_clock){0}, (kv_clock){0});
 }
 
 enum status order_on_submit(struct order *order, const struct order_submit *submit)
@@ -93,7 +109,7 @@ enum status order_on_submit(struct order *order, const struct order_submit *subm
         struct order_submit renamed = *submit;
         renamed.id.session.registered =
             (kv_timestamp){{order->cursor.clock.value + 1}, order->group};
-        return order_propose(order, &renamed, (kv_clock){0}, (kv_clock){0});
+        return propose_unless_silent(order, &renamed);
     }
     const bool was_here =
         state == ORDER_ID_FORGOTTEN || (state == ORDER_ID_BELOW_FLOOR && !submit->by_application);
@@ -102,7 +118,7 @@ enum status order_on_submit(struct order *order, const struct order_submit *subm
                     (unsigned long long)submit->id.sequence);
         return STATUS_NOT_FOUND; /* rule 36, X8 */
     }
-    return order_propose(order, submit, (kv_clock){0}, (kv_clock){0});
+    return propose_unless_silent(order, submit);
 }
 
 enum status order_on_remote(struct order *order, const struct order_remote *remote)

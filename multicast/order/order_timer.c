@@ -44,6 +44,7 @@ static void retry(struct order *order, struct order_message *message)
         order_doubt_leaders(order, message);
         order_send_soft(order, message, true);
         schedule_with_backoff(order, message);
+        order_offer_advance(order, message);
     } else if (leads) {
         order_maybe_resolve(order, message); /* schedules itself if it cannot */
     }
@@ -75,12 +76,14 @@ void order_on_tick(struct order *order)
 /* [rule 7] A new leader serves at once; it says what it waits for to everyone, because leaders may have changed there too. */
 void order_on_elected(struct order *order)
 {
+    order->offers.silent = (kv_group_set){0};
     for (struct order_message *message = order->messages.first; message != NULL;
          message = message->next) {
         message->retries = 0;
         if (!message->has_final) {
             order_send_soft(order, message, true);
             schedule_with_backoff(order, message);
+            order_offer_await(order, message, order->now);
         } else if (message->resolve_committed) {
             order_schedule(order, message, order->settings.retry_us);
         } else {

@@ -4,7 +4,8 @@
  * Entries are immutable once they have an index, and shared by reference count between a log, effects and messages
  * of one thread (the count is not atomic). Whoever keeps an entry beyond a call takes a reference.
  *
- * Every entry has a reach (multicast rule 4): no CMD or PROPOSE behind it has a clock at or below it. */
+ * Every entry has a reach (multicast rule 4): no CMD or PROPOSE behind it has a clock at or below it.
+ * An OFFER has the fields of a PROPOSE; PLACE and VETO have those of a RESOLVE. */
 #ifndef KV_WIRE_ENTRY_H
 #define KV_WIRE_ENTRY_H
 
@@ -22,7 +23,11 @@
     X(RESOLVE, 6, "the final timestamp of a proposed message")                                     \
     X(REMOTE, 7, "the vote of another group on a message: source group, verdict and payload")      \
     X(RESOLVING, 8, "a REMOTE that is the RESOLVE of its message, too")                            \
-    X(VOTES, 9, "a RESOLVE with the votes of the groups in `destinations`; body: wire_votes_append")
+    X(VOTES, 9,                                                                                    \
+      "a RESOLVE with the votes of the groups in `destinations`; body: wire_votes_append")         \
+    X(OFFER, 10, "a PROPOSE that is delivered only after a further committed entry")               \
+    X(PLACE, 11, "an offer is delivered with this timestamp, which is its final one")              \
+    X(VETO, 12, "an offer is delivered with this timestamp, and rejected")
 
 enum wire_entry_kind {
 #define X(name, number, purpose) WIRE_ENTRY_##name = number,
@@ -59,6 +64,12 @@ void wire_entry_drop(struct wire_entry **entry);
 static inline kv_slice wire_entry_body(const struct wire_entry *entry)
 {
     return (kv_slice){entry->body, entry->body_size};
+}
+
+/* Whether it proposes a timestamp for a message to several groups. */
+static inline bool wire_entry_is_proposal(enum wire_entry_kind kind)
+{
+    return kind == WIRE_ENTRY_PROPOSE || kind == WIRE_ENTRY_OFFER;
 }
 
 /* The name of a kind, e.g. "CMD"; never NULL. */

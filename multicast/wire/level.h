@@ -37,11 +37,13 @@ enum {
     WIRE_LEVEL_RANGES = 12,
     /* Commands with more than KV_BATCH_KEYS_MAX keys or steps, or WIRE_RANGES_MAX / 2 ranges. */
     WIRE_LEVEL_LARGE = 13,
+    /* OFFER, PLACE and VETO entries, and what they add to saved states. */
+    WIRE_LEVEL_OFFERS = 14,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_LARGE
+#define WIRE_VERSION     WIRE_LEVEL_OFFERS
 
 /* A level, and the cluster that has it. */
 struct wire_level {

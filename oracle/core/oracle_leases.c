@@ -62,17 +62,23 @@ static struct oracle_lease *lease_new(struct oracle_leases *leases, kv_timestamp
 /* Its end is wanted no more. */
 static void lease_stay(struct oracle_leases *leases, struct oracle_lease *lease)
 {
-    if (!lease->ending) {
+    if (lease->ending == NULL) {
         return;
     }
-    if (lease->number != 0) {
-        TAILQ_REMOVE(&leases->sent, lease, link);
+    if (lease->ending == &leases->sent) {
         leases->sent_count[lease->locks]--;
-    } else {
-        TAILQ_REMOVE(&leases->ending[lease->locks], lease, link);
     }
-    lease->ending = false;
+    TAILQ_REMOVE(lease->ending, lease, link);
+    lease->ending = NULL;
     lease->number = 0;
+}
+
+static void lease_enlist(struct oracle_leases *leases, struct oracle_lease *lease,
+                         struct oracle_lease_list *list)
+{
+    lease_stay(leases, lease);
+    lease->ending = list;
+    TAILQ_INSERT_TAIL(list, lease, link);
 }
 
 static void lease_free(struct oracle_leases *leases, struct oracle_lease *lease)
@@ -93,6 +99,7 @@ void oracle_leases_init(struct oracle_leases *leases)
     TAILQ_INIT(&leases->ending[false]);
     TAILQ_INIT(&leases->ending[true]);
     TAILQ_INIT(&leases->sent);
+    TAILQ_INIT(&leases->postponed);
 }
 
 void oracle_leases_clear(struct oracle_leases *leases)
@@ -180,11 +187,14 @@ bool oracle_lease_address(struct oracle_machine *machine, struct kv_buffer *ret)
 
 /* ---- Life ---- */
 
-static void lease_hold(struct oracle_machine *machine, struct oracle_lease *lease)
+static void lease_hold(struct oracle_machine *machine, struct oracle_lease *lease,
+                       const struct wire_command *asked)
 {
     struct oracle_leases *leases = &machine->leases;
     KV_ASSERT(!lease->held);
     lease->held = true;
+    lease->groups = lease->locks ? wire_command_destinations(asked, machine->partitions)
+                                 : (kv_group_set){UINT64_MAX};
     lease->since = leases->now;
     leases->held++;
     leases->digest += lease_hash(lease);
@@ -198,11 +208,21 @@ static void lease_extend(struct oracle_machine *machine, struct oracle_lease *le
     lease_stay(&machine->leases, lease);
 }
 
+/* Also of one that is sent: an end that no renewal beats is another message. */
 static void lease_end(struct oracle_leases *leases, struct oracle_lease *lease)
 {
-    lease_stay(leases, lease); /* an end that no renewal beats is another message */
-    lease->ending = true;
-    TAILQ_INSERT_TAIL(&leases->ending[lease->locks], lease, link);
+    lease_enlist(leases, lease, &leases->ending[lease->locks]);
+}
+
+/* [isolation.md, I11] No id is ordered twice, and that of an end is made of the renewal count. */
+static void lease_rename_end(struct oracle_leases *leases, struct oracle_lease *lease,
+                             uint64_t vetoed_renewals)
+{
+    if (lease->held && lease->renewals == vetoed_renewals) {
+        leases->digest -= lease_hash(lease);
+        lease->renewals = vetoed_renewals + 1;
+        leases->digest += lease_hash(lease);
+    }
 }
 
 enum wire_verdict oracle_lease_vote(struct oracle_machine *machine)
@@ -241,7 +261,7 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
             lease = lease_new(leases, machine->context.timestamp, machine->context.id.session,
                               machine->command.op, machine->body);
         }
-        lease_hold(machine, lease);
+        lease_hold(machine, lease, &machine->command);
         lease_extend(machine, lease, &machine->command);
         if (lease->withdrawn) {
             lease_end(leases, lease);
@@ -249,8 +269,11 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
         return;
     }
     struct oracle_lease *lease = lease_find(leases, machine->command.token);
-    if (lease != NULL && verdict == WIRE_VERDICT_STALE) {
-        if (lease->ending) {
+    if (lease != NULL && verdict == WIRE_VERDICT_DEFERRED) {
+        lease_rename_end(leases, lease, (uint64_t)machine->command.number);
+    }
+    if (lease != NULL && (verdict == WIRE_VERDICT_STALE || verdict == WIRE_VERDICT_DEFERRED)) {
+        if (lease->ending != NULL) {
             lease_end(leases, lease); /* once more, to the new groups, too [B9] */
         }
     } else if (lease != NULL && verdict != WIRE_VERDICT_LOCKED) {
@@ -264,7 +287,7 @@ static void withdraw(struct oracle_leases *leases, kv_session_id client, uint64_
     for (struct oracle_lease *lease = leases->by_token; lease != NULL; lease = lease->hh.next) {
         if (lease->sequence == sequence && kv_session_compare(lease->session, client) == 0) {
             lease->withdrawn = true;
-            if (lease->held && !lease->ending) {
+            if (lease->held && lease->ending == NULL) {
                 lease_end(leases, lease);
             }
         }
@@ -295,7 +318,7 @@ void oracle_lease_alone(struct oracle_machine *machine, struct wire_answer *ret)
     if (command->op == WIRE_OP_TICK) {
         leases->now += (uint64_t)command->number;
         for (lease = leases->by_token; lease != NULL; lease = lease->hh.next) {
-            if (lease->held && !lease->ending && is_armed(lease, command->token)) {
+            if (lease->held && lease->ending == NULL && is_armed(lease, command->token)) {
                 pass_time(leases, lease, (uint64_t)command->number);
             }
         }
@@ -330,15 +353,32 @@ static void send_ends(struct oracle_machine *machine, bool locks)
     struct oracle_lease_list *ending = &leases->ending[locks];
     struct oracle_lease *lease;
     while (leases->sent_count[locks] < ORACLE_ENDS_MAX && (lease = TAILQ_FIRST(ending)) != NULL) {
-        TAILQ_REMOVE(ending, lease, link);
+        if ((lease->groups.bits & leases->silent.bits) != 0) {
+            lease_enlist(leases, lease, &leases->postponed);
+            continue;
+        }
+        lease_enlist(leases, lease, &leases->sent);
         lease->number = ++machine->pins.dispatched;
-        TAILQ_INSERT_TAIL(&leases->sent, lease, link);
         leases->sent_count[locks]++;
     }
 }
 
-void oracle_leases_send(struct oracle_machine *machine)
+/* Sending an end again is harmless: the engine and the order know its id. */
+static void reconsider(struct oracle_leases *leases, struct oracle_lease_list *list)
 {
+    while (!TAILQ_EMPTY(list)) {
+        lease_end(leases, TAILQ_FIRST(list));
+    }
+}
+
+void oracle_leases_send(struct oracle_machine *machine, kv_group_set silent)
+{
+    struct oracle_leases *leases = &machine->leases;
+    if (silent.bits != leases->silent.bits) {
+        leases->silent = silent;
+        reconsider(leases, &leases->sent);
+        reconsider(leases, &leases->postponed);
+    }
     send_ends(machine, /* locks */ true);
     send_ends(machine, /* locks */ false);
 }
@@ -567,7 +607,7 @@ static bool lease_load(struct oracle_machine *machine, struct kv_le_reader *read
     struct oracle_lease *lease = lease_new(leases, token, session, machine->dispatch.op, asked);
     lease->renewals = renewals;
     lease->unlocked = unlocked == 1;
-    lease_hold(machine, lease);
+    lease_hold(machine, lease, &machine->dispatch);
     lease_extend(machine, lease, &machine->dispatch); /* longer than it was, never shorter */
     if (lease->unlocked) {
         lease_end(leases, lease);

@@ -30,7 +30,9 @@ struct oracle_session_key {
 /* A lock or a session, as the oracle knows it: what a client renews, and what ends when it does not. [locks.md]
  *
  *   WAITING -> HELD -> ENDING -> SENT -> gone    [oracle_leases.c: granted everywhere; its time is over; dispatched; revoked]
- *                 <----------------'              renewed before that */
+ *                 <----------------'              renewed before that
+ *
+ * While one of its groups is silent, an ENDING or SENT lease is postponed instead. */
 struct oracle_lease {
     struct oracle_session_key key; /* the token */
     kv_session_id session;         /* whose client asked */
@@ -41,12 +43,13 @@ struct oracle_lease {
     uint64_t renewals;
     uint64_t since; /* ordered time, as this member has executed it: of the last change of `held` */
     uint64_t left;  /* us that it lasts; as this member has executed it, so no part of the state */
-    kv_timestamp armed;     /* TICKs that began to measure before this was delivered do not count */
-    bool locks;             /* else it is a session's */
-    bool ending;            /* it is in `ending`, or, with a number, in `sent` */
-    uint64_t number;        /* of the REVOKE or SESSION_END */
-    struct kv_buffer asked; /* the LOCK, with owners, or the SESSION_BEGIN */
-    struct kv_buffer body;  /* of the REVOKE or SESSION_END */
+    kv_timestamp armed;  /* TICKs that began to measure before this was delivered do not count */
+    bool locks;          /* else it is a session's */
+    kv_group_set groups; /* of a lock: where its REVOKE goes */
+    struct oracle_lease_list *ending; /* the list that it is in; NULL: its end is not wanted */
+    uint64_t number;                  /* of the REVOKE or SESSION_END */
+    struct kv_buffer asked;           /* the LOCK, with owners, or the SESSION_BEGIN */
+    struct kv_buffer body;            /* of the REVOKE or SESSION_END */
     TAILQ_ENTRY(oracle_lease) link;
     UT_hash_handle hh;
 };
@@ -55,7 +58,9 @@ TAILQ_HEAD(oracle_lease_list, oracle_lease);
 struct oracle_leases {
     struct oracle_lease *by_token; /* uthash */
     struct oracle_lease_list ending[2],
-        sent; /* of sessions, and of locks; `sent` by ascending number */
+        sent;                           /* of sessions, and of locks; `sent` by ascending number */
+    struct oracle_lease_list postponed; /* ends that need one of the groups in `silent` */
+    kv_group_set silent;
     uint32_t held, sent_count[2];
     uint64_t now;                           /* ordered time, us: all TICKs together */
     kv_timestamp seen;                      /* the largest timestamp that was opened here */
@@ -87,8 +92,9 @@ void oracle_lease_execute(struct oracle_machine *machine, enum wire_verdict verd
 /* UNLOCK, KEEPALIVE or TICK. */
 void oracle_lease_alone(struct oracle_machine *machine, struct wire_answer *ret);
 
-/* Leases whose end is wanted get the numbers of their messages, as far as there is room. */
-void oracle_leases_send(struct oracle_machine *machine);
+/* Leases whose end is wanted get the numbers of their messages, as far as there is room.
+ * Those that need a silent group take no room until it answers again [isolation.md, I11]. */
+void oracle_leases_send(struct oracle_machine *machine, kv_group_set silent);
 
 /* The REVOKE or SESSION_END with the lowest number between the two. */
 bool oracle_lease_next(struct oracle_machine *machine, uint64_t after, uint64_t before,

@@ -153,8 +153,8 @@ static enum machine_outcome oracle_machine_execute(void *state, const struct mac
         return MACHINE_DONE;
     }
     if (machine->command.op == WIRE_OP_SESSION_CLOSE && count > 0 &&
-        votes[0].verdict == WIRE_VERDICT_STALE) {
-        ret->verdict = WIRE_VERDICT_STALE;
+        (votes[0].verdict == WIRE_VERDICT_STALE || votes[0].verdict == WIRE_VERDICT_DEFERRED)) {
+        ret->verdict = votes[0].verdict;
         return MACHINE_DONE;
     }
     if (machine->command.op == WIRE_OP_SESSION_CLOSE) {
@@ -192,7 +192,7 @@ static bool oracle_machine_read(void *state, struct wire_answer *ret)
 static bool oracle_machine_dispatch(void *state, const struct machine_moment *now, uint64_t after,
                                     struct machine_dispatch *ret)
 {
-    (void)now; /* its leases have their own reckoning [T7] */
+    oracle_leases_send(state, now->silent); /* they have their own reckoning of time [T7] */
     return oracle_next_dispatch(state, after, ret);
 }
 

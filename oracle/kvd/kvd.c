@@ -257,6 +257,8 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .segment_bytes = options->segment_bytes,
         .reserve_bytes = options->reserve_bytes,
         .oracle_first = true, /* docs/decisions/0006-oracle-first.md */
+        .isolation = options->isolation,
+        .patience_us = options->patience_us,
         .level_max = kvd_options_level_max(),
         .config_path = options->config_path,
         .joins = options->joins,

@@ -108,6 +108,20 @@ static void set_security(struct kvd_options *options, const struct row *row, con
     }
 }
 
+static void set_isolation(struct kvd_options *options, const struct row *row, const char *value)
+{
+    (void)row;
+    if (strcmp(value, "auto") == 0) {
+        options->isolation = NODE_ISOLATION_AUTO;
+    } else if (strcmp(value, "on") == 0) {
+        options->isolation = NODE_ISOLATION_ON;
+    } else if (strcmp(value, "off") == 0) {
+        options->isolation = NODE_ISOLATION_OFF;
+    } else {
+        usage_error("--isolation takes auto, on or off, not '%s'", value);
+    }
+}
+
 static void set_log_format(struct kvd_options *options, const struct row *row, const char *value)
 {
     (void)options, (void)row;
@@ -174,6 +188,10 @@ static const struct row table[] = {
     {"workers", "N|auto", "threads for long commands (auto); see 'kvctl workers'", BY(set_workers)},
     {"keep-leaders", NULL, "do not move leaders to balance them over the nodes",
      FLAG(keeps_leaders)},
+    {"isolation", "WORD", "auto (default), on or off: keep a failed group from stalling others",
+     BY(set_isolation)},
+    {"isolation-ms", "N", "reject a command if one of its groups is silent for N ms (250)",
+     NUMBER(patience_us, 60000, 1000)},
     {"clock", "N", "with restore: start timestamps after N (Unix us); equal on all nodes",
      NUMBER(restore_clock, RESTORE_CLOCK_MAX, 1)},
     {"transport", "NAME", "direct (default) or zeromq; or $KV_TRANSPORT (docs/links.md)",
@@ -212,9 +230,9 @@ static const struct row table[] = {
 static const struct {
     const char *word, *means;
 } abbreviations[] = {
-    {"lo", "log-mib-max"}, {"log", "log-mib-max"}, {"log-", "log-mib-max"},
-    {"p", "partitions"},   {"t", "trace"},         {"tr", "trace"},
-    {"tra", "trace"},      {"se", "segment-mib"},  {"w", "workers"},
+    {"lo", "log-mib-max"}, {"log", "log-mib-max"}, {"log-", "log-mib-max"}, {"p", "partitions"},
+    {"t", "trace"},        {"tr", "trace"},        {"tra", "trace"},        {"se", "segment-mib"},
+    {"w", "workers"},      {"i", "identity"},
 };
 #define ABBREVIATIONS (sizeof abbreviations / sizeof abbreviations[0])
 
@@ -321,7 +339,7 @@ void kvd_options_read(int argc, char **argv, struct kvd_options *ret)
     struct option names[ROWS + ABBREVIATIONS + 1] = {{0}};
     char **words = all_words(argc, argv, &argc);
     int code = 0;
-    *ret = (struct kvd_options){0};
+    *ret = (struct kvd_options){.isolation = NODE_ISOLATION_AUTO};
     make_getopt_table(names);
     while ((code = getopt_long(argc, words, "", names, NULL)) != -1) {
         if (code < OPTION_BASE) {

@@ -19,13 +19,14 @@ struct kvd_options {
     uint64_t node, partitions;
     enum net_transport transport;
     enum node_security security;
+    enum node_isolation isolation;
     struct monitor_settings monitor;
     struct calls_host_settings calls;
     bool dev, unsafe_no_sync, keeps_leaders, workers_fixed, never_pauses;
     uint32_t workers;
     uint64_t log_bytes_max, memory_bytes, state_bytes, checkpoint_bytes, segment_bytes,
         reserve_bytes;
-    uint64_t checkpoint_us, scrub_us, pause_us;
+    uint64_t checkpoint_us, scrub_us, pause_us, patience_us;
 };
 
 /* Read $KVD_OPTIONS, then argv. Exits after --help, --version and --failpoints, and with

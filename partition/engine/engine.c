@@ -86,6 +86,9 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     case ENGINE_EVENT_DELIVER:
         engine_on_deliver(engine, event);
         break;
+    case ENGINE_EVENT_RESOLVED:
+        engine_on_resolved(engine, event);
+        break;
     case ENGINE_EVENT_REMOTE:
         engine_on_remote(engine, event->entry);
         break;
@@ -114,7 +117,7 @@ void engine_step(struct engine *engine, const struct engine_event *event,
         engine_batches_go_on(engine, event);
     }
     if (!event->paused || kv_group_equal(engine->group, KV_GROUP_ORACLE)) { /* it ends locks */
-        engine_maybe_dispatch(engine);
+        engine_maybe_dispatch(engine, event->silent);
     } else {
         engine->dispatched = 0;
         engine->dispatch_at = KV_INSTANT_NEVER;

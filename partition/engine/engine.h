@@ -39,13 +39,14 @@
  *             E9 A message whose computation is out holds all its places until the result is applied.
  *             E10 The places of a lock that is held are granted, so nobody else has a turn on what it holds alone.
  *             E11 A command with a token has its turn only inside of that lock, while it is held; one at a time.
+ *             E12 A vetoed message awaits no vote, and its own leaves only with the final timestamp.
  *             Asserted in engine_check.c, engine_lock.c, engine_queue.c and engine_run.c.
  * Ownership.  Inputs are borrowed until the call returns (entries may be kept by reference); effects until the next step or
  *             engine_load. */
 #ifndef KV_ENGINE_ENGINE_H
 #define KV_ENGINE_ENGINE_H
 
-#include "multicast/wire/message.h"
+#include "partition/engine/engine_event.h"
 #include "partition/engine/machine.h"
 
 struct engine;
@@ -65,41 +66,11 @@ struct engine;
 /* Computations that may be out at a time: enough to keep many workers busy for the time of a turn. Those behind them wait. */
 #define ENGINE_JOBS_MAX 1024
 
-enum engine_event_kind {
-    ENGINE_EVENT_DELIVER, /* `entry`, `timestamp`: the next message of the delivered sequence */
-    ENGINE_EVENT_REMOTE,  /* `entry`: an entry with votes is committed */
-    ENGINE_EVENT_MESSAGE, /* `message`: of another group's engine; or a DONE or FORGET that tells of settled votes */
-    ENGINE_EVENT_FORECAST, /* `entry`, `timestamp`: the next delivery, if that is its final timestamp */
-    ENGINE_EVENT_READ, /* `token`, `body`: a linearizable read; all that it must see is delivered */
-    ENGINE_EVENT_WORKED, /* `token`, `job`: its work has been done; results come in any order */
-    ENGINE_EVENT_BATCH,  /* `job`: a batch has come back */
-    ENGINE_EVENT_TICK    /* time has passed, or the member's role may have changed */
-};
-
-struct engine_event {
-    enum engine_event_kind kind;
-    kv_instant now;
-    bool leads; /* this member leads its group; for every kind */
-    uint32_t
-        jobs_max; /* computations that may be out, for every kind; 0: they are done inside of the step. May change at any time */
-    bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
-    bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
-    const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
-    const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
-    struct wire_entry *entry;
-    kv_timestamp timestamp; /* DELIVER: final */
-    uint64_t
-        position; /* DELIVER: in the group's delivered sequence; 0: nobody will watch. READ: of the last delivery */
-    const struct wire_message *message;
-    uint64_t token; /* WORKED: the job's number */
-    kv_slice body;
-    void *job;
-};
-
 /* The answer of an executed (or refused) message. */
 struct engine_reply {
     kv_message_id id;       /* as the client knows it */
     kv_timestamp timestamp; /* final timestamp of the message */
+    kv_timestamp serial;    /* rises with each delivery; mostly `timestamp` [isolation.md, I16] */
     kv_index index;         /* of its entry in the group's log */
     bool complete;          /* this is the answer to the client; else another group has it */
     kv_slice answer;        /* encoded wire_answer */
@@ -211,7 +182,7 @@ bool engine_fits(struct engine *engine, kv_slice body, kv_message_id id, kv_grou
  */
 kv_slice engine_read(struct engine *engine, kv_slice bytes);
 
-/* Final timestamp of the last message that it was given: what such a read has seen, but for those that wait. */
+/* It was given every message up to this timestamp, and later ones only if they have passed. */
 kv_timestamp engine_cursor(const struct engine *engine);
 
 /* Changes of keys by their index, behind everything that was delivered before them has executed: `last` and `first` of *watch are filled in.

@@ -108,9 +108,15 @@ static void answer_calls(struct engine *engine)
     while (engine->machine.ops->calls->answered(engine->machine.state, &reply.id, &reply.timestamp,
                                                 &engine->answer)) {
         struct engine_session *session = engine_session_find(&engine->sessions, reply.id.session);
-        const struct engine_record *record =
+        struct engine_record *record =
             session == NULL ? NULL : engine_record_find(session, reply.id.sequence);
         reply.index = record == NULL ? (kv_index){0} : record->index;
+        /* [isolation.md, I16] The machine keeps only a call's timestamp. If that is not its serial,
+         * its answer cannot age all earlier ones, so it must not take their room. */
+        reply.serial = reply.timestamp;
+        if (record != NULL && kv_timestamp_compare(record->serial, record->timestamp) != 0) {
+            engine_record_give_up(&engine->sessions, session, record);
+        }
         engine_answer_encode(engine);
         engine_answer(engine, session, &reply, engine->answer.verdict);
     }

@@ -18,7 +18,7 @@ static uint64_t engine_check_records(const struct engine_session *session)
         KV_ASSERT(record->sequence > session->floor); /* E3 */
         KV_ASSERT(record->sequence <= records->highest);
         KV_ASSERT(engine_record_find(session, record->sequence) == record);
-        KV_ASSERT(kv_timestamp_compare(record->timestamp, session->last) <= 0);
+        KV_ASSERT(kv_timestamp_compare(record->serial, session->last) <= 0);
         KV_ASSERT(record->size <= KV_BODY_BYTES_MAX);
         KV_ASSERT(!record->running || (record->hash == 0 && record->size == 0));
         if (record->size > ENGINE_RECORD_FREE_BYTES) {
@@ -51,7 +51,7 @@ static void engine_check_sessions(const struct engine *engine)
         large_bytes += session->records.large_bytes;
         count++;
     }
-    KV_ASSERT(kv_timestamp_compare(last, engine->cursor) <= 0);
+    KV_ASSERT(kv_timestamp_compare(last, engine->serial) <= 0);
     KV_ASSERT(digest == sessions->digest && large_bytes == sessions->large_bytes);
     KV_ASSERT(count == sessions->count && count == HASH_COUNT(sessions->by_id));
     KV_ASSERT(count <= sessions->max); /* E5 */
@@ -73,6 +73,7 @@ static void engine_check_waiting(const struct engine *engine, const struct engin
         complete = complete && run->signals[i].present;
     }
     KV_ASSERT(run->signal_count == (uint32_t)kv_group_set_count(run->awaits));
+    KV_ASSERT(run->veto.phase == ENGINE_VETO_NONE || run->signal_count == 0); /* E12 */
     for (uint32_t i = 0; i < run->owed_count; i++) {
         const bool told = kv_group_set_has(run->tells, run->owed[i].group);
         KV_ASSERT(run->owed[i].ready == (told && run->state != ENGINE_RUN_QUEUED)); /* E7 */

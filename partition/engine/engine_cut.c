@@ -87,6 +87,7 @@ static void engine_forget_clients(struct engine *engine, kv_timestamp anew)
     engine->sessions.floor.registered = anew;
     engine->machine.ops->renew(engine->machine.state);
     engine->cursor = anew;
+    engine->serial = anew;
     engine->level.epoch = (kv_epoch){0};
 }
 

@@ -37,8 +37,7 @@ static void engine_refuse(struct engine *engine, enum wire_verdict verdict,
 /* The session of a delivered message with its floor raised; NULL if it is neither known nor may be
  * created. */
 static struct engine_session *engine_deliver_session(struct engine *engine,
-                                                     const struct wire_entry *entry,
-                                                     kv_timestamp timestamp)
+                                                     const struct wire_entry *entry)
 {
     struct engine_sessions *sessions = &engine->sessions;
     if (kv_session_is_none(entry->id.session) || kv_message_id_is_own(entry->id)) {
@@ -51,15 +50,16 @@ static struct engine_session *engine_deliver_session(struct engine *engine,
         }
         session = engine_session_add(sessions, entry->id.session);
     }
-    engine_session_touch(sessions, session, entry->floor, timestamp);
+    engine_session_touch(sessions, session, entry->floor, engine->serial);
     return session;
 }
 
 /* A message that has to wait: for others in its queues, or for the votes of other groups. */
-static void engine_deliver_run(struct engine *engine, struct wire_entry *entry,
+static void engine_deliver_run(struct engine *engine, const struct engine_event *event,
                                const struct engine_reply *reply, enum wire_verdict refusal,
                                bool has_session, bool known)
 {
+    struct wire_entry *entry = event->entry;
     struct engine_run *run = engine_run_find(engine, entry->id);
     if (run != NULL && run->state != ENGINE_RUN_EXPECTED) {
         return; /* the same message twice, and the first one speaks for it */
@@ -76,11 +76,13 @@ static void engine_deliver_run(struct engine *engine, struct wire_entry *entry,
     run->entry = wire_entry_keep(entry);
     run->body = wire_entry_body(entry);
     run->timestamp = reply->timestamp;
+    run->serial = reply->serial;
     run->index = reply->index;
     run->position = engine->delivered;
     run->time_us = engine->clock.now_us;
     run->destinations = entry->destinations;
-    run->refusal = refusal;
+    run->refusal = event->vetoed && refusal == WIRE_VERDICT_OK ? WIRE_VERDICT_DEFERRED : refusal;
+    run->veto.phase = event->vetoed ? ENGINE_VETO_WITHHELD : ENGINE_VETO_NONE;
     run->has_session = has_session;
     run->known = known;
     run->awaits = engine->footprint.awaits;
@@ -110,11 +112,11 @@ static void engine_deliver_now(struct engine *engine, struct engine_session *ses
     }
 }
 
-static void engine_deliver_opened(struct engine *engine, struct wire_entry *entry,
+static void engine_deliver_opened(struct engine *engine, const struct engine_event *event,
                                   struct engine_session *session, struct engine_reply *reply,
                                   enum wire_verdict refusal, bool known)
 {
-    const bool alone = kv_group_set_count(entry->destinations) <= 1;
+    const bool alone = kv_group_set_count(event->entry->destinations) <= 1;
     const struct machine_calls *calls = engine->footprint.calls;
     if (alone && refusal != WIRE_VERDICT_OK) {
         engine_refuse(engine, refusal, reply);
@@ -131,7 +133,7 @@ static void engine_deliver_opened(struct engine *engine, struct wire_entry *entr
             engine_record_begin(&engine->sessions, session, reply);
         }
         const bool cuts = engine->footprint.cuts && refusal == WIRE_VERDICT_OK;
-        engine_deliver_run(engine, entry, reply, refusal,
+        engine_deliver_run(engine, event, reply, refusal,
                            session != NULL && refusal == WIRE_VERDICT_OK, known);
         if (cuts) {
             engine_cut_begin(engine, reply->timestamp);
@@ -202,14 +204,23 @@ static void engine_deliver_level(struct engine *engine, kv_slice body)
     }
 }
 
-static void engine_deliver_elastic(struct engine *engine, kv_message_id id)
+/* [elastic.md, B8] Whether a BIRTH shuts out the clients that are older than it. An earlier one may
+ * have been vetoed. Older logs must keep their meaning, and a group that has clients is born. */
+static bool engine_birth_counts(const struct engine *engine, const struct wire_entry *entry)
+{
+    const bool vetoes =
+        engine->level.number >= WIRE_LEVEL_OFFERS || entry->kind == WIRE_ENTRY_OFFER;
+    return kv_session_is_none(engine->sessions.floor) || (vetoes && engine->sessions.count == 0);
+}
+
+static void engine_deliver_elastic(struct engine *engine, const struct engine_event *event)
 {
     const struct machine_elastic *elastic = &engine->footprint.elastic;
-    if (elastic->bears && kv_session_is_none(engine->sessions.floor)) {
-        engine->sessions.floor.registered = engine->cursor;
+    if (elastic->bears && engine_birth_counts(engine, event->entry)) {
+        engine->sessions.floor.registered = event->timestamp;
     }
     if (elastic->receipt.value != 0 && engine->leads) {
-        engine_send_ack(engine, id, elastic->receipt, KV_NODE_NONE);
+        engine_send_ack(engine, event->entry->id, elastic->receipt, KV_NODE_NONE);
     }
 }
 
@@ -225,14 +236,24 @@ static void engine_deliver_make_way(struct engine *engine, kv_message_id id)
     }
 }
 
-void engine_on_deliver(struct engine *engine, const struct engine_event *event)
+/* [isolation.md, I16] A message that others have passed gets the next value after theirs. No real
+ * timestamp has such a group, so the next message that is not passed gets its own timestamp again. */
+static kv_timestamp engine_next_serial(kv_timestamp serial, kv_timestamp timestamp)
+{
+    if (kv_timestamp_compare(timestamp, serial) > 0) {
+        return timestamp;
+    }
+    if (serial.group.value == UINT16_MAX) {
+        return (kv_timestamp){{serial.clock.value + 1}, {0}};
+    }
+    serial.group.value++;
+    return serial;
+}
+
+static void engine_deliver(struct engine *engine, const struct engine_event *event)
 {
     struct wire_entry *entry = event->entry;
     const kv_timestamp timestamp = event->timestamp;
-    KV_ASSERT(kv_timestamp_compare(timestamp, engine->cursor) > 0);
-    engine_deliver_make_way(engine, entry->id);
-    engine->cursor = timestamp;
-    engine_deliver_count(engine, event->position);
     if (wire_is_level_id(entry->id)) {
         engine_deliver_level(engine, wire_entry_body(entry));
         return;
@@ -241,8 +262,9 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
         engine_release_deliver(engine, wire_entry_body(entry));
         return;
     }
-    struct engine_reply reply = {.id = entry->id, .timestamp = timestamp, .index = entry->index};
-    struct engine_session *session = engine_deliver_session(engine, entry, timestamp);
+    struct engine_reply reply = {
+        .id = entry->id, .timestamp = timestamp, .serial = engine->serial, .index = entry->index};
+    struct engine_session *session = engine_deliver_session(engine, entry);
     struct engine_record *record;
     bool known;
     const enum wire_verdict refusal = engine_deliver_judge(engine, session, entry, &known, &record);
@@ -263,17 +285,20 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
                                             .time_us = engine->clock.now_us};
     if (engine_open(engine, wire_entry_body(entry), &context)) {
         const kv_session_id ends = engine->footprint.ends;
-        engine_deliver_elastic(engine, entry->id);
+        if (event->vetoed) {
+            engine_veto_footprint(engine);
+        }
+        engine_deliver_elastic(engine, event);
         if (engine->footprint.closes) {
             engine_release_announce(engine, event->directory, entry->id.session);
         }
         if (engine->footprint.passes_us > 0) {
             engine_deliver_time(engine, timestamp);
         }
-        engine_deliver_opened(engine, entry, session, &reply, refusal, known);
+        engine_deliver_opened(engine, event, session, &reply, refusal, known);
         /* Refused or not: it is heard of. A client is older than its end; another id would be one of somebody to come. */
         if (!kv_session_is_none(ends) && kv_timestamp_compare(ends.registered, timestamp) < 0) {
-            engine_session_end(&engine->sessions, ends, timestamp);
+            engine_session_end(&engine->sessions, ends, engine->serial);
         }
         return;
     }
@@ -285,6 +310,20 @@ void engine_on_deliver(struct engine *engine, const struct engine_event *event)
     engine_answer_verdict(engine, WIRE_VERDICT_UNSUPPORTED);
     reply.complete = true;
     engine_answer(engine, session, &reply, WIRE_VERDICT_UNSUPPORTED);
+}
+
+void engine_on_deliver(struct engine *engine, const struct engine_event *event)
+{
+    KV_ASSERT(kv_timestamp_compare(event->timestamp, engine->cursor) > 0);
+    engine_deliver_make_way(engine, event->entry->id);
+    const bool has_cursor = kv_timestamp_compare(event->cursor, (kv_timestamp){0}) != 0;
+    engine->cursor = has_cursor ? event->cursor : event->timestamp;
+    engine->serial = engine_next_serial(engine->serial, event->timestamp);
+    engine_deliver_count(engine, event->position);
+    engine_deliver(engine, event);
+    if (engine->expected_count > 0) {
+        engine_expected_prune(engine);
+    }
 }
 
 static inline enum engine_admission admit(const struct engine *engine, kv_message_id id,

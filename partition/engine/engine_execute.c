@@ -38,6 +38,7 @@ bool engine_open(struct engine *engine, kv_slice body, const struct machine_cont
     struct machine_context told = *context;
     told.level = engine->level.number;
     told.arrived = engine->cursor;
+    told.latest = engine->serial;
     engine->footprint.elastic = (struct machine_elastic){0};
     engine->footprint.calls = NULL;
     engine->footprint.closes = false;

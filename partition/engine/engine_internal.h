@@ -24,6 +24,7 @@
 #include "partition/engine/engine_queue.h"
 #include "partition/engine/engine_release.h"
 #include "partition/engine/engine_session.h"
+#include "partition/engine/engine_veto.h"
 
 /* Messages known only by votes that are not in the log: beyond it new ones are dropped, and come again. */
 #define ENGINE_EXPECTED_MAX 16384
@@ -78,6 +79,8 @@ struct engine_run {
     kv_slice body;            /* of the entry, or of the read (owned) */
     struct wire_entry *entry; /* a reference, until executed; NULL: EXPECTED, FINISHED, local */
     kv_timestamp timestamp;   /* final; of a read: the cursor at which it came */
+    kv_timestamp serial;      /* of its delivery */
+    struct engine_veto veto;
     kv_index index;
     kv_group_set destinations;
     kv_group_set awaits, tells, reports;
@@ -133,7 +136,8 @@ struct engine {
     uint64_t steps; /* counted */
     struct machine machine;
     struct engine_sessions sessions;
-    kv_timestamp cursor; /* final timestamp of the last delivery */
+    kv_timestamp cursor; /* everything up to it is delivered; replicas may differ in it */
+    kv_timestamp serial; /* of the last delivery: no delivered timestamp is above it */
     struct engine_clock clock;
     struct wire_level level;
     uint64_t
@@ -286,12 +290,11 @@ void engine_on_tick(struct engine *engine);
 void engine_on_role(struct engine *engine, bool leads);
 
 /* Have what the machine wants to have run ordered; and what a leader has measured of time. */
-void engine_maybe_dispatch(struct engine *engine);
+void engine_maybe_dispatch(struct engine *engine, kv_group_set silent);
 void engine_maybe_time(struct engine *engine);
 
-/* ---- engine_load.c ---- */
-
-/* Back to an engine that has delivered nothing, but for parked reads; the machine is emptied too. */
+/* engine_load.c: back to an engine that has delivered nothing, but for parked reads. It also
+ * empties the machine. */
 void engine_clear(struct engine *engine);
 
 #endif

@@ -38,6 +38,7 @@ void engine_clear(struct engine *engine)
     KV_ASSERT(engine->queues == NULL && engine->run_count == 0 && TAILQ_EMPTY(&engine->ready));
     engine_sessions_clear(&engine->sessions);
     engine->cursor = (kv_timestamp){0};
+    engine->serial = (kv_timestamp){0};
     engine->clock = (struct engine_clock){0};
     engine->level = (struct wire_level){.number = WIRE_LEVEL_FIRST};
     engine->delivered = 0;
@@ -75,6 +76,18 @@ static kv_slice engine_load_bytes(struct kv_le_reader *reader)
     return kv_slice_of(kv_le_read_bytes(reader, size), size);
 }
 
+/* The serial of a record or run, which follows its timestamp only if it is another. */
+static kv_timestamp engine_load_serial(struct kv_le_reader *reader, uint8_t flags,
+                                       kv_timestamp timestamp)
+{
+    if ((flags & ENGINE_SAVED_PASSED) == 0) {
+        return timestamp;
+    }
+    const kv_timestamp serial = kv_le_read_timestamp(reader);
+    reader->failed = reader->failed || kv_timestamp_compare(serial, timestamp) <= 0;
+    return serial;
+}
+
 /* ---- Sessions ---- */
 
 /* Records come by ascending sequence: `above` is the one before, or the floor. */
@@ -85,16 +98,18 @@ static bool engine_load_record(struct engine *engine, struct engine_session *ses
     reply.id.sequence = kv_le_read_u64(reader);
     reply.id.attempt = kv_le_read_u32(reader);
     const uint8_t verdict = kv_le_read_u8(reader);
-    const uint8_t complete = kv_le_read_u8(reader);
+    const uint8_t flags = kv_le_read_u8(reader);
     reply.timestamp = kv_le_read_timestamp(reader);
+    reply.serial = engine_load_serial(reader, flags, reply.timestamp);
     reply.index.value = kv_le_read_u64(reader);
     const uint64_t newer = kv_le_read_u64(reader);
     reply.answer = engine_load_bytes(reader);
     const bool running = verdict == 0;
     if (reader->failed || (running ? reply.answer.size > 0 : !engine_load_is_verdict(verdict)) ||
-        complete > 1 || reply.answer.size > KV_BODY_BYTES_MAX || reply.id.sequence <= above ||
+        (flags & ~(ENGINE_SAVED_COMPLETE | ENGINE_SAVED_PASSED)) != 0 ||
+        reply.answer.size > KV_BODY_BYTES_MAX || reply.id.sequence <= above ||
         reply.id.sequence - session->floor > KV_SESSION_OUTSTANDING_MAX ||
-        kv_timestamp_compare(reply.timestamp, session->last) > 0) {
+        kv_timestamp_compare(reply.serial, session->last) > 0) {
         return false;
     }
     if (reply.answer.size > ENGINE_RECORD_FREE_BYTES &&
@@ -103,7 +118,7 @@ static bool engine_load_record(struct engine *engine, struct engine_session *ses
          session->records.large_bytes + reply.answer.size > KV_SESSION_RECORD_BYTES_MAX)) {
         return false;
     }
-    reply.complete = complete == 1;
+    reply.complete = (flags & ENGINE_SAVED_COMPLETE) != 0;
     engine_record_load(&engine->sessions, session, &reply, (enum wire_verdict)verdict, newer);
     return true;
 }
@@ -120,7 +135,7 @@ static bool engine_load_session(struct engine *engine, struct kv_le_reader *read
     const uint32_t records = kv_le_read_u32(reader);
     if (reader->failed || kv_session_is_none(id) || engine_session_find(sessions, id) != NULL ||
         kv_timestamp_compare(last, *before) < 0 || /* one may end another */
-        kv_timestamp_compare(last, engine->cursor) > 0 || records > KV_SESSION_OUTSTANDING_MAX) {
+        kv_timestamp_compare(last, engine->serial) > 0 || records > KV_SESSION_OUTSTANDING_MAX) {
         return false;
     }
     *before = last;
@@ -138,10 +153,19 @@ static bool engine_load_session(struct engine *engine, struct kv_le_reader *read
 
 static bool engine_load_sessions(struct engine *engine, uint32_t magic, struct kv_le_reader *reader)
 {
-    if (kv_le_read_u32(reader) != magic || kv_le_read_u16(reader) != engine->group.value) {
+    uint32_t found = kv_le_read_u32(reader);
+    const bool has_serial = found == ENGINE_SAVE_MAGIC_SERIAL;
+    if (has_serial) {
+        engine->serial = kv_le_read_timestamp(reader);
+        found = kv_le_read_u32(reader);
+    }
+    if (found != magic || kv_le_read_u16(reader) != engine->group.value) {
         return false;
     }
     engine->cursor = kv_le_read_timestamp(reader);
+    if (!has_serial) {
+        engine->serial = engine->cursor;
+    }
     engine->clock.now_us = kv_le_read_u64(reader);
     engine->clock.last = kv_le_read_timestamp(reader);
     engine->clock.before_last = kv_le_read_timestamp(reader);
@@ -237,6 +261,9 @@ static bool engine_load_waiting(struct engine *engine, struct engine_run *run, k
     if (!engine_open(engine, run->body, &context)) {
         return false;
     }
+    if (run->veto.phase != ENGINE_VETO_NONE) {
+        engine_veto_footprint(engine);
+    }
     run->awaits = engine->footprint.awaits;
     run->tells = engine->footprint.tells;
     run->reports = engine->footprint.reports;
@@ -321,6 +348,15 @@ static bool engine_load_settle(struct engine *engine, struct engine_run *run,
     return false;
 }
 
+static struct engine_veto engine_load_veto(struct kv_le_reader *reader, uint8_t flags)
+{
+    if ((flags & ENGINE_SAVED_RESOLVED) != 0) {
+        return (struct engine_veto){ENGINE_VETO_RESOLVED, kv_le_read_timestamp(reader)};
+    }
+    const bool vetoed = (flags & ENGINE_SAVED_VETOED) != 0;
+    return (struct engine_veto){.phase = vetoed ? ENGINE_VETO_WITHHELD : ENGINE_VETO_NONE};
+}
+
 static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
 {
     const uint8_t state = kv_le_read_u8(reader);
@@ -328,6 +364,8 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     const uint8_t verdict = kv_le_read_u8(reader);
     const uint8_t flags = kv_le_read_u8(reader);
     const kv_timestamp timestamp = kv_le_read_timestamp(reader);
+    const kv_timestamp serial = engine_load_serial(reader, flags, timestamp);
+    const struct engine_veto veto = engine_load_veto(reader, flags);
     const uint64_t index = kv_le_read_u64(reader);
     const uint64_t time_us = kv_le_read_u64(reader);
     kv_message_id id;
@@ -340,6 +378,7 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     if (reader->failed || (state > ENGINE_RUN_FINISHED && state != ENGINE_RUN_HELD) ||
         !engine_load_is_verdict(refusal) || !engine_load_is_verdict(verdict) ||
         flags > ENGINE_SAVED_RUN_FLAGS || id.session.registered.group.value >= KV_GROUPS_MAX ||
+        (veto.phase != ENGINE_VETO_NONE && refusal == WIRE_VERDICT_OK) ||
         engine_run_find(engine, id) != NULL || no.size > KV_BODY_BYTES_MAX) {
         return false;
     }
@@ -351,6 +390,8 @@ static bool engine_load_run(struct engine *engine, struct kv_le_reader *reader)
     run->yields = (flags & ENGINE_SAVED_YIELDS) != 0;
     run->answers = (flags & ENGINE_SAVED_ANSWERS) != 0;
     run->timestamp = timestamp;
+    run->serial = serial;
+    run->veto = veto;
     run->index.value = index;
     run->time_us = time_us;
     run->destinations.bits = destinations;

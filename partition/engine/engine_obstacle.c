@@ -81,3 +81,33 @@ void engine_obstacle_review(struct engine *engine, const struct wire_directory *
         obstacle->kind = ENGINE_OBSTACLE_NONE;
     }
 }
+
+static bool lacks_vote(const struct engine_run *run, kv_group_set groups)
+{
+    bool lacks = false;
+    for (uint32_t i = 0; i < run->signal_count && run->state == ENGINE_RUN_GRANTED; i++) {
+        lacks =
+            lacks || (!run->signals[i].present && kv_group_set_has(groups, run->signals[i].group));
+    }
+    return lacks;
+}
+
+struct engine_waiters engine_waiters(const struct engine *engine, kv_group_set groups)
+{
+    struct engine_waiters waiters = {0};
+    const struct engine_run *run;
+    TAILQ_FOREACH(run, &engine->waiting, link)
+    {
+        if (!lacks_vote(run, groups)) {
+            continue;
+        }
+        if (waiters.count == 0) {
+            const kv_slice key =
+                run->place_count > 0 ? engine_place_key(run->places) : (kv_slice){0};
+            waiters.oldest = run->body;
+            waiters.key = key.size <= KV_KEY_BYTES_MAX ? key : (kv_slice){0};
+        }
+        waiters.count++;
+    }
+    return waiters;
+}

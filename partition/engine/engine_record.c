@@ -153,6 +153,7 @@ void engine_record_begin(struct engine_sessions *sessions, struct engine_session
         .sequence = reply->id.sequence,
         .attempt = reply->id.attempt,
         .timestamp = reply->timestamp,
+        .serial = reply->serial,
         .index = reply->index,
         .running = true,
     };
@@ -173,13 +174,19 @@ static void engine_record_age(struct engine_sessions *sessions, struct engine_se
     }
 }
 
+void engine_record_give_up(struct engine_sessions *sessions, struct engine_session *session,
+                           struct engine_record *record)
+{
+    engine_record_age(sessions, session, record, KV_SESSION_RECORD_BYTES_MAX);
+}
+
 void engine_record_trim(struct engine_sessions *sessions, struct engine_session *session,
                         kv_timestamp until)
 {
     for (uint32_t i = 0; i < session->records.capacity; i++) {
         struct engine_record *record = &session->records.slots[i];
-        if (record->sequence != 0 && kv_timestamp_compare(record->timestamp, until) <= 0) {
-            engine_record_age(sessions, session, record, KV_SESSION_RECORD_BYTES_MAX);
+        if (record->sequence != 0 && kv_timestamp_compare(record->serial, until) <= 0) {
+            engine_record_give_up(sessions, session, record);
         }
     }
 }
@@ -195,7 +202,7 @@ static void engine_record_compete(struct engine_sessions *sessions, struct engin
     for (uint32_t i = 0; i < records->capacity; i++) {
         struct engine_record *record = &records->slots[i];
         if (record->sequence != 0) {
-            const bool older = kv_timestamp_compare(record->timestamp, reply->timestamp) < 0;
+            const bool older = kv_timestamp_compare(record->serial, reply->serial) < 0;
             engine_record_age(sessions, session, record, older ? reply->answer.size : 0);
         }
     }

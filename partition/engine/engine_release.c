@@ -122,7 +122,7 @@ void engine_release_deliver(struct engine *engine, kv_slice body)
     kv_timestamp named;
     const uint8_t kind = decode(body, &named);
     if (kind == RELEASE_CLOSE && engine_session_find(sessions, (kv_session_id){named}) != NULL) {
-        engine_session_end(sessions, (kv_session_id){named}, engine->cursor);
+        engine_session_end(sessions, (kv_session_id){named}, engine->serial);
     } else if (kind == RELEASE_TRIM) {
         engine->releases.quiet_until = engine->now;
         TAILQ_FOREACH(session, &sessions->by_age, by_age)

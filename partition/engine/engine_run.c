@@ -227,6 +227,7 @@ void engine_run_finish(struct engine *engine, struct engine_run *run, const void
     if (outcome == MACHINE_DONE) {
         struct engine_reply reply = {.id = run->id,
                                      .timestamp = run->timestamp,
+                                     .serial = run->serial,
                                      .index = run->index,
                                      .complete = run->answers || verdict != WIRE_VERDICT_OK};
         struct engine_session *session =

@@ -2,16 +2,19 @@
 /* engine_save: the state as bytes, with or without the rows of the machine's stores.
  *
  *   above the first feature level: u32 magic "KVL1"  u16 level  u64 epoch
+ *   unless it is the cursor: u32 magic "KVS1"  u64+u16 serial
  *   u32 magic "KVE3", without rows "KVH3"  u16 group  u64+u16 cursor
  *   u64 ordered time  u64+u16 last TICK  u64+u16 the one before  u64+u16 session floor
  *   u32 sessions, then for each, oldest delivery first:
  *     u64+u16 id  u64 floor  u64+u16 last delivery
  *     u32 records, then for each by ascending sequence:
- *       u64 sequence  u32 attempt  u8 verdict (0: it runs)  u8 complete  u64+u16 timestamp  u64 index
- *       u64 bytes of newer answers  u32 size  answer
+ *       u64 sequence  u32 attempt  u8 verdict (0: it runs)  u8 flags  u64+u16 timestamp
+ *       if it was passed: u64+u16 serial
+ *       u64 index  u64 bytes of newer answers  u32 size  answer
  *   u32 runs, then for each, those that hold locks first, then those that wait, in the order of delivery:
- *     u8 state  u8 refusal  u8 verdict  u8 flags  u64+u16 timestamp  u64 index  u64 time
- *     u64+u16 session  u64 sequence  u32 attempt  u64 destinations  u32 size  entry  u32 size  own NO
+ *     u8 state  u8 refusal  u8 verdict  u8 flags  u64+u16 timestamp
+ *     if it was passed: u64+u16 serial;  if it was vetoed and is resolved: u64+u16 final timestamp
+ *     u64 index  u64 time  u64+u16 session  u64 sequence  u32 attempt  u64 destinations  u32 size  entry  u32 size  own NO
  *     u8 votes of others, each: u16 group  u8 flags  u8 verdict  u32 size  payload
  *     u8 votes for others, each: the same
  *   u64 digest of the state
@@ -29,11 +32,16 @@
 static void engine_save_record(const struct engine_record *record, struct kv_buffer *ret)
 {
     const kv_slice answer = record->running ? (kv_slice){0} : engine_record_answer(record);
+    const bool passed = kv_timestamp_compare(record->serial, record->timestamp) != 0;
     kv_le_write_u64(ret, record->sequence);
     kv_le_write_u32(ret, record->attempt);
     kv_le_write_u8(ret, record->running ? 0 : (uint8_t)record->verdict);
-    kv_le_write_u8(ret, record->complete ? 1 : 0);
+    kv_le_write_u8(ret, (uint8_t)((record->complete ? ENGINE_SAVED_COMPLETE : 0u) |
+                                  (passed ? ENGINE_SAVED_PASSED : 0u)));
     kv_le_write_timestamp(ret, record->timestamp);
+    if (passed) {
+        kv_le_write_timestamp(ret, record->serial);
+    }
     kv_le_write_u64(ret, record->index.value);
     kv_le_write_u64(ret, record->newer_bytes);
     kv_le_write_u32(ret, (uint32_t)answer.size);
@@ -87,6 +95,16 @@ static void engine_save_votes(const struct engine_run *run, struct kv_buffer *re
     }
 }
 
+static unsigned engine_run_flags(const struct engine_run *run)
+{
+    const bool passed = kv_timestamp_compare(run->serial, run->timestamp) > 0;
+    return (run->has_session ? ENGINE_SAVED_HAS_SESSION : 0u) |
+           (run->answers ? ENGINE_SAVED_ANSWERS : 0u) | (run->known ? ENGINE_SAVED_KNOWN : 0u) |
+           (run->yields ? ENGINE_SAVED_YIELDS : 0u) | (passed ? ENGINE_SAVED_PASSED : 0u) |
+           (run->veto.phase != ENGINE_VETO_NONE ? ENGINE_SAVED_VETOED : 0u) |
+           (run->veto.phase == ENGINE_VETO_RESOLVED ? ENGINE_SAVED_RESOLVED : 0u);
+}
+
 static void engine_save_run(const struct engine_run *run, struct kv_buffer *scratch,
                             struct kv_buffer *ret)
 {
@@ -94,11 +112,15 @@ static void engine_save_run(const struct engine_run *run, struct kv_buffer *scra
                    (uint8_t)(run->state == ENGINE_RUN_WORKING ? ENGINE_RUN_GRANTED : run->state));
     kv_le_write_u8(ret, (uint8_t)run->refusal);
     kv_le_write_u8(ret, (uint8_t)run->verdict);
-    kv_le_write_u8(ret, (uint8_t)((run->has_session ? ENGINE_SAVED_HAS_SESSION : 0u) |
-                                  (run->answers ? ENGINE_SAVED_ANSWERS : 0u) |
-                                  (run->known ? ENGINE_SAVED_KNOWN : 0u) |
-                                  (run->yields ? ENGINE_SAVED_YIELDS : 0u)));
+    const unsigned flags = engine_run_flags(run);
+    kv_le_write_u8(ret, (uint8_t)flags);
     kv_le_write_timestamp(ret, run->timestamp);
+    if ((flags & ENGINE_SAVED_PASSED) != 0) {
+        kv_le_write_timestamp(ret, run->serial);
+    }
+    if ((flags & ENGINE_SAVED_RESOLVED) != 0) {
+        kv_le_write_timestamp(ret, run->veto.final);
+    }
     kv_le_write_u64(ret, run->index.value);
     kv_le_write_u64(ret, run->time_us);
     kv_le_write_timestamp(ret, run->id.session.registered);
@@ -140,6 +162,10 @@ static void engine_save_state(const struct engine *engine, bool rows, struct kv_
         kv_le_write_u32(ret, ENGINE_SAVE_MAGIC_LEVEL);
         kv_le_write_u16(ret, engine->level.number);
         kv_le_write_u64(ret, engine->level.epoch.value);
+    }
+    if (kv_timestamp_compare(engine->serial, engine->cursor) != 0) {
+        kv_le_write_u32(ret, ENGINE_SAVE_MAGIC_SERIAL);
+        kv_le_write_timestamp(ret, engine->serial);
     }
     kv_le_write_u32(ret, rows ? ENGINE_SAVE_MAGIC : ENGINE_SAVE_MAGIC_HEAD);
     kv_le_write_u16(ret, engine->group.value);

@@ -12,12 +12,21 @@
 /* "KVL1": level and epoch stand in front of the rest. */
 #define ENGINE_SAVE_MAGIC_LEVEL UINT32_C(0x314c564b)
 
+/* "KVS1": the serial of the last delivery follows, because it is not the cursor. */
+#define ENGINE_SAVE_MAGIC_SERIAL UINT32_C(0x3153564b)
+
 /* Flags of a run. */
 #define ENGINE_SAVED_HAS_SESSION 1u
 #define ENGINE_SAVED_ANSWERS     2u
 #define ENGINE_SAVED_KNOWN       4u
-#define ENGINE_SAVED_YIELDS      8u /* from WIRE_LEVEL_TRUST on */
-#define ENGINE_SAVED_RUN_FLAGS   15u
+#define ENGINE_SAVED_YIELDS      8u  /* from WIRE_LEVEL_TRUST on */
+#define ENGINE_SAVED_VETOED      16u /* these three only where there were offers */
+#define ENGINE_SAVED_RESOLVED    32u
+#define ENGINE_SAVED_PASSED      64u /* also of a record: its serial is not its timestamp */
+#define ENGINE_SAVED_RUN_FLAGS   127u
+
+/* The other flag of a record. */
+#define ENGINE_SAVED_COMPLETE 1u
 
 /* Flags of a vote: it is there; it is in the log, or acknowledged. */
 #define ENGINE_SAVED_PRESENT    1u

@@ -29,6 +29,7 @@ uint64_t engine_hash(const void *data, size_t size);
 struct engine_record {
     uint64_t sequence; /* 0: the slot is free */
     kv_timestamp timestamp;
+    kv_timestamp serial; /* of its delivery */
     kv_index index;
     uint64_t hash; /* its share in the digest */
     uint64_t
@@ -67,7 +68,7 @@ struct engine_session_key {
 struct engine_session {
     struct engine_session_key key;
     uint64_t floor;    /* E2; ENGINE_SESSION_ENDED: nothing of it runs any more */
-    kv_timestamp last; /* final timestamp of its last delivery: its age */
+    kv_timestamp last; /* serial of its last delivery: its age */
     uint64_t hash;     /* its share in the digest, its records' excluded */
     struct engine_records records;
     TAILQ_ENTRY(engine_session) by_age;
@@ -139,7 +140,11 @@ void engine_record_load(struct engine_sessions *sessions, struct engine_session 
                         const struct engine_reply *reply, enum wire_verdict verdict,
                         uint64_t newer_bytes);
 
-/* Messages up to this timestamp lose their large answers, now or when they finish. */
+/* The message will lose its answer if that is large. */
+void engine_record_give_up(struct engine_sessions *sessions, struct engine_session *session,
+                           struct engine_record *record);
+
+/* Messages up to this serial lose their large answers, now or when they finish. */
 void engine_record_trim(struct engine_sessions *sessions, struct engine_session *session,
                         kv_timestamp until);
 

@@ -126,10 +126,13 @@ static struct wire_message *engine_signal_send(struct engine *engine, enum wire_
 void engine_send_signal(struct engine *engine, struct engine_run *run, struct engine_owed *owed,
                         bool everyone, kv_node_id to)
 {
+    if (run->veto.phase == ENGINE_VETO_WITHHELD) {
+        return; /* E12 */
+    }
     struct wire_signal *signal =
         &engine_signal_send(engine, WIRE_MESSAGE_SIGNAL, owed->group, everyone, to)->as.signal;
     signal->id = run->id;
-    signal->timestamp = run->timestamp;
+    signal->timestamp = run->veto.phase == ENGINE_VETO_NONE ? run->timestamp : run->veto.final;
     signal->verdict = owed->verdict;
     signal->payload = kv_buffer_slice(&owed->payload);
     owed->sent = engine->steps;
@@ -194,6 +197,15 @@ void engine_expected_drop(struct engine *engine, kv_message_id id)
 {
     struct engine_run *run = engine_run_find(engine, id);
     if (run != NULL && run->state == ENGINE_RUN_EXPECTED) {
+        engine_run_free(engine, run);
+    }
+}
+
+void engine_expected_prune(struct engine *engine)
+{
+    struct engine_run *run;
+    while ((run = TAILQ_FIRST(&engine->expected)) != NULL &&
+           kv_timestamp_compare(run->timestamp, engine->cursor) <= 0) {
         engine_run_free(engine, run);
     }
 }

@@ -46,6 +46,10 @@ void engine_maybe_append(struct engine *engine, struct engine_run *run,
 /* What was said about a message that turned out not to need it. */
 void engine_expected_drop(struct engine *engine, kv_message_id id);
 
+/* The cursor has moved. A vote on a message that had passed, or was vetoed, may have come after that
+ * message was forgotten and looked like an early one; it is acknowledged once it is dropped. */
+void engine_expected_prune(struct engine *engine);
+
 /* The vote is there, unless it was before. */
 void engine_signal_take(struct engine_signal *signal, uint8_t verdict, kv_slice payload);
 

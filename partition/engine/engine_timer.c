@@ -191,7 +191,7 @@ static bool engine_is_begun_elsewhere(const struct engine *engine,
            kv_group_set_has(dispatch->destinations, KV_GROUP_ORACLE);
 }
 
-void engine_maybe_dispatch(struct engine *engine)
+void engine_maybe_dispatch(struct engine *engine, kv_group_set silent)
 {
     struct machine_dispatch dispatch;
     if (!engine->leads || engine->machine.ops->dispatch == NULL) {
@@ -199,7 +199,8 @@ void engine_maybe_dispatch(struct engine *engine)
     }
     const bool all = engine->dispatched == 0;
     bool any = false;
-    const struct machine_moment now = {engine->cursor, engine->clock.now_us};
+    const struct machine_moment now = {
+        .cursor = engine->cursor, .time_us = engine->clock.now_us, .silent = silent};
     while (
         engine->machine.ops->dispatch(engine->machine.state, &now, engine->dispatched, &dispatch)) {
         engine->dispatched = dispatch.number;

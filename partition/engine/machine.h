@@ -40,6 +40,7 @@ struct machine_context {
     uint64_t time_us; /* ordered time at its delivery: the same at every member [locks.md, K4] */
     uint16_t level;   /* the member's, of now: nothing that is replicated may depend on it */
     kv_timestamp arrived; /* of a read: all rows that messages up to this one bring are here */
+    kv_timestamp latest;  /* of a read: no delivered message has a higher timestamp */
     bool read; /* it is not a message: it runs here, on the state as it is, and changes nothing */
 };
 
@@ -129,6 +130,7 @@ enum machine_outcome {
 struct machine_moment {
     kv_timestamp cursor;
     uint64_t time_us;
+    kv_group_set silent; /* for `dispatch`: a command to one of these is refused for now */
 };
 
 /* A command that a machine wants to have run on other groups, in its client's name (placement rule D2), or in its own. */

@@ -9,3 +9,4 @@ endforeach()
 kv_test(unit kv_changes ${kv_tests}/test_changes.c LIBS kv_machine)
 
 kv_fuzzer(engine ${PROJECT_SOURCE_DIR}/tests/fuzz/fuzz_engine.c LIBS kv_machine)
+kv_test(unit kv_barriers ${kv_tests}/test_barriers.c LIBS kv_machine)

@@ -145,6 +145,12 @@ void kv_barriers_read(const struct kv_barriers *barriers, struct kv_barriers_pla
             wire_barriers_append(ret, barrier);
         }
     }
+    /* The timestamps of an answer must increase. */
+    const size_t count = count_of(known);
+    const kv_timestamp last = count > 0 ? kept_of(known)[count - 1].timestamp : known->floor;
+    if (answer->tells_cursor && kv_timestamp_compare(now.timestamp, last) > 0) {
+        wire_barriers_append(ret, &(struct wire_barrier){.timestamp = now.timestamp});
+    }
 }
 
 void kv_barriers_close(struct kv_barriers *barriers)

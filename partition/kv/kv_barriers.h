@@ -27,7 +27,7 @@ struct kv_barriers {
 /* A replica's place in the delivered sequence of its group. */
 struct kv_barriers_place {
     uint64_t position;
-    kv_timestamp timestamp;
+    kv_timestamp timestamp; /* of that delivery; for kv_barriers_read, the cursor */
 };
 
 /* The other partitions with which a message may exchange keys; mostly none. `scratch` is
@@ -35,7 +35,7 @@ struct kv_barriers_place {
 kv_group_set kv_barriers_partners(kv_group_id group, kv_group_set destinations, kv_slice body,
                                   struct wire_command *scratch);
 
-/* Call it for every delivery. `before` is the timestamp of the delivery before it. */
+/* Call it for every delivery. `before` is the cursor before it. */
 void kv_barriers_deliver(struct kv_barriers *barriers, struct kv_barriers_place place,
                          kv_timestamp before, kv_group_set partners);
 
@@ -45,6 +45,10 @@ struct kv_barriers_answer {
     kv_timestamp passed; /* the watcher needs no barrier up to it */
     struct machine_changes *found;
     struct kv_buffer *changes;
+    /* [isolation.md, I11] If the answer has all barriers, add one without partners at `now`. A
+     * partition that vetoed a command has no barrier for it, and its partners' streams wait for it
+     * to get past theirs. */
+    bool tells_cursor;
 };
 
 /* Append the barriers of an answer to *ret, for a replica that has delivered up to `now`. The answer

@@ -301,6 +301,9 @@ static enum wire_verdict returned_verdict(struct kv_machine *machine,
     for (uint32_t v = 0; v < count; v++) {
         if (kv_group_equal(votes[v].group, machine->group)) {
             said_no = true;
+            if (count == 1) { /* [isolation.md, I11] it has vetoed, and awaits no report */
+                verdict = votes[v].verdict;
+            }
         } else if (wire_is_verdict(votes[v].verdict) &&
                    (votes[v].verdict != WIRE_VERDICT_OK ||
                     placement_vote_decode(votes[v].payload, &machine->command, &machine->others) ==

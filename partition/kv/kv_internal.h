@@ -112,7 +112,8 @@ static inline bool kv_is_wide(const struct kv_machine *machine)
 
 static inline struct machine_moment kv_moment_of(const struct kv_machine *machine)
 {
-    return (struct machine_moment){machine->context.timestamp, machine->context.time_us};
+    return (struct machine_moment){.cursor = machine->context.timestamp,
+                                   .time_us = machine->context.time_us};
 }
 
 /* [S8] Whether a vote on the open command may be a plain OK, which has no payload. */

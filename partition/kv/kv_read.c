@@ -51,7 +51,7 @@ static void stamp(struct kv_machine *machine, struct wire_answer *ret)
 {
     if (machine->removed_unknown) {
         machine->removed_unknown = false;
-        machine->removed_at = machine->context.arrived;
+        machine->removed_at = machine->context.latest;
     }
     /* Every later removal of these keys is ordered after the read, and so raises removed_at. */
     const bool vouches = kv_timestamp_compare(machine->removed_at, machine->context.timestamp) <= 0;

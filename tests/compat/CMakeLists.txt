@@ -7,7 +7,7 @@ function(kv_compat version)
   set_tests_properties(compat.build_${version} PROPERTIES LABELS compat TIMEOUT 900 SKIP_RETURN_CODE 77
     FIXTURES_SETUP released_${version} COST 1000 PROCESSORS 2)
   foreach(test ${ARGN})
-    string(REPLACE rolling_${version} rolling script ${test}) # one script serves several releases
+    string(REGEX REPLACE "^(rolling|vetoes)_.*" "\\1" script ${test}) # these serve several releases
     add_test(NAME compat.${test} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${script}.sh ${version})
     set_tests_properties(compat.${test} PROPERTIES LABELS compat TIMEOUT 600 SKIP_RETURN_CODE 77
       FIXTURES_REQUIRED released_${version} ENVIRONMENT
@@ -18,5 +18,5 @@ endfunction()
 kv_script(compat abbreviations abbreviations.sh)
 
 kv_compat(0.1 data programs upgrade secure recycled tags)
-kv_compat(0.2 data_0.2 service_0.2 rolling_0.2)
-kv_compat(0.3 data_0.3 rolling_0.3)
+kv_compat(0.2 data_0.2 service_0.2 rolling_0.2 vetoes_0.2)
+kv_compat(0.3 data_0.3 rolling_0.3 vetoes_0.3)

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "multicast/wire/level.h"
 #include "tests/protocol/order_cluster_internal.h"
 
 /* Long against everything that a script lets happen, so that only cluster_run_timers can lead to an election. */
@@ -37,14 +38,39 @@ static struct cluster_member *member_of(struct cluster *cluster, uint32_t node)
     return &cluster->members[node];
 }
 
+static enum order_passing classify(void *context, const struct wire_entry *entry,
+                                   struct kv_buffer *ret_keys)
+{
+    const struct cluster *cluster = context;
+    const uint64_t sequence = entry->id.sequence;
+    if (sequence > 26 || cluster->classes[sequence - 1].keys == NULL) {
+        return ORDER_STAYS;
+    }
+    for (const char *key = cluster->classes[sequence - 1].keys; *key != '\0'; key++) {
+        const uint64_t hash = (uint64_t)*key;
+        kv_buffer_append(ret_keys, &hash, sizeof hash);
+    }
+    return cluster->classes[sequence - 1].passing;
+}
+
+void cluster_describe(struct cluster *cluster, char name, enum order_passing passing,
+                      const char *keys)
+{
+    cluster->classes[name - 'a'] = (struct cluster_class){passing, keys};
+}
+
 static void start(struct cluster *cluster, struct cluster_member *member)
 {
+    const char *offering = cluster->settings.offering;
     struct order_settings settings = {
         .look_ahead_us = cluster->settings.look_ahead_us,
         .retry_us = cluster->settings.retry_us,
         .group_count = cluster->settings.groups + 1,
         .groups = cluster->configs,
         .no_fast_path = cluster->settings.no_fast_path,
+        .patience_us = cluster->settings.patience_us,
+        .classify = offering != NULL ? classify : NULL,
+        .classify_context = cluster,
         .raft = {.group = member->group,
                  .self = member->node,
                  .election_timeout_us = ELECTION_US,
@@ -53,6 +79,10 @@ static void start(struct cluster *cluster, struct cluster_member *member)
                  .bootstrap = cluster->configs[member->group.value]},
     };
     member->order = order_new(&settings, cluster->now);
+    if (offering != NULL) {
+        order_set_level(member->order, WIRE_LEVEL_OFFERS);
+        order_set_offers(member->order, strchr(offering, '0' + member->group.value) != NULL);
+    }
     member->sync_at = KV_INSTANT_NEVER;
     member->life_begin = member->record_count;
     member->led = false;
@@ -74,6 +104,15 @@ void cluster_room_for(struct cluster *cluster, uint64_t sequence)
 
 /* ---- What a delivery must be: O3, O5, O7 across members ---- */
 
+static void check_final(struct cluster *cluster, uint64_t sequence, kv_timestamp final)
+{
+    cluster_room_for(cluster, sequence);
+    if (cluster->finals[sequence].clock.value == 0) {
+        cluster->finals[sequence] = final;
+    }
+    assert_int_equal(kv_timestamp_compare(cluster->finals[sequence], final), 0);
+}
+
 static void check_delivery(struct cluster *cluster, const struct cluster_member *member,
                            const struct order_delivery *delivery)
 {
@@ -81,7 +120,7 @@ static void check_delivery(struct cluster *cluster, const struct cluster_member 
     uint64_t sequence = delivery->entry->id.sequence;
     uint32_t at = member->delivered_count;
     assert_int_equal(delivery->position, at + 1);
-    if (at > 0) {
+    if (at > 0 && cluster->settings.offering == NULL) {
         assert_true(kv_timestamp_compare(member->delivered[at - 1].timestamp, delivery->timestamp) <
                     0);
     }
@@ -100,11 +139,9 @@ static void check_delivery(struct cluster *cluster, const struct cluster_member 
             (struct cluster_delivery){sequence, delivery->timestamp, cluster->now};
         cluster->sequence_count[group] = at + 1;
     }
-    cluster_room_for(cluster, sequence);
-    if (cluster->finals[sequence].clock.value == 0) {
-        cluster->finals[sequence] = delivery->timestamp;
+    if (!delivery->vetoed) {
+        check_final(cluster, sequence, delivery->timestamp);
     }
-    assert_int_equal(kv_timestamp_compare(cluster->finals[sequence], delivery->timestamp), 0);
 }
 
 static void add_delivery(struct cluster_member *member, struct cluster_delivery delivery)
@@ -265,6 +302,11 @@ static void carry_out(struct cluster *cluster, struct cluster_member *member)
         cluster_trace_delivery(cluster, member, delivery);
         add_delivery(member, (struct cluster_delivery){delivery->entry->id.sequence,
                                                        delivery->timestamp, cluster->now});
+    }
+    for (uint32_t i = 0; i < effects->resolution_count; i++) {
+        const struct order_resolution *resolution = &effects->resolutions[i];
+        check_final(cluster, resolution->id.sequence, resolution->timestamp);
+        cluster_trace_resolution(cluster, member, resolution);
     }
     bool has_chunk = effects->raft.has_chunk_received;
     struct wire_snapshot_chunk chunk = effects->raft.chunk_received.chunk;
@@ -680,6 +722,11 @@ double cluster_latency(struct cluster *cluster, uint32_t node, uint64_t sequence
         }
     }
     return -1;
+}
+
+kv_instant cluster_now(const struct cluster *cluster)
+{
+    return cluster->now;
 }
 
 struct order *cluster_order(struct cluster *cluster, uint32_t node)

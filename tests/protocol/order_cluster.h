@@ -6,8 +6,8 @@
  * 2. Every message takes the same delay and every sync the same time. What arrives at a member at one time is one batch, as in
  *    the driver: events, FLUSH, effects. A member has one sync at a time, which covers what was appended before it began.
  * 3. Messages may be dropped, held or doubled by kind, sender and receiver. Timers run only while cluster_run_timers lets them.
- * 4. A delivery is checked against those of all other members: one sequence per group, increasing timestamps, one final
- *    timestamp per message. What happens is written as text (cluster_take_trace): time in delays, node, what it did.
+ * 4. A delivery is checked against those of all other members: one sequence per group, increasing timestamps unless groups
+ *    offer, one final timestamp per message that is not vetoed. What happens is written as text (cluster_take_trace): time in delays, node, what it did.
  *
  * Messages are named by a letter; the letter is the body and its sequence is 'a' = 1. Clocks are microseconds since time 0 plus
  * CLUSTER_CLOCK_FIRST, and 1 delay is CLUSTER_UNIT_US unless the settings say otherwise. */
@@ -30,6 +30,8 @@ struct cluster_settings {
     uint64_t retry_us;      /* as order_settings */
     bool no_fast_path;
     uint64_t skew_us[CLUSTER_GROUPS_MAX + 1]; /* how far the clock of group g is ahead */
+    const char *offering; /* the groups whose leaders log offers, such as "12"; NULL: none */
+    uint64_t patience_us; /* as order_settings */
 };
 
 struct cluster_delivery {
@@ -65,6 +67,10 @@ void cluster_submit_to(struct cluster *cluster, char name, const char *destinati
                        const char *to);
 void cluster_submit_at(struct cluster *cluster, char name, const char *destinations, uint32_t node);
 void cluster_submit_sequence(struct cluster *cluster, uint64_t sequence, kv_group_set destinations);
+/* What the classifier says of a message; each letter of `keys` is a key. Call it before the message
+ * is submitted. By default a message has no keys and keeps its place. */
+void cluster_describe(struct cluster *cluster, char name, enum order_passing passing,
+                      const char *keys);
 void cluster_set_floor(struct cluster *cluster, uint64_t floor); /* of every later submission */
 
 void cluster_rule(struct cluster *cluster, enum cluster_action action, int kind, uint32_t from,
@@ -91,11 +97,13 @@ void cluster_expect(struct cluster *cluster, const char *expected);
 void cluster_show(struct cluster *cluster,
                   int view); /* cluster_view, ored; CLUSTER_SHOW_ALL at first */
 void cluster_forget_trace(struct cluster *cluster);
+bool cluster_trace_has(const struct cluster *cluster, const char *text);
 
 /* The letters that a node has delivered, in order. */
 const char *cluster_delivered(struct cluster *cluster, uint32_t node);
 /* When a node delivered a message, in delays since it was submitted; negative: it has not. */
 double cluster_latency(struct cluster *cluster, uint32_t node, uint64_t sequence);
+kv_instant cluster_now(const struct cluster *cluster);
 struct order *cluster_order(struct cluster *cluster, uint32_t node);
 uint32_t cluster_leader(struct cluster *cluster, uint32_t group); /* whom clients believe in */
 uint64_t cluster_sent(struct cluster *cluster, int kind);         /* messages of this kind so far */

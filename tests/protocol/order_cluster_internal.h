@@ -53,6 +53,11 @@ struct cluster_rule_item {
     uint32_t from, to;
 };
 
+struct cluster_class {
+    enum order_passing passing;
+    const char *keys; /* NULL: the script has not described the message */
+};
+
 struct cluster {
     struct cluster_settings settings;
     struct wire_config configs[CLUSTER_GROUPS_MAX + 1];
@@ -68,9 +73,10 @@ struct cluster {
     uint32_t rule_count;
     uint32_t leaders[CLUSTER_GROUPS_MAX + 1]; /* as clients believe */
     uint64_t floor;
-    uint64_t sent[64];     /* by kind */
-    kv_instant *submitted; /* by sequence */
-    kv_timestamp *finals;  /* by sequence; {0} unknown */
+    struct cluster_class classes[26]; /* by name */
+    uint64_t sent[64];                /* by kind */
+    kv_instant *submitted;            /* by sequence */
+    kv_timestamp *finals;             /* by sequence; {0} unknown */
     uint64_t sequence_capacity;
     struct cluster_delivery *sequence_of[CLUSTER_GROUPS_MAX + 1]; /* the longest delivered one */
     uint32_t sequence_count[CLUSTER_GROUPS_MAX + 1];
@@ -97,6 +103,8 @@ void cluster_trace_commit(struct cluster *cluster, struct cluster_member *member
 void cluster_trace_send(struct cluster *cluster, const struct wire_message *message);
 void cluster_trace_delivery(struct cluster *cluster, const struct cluster_member *member,
                             const struct order_delivery *delivery);
+void cluster_trace_resolution(struct cluster *cluster, const struct cluster_member *member,
+                              const struct order_resolution *resolution);
 void cluster_trace_line(struct cluster *cluster, uint32_t node, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

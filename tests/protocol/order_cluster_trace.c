@@ -141,6 +141,9 @@ void cluster_trace_append(struct cluster *cluster, const struct cluster_member *
     case WIRE_ENTRY_CMD:
     case WIRE_ENTRY_PROPOSE:
     case WIRE_ENTRY_RESOLVE:
+    case WIRE_ENTRY_OFFER:
+    case WIRE_ENTRY_PLACE:
+    case WIRE_ENTRY_VETO:
         cluster_trace_line(cluster, member->node.value, "appends %s %s %llu", kind,
                            name_of(entry->id.sequence),
                            (unsigned long long)entry->timestamp.clock.value);
@@ -156,6 +159,12 @@ void cluster_trace_append(struct cluster *cluster, const struct cluster_member *
     case WIRE_ENTRY_VOTES:
         return;
     }
+}
+
+static bool names_message(enum wire_entry_kind kind)
+{
+    return kind == WIRE_ENTRY_CMD || wire_entry_is_proposal(kind) || kind == WIRE_ENTRY_RESOLVE ||
+           kind == WIRE_ENTRY_PLACE || kind == WIRE_ENTRY_VETO;
 }
 
 /* The last entry that a leader has newly committed says it for all before it. */
@@ -175,10 +184,7 @@ void cluster_trace_commit(struct cluster *cluster, struct cluster_member *member
     }
     for (uint64_t i = from.value + 1; i <= to.value; i++) {
         const struct wire_entry *entry = raft_entry(raft, (kv_index){i});
-        if (entry == NULL ||
-            (entry->kind != WIRE_ENTRY_CMD && entry->kind != WIRE_ENTRY_PROPOSE &&
-             entry->kind != WIRE_ENTRY_RESOLVE) ||
-            !cluster_is_scripted(entry->id)) {
+        if (entry == NULL || !names_message(entry->kind) || !cluster_is_scripted(entry->id)) {
             continue;
         }
         cluster_trace_line(cluster, member->node.value, "commits %s %s",
@@ -190,10 +196,21 @@ void cluster_trace_delivery(struct cluster *cluster, const struct cluster_member
                             const struct order_delivery *delivery)
 {
     if (shows(cluster, CLUSTER_SHOW_DELIVERIES) && cluster_is_scripted(delivery->entry->id)) {
-        cluster_trace_line(cluster, member->node.value, "delivers %s %llu@%u",
+        cluster_trace_line(cluster, member->node.value, "delivers %s %llu@%u%s",
                            name_of(delivery->entry->id.sequence),
                            (unsigned long long)delivery->timestamp.clock.value,
-                           delivery->timestamp.group.value);
+                           delivery->timestamp.group.value, delivery->vetoed ? " vetoed" : "");
+    }
+}
+
+void cluster_trace_resolution(struct cluster *cluster, const struct cluster_member *member,
+                              const struct order_resolution *resolution)
+{
+    if (shows(cluster, CLUSTER_SHOW_DELIVERIES)) {
+        cluster_trace_line(cluster, member->node.value, "resolves %s %llu@%u",
+                           name_of(resolution->id.sequence),
+                           (unsigned long long)resolution->timestamp.clock.value,
+                           resolution->timestamp.group.value);
     }
 }
 
@@ -206,6 +223,11 @@ void cluster_forget_trace(struct cluster *cluster)
 {
     kv_buffer_clear(&cluster->text);
     cluster->line[0] = '\0';
+}
+
+bool cluster_trace_has(const struct cluster *cluster, const char *text)
+{
+    return memmem(cluster->text.data, cluster->text.size, text, strlen(text)) != NULL;
 }
 
 void cluster_expect(struct cluster *cluster, const char *expected)

@@ -207,6 +207,9 @@ static enum wire_verdict refusal(const struct reference *reference)
 {
     enum wire_verdict strongest = WIRE_VERDICT_OK;
     for (uint32_t g = 0; g <= reference->partitions; g++) {
+        if (reference->refusals[g] == WIRE_VERDICT_DEFERRED) {
+            return WIRE_VERDICT_DEFERRED;
+        }
         if (reference->refusals[g] == WIRE_VERDICT_REFUSED ||
             (reference->refusals[g] != WIRE_VERDICT_OK && strongest == WIRE_VERDICT_OK)) {
             strongest = reference->refusals[g];
@@ -402,9 +405,13 @@ static bool judge(struct reference *reference, const struct reference_message *m
         if (!kv_group_set_has(message->destinations, (kv_group_id){(uint16_t)g})) {
             continue;
         }
-        const uint64_t floor = message->floors == NULL ? message->floor : message->floors[g];
-        switch (reference_judge(reference->sessions[g], message, floor)) {
+        switch (message->judgements != NULL
+                    ? message->judgements[g]
+                    : reference_judge(reference->sessions[g], message, message->floor)) {
         case REFERENCE_RUN:
+            if (kv_group_set_has(message->vetoed, (kv_group_id){(uint16_t)g})) {
+                reference->refusals[g] = WIRE_VERDICT_DEFERRED;
+            }
             break;
         case REFERENCE_KNOWN:
             return false;

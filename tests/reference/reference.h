@@ -11,6 +11,8 @@
 
 struct reference;
 
+enum reference_judgement { REFERENCE_RUN, REFERENCE_KNOWN, REFERENCE_REFUSE, REFERENCE_NO_SESSION };
+
 /* A delivered message. */
 struct reference_message {
     kv_message_id id;
@@ -18,8 +20,9 @@ struct reference_message {
     kv_timestamp timestamp; /* final */
     uint64_t floor;
     kv_slice body;
-    const uint64_t *
-        floors; /* by group, if not the same everywhere: legs are sent at different times; else NULL */
+    /* By group, if groups deliver in orders of their own or see other floors; else NULL. */
+    const enum reference_judgement *judgements;
+    kv_group_set vetoed; /* the groups that have vetoed it (I8) */
     kv_group_set hollow; /* the groups that did not get their values (H3) */
 };
 
@@ -68,8 +71,6 @@ bool reference_at(const struct reference *reference, uint32_t i, struct referenc
 bool reference_same(const struct wire_answer *expected, const struct wire_answer *actual);
 
 /* ---- reference_sessions.c: exactly once, group by group ---- */
-
-enum reference_judgement { REFERENCE_RUN, REFERENCE_KNOWN, REFERENCE_REFUSE, REFERENCE_NO_SESSION };
 
 struct reference_sessions;
 struct reference_sessions *reference_sessions_new(uint32_t sessions_max);

@@ -1,5 +1,5 @@
 set(sim_sources sim_report.c sim_queue.c sim_packet.c sim_net.c sim_disk.c sim_parameters.c history.c model.c
-  check_raft.c check_order.c check_digest.c check_wgl.c check_linear.c check_once.c check_replay.c check_cut.c check_locks.c check_leases.c check_lives.c
+  check_raft.c check_order.c check_digest.c check_wgl.c check_linear.c check_once.c check_replay.c check_sorted.c check_cut.c check_locks.c check_leases.c check_lives.c
   sim_node.c sim_member.c sim_snapshot.c sim_serve.c sim_calls.c sim_elastic.c sim_execute.c sim_jobs.c sim_layers.c sim_slow.c sim_client.c sim_life.c sim_lock.c sim_workload.c sim_faults.c
   sim_run.c)
 
@@ -48,6 +48,7 @@ if(KV_TESTS)
   add_test(NAME sim.membership COMMAND kvsim --seeds 150 --profile membership --jobs 2)
   add_test(NAME sim.locks COMMAND kvsim --seeds 150 --profile locks --jobs 2)
   add_test(NAME sim.cross COMMAND kvsim --seeds 150 --profile cross --jobs 2)
+  add_test(NAME sim.isolation COMMAND kvsim --seeds 100 --profile isolation --jobs 2)
   add_test(NAME sim.gather COMMAND kvsim --seeds 100 --profile gather --jobs 2)
   add_test(NAME sim.elastic COMMAND kvsim --seeds 150 --profile elastic --jobs 2)
   add_test(NAME sim.calls COMMAND kvsim --seeds 150 --profile calls --jobs 2)
@@ -57,9 +58,9 @@ if(KV_TESTS)
   add_test(NAME sim.same_seed_same_trace COMMAND ${CMAKE_COMMAND} -DKVSIM=$<TARGET_FILE:kvsim>
     -P ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.cmake)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.
-  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.gather sim.lives sim.calls sim.elastic sim.driver_mutants_are_found
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.gather sim.lives sim.calls sim.elastic sim.isolation sim.driver_mutants_are_found
     sim.parked_read_across_image sim.core_mutants_are_found sim.same_seed_same_trace PROPERTIES LABELS sim TIMEOUT 14400)
-  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.gather sim.lives sim.calls sim.elastic
+  set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.gather sim.lives sim.calls sim.elastic sim.isolation
     sim.driver_mutants_are_found sim.core_mutants_are_found PROPERTIES PROCESSORS 2)
   kv_label(check sim.same_seeds)
 endif()

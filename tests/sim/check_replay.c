@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "partition/command/footprint.h"
 #include "bench/apps/strict_order.h"
+#include "tests/sim/check_sorted.h"
 
 #define FAIL(...) sim_report_fail(report, "replay", __VA_ARGS__)
 
@@ -24,6 +25,7 @@ struct message {
     const struct wire_entry *entry;
     kv_slice body;       /* as it was sent, before any group trimmed it */
     kv_group_set hollow; /* the groups that have logged another group's values */
+    kv_group_set vetoed;
     kv_timestamp timestamp;
     struct kv_buffer expected; /* encoded; empty: nothing to say */
     uint32_t operation;        /* of the history; UINT32_MAX: of a client that died */
@@ -32,6 +34,7 @@ struct message {
 struct replay {
     struct check_replay *check;
     struct sim_report *report;
+    struct check_order sorted[KV_GROUPS_MAX];
     struct message *messages;
     uint32_t count, capacity;
     struct message **by_id; /* by session, sequence, then timestamp */
@@ -77,7 +80,7 @@ static bool next_message(struct replay *replay, uint64_t *positions, kv_timestam
 {
     bool any = false;
     for (uint32_t g = 0; g < replay->check->groups; g++) {
-        const struct check_order *chronicle = &replay->check->chronicles[g];
+        const struct check_order *chronicle = &replay->sorted[g];
         if (positions[g] < chronicle->count) {
             const kv_timestamp timestamp = chronicle->deliveries[positions[g]].timestamp;
             if (!any || kv_timestamp_compare(timestamp, *ret) < 0) {
@@ -92,7 +95,7 @@ static bool next_message(struct replay *replay, uint64_t *positions, kv_timestam
 /* The group that an entry was trimmed for; 0: none. */
 static uint32_t trimmed_for(struct replay *replay, const struct wire_entry *entry)
 {
-    return entry->kind == WIRE_ENTRY_PROPOSE &&
+    return wire_entry_is_proposal(entry->kind) &&
                    wire_command_decode(wire_entry_body(entry), &replay->command) == STATUS_OK
                ? replay->command.trimmed_for.value
                : 0;
@@ -113,7 +116,7 @@ static void check_destinations(struct replay *replay, const struct message *mess
     struct sim_report *report = replay->report;
     for (uint32_t g = 0; g < replay->check->groups; g++) {
         const struct check_order_delivery *delivery =
-            check_order_find(&replay->check->chronicles[g], message->timestamp);
+            check_order_find(&replay->sorted[g], message->timestamp);
         const bool meant =
             kv_group_set_has(message->entry->destinations, (kv_group_id){(uint16_t)g});
         if (meant != (delivery != NULL)) {
@@ -139,10 +142,11 @@ static void gather_messages(struct replay *replay)
         struct message *message = &replay->messages[replay->count++];
         *message = (struct message){.timestamp = timestamp, .operation = UINT32_MAX};
         for (uint32_t g = 0; g < replay->check->groups; g++) {
-            const struct check_order *chronicle = &replay->check->chronicles[g];
+            const struct check_order *chronicle = &replay->sorted[g];
             if (positions[g] < chronicle->count &&
                 kv_timestamp_compare(chronicle->deliveries[positions[g]].timestamp, timestamp) ==
                     0) {
+                message->vetoed.bits |= (uint64_t)chronicle->deliveries[positions[g]].vetoed << g;
                 message->entry = chronicle->deliveries[positions[g]++].entry;
                 const uint32_t group = trimmed_for(replay, message->entry);
                 message->hollow.bits |= (uint64_t)(group != 0 && group != g) << g;
@@ -312,6 +316,19 @@ static void note_access(struct replay *replay, uint32_t operation, kv_timestamp 
 
 /* ---- Answers of the engines ---- */
 
+/* A group that vetoes hears no other vote, so the groups may reject for different reasons (V3). */
+static bool is_right(struct replay *replay, const struct message *message, bool mark,
+                     const struct check_order_delivery *delivery)
+{
+    const enum wire_verdict given = replay->given.verdict;
+    if (message->vetoed.bits != 0 && !mark) {
+        const bool defers = delivery->vetoed && delivery->judgement == REFERENCE_RUN;
+        return defers ? given == WIRE_VERDICT_DEFERRED : !observes(given);
+    }
+    return delivery->complete ? reference_same(&replay->expected, &replay->given)
+                              : given == replay->expected.verdict;
+}
+
 /* 2: what the groups said of a message, against the reference. */
 static void check_groups(struct replay *replay, const struct message *message)
 {
@@ -326,7 +343,7 @@ static void check_groups(struct replay *replay, const struct message *message)
             continue;
         }
         const struct check_order_delivery *delivery =
-            check_order_find(&replay->check->chronicles[g], message->timestamp);
+            check_order_find(&replay->sorted[g], message->timestamp);
         if (delivery == NULL || !delivery->answered ||
             wire_answer_decode(kv_buffer_slice(&delivery->answer), &replay->given) != STATUS_OK) {
             FAIL("group %u has not answered sequence %" PRIu64 " with timestamp %" PRIu64, g,
@@ -334,9 +351,7 @@ static void check_groups(struct replay *replay, const struct message *message)
             return;
         }
         whole = whole || delivery->complete;
-        const bool right = delivery->complete ? reference_same(&replay->expected, &replay->given)
-                                              : replay->given.verdict == replay->expected.verdict;
-        if (!right) {
+        if (!is_right(replay, message, mark, delivery)) {
             FAIL("group %u answers sequence %" PRIu64 " with timestamp %" PRIu64
                  " %s, the reference %s",
                  g, message->entry->id.sequence, message->timestamp.clock.value,
@@ -365,18 +380,19 @@ static void replay_message(struct replay *replay, struct message *message)
 {
     struct check_replay *check = replay->check;
     const struct wire_entry *entry = message->entry;
-    uint64_t floors[KV_GROUPS_MAX] = {0};
+    enum reference_judgement judgements[KV_GROUPS_MAX];
     for (uint32_t g = 0; g < check->groups; g++) {
         const struct check_order_delivery *delivery =
-            check_order_find(&check->chronicles[g], message->timestamp);
-        floors[g] = delivery == NULL ? 0 : delivery->entry->floor;
+            check_order_find(&replay->sorted[g], message->timestamp);
+        judgements[g] = delivery == NULL ? REFERENCE_RUN : delivery->judgement;
     }
     const struct reference_message said = {.id = entry->id,
                                            .destinations = entry->destinations,
                                            .timestamp = message->timestamp,
                                            .body = message->body,
                                            .hollow = message->hollow,
-                                           .floors = floors};
+                                           .vetoed = message->vetoed,
+                                           .judgements = judgements};
     note_presence(replay, said.body);
     switch (reference_run(check->reference, &said, &replay->expected)) {
     case REFERENCE_ANSWERED:
@@ -427,7 +443,9 @@ static void gather_reads(struct replay *replay)
             const struct reading reading = {
                 operation, gathered ? replay->given.places[i].version : operation->timestamp,
                 gathered ? i : WHOLE};
-            kv_buffer_append(&reads, &reading, sizeof reading);
+            if (kv_timestamp_compare(reading.timestamp, CHECK_ORDER_NOWHERE) != 0) {
+                kv_buffer_append(&reads, &reading, sizeof reading);
+            }
         }
     }
     replay->reads = (void *)reads.data;
@@ -515,7 +533,7 @@ static void replay_all(struct replay *replay)
 static bool verdict_on(struct replay *replay, const struct message *message, kv_slice key,
                        enum wire_verdict *ret)
 {
-    if (message->expected.size == 0 ||
+    if (message->expected.size == 0 || message->vetoed.bits != 0 ||
         wire_command_decode(wire_entry_body(message->entry), &replay->command) != STATUS_OK ||
         wire_answer_decode(kv_buffer_slice(&message->expected), &replay->expected) != STATUS_OK) {
         return false;
@@ -694,6 +712,7 @@ void check_replay_run(struct check_replay *check, struct sim_report *report)
     replay->report = report;
     replay->time = strict_order_new();
     check->reference = reference_new(check->groups - 1, check->sessions_max);
+    check_sorted_make(check->chronicles, check->groups, check->sessions_max, replay->sorted);
     gather_messages(replay);
     match_operations(replay);
     gather_reads(replay);
@@ -708,6 +727,9 @@ void check_replay_run(struct check_replay *check, struct sim_report *report)
     }
     for (uint32_t i = 0; i < replay->count; i++) {
         kv_buffer_close(&replay->messages[i].expected);
+    }
+    for (uint32_t g = 0; g < check->groups; g++) {
+        kv_free(replay->sorted[g].deliveries);
     }
     strict_order_close(&replay->time);
     kv_free(replay->messages);

@@ -2,7 +2,7 @@
 /* check_replay: is the whole history strictly serializable, and is everything where it belongs?
  *
  * We check, at the end of a run:
- *   1. Every message was delivered by all of its groups, with the same content and the same timestamp (O7).
+ *   1. Every message was delivered by all of its groups, with the same content and the same final timestamp (O7).
  *   2. The reference (tests/reference), fed with all messages in the order of their timestamps, gives the answers that the engines
  *      gave, verdict by verdict. An execution by the oracle is never late (D7).
  *   3. Every answer that a client got is that of its message. So what was acknowledged was delivered: nothing acknowledged is lost.

@@ -374,11 +374,12 @@ static int run_mutants(struct command_line *line)
             continue;
         }
         line->options.mutant = mutants[i].mutant;
-        line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0      ? SIM_PROFILE_LOCKS
-                                : strncmp(mutants[i].name, "life_", 5) == 0    ? SIM_PROFILE_LIVES
-                                : strncmp(mutants[i].name, "cross_", 6) == 0   ? SIM_PROFILE_CROSS
-                                : strncmp(mutants[i].name, "gather_", 7) == 0  ? SIM_PROFILE_GATHER
-                                : strncmp(mutants[i].name, "calls_", 6) == 0   ? SIM_PROFILE_CALLS
+        line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0     ? SIM_PROFILE_LOCKS
+                                : strncmp(mutants[i].name, "life_", 5) == 0   ? SIM_PROFILE_LIVES
+                                : strncmp(mutants[i].name, "cross_", 6) == 0  ? SIM_PROFILE_CROSS
+                                : strncmp(mutants[i].name, "gather_", 7) == 0 ? SIM_PROFILE_GATHER
+                                : strncmp(mutants[i].name, "offer_", 6) == 0 ? SIM_PROFILE_ISOLATION
+                                : strncmp(mutants[i].name, "calls_", 6) == 0 ? SIM_PROFILE_CALLS
                                 : strncmp(mutants[i].name, "elastic_", 8) == 0 ? SIM_PROFILE_ELASTIC
                                                                                : profile;
         struct shared *shared = hunt(*line, mutants[i].name);

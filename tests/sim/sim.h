@@ -33,48 +33,15 @@
 #define SIM_CLIENTS_MAX 8u
 
 /* X(name) What a run did, added up over seeds for the summary. */
-#define SIM_COUNTER_MAP(X)                                                                         \
-    X(operations)                                                                                  \
-    X(answered)                                                                                    \
-    X(unknown)                                                                                     \
-    X(deliveries)                                                                                  \
-    X(shared)                                                                                      \
-    X(scans)                                                                                       \
-    X(stale)                                                                                       \
-    X(trimmed)                                                                                     \
-    X(hollow)                                                                                      \
-    X(body_bytes)                                                                                  \
-    X(pinned)                                                                                      \
-    X(marks)                                                                                       \
-    X(executions)                                                                                  \
-    X(jobs)                                                                                        \
-    X(dispatches)                                                                                  \
-    X(elections)                                                                                   \
-    X(crashes)                                                                                     \
-    X(emptied)                                                                                     \
-    X(lost_records)                                                                                \
-    X(pauses)                                                                                      \
-    X(cuts)                                                                                        \
-    X(transfers)                                                                                   \
-    X(changes)                                                                                     \
-    X(handovers)                                                                                   \
-    X(calls)                                                                                       \
-    X(batches)                                                                                     \
-    X(batches_wrong)                                                                               \
-    X(snapshots)                                                                                   \
-    X(installs)                                                                                    \
-    X(requests)                                                                                    \
-    X(exchanges)                                                                                   \
-    X(entries)                                                                                     \
-    X(packets)                                                                                     \
-    X(lost)                                                                                        \
-    X(brief_keys)                                                                                  \
-    X(brief_keys_gone)                                                                             \
-    X(locks)                                                                                       \
-    X(locks_lost)                                                                                  \
-    X(locks_refused)                                                                               \
-    X(events)                                                                                      \
-    X(wgl_gave_up)
+/* clang-format off */
+#define SIM_COUNTER_MAP(X) \
+    X(operations) X(answered) X(unknown) X(deliveries) X(shared) X(scans) X(stale) X(trimmed) \
+    X(hollow) X(passes) X(vetoes) X(body_bytes) X(pinned) X(marks) X(executions) X(jobs) \
+    X(dispatches) X(elections) X(crashes) X(emptied) X(lost_records) X(pauses) X(cuts) \
+    X(transfers) X(changes) X(handovers) X(calls) X(batches) X(batches_wrong) X(snapshots) \
+    X(installs) X(requests) X(exchanges) X(entries) X(packets) X(lost) X(brief_keys) \
+    X(brief_keys_gone) X(locks) X(locks_lost) X(locks_refused) X(events) X(wgl_gave_up)
+/* clang-format on */
 
 struct sim_counters {
 #define X(name) uint64_t name;
@@ -128,6 +95,7 @@ struct sim {
     struct kv_prng timing;
     struct kv_prng layers;
     struct kv_prng jobs;
+    struct kv_prng offers;
     struct sim_node nodes[SIM_NODES_MAX + 1]; /* by id */
     struct sim_client clients[SIM_CLIENTS_MAX];
     struct sim_workload work;

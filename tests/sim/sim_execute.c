@@ -139,6 +139,7 @@ void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *memb
     event.leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
     event.directory = &node->directory;
     event.members = raft_config(order_raft(member->order));
+    event.silent = order_silent_groups(member->order);
     event.jobs_max = sim_jobs_max(sim);
     engine_step(member->engine, &event, &member->executions);
     sim_jobs_begin(sim, node, member);
@@ -179,8 +180,11 @@ void sim_execute_message(struct sim *sim, struct sim_node *node, struct sim_memb
 static void deliver(struct sim *sim, struct sim_node *node, struct sim_member *member,
                     const struct order_delivery *delivery)
 {
-    struct engine_event event = {
-        .kind = ENGINE_EVENT_DELIVER, .entry = delivery->entry, .timestamp = delivery->timestamp};
+    struct engine_event event = {.kind = ENGINE_EVENT_DELIVER,
+                                 .entry = delivery->entry,
+                                 .timestamp = delivery->timestamp,
+                                 .cursor = delivery->cursor,
+                                 .vetoed = delivery->vetoed};
     if (sim->options.mutant == SIM_MUTANT_EXECUTION_DIFFERS && node->id.value == 2) {
         event.timestamp.group.value++;
     }
@@ -236,4 +240,17 @@ void sim_execute_delivery(struct sim *sim, struct sim_node *node, struct sim_mem
     }
     deliver(sim, node, member, &executed);
     sim_note(sim, member->group.value, executed.position, engine_digest(member->engine));
+}
+
+void sim_execute_resolution(struct sim *sim, struct sim_node *node, struct sim_member *member,
+                            const struct order_resolution *resolution)
+{
+    if (sim_checks(sim, SIM_CHECK_ORDER)) {
+        check_order_resolved(&sim->order[member->group.value], &sim->report, resolution);
+    }
+    sim_execute(sim, node, member,
+                (struct engine_event){.kind = ENGINE_EVENT_RESOLVED,
+                                      .id = resolution->id,
+                                      .timestamp = resolution->timestamp,
+                                      .cursor = resolution->cursor});
 }

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "partition/placement/placement_passing.h"
 #include "tests/sim/sim.h"
 
 /* Physical clocks begin here: far from 0, so that they can jump back. */
@@ -23,6 +24,7 @@ static kv_clock wall_clock(const struct sim *sim, const struct sim_node *node)
 void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
 {
     struct sim_member *member = &node->members[group.value];
+    static struct wire_command scratch;
     struct order_settings settings = {.raft = {.group = group,
                                                .self = node->id,
                                                .election_timeout_us = sim->parameters.election_us,
@@ -37,7 +39,10 @@ void sim_member_open(struct sim *sim, struct sim_node *node, kv_group_id group)
                                       .company_us = sim->parameters.company_us,
                                       .bare_bytes = (uint32_t)sim->parameters.bare_bytes,
                                       .no_fast_path = sim->parameters.no_fast_path != 0,
-                                      .oracle_first = true};
+                                      .oracle_first = true,
+                                      .patience_us = sim->parameters.veto_us,
+                                      .classify = group.value == 0 ? NULL : placement_classify,
+                                      .classify_context = &scratch};
     member->group = group;
     if (sim->options.trace != NULL) {
         member->trace.level = TRACE_DECISION;
@@ -119,6 +124,8 @@ enum status sim_member_step(struct sim *sim, struct sim_node *node, struct sim_m
     event.raft.now = sim_node_now(sim, node);
     event.physical = wall_clock(sim, node);
     order_set_level(member->order, sim_level(sim, node));
+    order_set_offers(member->order,
+                     kv_prng_chance(&sim->offers, (uint32_t)sim->parameters.offers_percent, 100));
     enum status status = order_step(member->order, &event, &member->effects);
     if (sim->options.trace != NULL) {
         trace_step(sim, member);
@@ -161,6 +168,7 @@ static void persist(struct sim *sim, struct sim_node *node, struct sim_member *m
         kv_timestamp_compare(record->entry->timestamp, member->early) > 0) {
         struct order_delivery early = {.entry = record->entry,
                                        .timestamp = record->entry->timestamp,
+                                       .cursor = record->entry->timestamp,
                                        .position = member->executed + 1};
         member->early = early.timestamp;
         sim_execute_delivery(sim, node, member, &early);
@@ -273,10 +281,12 @@ static void carry_once(struct sim *sim, struct sim_node *node, struct sim_member
         member->coming_count = effects->delivery_count - i - 1;
         sim_execute_delivery(sim, node, member, &effects->deliveries[i]);
     }
+    for (uint32_t i = 0; i < effects->resolution_count; i++) {
+        sim_execute_resolution(sim, node, member, &effects->resolutions[i]);
+    }
     carry_votes(sim, node, member, false);
     struct order_forecast forecast;
-    if (order_take_forecast(member->order, &forecast) &&
-        kv_timestamp_compare(engine_cursor(member->engine), forecast.cursor) == 0) {
+    if (order_take_forecast(member->order, &forecast) && forecast.position == member->executed) {
         sim_execute(sim, node, member,
                     (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
                                           .entry = forecast.entry,
@@ -295,7 +305,8 @@ static void carry_once(struct sim *sim, struct sim_node *node, struct sim_member
 static bool has_effects(const struct order_effects *effects)
 {
     return effects->raft.persist_count + effects->raft.send_count + effects->send_count +
-               effects->delivery_count + effects->remote_count + effects->raft.read_count >
+               effects->delivery_count + effects->resolution_count + effects->remote_count +
+               effects->raft.read_count >
            0;
 }
 

@@ -145,6 +145,28 @@
       "a vote whose guard fails is a plain OK (S8)")                                               \
     X(CROSS_PLAIN_HIDES_STEP, cross_plain_hides_step, CORE,                                        \
       "a vote whose step fails is a plain OK (S8)")                                                \
+    X(OFFER_FROM_FACTS, offer_from_facts, CORE,                                                    \
+      "a leader delivers an offer as soon as it has the facts (I4)")                               \
+    X(OFFER_FORECAST, offer_forecast, CORE, "a vote on an offer goes ahead (I4)")                  \
+    X(OFFER_PLACE_LOW, offer_place_low, CORE, "a PLACE leaves the reach as it is (I3)")            \
+    X(OFFER_VETO_OF_PROPOSE, offer_veto_of_propose, CORE, "a PROPOSE is vetoed, too (I6)")         \
+    X(OFFER_VETO_VOTES_OK, offer_veto_votes_ok, CORE,                                              \
+      "a group votes as usual after its veto (I8)")                                                \
+    X(OFFER_VETO_SENT_EARLY, offer_veto_sent_early, CORE,                                          \
+      "a rejection is sent with the timestamp of the veto (I9)")                                   \
+    X(OFFER_REVOKE_SAME_ID, offer_revoke_same_id, CORE, "a vetoed REVOKE keeps its id (I11)")      \
+    X(OFFER_PASS_UNSETTLED, offer_pass_unsettled, CORE,                                            \
+      "messages pass while a PROPOSE is unresolved (I12)")                                         \
+    X(OFFER_PASS_DELIVERED, offer_pass_delivered, CORE,                                            \
+      "a delivered PROPOSE counts as resolved (I12)")                                              \
+    X(OFFER_PASS_PER_BATCH, offer_pass_per_batch, CORE,                                            \
+      "messages pass once for a batch of entries (I12)")                                           \
+    X(OFFER_PASS_ANY_KEY, offer_pass_any_key, CORE, "messages pass whatever their keys (I12)")     \
+    X(OFFER_PASS_WAITERS, offer_pass_waiters, CORE,                                                \
+      "only open offers keep others from passing (I12)")                                           \
+    X(OFFER_PASS_MARK, offer_pass_mark, CORE, "messages pass a backup marker (I13)")               \
+    X(OFFER_PASS_MOVES_CURSOR, offer_pass_moves_cursor, CORE,                                      \
+      "a message that passes moves the cursor (I14)")                                              \
     X(GATHER_ONE_ROUND, gather_one_round, CORE, "an MGET is answered after its first round (R5)")  \
     X(GATHER_SAME_ID, gather_same_id, CORE, "both rounds of an MGET have one id (R5)")             \
     X(GATHER_NO_VERSION, gather_no_version, CORE, "a stamp ignores versions (R6)")                 \

@@ -36,6 +36,7 @@ struct sim_held {
 #define SIM_NOBODY UINT32_MAX /* the simulator itself scans, beside its clients */
 
 struct sim_read {
+    uint64_t position; /* once it runs: the deliveries that it comes after */
     uint64_t token;
     bool confirmed;
     bool runs;      /* the engine has it */
@@ -193,6 +194,8 @@ void sim_serve_read_answer(struct sim *sim, struct sim_node *node, struct sim_me
 /* Step the engine and carry its effects out. Time and role are set here. */
 void sim_execute(struct sim *sim, struct sim_node *node, struct sim_member *member,
                  struct engine_event event);
+void sim_execute_resolution(struct sim *sim, struct sim_node *node, struct sim_member *member,
+                            const struct order_resolution *resolution);
 void sim_execute_delivery(struct sim *sim, struct sim_node *node, struct sim_member *member,
                           const struct order_delivery *delivery);
 

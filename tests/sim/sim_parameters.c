@@ -198,15 +198,35 @@ static void apply_profile(enum sim_profile profile, struct sim_parameters *p)
         p->straggle_permille += 30;
         p->straggle_us_max = p->replay_us_max = p->delay_us_max + 50 * (uint64_t)MILLISECOND;
         return;
+    case SIM_PROFILE_ISOLATION:
+        p->partitions = p->partitions < 2 ? 2 : p->partitions;
+        p->multi_percent = p->txn_percent = 15;
+        p->clients = p->clients < 3 ? 3 : p->clients;
+        p->outstanding += 2;
+        p->locks_percent = p->nodes == 5 && p->marks_percent == 0 ? 30 : 0;
+        p->safety_us /= 3; /* so that more operations overlap */
+        p->jobs_max = 0;
+        return;
     case SIM_PROFILE_LOCKS:
         p->locks_percent = 40;
         return;
     }
 }
 
+/* A patience near the delay of a packet makes vetoes race with facts. */
+static void draw_offers(struct kv_prng *prng, bool always, struct sim_parameters *p)
+{
+    if (!always && kv_prng_chance(prng, 1, 2)) {
+        return;
+    }
+    const bool hasty = p->lease_slack_us == 0 && kv_prng_chance(prng, 2, 3);
+    p->offers_percent = kv_prng_chance(prng, 1, 2) ? 100 : kv_prng_between(prng, 50, 99);
+    p->veto_us = hasty ? kv_prng_between(prng, 1, 2 * p->delay_us_max) : ORDER_PATIENCE_US;
+}
+
 /* A healthy cluster with the settings of kvd. The seed's last digit gives the partitions, an odd
  * tens digit makes the commands read, and an odd hundreds digit keeps the feature level low. The
- * thousands give the size of values in hundreds of bytes. */
+ * thousands give the size of values in hundreds of bytes, and a million makes leaders offer. */
 static void set_wide(uint64_t seed, struct sim_parameters *p)
 {
     const uint64_t partitions = seed % 10;
@@ -232,6 +252,8 @@ static void set_wide(uint64_t seed, struct sim_parameters *p)
         .news_us = ORDER_COMPANY_US,
         .company_us = ORDER_COMPANY_US,
         .look_ahead_us = ORDER_LOOK_AHEAD_US,
+        .offers_percent = seed / 1000000 == 1 ? 100 : 0,
+        .veto_us = ORDER_PATIENCE_US,
         .wide_value_bytes = seed / 1000 % 100 * 100};
     p->bare_bytes = p->wide_value_bytes == 0;
 }
@@ -275,6 +297,7 @@ void sim_parameters_draw(uint64_t seed, enum sim_profile profile, struct sim_par
         const bool late = profile == SIM_PROFILE_CROSS || ret->straggle_permille > 0;
         ret->late_percent = late ? sometimes(&prng, 5, 30) : 0;
     }
+    draw_offers(&prng, profile == SIM_PROFILE_ISOLATION, ret);
     if (profile == SIM_PROFILE_WIDE) {
         set_wide(seed, ret);
     }

@@ -49,6 +49,8 @@
     X(company_us, "how long RESOLVE and REMOTE wait for them")                                     \
     X(look_ahead_us, "of a proposal")                                                              \
     X(level_us, "node n knows from n times this on that the newest feature level is in force")     \
+    X(offers_percent, "messages to several groups that a leader offers")                           \
+    X(veto_us, "the patience of an offer")                                                         \
     X(no_fast_path, "facts come by FIX only")                                                      \
     X(loop_us, "longest time from an event to the node's loop that handles it")                    \
     X(through_codec, "messages and log entries go through the codec")                              \
@@ -113,6 +115,7 @@ struct sim_parameters {
     X(CALLS, calls, "the same, with tags, calls, and a member that computes wrongly")              \
     X(LIVES, lives, "every fault, and keys that do not last")                                      \
     X(GATHER, gather, "every fault, and MGETs of a few keys that keep coming and going")           \
+    X(ISOLATION, isolation, "every fault, and offers that are passed, and often vetoed")           \
     X(WIDE, wide, "no faults, and every command on all partitions: for counting what they cost")
 
 enum sim_profile {

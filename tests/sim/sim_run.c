@@ -92,6 +92,7 @@ static void set_up(struct sim *sim)
     kv_prng_init(&sim->timing, kv_prng_next(&prng));
     kv_prng_init(&sim->layers, sim->options.seed);
     kv_prng_init(&sim->jobs, sim->options.seed);
+    kv_prng_init(&sim->offers, sim->options.seed);
     struct sim_net_settings settings = {.seed = kv_prng_next(&prng),
                                         .delay_us_min = p->delay_us_min,
                                         .delay_us_max = p->delay_us_max,
@@ -172,7 +173,8 @@ static bool has_converged(const struct sim *sim, uint32_t group)
             config = raft_config(order_raft(order));
         }
     }
-    if (config == NULL || !has_all_voters(sim, group, config)) {
+    if (config == NULL || !has_all_voters(sim, group, config) ||
+        sim->order[group].resolved < sim->order[group].vetoes) {
         return false;
     }
     for (uint64_t n = 1; n <= sim->parameters.nodes; n++) {
@@ -519,6 +521,8 @@ static void tear_down(struct sim *sim)
     check_cut_close(&sim->cuts);
     check_leases_close(&sim->leases);
     for (uint32_t group = 0; group < SIM_GROUPS_MAX; group++) {
+        sim->counters.passes += sim->order[group].passes;
+        sim->counters.vetoes += sim->order[group].vetoes;
         sim->counters.elections += sim->raft[group].elections;
         check_raft_close(&sim->raft[group]);
         check_order_close(&sim->order[group]);
@@ -537,6 +541,9 @@ void sim_run(const struct sim_options *options, struct sim_result *ret)
     sim->options = *options;
     sim_planted = options->mutant;
     sim_parameters_draw(options->seed, options->profile, &sim->parameters);
+    if (options->mutant != SIM_MUTANT_NONE && options->profile != SIM_PROFILE_ISOLATION) {
+        sim->parameters.offers_percent = 0; /* many of the other bugs need a PROPOSE to show */
+    }
     if (options->print) {
         sim_parameters_print(&sim->parameters, stdout);
     }

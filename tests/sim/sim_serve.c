@@ -326,6 +326,7 @@ static void run_reads(struct sim *sim, struct sim_node *node, struct sim_member 
         struct sim_read *read = &member->reads[i];
         if (read->confirmed && !read->runs && order_has_delivered(member->order, read->index)) {
             read->runs = true;
+            read->position = member->executed;
             sim_execute(sim, node, member,
                         (struct engine_event){.kind = ENGINE_EVENT_READ,
                                               .token = read->token,
@@ -361,9 +362,15 @@ void sim_serve_read_answer(struct sim *sim, struct sim_node *node, struct sim_me
                            const struct engine_read_answer *answer)
 {
     struct sim_read *read = find_read(member, answer->token);
+    /* The reply's timestamp tells check_replay where the read belongs. A scan shows everything that
+     * is delivered when it is answered, or up to an execution barrier. */
+    const kv_timestamp at =
+        check_order_read_at(&sim->order[member->group.value],
+                            read->client == SIM_NOBODY ? member->executed : read->position,
+                            answer->timestamp, kv_buffer_slice(&read->body));
     if (read->client == SIM_NOBODY) {
-        history_scan(&sim->history, read->asked, kv_buffer_slice(&read->body), member->group,
-                     answer->timestamp, answer->answer);
+        history_scan(&sim->history, read->asked, kv_buffer_slice(&read->body), member->group, at,
+                     answer->answer);
         sim->counters.scans++;
         end_read(member, read);
         return;
@@ -371,7 +378,7 @@ void sim_serve_read_answer(struct sim *sim, struct sim_node *node, struct sim_me
     reply(sim, node, read->client, member->group,
           &(struct wire_reply){.id = read->id,
                                .outcome = WIRE_OUTCOME_ANSWERED,
-                               .timestamp = answer->timestamp,
+                               .timestamp = at,
                                .index = order_delivered_index(member->order),
                                .body = answer->answer});
     end_read(member, read);

@@ -95,6 +95,9 @@ void sim_member_load(struct sim *sim, struct sim_node *node, struct sim_member *
     memory_checkpoint_close(&member->checkpoint); /* its rows came with the snapshot */
     member->executed = snapshot->delivered;
     member->executed_index = snapshot->point.index;
+    for (uint32_t i = 0; i < member->read_count; i++) {
+        member->reads[i].position = snapshot->delivered; /* it will show what was loaded */
+    }
     sim_execute(sim, node, member, (struct engine_event){.kind = ENGINE_EVENT_TICK});
     engine_check(member->engine);
     if (sim_checks(sim, SIM_CHECK_DIGEST) && engine_unfinished(member->engine) == 0) {

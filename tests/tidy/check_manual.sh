@@ -7,7 +7,7 @@ complain() { echo "check_manual: $*"; status=1; }
 
 for page in ../{README,CONTRIBUTING}.md {README,quickstart,concepts,guarantees,limits}.md \
     {kvctl,client,gate,redis-apps,procedures,operations,security,services,problems,compatibility,bench,catch-up}.md \
-    rebalancing.md {operations,reference}/*.md; do
+    {rebalancing,isolation}.md {operations,reference}/*.md; do
     words="$(wc -w <"$page")"
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done

@@ -125,11 +125,39 @@ bool node_directory_save(struct node *node, kv_group_set hosted)
 
 /* ---- The copy ---- */
 
-static void derive(struct node_directory *directory)
+/* Whether every voter of `a` votes in `b`. */
+static bool votes_in(const struct wire_config *a, const struct wire_config *b)
 {
+    bool all = true;
+    for (uint32_t i = 0; i < a->count && all; i++) {
+        const struct wire_config_member *other = wire_config_find(b, a->members[i].node);
+        all = !a->members[i].voter || (other != NULL && other->voter);
+    }
+    return all;
+}
+
+bool node_directory_wants_offers(const struct node *node)
+{
+    const struct node_config *config = node->config;
+    bool apart = false;
+    for (uint32_t g = 1; g < config->group_count && !apart; g++) {
+        apart = !votes_in(&config->groups[g], &config->groups[0]) ||
+                !votes_in(&config->groups[0], &config->groups[g]);
+    }
+    return node->settings.isolation == NODE_ISOLATION_ON ||
+           (node->settings.isolation == NODE_ISOLATION_AUTO && apart);
+}
+
+static void derive(struct node *node)
+{
+    struct node_directory *directory = &node->directory;
     node_config_of_directory(&directory->copy, &directory->config);
     kv_buffer_clear(&directory->bytes);
     encode(&directory->copy, &directory->bytes);
+    const bool offers = node_directory_wants_offers(node);
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        order_set_offers(node->members[i].order, offers);
+    }
 }
 
 static void explain_difference(struct node *node)
@@ -172,7 +200,7 @@ enum status node_directory_open(struct node *node, struct node_error *error)
     memcpy(directory->of[node->self.value].endpoint, node_config_find(file, node->self)->endpoint,
            WIRE_ENDPOINT_BYTES_MAX);
     if (node->settings.level_max != 0) {
-        derive(directory);
+        derive(node);
         explain_difference(node);
     }
     return STATUS_OK;
@@ -225,7 +253,7 @@ static void learn(struct node *node, const struct wire_directory *other)
     if (!wire_directory_merge(&directory->copy, other)) {
         return;
     }
-    derive(directory);
+    derive(node);
     if (founded != directory->copy.founded) { /* its machines were made for another store */
         const bool saved = node_directory_save(node, directory->hosted);
         node->failure =
@@ -249,7 +277,7 @@ static void learn_members(struct node *node)
             !wire_config_alike(raft_config(raft), &known->config)) {
             *known = (struct wire_members){raft_commit(raft), *raft_config(raft)};
             directory->unsaved = true;
-            derive(directory);
+            derive(node);
             tell_all(directory);
         }
     }
@@ -481,7 +509,8 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         if (application->ops->notes != NULL) {
-            application->ops->notes(application->state, ret);
+            const struct order_silence silence = order_silence(node->members[i].order);
+            application->ops->notes(application->state, &silence, ret);
         }
     }
 }

@@ -37,6 +37,10 @@ static void make_member(struct node *node, struct node_member *member)
         .group_count = node->settings.level_max == 0 ? node->config->group_count : KV_GROUPS_MAX,
         .groups = node->config->groups,
         .oracle_first = node->settings.oracle_first,
+        .patience_us =
+            node->settings.patience_us != 0 ? node->settings.patience_us : ORDER_PATIENCE_US,
+        .classify = member->application.classify,
+        .classify_context = member->application.classify_context,
     };
     settings.raft = (struct raft_settings){
         .group = group,
@@ -56,6 +60,7 @@ static void make_member(struct node *node, struct node_member *member)
     }
     member->order = order_new(&settings, node->now);
     order_set_level(member->order, node->level.in_force.number);
+    order_set_offers(member->order, node_directory_wants_offers(node));
 }
 
 static void add_member(struct node *node, kv_group_id group)

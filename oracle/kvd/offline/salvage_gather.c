@@ -13,6 +13,7 @@
 #include "oracle/kvd/offline/salvage_internal.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/kv/kv_machine.h"
+#include "partition/placement/placement_passing.h"
 
 /* One data directory. */
 struct source {
@@ -54,9 +55,12 @@ void salvage_member_close(struct salvage_member *member)
     }
 }
 
-static struct order *new_order(const struct salvage *salvage, kv_group_id group,
+/* It has no patience, and so never vetoes: the survivor may lack the PLACE of a command that another
+ * group has applied. */
+static struct order *new_order(struct salvage *salvage, kv_group_id group,
                                const struct wire_config *founders)
 {
+    const bool is_oracle = kv_group_equal(group, KV_GROUP_ORACLE);
     const struct order_settings settings = {.raft = {.group = group,
                                                      .self = SALVAGE_NODE,
                                                      .election_timeout_us = 300000,
@@ -65,7 +69,9 @@ static struct order *new_order(const struct salvage *salvage, kv_group_id group,
                                             .group_count = KV_GROUPS_MAX,
                                             .groups = salvage->alone,
                                             .no_fast_path = true,
-                                            .oracle_first = true};
+                                            .oracle_first = true,
+                                            .classify = is_oracle ? NULL : placement_classify,
+                                            .classify_context = &salvage->command};
     return order_new(&settings, (kv_instant){1});
 }
 

@@ -39,6 +39,7 @@ struct salvage {
     kv_timestamp cut;            /* behind everything */
     uint64_t doubled, vanished;  /* keys: in two partitions; known to be in one, and not there */
     uint8_t unowned[KV_BUCKETS]; /* of a bucket that no survivor owns: its new home; else 0 */
+    struct wire_command command; /* scratch of the members' orders */
     struct node_error error;
 };
 

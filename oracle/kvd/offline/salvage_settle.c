@@ -159,7 +159,17 @@ static void turn(struct settling *settling, uint32_t g)
         step_engine(settling, g,
                     (struct engine_event){.kind = ENGINE_EVENT_DELIVER,
                                           .entry = delivery->entry,
-                                          .timestamp = delivery->timestamp});
+                                          .timestamp = delivery->timestamp,
+                                          .cursor = delivery->cursor,
+                                          .vetoed = delivery->vetoed});
+    }
+    for (uint32_t i = 0; i < effects.resolution_count; i++) {
+        const struct order_resolution *resolution = &effects.resolutions[i];
+        step_engine(settling, g,
+                    (struct engine_event){.kind = ENGINE_EVENT_RESOLVED,
+                                          .id = resolution->id,
+                                          .timestamp = resolution->timestamp,
+                                          .cursor = resolution->cursor});
     }
     for (uint32_t i = 0; i < effects.remote_count; i++) {
         step_engine(

@@ -25,6 +25,7 @@
 #include "partition/kv/kv_barriers.h"
 #include "partition/kv/kv_machine.h"
 #include "partition/kv/kv_pause.h"
+#include "partition/placement/placement_passing.h"
 
 struct application {
     kv_group_id group;
@@ -291,6 +292,7 @@ static void step(struct application *application, const struct node_port *port,
     event.directory = port->directory;
     event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
     event.members = port->members;
+    event.silent = port->silent;
     event.paused = application->pause.active;
     event.batch_held = application->seat.held > 0;
     calls_seat_enter(&application->seat);
@@ -308,19 +310,35 @@ static void step(struct application *application, const struct node_port *port,
     }
 }
 
-static void application_deliver(void *state, const struct node_port *port, struct wire_entry *entry,
-                                kv_timestamp timestamp, uint64_t position)
+static void application_deliver(void *state, const struct node_port *port,
+                                const struct order_delivery *delivery)
 {
     struct application *application = state;
-    kv_barriers_deliver(&application->barriers, (struct kv_barriers_place){position, timestamp},
-                        engine_cursor(application->engine),
-                        kv_barriers_partners(application->group, entry->destinations,
-                                             wire_entry_body(entry), &application->command));
+    struct wire_entry *entry = delivery->entry;
+    const kv_group_set partners =
+        delivery->vetoed ? (kv_group_set){0}
+                         : kv_barriers_partners(application->group, entry->destinations,
+                                                wire_entry_body(entry), &application->command);
+    kv_barriers_deliver(&application->barriers,
+                        (struct kv_barriers_place){delivery->position, delivery->timestamp},
+                        engine_cursor(application->engine), partners);
     step(state, port,
          (struct engine_event){.kind = ENGINE_EVENT_DELIVER,
                                .entry = entry,
-                               .timestamp = timestamp,
-                               .position = position});
+                               .timestamp = delivery->timestamp,
+                               .cursor = delivery->cursor,
+                               .vetoed = delivery->vetoed,
+                               .position = delivery->position});
+}
+
+static void application_resolved(void *state, const struct node_port *port,
+                                 const struct order_resolution *resolution)
+{
+    step(state, port,
+         (struct engine_event){.kind = ENGINE_EVENT_RESOLVED,
+                               .id = resolution->id,
+                               .timestamp = resolution->timestamp,
+                               .cursor = resolution->cursor});
 }
 
 static void application_remote(void *state, const struct node_port *port, struct wire_entry *entry)
@@ -331,13 +349,10 @@ static void application_remote(void *state, const struct node_port *port, struct
 static void application_forecast(void *state, const struct node_port *port,
                                  const struct order_forecast *forecast)
 {
-    struct application *application = state;
-    if (kv_timestamp_compare(engine_cursor(application->engine), forecast->cursor) == 0) {
-        step(application, port,
-             (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
-                                   .entry = forecast->entry,
-                                   .timestamp = forecast->timestamp});
-    }
+    step(state, port,
+         (struct engine_event){.kind = ENGINE_EVENT_FORECAST,
+                               .entry = forecast->entry,
+                               .timestamp = forecast->timestamp});
 }
 
 static void application_message(void *state, const struct node_port *port,
@@ -434,11 +449,16 @@ static bool application_changes(const void *state, uint64_t position,
         !engine_changes(application->engine, position, &watch, ret_bytes, &changes)) {
         return false; /* what a damaged store was told is void */
     }
-    kv_barriers_read(
-        &application->barriers,
-        (struct kv_barriers_place){position, engine_cursor(application->engine)},
-        &(struct kv_barriers_answer){watching->from, watching->passed, &changes, ret_bytes},
-        watching->barriers);
+    const bool vetoes = engine_level(application->engine).number >= WIRE_LEVEL_OFFERS;
+    const struct kv_barriers_answer answer = {.from = watching->from,
+                                              .passed = watching->passed,
+                                              .found = &changes,
+                                              .changes = ret_bytes,
+                                              .tells_cursor =
+                                                  vetoes && (watching->due || changes.count > 0)};
+    kv_barriers_read(&application->barriers,
+                     (struct kv_barriers_place){position, engine_cursor(application->engine)},
+                     &answer, watching->barriers);
     *ret = (struct node_changes){
         .gap = changes.gap, .first = changes.first, .next = changes.next, .more = changes.more};
     return true;
@@ -508,10 +528,13 @@ static void application_redirect(void *state, const struct node_port *port,
     kv_buffer_close(&body);
 }
 
-static void application_notes(const void *state, struct kv_buffer *ret)
+static void application_notes(void *state, const struct order_silence *silence,
+                              struct kv_buffer *ret)
 {
-    const struct application *application = state;
+    struct application *application = state;
     obstacle_note(application->engine, application->group, ret);
+    obstacle_note_silence(application->engine, application->group, silence, &application->command,
+                          ret);
     if (!kv_group_equal(application->group, KV_GROUP_ORACLE)) {
         const struct engine_pauses pauses = engine_pauses(application->engine);
         if (engine_outvoted(application->engine) > 0) {
@@ -689,6 +712,7 @@ static const struct node_application_ops application_ops = {
     .refusal = permit_refusal,
     .recall = application_recall,
     .deliver = application_deliver,
+    .resolved = application_resolved,
     .remote = application_remote,
     .forecast = application_forecast,
     .message = application_message,
@@ -750,26 +774,9 @@ struct node_application application_new(kv_group_id group, void *context)
                                  .node = given->self,
                                  .map_bytes = given->state_bytes},
         application->engine, machine);
-    return (struct node_application){.ops = &application_ops, .state = application};
-}
-
-static bool host_is_equipped(void *context, const struct wire_wanted *wanted)
-{
-    return calls_host_has(context, &wanted->procedures);
-}
-
-static bool host_can_execute(void *context, const struct wire_entry *entry)
-{
-    return !kv_message_id_is_own(entry->id) || !kv_session_is_none(entry->id.session) ||
-           calls_host_can_run(context, wire_entry_body(entry));
-}
-
-static void host_notes(void *context, struct kv_buffer *ret)
-{
-    calls_host_notes(context, node_note, ret);
-}
-
-struct node_host application_host(struct calls_host *calls)
-{
-    return (struct node_host){host_is_equipped, host_can_execute, host_notes, calls};
+    return (struct node_application){
+        .ops = &application_ops,
+        .state = application,
+        .classify = application->partition.ops == NULL ? NULL : placement_classify,
+        .classify_context = &application->command};
 }

@@ -10,6 +10,10 @@
 
 /* Of a key in a sentence, which must fit a note. */
 #define KEY_SHOWN_BYTES_MAX 160
+#define KEY_TEXT_BYTES      (KEY_SHOWN_BYTES_MAX + sizeof "...")
+
+/* Of one clause about silent groups, which has a key at most. */
+#define CLAUSE_BYTES (KEY_TEXT_BYTES + 128)
 
 /* A sentence is `before`, the key or tag, and `after`. */
 static const struct {
@@ -33,6 +37,15 @@ static const struct {
                                 "; pause their writers for a moment"},
 };
 
+static void show_key(kv_slice key, char ret[KEY_TEXT_BYTES])
+{
+    const size_t size = key.size < KEY_SHOWN_BYTES_MAX ? key.size : KEY_SHOWN_BYTES_MAX;
+    for (size_t i = 0; i < size; i++) {
+        ret[i] = (char)(key.data[i] == '\0' ? '?' : key.data[i]); /* node_note does the others */
+    }
+    (void)snprintf(ret + size, KEY_TEXT_BYTES - size, "%s", key.size > size ? "..." : "");
+}
+
 void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buffer *ret)
 {
     const struct engine_obstacle *obstacle = engine_obstacle(engine);
@@ -41,16 +54,66 @@ void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buf
     }
     kv_slice key = kv_slice_of(obstacle->key, obstacle->key_size);
     key = obstacle->kind == ENGINE_OBSTACLE_KEYS && wire_has_tag(key) ? wire_tag_of(key) : key;
-    char shown[KEY_SHOWN_BYTES_MAX + 1] = "";
-    for (size_t i = 0; i < key.size && i < KEY_SHOWN_BYTES_MAX; i++) {
-        shown[i] = (char)(key.data[i] == '\0' ? '?' : key.data[i]); /* node_note does the others */
-    }
+    char shown[KEY_TEXT_BYTES];
+    show_key(key, shown);
     char subject[sizeof "a key cannot leave retired partition 4294967295"];
     snprintf(subject, sizeof subject,
              obstacle->bucket < KV_BUCKETS ? "bucket %u cannot move"
                                            : "a key cannot leave retired partition %u",
              obstacle->bucket < KV_BUCKETS ? obstacle->bucket : group.value);
-    node_note(ret, "%s=%s: %s %s '%s%s'%s", problem_table[PROBLEM_MOVE_BLOCKED].note, subject,
+    node_note(ret, "%s=%s: %s %s '%s'%s", problem_table[PROBLEM_MOVE_BLOCKED].note, subject,
               obstacle_texts[obstacle->kind].before, wire_is_tag(key) ? "tag" : "key", shown,
-              key.size > KEY_SHOWN_BYTES_MAX ? "..." : "", obstacle_texts[obstacle->kind].after);
+              obstacle_texts[obstacle->kind].after);
+}
+
+/* "group 2", or "group 2 and 3 others". */
+static void name_groups(kv_group_set groups, char ret[CLAUSE_BYTES])
+{
+    const kv_group_id first = kv_group_set_take(&groups);
+    const int size = snprintf(ret, CLAUSE_BYTES, "group %u", (unsigned)first.value);
+    if (groups.bits != 0) {
+        (void)snprintf(ret + size, CLAUSE_BYTES - (size_t)size, " and %d more",
+                       kv_group_set_count(groups));
+    }
+}
+
+static void name_waiters(struct engine_waiters waiters, struct wire_command *scratch,
+                         char ret[CLAUSE_BYTES])
+{
+    char key[KEY_TEXT_BYTES] = "";
+    if (waiters.count == 0 || wire_command_decode(waiters.oldest, scratch) != STATUS_OK) {
+        (void)snprintf(ret, CLAUSE_BYTES, "no command holds keys for it");
+        return;
+    }
+    if (scratch->key_count > 0) {
+        show_key(waiters.key.size > 0 ? waiters.key : scratch->keys[0], key);
+    }
+    (void)snprintf(ret, CLAUSE_BYTES, "commands that hold keys for it: %u, the oldest is %s%s%s%s",
+                   (unsigned)waiters.count, wire_op_name(scratch->op),
+                   key[0] != '\0' ? " of '" : "", key, key[0] != '\0' ? "'" : "");
+}
+
+void obstacle_note_silence(const struct engine *engine, kv_group_id group,
+                           const struct order_silence *silence, struct wire_command *scratch,
+                           struct kv_buffer *ret)
+{
+    char silent[CLAUSE_BYTES];
+    char waiting[CLAUSE_BYTES];
+    if (silence->groups.bits == 0) {
+        return;
+    }
+    name_groups(silence->groups, silent);
+    if (silence->proposals > 0) {
+        (void)snprintf(waiting, sizeof waiting,
+                       "commands that were ordered without isolation: %u, and all later commands "
+                       "of this group wait for them",
+                       (unsigned)silence->proposals);
+    } else {
+        name_waiters(engine_waiters(engine, silence->groups), scratch, waiting);
+    }
+    node_note(ret,
+              "%s=group %u gets no answer from %s; commands rejected so far: %u; %s; start that "
+              "group's nodes, or repair the links to them",
+              problem_table[PROBLEM_GROUP_SILENT].note, (unsigned)group.value, silent,
+              (unsigned)silence->vetoed, waiting);
 }

@@ -3,9 +3,16 @@
 #ifndef ORACLE_KVD_REPLICA_OBSTACLE_H
 #define ORACLE_KVD_REPLICA_OBSTACLE_H
 
+#include "multicast/order/order.h"
 #include "partition/engine/engine.h"
 
 /* Append a note of a status, if there is an obstacle. */
 void obstacle_note(const struct engine *engine, kv_group_id group, struct kv_buffer *ret);
+
+/* The problem `group_silent`, if a group is: which one, and what waits for it here. `scratch` is
+ * overwritten. */
+void obstacle_note_silence(const struct engine *engine, kv_group_id group,
+                           const struct order_silence *silence, struct wire_command *scratch,
+                           struct kv_buffer *ret);
 
 #endif

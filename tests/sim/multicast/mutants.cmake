@@ -60,8 +60,8 @@ mutate(multicast/order/order_deliver.c
   "            first->key.clock.value > order->scanned_reach.value) {"
   "            (first->key.clock.value > order->scanned_reach.value && !PLANTED(DELIVER_EARLY))) {")
 mutate(multicast/order/order_deliver.c
-  "                  message->final.clock.value <= order->scanned_reach.value); /* O4 */"
-  "                  (PLANTED(DELIVER_EARLY) || message->final.clock.value <= order->scanned_reach.value));")
+  "                  message->key.clock.value <= order->scanned_reach.value); /* O4 */"
+  "                  (PLANTED(DELIVER_EARLY) || message->key.clock.value <= order->scanned_reach.value));")
 
 # f_of_tail
 mutate(multicast/order/order_log.c

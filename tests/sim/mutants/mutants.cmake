@@ -745,4 +745,96 @@ mutate(oracle/core/oracle_tags.c
   "return wire_has_tag(command->keys[i])"
   "return !PLANTED(CALLS_KEY_LEAVES) && wire_has_tag(command->keys[i])")
 
+# ---- Offers, vetoes and passing [isolation.md] ----
+
+# offer_from_facts
+mutate(multicast/order/order_facts.c
+  "const bool needs_votes ="
+  "if (PLANTED(OFFER_FROM_FACTS) && message->offer.phase == ORDER_OFFER_OPEN && order_leads(order)) { order_offer_place(order, message, ORDER_OFFER_PLACED, final); } const bool needs_votes =")
+mutate(multicast/order/order_log.c
+  "order_offer_place(order, item->message,"
+  "if (item->message->offer.phase != ORDER_OFFER_OPEN && PLANTED(OFFER_FROM_FACTS)) { return; } order_offer_place(order, item->message,")
+
+# offer_forecast
+mutate(multicast/order/order_forecast.c
+  "first->offer.phase != ORDER_OFFER_NONE ||"
+  "(first->offer.phase != ORDER_OFFER_NONE && !PLANTED(OFFER_FORECAST)) ||")
+
+# offer_place_low
+mutate(multicast/order/order_offer.c
+  "entry->reach = tail.value > timestamp.clock.value ?"
+  "entry->reach = PLANTED(OFFER_PLACE_LOW) || tail.value > timestamp.clock.value ?")
+mutate(multicast/order/order.c
+  "case WIRE_ENTRY_VETO: return reaches;"
+  "case WIRE_ENTRY_VETO: return reaches || PLANTED(OFFER_PLACE_LOW);")
+
+# offer_veto_of_propose: a PROPOSE is treated as an offer until it is delivered from facts
+mutate(multicast/order/order_messages.c
+  "entry->kind == WIRE_ENTRY_OFFER ?"
+  "entry->kind == WIRE_ENTRY_OFFER || PLANTED(OFFER_VETO_OF_PROPOSE) ?")
+mutate(multicast/order/order_facts.c
+  "if (PLANTED(OFFER_FROM_FACTS) &&"
+  "if ((PLANTED(OFFER_FROM_FACTS) || (PLANTED(OFFER_VETO_OF_PROPOSE) && message->entry->kind == WIRE_ENTRY_PROPOSE)) &&")
+mutate(multicast/order/order_log.c
+  "&& PLANTED(OFFER_FROM_FACTS))"
+  "&& (PLANTED(OFFER_FROM_FACTS) || PLANTED(OFFER_VETO_OF_PROPOSE)))")
+mutate(multicast/order/order_save.c
+  "order->unresolved += entry->kind == WIRE_ENTRY_PROPOSE &&"
+  "order->unresolved += entry->kind == WIRE_ENTRY_PROPOSE && !PLANTED(OFFER_VETO_OF_PROPOSE) &&")
+
+# offer_veto_votes_ok
+mutate(partition/engine/engine_run.c
+  "engine_owe(engine, run, kv_group_set_take(&left), run->verdict,"
+  "if (PLANTED(OFFER_VETO_VOTES_OK) && run->veto.phase != ENGINE_VETO_NONE) { engine_owe(engine, run, kv_group_set_take(&left), engine->machine.ops->vote(engine->machine.state), true); continue; }
+   engine_owe(engine, run, kv_group_set_take(&left), run->verdict,")
+
+# offer_veto_sent_early
+mutate(partition/engine/engine_signal.c
+  "if (run->veto.phase == ENGINE_VETO_WITHHELD) {"
+  "if (run->veto.phase == ENGINE_VETO_WITHHELD && !PLANTED(OFFER_VETO_SENT_EARLY)) {")
+mutate(partition/engine/engine_signal.c
+  "run->veto.phase == ENGINE_VETO_NONE ?"
+  "run->veto.phase == ENGINE_VETO_NONE || PLANTED(OFFER_VETO_SENT_EARLY) ?")
+
+# offer_revoke_same_id
+mutate(oracle/core/oracle_leases.c
+  "if (lease->held && lease->renewals == vetoed_renewals) {"
+  "if (lease->held && lease->renewals == vetoed_renewals && !PLANTED(OFFER_REVOKE_SAME_ID)) {")
+
+# offer_pass_unsettled, offer_pass_delivered, offer_pass_per_batch
+mutate(multicast/order/order_log.c
+  "if (order->unresolved == 0) { order_pass(order);"
+  "bool waits = false;
+   for (const struct order_message *m = order->candidates.earliest; m != NULL && PLANTED(OFFER_PASS_DELIVERED); m = m->later) { waits = waits || m->entry->kind == WIRE_ENTRY_PROPOSE; }
+   if (order->unresolved == 0 || PLANTED(OFFER_PASS_UNSETTLED) || (PLANTED(OFFER_PASS_DELIVERED) && !waits)) { order_pass(order);")
+mutate(multicast/order/order_pass.c
+  "KV_ASSERT(order->unresolved == 0); /* O10 */"
+  "")
+mutate(multicast/order/order_log.c
+  "if (order->candidates.offers > 0) {"
+  "const struct order_tail_item *next = order_tail_first(&order->tail);
+   if (order->candidates.offers > 0 && !(PLANTED(OFFER_PASS_PER_BATCH) && next != NULL && next->index.value <= commit.value)) {")
+
+# offer_pass_any_key, offer_pass_waiters, offer_pass_mark
+mutate(multicast/order/order_pass.c
+  "const uint32_t count = (uint32_t)"
+  "const uint32_t count = PLANTED(OFFER_PASS_ANY_KEY) ? 0 : (uint32_t)")
+mutate(multicast/order/order_pass.c
+  "set_free(pass, claims, claims->passing == ORDER_PASSES && claims->blocked == 0 &&"
+  "bool open = false;
+   for (uint32_t i = 0; i < claims->count && PLANTED(OFFER_PASS_WAITERS) && claims->message->claims != NULL && claims->blocked > 0; i++) {
+       struct order_line *line = NULL;
+       HASH_FIND(hh, pass->lines, &claims->of[i].key, sizeof(uint64_t), line);
+       for (struct order_claim *c = line == NULL ? NULL : TAILQ_FIRST(&line->claims); c != NULL && compare(c->owner, claims) < 0; c = TAILQ_NEXT(c, link)) { open = open || !order_message_is_ready(c->owner->message); }
+   }
+   set_free(pass, claims, claims->passing == ORDER_PASSES && (claims->blocked == 0 || (PLANTED(OFFER_PASS_WAITERS) && !open)) &&")
+mutate(partition/placement/placement_passing.c
+  "return op == WIRE_OP_MARK ||"
+  "return (op == WIRE_OP_MARK && !PLANTED(OFFER_PASS_MARK)) ||")
+
+# offer_pass_moves_cursor
+mutate(multicast/order/order_deliver.c
+  ".cursor = order->cursor, .vetoed"
+  ".cursor = PLANTED(OFFER_PASS_MOVES_CURSOR) ? order->horizon : order->cursor, .vetoed")
+
 file(WRITE ${OUT} "${text}")

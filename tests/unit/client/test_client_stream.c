@@ -129,9 +129,11 @@ static bool ask(struct world *world, uint32_t p, size_t bytes_max)
     if (watch.from != 0) {
         kv_changes_read(&partition->changes, &watch, &changes, &found);
     }
-    kv_barriers_read(&partition->barriers, partition->now,
-                     &(struct kv_barriers_answer){watch.from, stream->passed, &found, &changes},
-                     &barriers);
+    kv_barriers_read(
+        &partition->barriers, partition->now,
+        &(struct kv_barriers_answer){
+            .from = watch.from, .passed = stream->passed, .found = &found, .changes = &changes},
+        &barriers);
     assert_true(barriers.size <= WIRE_WATCH_BYTES_MAX);
     if (!found.gap) {
         kv_stream_fill(stream, &(struct wire_watch_reply){.next = found.next,

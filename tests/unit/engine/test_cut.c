@@ -387,13 +387,11 @@ static struct reference *reference_at_mark(const struct cuts *cuts, struct wire_
     struct reference *reference = reference_new(TOGETHER_PARTITIONS, 0);
     for (uint32_t i = 0; i < cuts->mark; i++) {
         const struct wire_entry *message = cuts->together->messages[i];
-        const struct reference_message said = {message->id,
-                                               message->destinations,
-                                               message->timestamp,
-                                               message->floor,
-                                               wire_entry_body(message),
-                                               NULL,
-                                               {0}};
+        const struct reference_message said = {.id = message->id,
+                                               .destinations = message->destinations,
+                                               .timestamp = message->timestamp,
+                                               .floor = message->floor,
+                                               .body = wire_entry_body(message)};
         (void)reference_run(reference, &said, scratch);
     }
     return reference;

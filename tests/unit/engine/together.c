@@ -160,8 +160,11 @@ static enum wire_verdict order_message(struct together *together, kv_message_id 
     if (together->plain) {
         return WIRE_VERDICT_OK;
     }
-    const struct reference_message said = {
-        id, destinations, message->timestamp, floor, wire_entry_body(message), NULL, {0}};
+    const struct reference_message said = {.id = id,
+                                           .destinations = destinations,
+                                           .timestamp = message->timestamp,
+                                           .floor = floor,
+                                           .body = wire_entry_body(message)};
     return reference_run(together->reference, &said, &together->answer) == REFERENCE_ANSWERED
                ? together->answer.verdict
                : WIRE_VERDICT_OK;
@@ -311,19 +314,76 @@ static void step(struct together *together, struct together_member *member,
 
 /* ---- What the test does ---- */
 
+/* These logs hold what the order delivers, so an OFFER stands for a vetoed one. */
+void together_veto(struct together *together, unsigned group)
+{
+    const struct together_log *log = &together->logs[group];
+    log->entries[log->count - 1]->kind = WIRE_ENTRY_OFFER;
+}
+
+void together_resolve(struct together *together, unsigned group, kv_message_id id)
+{
+    for (uint32_t i = 0; i < together->message_count; i++) {
+        if (kv_message_id_equal(together->messages[i]->id, id)) {
+            struct wire_entry *entry = wire_entry_new(WIRE_ENTRY_RESOLVE, (kv_slice){0});
+            entry->id = id;
+            entry->timestamp = together->messages[i]->timestamp;
+            append(together, group, entry);
+        }
+    }
+}
+
+void together_pass(struct together *together, unsigned group)
+{
+    struct wire_entry **last = &together->logs[group].entries[together->logs[group].count - 1];
+    struct wire_entry *passing = last[0];
+    last[0] = last[-1];
+    last[-1] = passing;
+}
+
+static bool is_message(const struct wire_entry *entry)
+{
+    return entry->kind == WIRE_ENTRY_CMD || wire_entry_is_proposal(entry->kind);
+}
+
+static bool has_passed(const struct together_log *log, uint32_t at)
+{
+    return at + 1 < log->count && is_message(log->entries[at]) &&
+           is_message(log->entries[at + 1]) &&
+           kv_timestamp_compare(log->entries[at]->timestamp, log->entries[at + 1]->timestamp) > 0;
+}
+
+/* The cursor after the delivery at this place of the log (I14). */
+static kv_timestamp cursor_after(const struct together_log *log, uint32_t at)
+{
+    if (has_passed(log, at)) {
+        return (kv_timestamp){{log->entries[at + 1]->timestamp.clock.value - 1}, {0}};
+    }
+    return log->entries[at > 0 && has_passed(log, at - 1) ? at - 1 : at]->timestamp;
+}
+
 bool together_apply(struct together *together, struct together_member *member)
 {
     const struct together_log *log = &together->logs[member->group.value];
     if (member->applied == log->count) {
         return false;
     }
+    const kv_timestamp cursor = cursor_after(log, member->applied);
     struct wire_entry *entry = log->entries[member->applied++];
+    if (entry->kind == WIRE_ENTRY_RESOLVE) {
+        step(together, member,
+             (struct engine_event){
+                 .kind = ENGINE_EVENT_RESOLVED, .id = entry->id, .timestamp = entry->timestamp});
+        return true;
+    }
     member->delivered += entry->kind == WIRE_ENTRY_REMOTE ? 0 : 1;
     step(together, member,
          (struct engine_event){.kind = entry->kind == WIRE_ENTRY_REMOTE ? ENGINE_EVENT_REMOTE
                                                                         : ENGINE_EVENT_DELIVER,
                                .entry = entry,
                                .timestamp = entry->timestamp,
+                               .cursor = cursor,
+                               .vetoed = entry->kind == WIRE_ENTRY_OFFER,
                                .position = member->delivered});
     return true;
 }

@@ -93,6 +93,13 @@ enum wire_verdict together_order(struct together *together, kv_message_id id, kv
 void together_order_body(struct together *together, kv_message_id id, kv_group_set destinations,
                          uint64_t floor, kv_slice body);
 
+/* A group vetoes the last message of its log, and later learns its final timestamp (I8, I9). */
+void together_veto(struct together *together, unsigned group);
+void together_resolve(struct together *together, unsigned group, kv_message_id id);
+
+/* The last message of a group's log passes the one before it. No member has executed either. */
+void together_pass(struct together *together, unsigned group);
+
 /* Execute the next entry of a member's log; false: there is none. */
 bool together_apply(struct together *together, struct together_member *member);
 

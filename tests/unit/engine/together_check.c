@@ -152,13 +152,11 @@ static void check_answers(struct together *together)
         if (message == NULL) {
             continue;
         }
-        const struct reference_message said = {message->id,
-                                               message->destinations,
-                                               message->timestamp,
-                                               message->floor,
-                                               wire_entry_body(message),
-                                               NULL,
-                                               {0}};
+        const struct reference_message said = {.id = message->id,
+                                               .destinations = message->destinations,
+                                               .timestamp = message->timestamp,
+                                               .floor = message->floor,
+                                               .body = wire_entry_body(message)};
         if (reference_run(replay, &said, &expected) == REFERENCE_ANSWERED) {
             check_answer(together, message->id, &expected);
         }

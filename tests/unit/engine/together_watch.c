@@ -119,13 +119,11 @@ uint32_t together_watch_check(struct together *together)
     }
     for (uint32_t i = 0; i < together->message_count; i++) {
         const struct wire_entry *message = together->messages[i];
-        const struct reference_message said = {message->id,
-                                               message->destinations,
-                                               message->timestamp,
-                                               message->floor,
-                                               wire_entry_body(message),
-                                               NULL,
-                                               {0}};
+        const struct reference_message said = {.id = message->id,
+                                               .destinations = message->destinations,
+                                               .timestamp = message->timestamp,
+                                               .floor = message->floor,
+                                               .body = wire_entry_body(message)};
         (void)reference_run(replay, &said, &unused);
         found += look_at_keys(together, replay, before, message->timestamp, complete);
     }

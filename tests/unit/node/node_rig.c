@@ -54,10 +54,10 @@ static enum node_admission admit(void *state, const struct wire_request *request
     return NODE_MALFORMED;
 }
 
-static void deliver(void *state, const struct node_port *port, struct wire_entry *entry,
-                    kv_timestamp timestamp, uint64_t position)
+static void deliver(void *state, const struct node_port *port,
+                    const struct order_delivery *delivery)
 {
-    (void)state, (void)port, (void)entry, (void)timestamp, (void)position;
+    (void)state, (void)port, (void)delivery;
 }
 
 static void read_none(void *state, const struct node_port *port, uint64_t token, kv_slice body)

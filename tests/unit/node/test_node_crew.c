@@ -100,7 +100,7 @@ static struct node_application app_new(kv_group_id group, void *context)
     struct application *application = kv_alloc_zero(1, sizeof *application);
     (void)group;
     application->test = context;
-    return (struct node_application){&app_ops, application};
+    return (struct node_application){.ops = &app_ops, .state = application};
 }
 
 static void report(const char *line, void *context)

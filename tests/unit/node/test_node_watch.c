@@ -69,7 +69,7 @@ static struct node_application_ops app_ops;
 static struct node_application app_new(kv_group_id group, void *context)
 {
     (void)group, (void)context;
-    return (struct node_application){&app_ops, kv_alloc_zero(1, 1)};
+    return (struct node_application){.ops = &app_ops, .state = kv_alloc_zero(1, 1)};
 }
 
 /* Where the node is: the system has chosen the port. */

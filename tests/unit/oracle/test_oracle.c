@@ -265,9 +265,10 @@ static void run_alone(struct fixture *fixture, struct machine *machine,
                      MACHINE_DONE);
 }
 
-static uint32_t count_dispatches(struct machine *machine, uint64_t *after)
+static uint32_t count_dispatches_without(struct machine *machine, uint64_t *after,
+                                         kv_group_set silent)
 {
-    const struct machine_moment now = {.time_us = 0};
+    const struct machine_moment now = {.silent = silent};
     struct machine_dispatch dispatch;
     uint32_t count = 0;
     while (machine->ops->dispatch(machine->state, &now, *after, &dispatch)) {
@@ -276,6 +277,42 @@ static uint32_t count_dispatches(struct machine *machine, uint64_t *after)
         count++;
     }
     return count;
+}
+
+static uint32_t count_dispatches(struct machine *machine, uint64_t *after)
+{
+    return count_dispatches_without(machine, after, (kv_group_set){0});
+}
+
+/* The last of the locks is on partition 1, all others on partition 2. */
+static void ends_for_a_silent_group_leave_room_for_others(void **state)
+{
+    struct fixture *fixture = *state;
+    struct machine machine = oracle_machine_new(PARTITIONS, SESSIONS_MAX);
+    struct machine_context context = {.id = {.session = {{{7}, {0}}}, .attempt = 1}};
+    for (uint32_t i = 0; i <= ORACLE_ENDS_MAX; i++) {
+        fixture_plain(fixture, WIRE_OP_LOCK);
+        fixture->command.ttl_ms = 1000;
+        fixture->command.keys[fixture->command.key_count++] = kv_slice_of(&i, sizeof i);
+        fixture->command.owners[fixture->command.owner_count++] = i < ORACLE_ENDS_MAX ? 2 : 1;
+        context.destinations = wire_command_destinations(&fixture->command, PARTITIONS);
+        context.timestamp.clock.value = 100 + i;
+        context.id.sequence = 1 + i;
+        run_alone(fixture, &machine, &context);
+    }
+    context.timestamp.clock.value++;
+    fixture_plain(fixture, WIRE_OP_TICK);
+    fixture->command.number = 1000000;
+    fixture->command.token = context.timestamp;
+    context.destinations = kv_group_set_of(KV_GROUP_ORACLE);
+    context.id = (kv_message_id){.sequence = 1, .attempt = KV_ATTEMPT_OWN};
+    run_alone(fixture, &machine, &context);
+    uint64_t after = 0;
+    assert_int_equal(count_dispatches(&machine, &after), ORACLE_ENDS_MAX);
+    assert_int_equal(count_dispatches_without(&machine, &after, kv_group_set_of((kv_group_id){2})),
+                     1);
+    assert_int_equal(count_dispatches(&machine, &after), ORACLE_ENDS_MAX);
+    machine.ops->destroy(machine.state);
 }
 
 static void leases_are_bounded_and_end_a_list_at_a_time(void **state)
@@ -574,6 +611,7 @@ int main(void)
         TEST(keys_do_not_live_here),
         TEST(an_exec_without_room_for_owners_is_none),
         TEST(leases_are_bounded_and_end_a_list_at_a_time),
+        TEST(ends_for_a_silent_group_leave_room_for_others),
         TEST(execs_beyond_the_bound_are_not_admitted_and_what_is_ordered_begins),
         TEST(counts_and_history_are_not_ordered),
         TEST(the_digest_tells_which_sessions_are_open),

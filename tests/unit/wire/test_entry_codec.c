@@ -140,7 +140,7 @@ static void every_field_of_an_entry_is_held_to_its_range(void **state)
     assert_int_equal(decode_form(good), STATUS_OK);
     for (uint64_t over = 0; over < 2; over++) {
         enum status expected = over == 0 ? STATUS_OK : STATUS_CORRUPT;
-        form = good, form.kind = WIRE_ENTRY_VOTES + over;
+        form = good, form.kind = WIRE_ENTRY_VETO + over;
         assert_int_equal(decode_form(form), expected);
         form = good, form.timestamp_group = group_max + over;
         assert_int_equal(decode_form(form), expected);

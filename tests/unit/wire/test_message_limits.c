@@ -111,7 +111,7 @@ static void entries_of_an_append_follow_its_previous_index(void **state)
     assert_false(one_entry_accepted(WIRE_ENTRY_NOOP, UINT64_MAX, 0));
     assert_false(one_entry_accepted(0, 7, 8));
     assert_true(one_entry_accepted(WIRE_ENTRY_REMOTE, 7, 8));
-    assert_false(one_entry_accepted(WIRE_ENTRY_VOTES + 1, 7, 8));
+    assert_false(one_entry_accepted(WIRE_ENTRY_VETO + 1, 7, 8));
 }
 
 /* The reader has to give back the entries that were good before a bad one: a sanitizer would see a

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* order_offer: placing and vetoing offers. [isolation.md, I3, I4, I6, I7, I10]
+ *
+ *   OPEN -> PLACED    a PLACE, or its RESOLVE, is committed first
+ *   OPEN -> VETOED    a VETO is committed first
+ *
+ * No replica delivers an open offer, so its group has not voted on it and may still reject it. */
+#ifndef KV_ORDER_OFFER_H
+#define KV_ORDER_OFFER_H
+
+#include "multicast/order/order.h"
+#include "multicast/order/order_messages.h"
+
+/* A leader's knowledge of the other groups. It affects no safety rule and is not saved. */
+struct order_offers {
+    bool wanted;         /* order_set_offers */
+    kv_group_set silent; /* groups that have sent no fact since they caused a veto */
+    struct order_pace {
+        kv_instant heard_at; /* when the group's last fact on an offer came */
+        uint64_t last_us;    /* how long that offer had waited, unless it met an outage */
+        uint64_t peak_us;    /* the longest recent wait, as of `peak_at` */
+        kv_instant peak_at;
+    } paces[KV_GROUPS_MAX];
+};
+
+/* The kind of entry for a new message to several groups. */
+enum wire_entry_kind order_proposal_kind(const struct order *order, kv_message_id id);
+
+/* A leader waits for the facts of a message from `since` on. Other messages than offers are
+ * ignored, here and below. */
+void order_offer_await(struct order *order, struct order_message *message, kv_instant since);
+
+/* A fact of `group` on the message has become known. */
+void order_offer_heard(struct order *order, struct order_message *message, kv_group_id group);
+
+/* A leader appends the offer's PLACE or VETO if that is due, or sets its timer for the veto. */
+void order_offer_advance(struct order *order, struct order_message *message);
+
+/* The first entry that places an open offer is committed. */
+void order_offer_place(struct order *order, struct order_message *message,
+                       enum order_offer_phase phase, kv_timestamp timestamp);
+
+#endif

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* order_pass: delivers candidates ahead of an open offer with which they share no key.
+ * [isolation.md, I12]
+ *
+ * Each key has a line of the candidates that name it, in sort order. A candidate is *free* if it is
+ * ready, may pass, and is first in all its lines. Delivering one can only free larger ones, so
+ * taking the smallest free one again and again equals one walk over all candidates. The work for a
+ * message is linear in its keys, however many others wait. A group without offers has no lines. */
+#ifndef KV_ORDER_PASS_H
+#define KV_ORDER_PASS_H
+
+#include <sys/queue.h>
+
+#include "multicast/order/order_messages.h"
+
+struct order;
+
+TAILQ_HEAD(order_line_list, order_claim);
+
+struct order_pass {
+    struct order_line *lines;        /* uthash, by the hash of a key */
+    struct order_line_list blockers; /* the candidates that none may pass, in sort order */
+    struct order_claims *rbh_root;   /* a tree of the free candidates, in sort order */
+    struct kv_buffer keys;           /* scratch */
+};
+
+void order_pass_init(struct order_pass *pass);
+
+/* All candidates must have left. */
+void order_pass_close(struct order_pass *pass);
+
+/* Deliver every candidate that may pass. The log position must be settled, and rule 24 applied. */
+void order_pass(struct order *order);
+
+/* Give a candidate its last sort key. */
+void order_pass_rekey(struct order *order, struct order_message *message, kv_timestamp key);
+
+/* A candidate that has `claims` leaves its lines. */
+void order_pass_leave(struct order_pass *pass, struct order_message *message);
+
+#endif

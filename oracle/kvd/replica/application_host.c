@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* application_host: what a node asks about the procedures that all its replicas share. */
+#include "oracle/kvd/replica/application.h"
+
+static bool host_is_equipped(void *context, const struct wire_wanted *wanted)
+{
+    return calls_host_has(context, &wanted->procedures);
+}
+
+static bool host_can_execute(void *context, const struct wire_entry *entry)
+{
+    return !kv_message_id_is_own(entry->id) || !kv_session_is_none(entry->id.session) ||
+           calls_host_can_run(context, wire_entry_body(entry));
+}
+
+static void host_notes(void *context, struct kv_buffer *ret)
+{
+    calls_host_notes(context, node_note, ret);
+}
+
+struct node_host application_host(struct calls_host *calls)
+{
+    return (struct node_host){host_is_equipped, host_can_execute, host_notes, calls};
+}

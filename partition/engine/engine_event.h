@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine_event: what a driver tells an engine (engine.h). Pointers are borrowed during the step. */
+#ifndef PARTITION_ENGINE_ENGINE_EVENT_H
+#define PARTITION_ENGINE_ENGINE_EVENT_H
+
+#include "multicast/wire/directory.h"
+#include "multicast/wire/message.h"
+
+enum engine_event_kind {
+    ENGINE_EVENT_DELIVER,  /* `entry`, `timestamp`: the next message of the delivered sequence */
+    ENGINE_EVENT_RESOLVED, /* `id`, `timestamp`: the final timestamp of a vetoed delivery */
+    ENGINE_EVENT_REMOTE,   /* `entry`: an entry with votes is committed */
+    ENGINE_EVENT_MESSAGE, /* `message`: of another group's engine; or a DONE or FORGET that tells of settled votes */
+    ENGINE_EVENT_FORECAST, /* `entry`, `timestamp`: the next delivery, if that is its final timestamp */
+    ENGINE_EVENT_READ, /* `token`, `body`: a linearizable read; all that it must see is delivered */
+    ENGINE_EVENT_WORKED, /* `token`, `job`: its work has been done; results come in any order */
+    ENGINE_EVENT_BATCH,  /* `job`: a batch has come back */
+    ENGINE_EVENT_TICK    /* time has passed, or the member's role may have changed */
+};
+
+struct engine_event {
+    enum engine_event_kind kind;
+    kv_instant now;
+    bool leads; /* this member leads its group; for every kind */
+    uint32_t
+        jobs_max; /* computations that may be out, for every kind; 0: they are done inside of the step. May change at any time */
+    bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
+    bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
+    const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
+    const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
+    kv_group_set silent; /* for every kind: the order takes no message for these groups now */
+    struct wire_entry *entry;
+    kv_timestamp timestamp; /* DELIVER: final, unless it is vetoed */
+    kv_timestamp cursor;    /* DELIVER, RESOLVED: all up to it is delivered; zero: `timestamp` */
+    bool vetoed;            /* DELIVER: this group rejects it [isolation.md, I8] */
+    kv_message_id id;       /* RESOLVED */
+    uint64_t
+        position; /* DELIVER: in the group's delivered sequence; 0: nobody will watch. READ: of the last delivery */
+    const struct wire_message *message;
+    uint64_t token; /* WORKED: the job's number */
+    kv_slice body;
+    void *job;
+};
+
+#endif

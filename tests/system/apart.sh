@@ -1,0 +1,29 @@
+# shellcheck shell=bash
+# Sourced after lib.sh: a cluster whose partition 2 can fail alone.
+# shellcheck disable=SC2154 # lib.sh sets out
+
+# start_apart: nodes 4 to 6 hold partition 2, and nodes 1 to 3 the oracle and partitions 1 and 3.
+start_apart() {
+    local group
+    start --nodes 6 --partitions 3
+    expect 0 kvctl cluster stop
+    rm -r "$KV_CLUSTER"/node-*
+    sed -i '/^groups:/,$d' "$KV_CLUSTER/cluster.yaml"
+    {
+        echo "groups:"
+        for group in 0 1 2 3; do
+            echo "  - id: $group"
+            if [ "$group" = 2 ]; then echo "    members: [4, 5, 6]"; else echo "    members: [1, 2, 3]"; fi
+        done
+    } >>"$KV_CLUSTER/cluster.yaml"
+    start --timeout 60s
+}
+
+# find_keys: fills the arrays one, two and three with keys whose home is that partition.
+# shellcheck disable=SC2034 # for the caller
+find_keys() {
+    expect 0 kvctl where key{1..90}
+    mapfile -t one < <(awk '$2 == 1 { print $1 }' <<<"$out")
+    mapfile -t two < <(awk '$2 == 2 { print $1 }' <<<"$out")
+    mapfile -t three < <(awk '$2 == 3 { print $1 }' <<<"$out")
+}
