@@ -236,6 +236,16 @@ const char *hosts_security(void)
     return world.secure ? "--security keys --identity " WORLD_KEY : "--security none";
 }
 
+static struct world_text draw_isolation(void)
+{
+    if (world.isolation == WORLD_ISOLATION_DEFAULT) {
+        return world_format("%s", "");
+    }
+    const bool off = world.isolation == WORLD_ISOLATION_MIXED && os_one_in(2);
+    return world_format(" --isolation %s --isolation-ms %u", off ? "off" : "on",
+                        (unsigned)os_spread(2, 250));
+}
+
 static void start(struct host *host)
 {
     static struct world_text level;
@@ -243,11 +253,11 @@ static void start(struct host *host)
         host->join.of[0] == '\0'
             ? world_format("--config " WORLD_FILE)
             : world_format("--join %s --listen %s", host->join.of, host_address(host).of);
-    const struct world_text line =
-        world_format("kvd %s --node %u --dir " WORLD_DATA " %s --monitor off --slow-ms 60000%s%s",
-                     from.of, (unsigned)host->node, hosts_security(),
-                     world.workers == 0 ? "" : world_format(" --workers %u", world.workers).of,
-                     world.procedures ? " --procedures " PROCEDURES_DIRECTORY : "");
+    const struct world_text line = world_format(
+        "kvd %s --node %u --dir " WORLD_DATA " %s --monitor off --slow-ms 60000%s%s%s", from.of,
+        (unsigned)host->node, hosts_security(),
+        world.workers == 0 ? "" : world_format(" --workers %u", world.workers).of,
+        world.procedures ? " --procedures " PROCEDURES_DIRECTORY : "", draw_isolation().of);
     host->machine->off = false;
     host->disk_errors = host->machine->disk->errors;
     host->kvd =

@@ -55,6 +55,7 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_SNAPSHOT_DIRECTORY_SYNC] = WORLD_NEEDS_SNAPSHOTS,
     [PLANTED_CHUNK_OUT_OF_ORDER] = WORLD_NEEDS_SNAPSHOTS,
     [PLANTED_RESUME_OTHER_SNAPSHOT] = WORLD_NEEDS_SNAPSHOTS,
+    [PLANTED_NO_VETO] = WORLD_NEEDS_APART,
     [PLANTED_STAMP_OF_LAST_KEY] = WORLD_NEEDS_PARTITIONS,
     [PLANTED_READ_NOT_CONFIRMED_AGAIN] = WORLD_NEEDS_PARTITIONS,
 };
@@ -138,10 +139,9 @@ static bool judge(struct job *job, int ended, struct totals *totals)
     }
     if (result->report.failed && (totals->violations++ == 0 || !options.all_planted)) {
         printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  replay: %s --seed %" PRIu64
-               " --trace%s%s%s%s\n",
+               " --trace%s%s%s\n",
                job->seed, result->report.checker, result->report.text, options.program, job->seed,
                world.transactions ? " --transactions" : "",
-               world.checks_isolation ? " --isolation" : "",
                planted_awake == PLANTED_NONE ? "" : " --planted ", bugs[planted_awake].name);
     }
     return true;
@@ -224,7 +224,6 @@ static _Noreturn void usage(FILE *to, int status)
         "       kvsim-node-planted --all-planted                   find every planted bug\n"
         "       kvsim-node-planted --planted NAME ...              run with one of them\n"
         "--transactions selects that profile and its bugs; with --seeds, only those found so soon\n"
-        "--isolation    a stopped partition must not stall commands that do not need it\n"
         "--counts       print how often rare events have happened; each must, if need be in more "
         "seeds\n"
         "exit status: 0 no violation (or all bugs found), 1 otherwise, 2 usage\n",
@@ -254,19 +253,13 @@ static enum planted bug_named(const char *name)
 
 static void read_options(int argc, char **argv)
 {
-    static const struct option names[] = {{"seed", required_argument, NULL, 'f'},
-                                          {"first", required_argument, NULL, 'f'},
-                                          {"seeds", required_argument, NULL, 'n'},
-                                          {"jobs", required_argument, NULL, 'j'},
-                                          {"planted", required_argument, NULL, 'p'},
-                                          {"all-planted", no_argument, NULL, 'a'},
-                                          {"trace", no_argument, NULL, 't'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {"decisions", no_argument, NULL, 'd'},
-                                          {"transactions", no_argument, NULL, 'x'},
-                                          {"isolation", no_argument, NULL, 'i'},
-                                          {"counts", no_argument, NULL, 'c'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option names[] = {
+        {"seed", required_argument, NULL, 'f'},    {"first", required_argument, NULL, 'f'},
+        {"seeds", required_argument, NULL, 'n'},   {"jobs", required_argument, NULL, 'j'},
+        {"planted", required_argument, NULL, 'p'}, {"all-planted", no_argument, NULL, 'a'},
+        {"trace", no_argument, NULL, 't'},         {"help", no_argument, NULL, 'h'},
+        {"decisions", no_argument, NULL, 'd'},     {"transactions", no_argument, NULL, 'x'},
+        {"counts", no_argument, NULL, 'c'},        {NULL, 0, NULL, 0}};
     options.program = argv[0];
     options.first = kv_unix_us();
     for (int code; (code = getopt_long(argc, argv, "", names, NULL)) != -1;) {
@@ -288,9 +281,6 @@ static void read_options(int argc, char **argv)
             break;
         case 'x':
             world.transactions = true;
-            break;
-        case 'i':
-            world.checks_isolation = true;
             break;
         case 'c':
             options.counts = true;

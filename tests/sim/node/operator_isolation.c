@@ -74,12 +74,12 @@ static void start_spanner(struct isolation *isolation)
     world_identify(isolation->spanner);
 }
 
-/* Without --isolation, a command that is not served only ends the probes. */
+/* Where nodes may not offer, a command that is not served only ends the probes. */
 static bool is_served(const struct isolation *isolation, const kv_client *client, const char *what,
                       kv_status status)
 {
     os_count(COUNT_ISOLATION_PROBES);
-    if (status != KV_OK && world.checks_isolation) {
+    if (status != KV_OK && world.isolation != WORLD_ISOLATION_MIXED && world.level_held == 0) {
         os_fail("isolation", "only partition %u is stopped, but %s on others ends with %s: %s",
                 (unsigned)isolation->stopped.value, what, kv_status_name(status),
                 kv_client_error(client));

@@ -116,6 +116,10 @@ mutate(partition/kv/kv_execute.c
   "(void)store_remove(machine->rows, key);"
   "const uint32_t views = machine->views.count; machine->views.count = PLANTED(MOVES_NOT_COPIED) ? 0 : views; (void)store_remove(machine->rows, key); machine->views.count = PLANTED(MOVES_NOT_COPIED) ? views : machine->views.count;")
 
+mutate(multicast/order/order_offer.c
+  "} else if (order->settings.patience_us != 0) {"
+  "} else if (order->settings.patience_us != 0 && !PLANTED(NO_VETO)) {")
+
 mutate(partition/kv/kv_views.c
   "views->last_id += views->last_id == UINT64_MAX ? 2 : 1;"
   "views->last_id = PLANTED(VIEW_IDS_REUSED) && views->count == 0 ? 1 : views->last_id + (views->last_id == UINT64_MAX ? 2 : 1);")

@@ -99,6 +99,8 @@ static bool meets_need(void)
         return world.replicas == 3 && world.keeps_little;
     case WORLD_NEEDS_PARTITIONS:
         return world.replicas == 3 && world.partitions > 1;
+    case WORLD_NEEDS_APART:
+        return world.apart.bits != 0;
     }
     KV_UNREACHABLE();
 }
@@ -154,6 +156,9 @@ void world_run(void)
     }
     if (os_one_in(4)) {
         draw_apart();
+    }
+    if (os_one_in(3)) {
+        world.isolation = os_one_in(2) ? WORLD_ISOLATION_ON : WORLD_ISOLATION_MIXED;
     }
     network.distance_us = os_spread(10 * OS_MS, 100 * OS_MS);
     network.latency_us = os_spread(50, 10 * OS_MS);

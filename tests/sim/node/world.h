@@ -50,7 +50,8 @@ enum world_need {
     WORLD_NEEDS_ONE_REPLICA,  /* of each group, at first */
     WORLD_NEEDS_LONE_REPLICA, /* of a single partition */
     WORLD_NEEDS_SNAPSHOTS,    /* three replicas that keep little */
-    WORLD_NEEDS_PARTITIONS    /* several, with three replicas */
+    WORLD_NEEDS_PARTITIONS,   /* several, with three replicas */
+    WORLD_NEEDS_APART         /* a group on nodes of its own */
 };
 
 extern struct world {
@@ -63,6 +64,9 @@ extern struct world {
     uint64_t view_bytes_max; /* 0: the default */
     uint32_t sessions_max;   /* 0: the default */
     uint32_t workers;
+    /* Unless it is the default, each start of a node draws its patience, and if it is mixed, also
+     * whether the node offers. */
+    enum { WORLD_ISOLATION_DEFAULT, WORLD_ISOLATION_ON, WORLD_ISOLATION_MIXED } isolation;
     bool secure;       /* all connections have certificates */
     bool keeps_little; /* nodes keep no log for absent replicas, so that snapshots are common */
     bool procedures;   /* hosts have a file of them */
@@ -71,10 +75,9 @@ extern struct world {
     /* The operator has done what the manual forbids. Data may be lost and alarms are in order, but
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
-    bool transactions;     /* the profile of transactions.h */
-    bool checks_isolation; /* a stopped partition must not stall the others */
-    enum world_need need;  /* end at once in a world that lacks this */
-    bool tells_decisions;  /* of the protocol cores, in the trace */
+    bool transactions;    /* the profile of transactions.h */
+    enum world_need need; /* end at once in a world that lacks this */
+    bool tells_decisions; /* of the protocol cores, in the trace */
 } world;
 
 #define EACH_HOST(host)                                                                            \
