@@ -1,12 +1,13 @@
 """Whatever dies or moves, a command is executed once or not at all, and its reply tells no lie."""
 import http.client
 import json
+import select
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
-from rig import Case, Wire, client, kvctl, place, until
+from rig import Case, Wire, client, kvctl, pack, place, until
 
 
 class Faults(Case):
@@ -62,3 +63,28 @@ class Faults(Case):
         self.assertEqual((ask("PUT"), ask("GET")), ((504, True), (503, None)))
         self.assertRegex(wire("get", "k"), b"^-TRYAGAIN")
         self.assertRegex(wire("append", "k", 2), b"^-TRYAGAIN")
+
+    def test_blocking_commands_wait_through_an_outage_and_no_doubt_is_hidden(self):
+        address = self.another_gate("--timeout=700ms").redis
+        early, late, brief, stream, plain, loader, wire = (Wire(address) for _ in range(7))
+        until(lambda: wire("xadd", "events", "1-1", "old", 1)[:1] == b"$" or wire("xlen", "events") == b":1")
+        early.send(pack("brpop", "early", 0))
+        until(lambda: b"blocked_clients:1" in wire("info", "clients"))
+        until(lambda: loader("script", "load", "return 0")[:1] == b"$")
+        kvctl("cluster", "pause", 1, 2, 3)
+        try:
+            loader.send(pack("script", "load", "return 1"))
+            # It is not executed only if the gateway had no open connection on which to send it.
+            self.assertRegex(loader.read(), b"^-INDOUBT (?!.*not executed)|^-TRYAGAIN (?!.*may have)")
+            late.send(pack("blmove", "late", "taken", "left", "left", 0))
+            stream.send(pack("xread", "block", 0, "streams", "events", "$"))
+            plain.send(pack("xread", "streams", "other", 0))
+            self.assertEqual(brief("brpop", "brief", 1), b"*-1")
+            self.assertRegex(plain.read(), b"^-TRYAGAIN (?!.*may have)")
+        finally:
+            kvctl("cluster", "resume", 1, 2, 3)
+        patient = client(self.gate.redis)
+        patient.pipeline().rpush("early", "a").rpush("late", "b").execute()
+        self.assertEqual((early.read(), late.read()), ([b"*", b"$early", b"$a"], b"$b"))
+        until(lambda: patient.xadd("events", {"new": 1}) and select.select([stream.socket], [], [], 0)[0])
+        self.assertEqual(stream.read()[1][2][1][2], [b"*", b"$new", b"$1"])

@@ -101,7 +101,7 @@ class Queues(Case):
         gone.socket.shutdown(socket.SHUT_WR)
         self.let_the_gateway_run()
         release()
-        self.assertNotIsInstance(gone.read(), list)
+        self.assertEqual(gone.read(), b"*-1")
         self.assertEqual((self.wire.read(), self.redis.llen("jobs")), (b":1", 1))
 
     def let_the_gateway_run(self):

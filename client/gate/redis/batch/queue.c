@@ -393,8 +393,10 @@ void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote)
     }
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
+        /* A blocking pop that found nothing has no part in the write of its batch. */
+        const bool unserved = task->waiter != NULL && task->calls->unserved;
         gate_task_forget(task);
-        gate_reply_failure(&task->instead, status, client, wrote && task->writes);
+        gate_reply_failure(&task->instead, status, client, wrote && task->writes && !unserved);
     }
     gate_batch_finish(batch);
 }

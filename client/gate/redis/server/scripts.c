@@ -214,7 +214,7 @@ static void store(struct redis_call *call)
     if (status == KV_OK || status == KV_NOT_FOUND) {
         redis_text(&call->reply, sha);
     } else {
-        gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ false);
+        gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ true);
     }
 }
 

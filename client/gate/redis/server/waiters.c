@@ -46,6 +46,7 @@ struct line {
     TAILQ_HEAD(, place) places;
     TAILQ_ENTRY(line) in_stirred;
     bool stirred;
+    bool unread;         /* the run of a waiter has failed since the last poll */
     uint64_t changed_at; /* on the waiters' clock */
     uint64_t look;       /* the number of the MGET that last asked for it */
     uint64_t seen;       /* a hash of the value that it gave */
@@ -58,6 +59,8 @@ struct door_waiter {
     bool parked;        /* otherwise it is in the queue */
     uint64_t queued_at; /* on the waiters' clock: its last run saw all earlier changes */
     bool expired;       /* it is answered as soon as it is back */
+    bool blocked;       /* it has been parked, so its timer runs and INFO counts it */
+    ev_tstamp added_at;
     ev_timer timeout;
     struct place places[];
 };
@@ -354,6 +357,10 @@ static void poll_cb(struct ev_loop *loop, ev_timer *poll, int events)
     }
     for (struct line *line = waiters->lines; line != NULL; line = line->hh.next) {
         ensure_watch(waiters, kv_slice_of(line->key, line->size));
+        if (line->unread) {
+            line->unread = false;
+            stir(waiters, line);
+        }
     }
     poll_keys(waiters);
 }
@@ -381,7 +388,7 @@ static void leave(struct door_waiter *waiter)
         }
     }
     ev_timer_stop(connection->door->loop, &waiter->timeout);
-    connection->door->blocked_count -= waiter->task->calls->waited;
+    connection->door->blocked_count -= waiter->blocked;
     connection->waiter = waiter->task->waiter = NULL;
     kv_free(waiter);
 }
@@ -418,8 +425,9 @@ void door_waiters_check(struct door_connection *connection)
     if (connection->waiter->parked && !gate_account_is_valid(connection->tenant->account)) {
         gate_task_forget(task);
         redis_error(&task->instead, GATE_NO_AUTH);
-    } else if (task->calls->waited && gate_account_is_valid(connection->tenant->account)) {
-        /* Its next run may be in the queue, for as long as a lock or a failover lasts. */
+    } else if (connection->waiter->blocked && gate_account_is_valid(connection->tenant->account)) {
+        /* Its next run may be in the queue, for as long as a lock or a failover lasts. The
+         * client does not see this error: door_waiters_park replaces it. */
         task->failure = "TRYAGAIN not executed: the client has closed its connection";
     }
     expire(connection->waiter);
@@ -433,6 +441,8 @@ void door_waiters_add(struct gate_task *task)
         kv_alloc_zero(1, sizeof *waiter + place_count(task) * sizeof(struct place));
     waiter->task = task;
     waiter->queued_at = waiters->clock;
+    ev_now_update(connection->door->loop);
+    waiter->added_at = ev_now(connection->door->loop);
     ev_init(&waiter->timeout, timeout_cb);
     waiter->timeout.data = connection->waiter = task->waiter = waiter;
     for (uint32_t i = 0; i < place_count(task); i++) {
@@ -450,35 +460,72 @@ void door_waiters_add(struct gate_task *task)
     }
 }
 
-/* One that has waited goes on waiting through a failover. */
+/* A run that certainly was not executed counts as one that found nothing, so a waiter outlasts an
+ * outage. Running the command on absent keys gives its timeout and its empty reply. False: the task
+ * keeps its error, for example because it is in doubt, or is an XREAD without BLOCK. */
+static bool excuse_failure(struct gate_task *task)
+{
+    const struct door_connection *connection = task->owner;
+    struct redis_call *call = task->calls;
+    struct redis_view view = {.pager.cache = connection->door->pages};
+    if (!redis_reply_is_error(&task->instead, "TRYAGAIN") ||
+        !gate_account_is_valid(connection->tenant->account)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < redis_key_count(call); i++) {
+        if (redis_view_find(&view, redis_key(call, i)) == NULL) {
+            (void)redis_view_add(&view, redis_key(call, i), /* stored */ NULL);
+        }
+    }
+    kv_buffer_clear(&call->reply.bytes);
+    const bool waits = redis_call_run(call, &view) && call->unserved;
+    redis_view_close(&view);
+    if (waits) {
+        kv_buffer_clear(&task->instead.bytes);
+    }
+    return waits;
+}
+
+/* The time of its first run counts, which in an outage is seconds. */
+static void block(struct door_waiter *waiter)
+{
+    struct door *door = connection_of(waiter)->door;
+    const struct redis_call *call = waiter->task->calls;
+    if (call->wait_ms > 0) {
+        const ev_tstamp end = waiter->added_at + (double)call->wait_ms / 1000;
+        ev_timer_set(&waiter->timeout, end - ev_now(door->loop), 0);
+        ev_timer_start(door->loop, &waiter->timeout);
+    }
+    for (uint32_t i = 0; i < place_count(waiter->task); i++) {
+        ensure_watch(door->waiters, redis_key(call, i));
+    }
+    door->blocked_count++;
+    waiter->blocked = true;
+}
+
 bool door_waiters_park(struct gate_task *task)
 {
     struct door_waiter *waiter = task->waiter;
     struct door *door = connection_of(waiter)->door;
     struct redis_call *call = task->calls;
-    const bool waits = task->instead.bytes.size == 0
-                           ? call->unserved
-                           : call->waited && redis_reply_is_error(&task->instead, "TRYAGAIN");
+    const bool failed = task->instead.bytes.size > 0;
+    const bool waits = failed ? excuse_failure(task) : call->unserved;
     if (!waits || waiter->expired || is_deserted(connection_of(waiter))) {
         leave(waiter);
         return false;
     }
-    if (!call->waited && call->wait_ms > 0) {
-        ev_now_update(door->loop);
-        ev_timer_set(&waiter->timeout, (double)call->wait_ms / 1000, 0);
-        ev_timer_start(door->loop, &waiter->timeout);
+    if (!waiter->blocked) {
+        block(waiter);
     }
     for (uint32_t i = 0; i < place_count(task); i++) {
         if (waiter->places[i].outrun) {
             waiter->places[i].outrun = false;
             schedule(door->waiters, waiter->places[i].line);
         }
-        if (!call->waited) {
-            ensure_watch(door->waiters, redis_key(call, i));
-        }
+        waiter->places[i].line->unread = waiter->places[i].line->unread || failed;
     }
-    door->blocked_count += !call->waited;
-    call->waited = waiter->parked = true;
+    call->waited = call->waited || !failed;
+    waiter->parked = true;
     return true;
 }
 
