@@ -213,7 +213,11 @@ static void client_learn_limits(struct client *client, const struct wire_welcome
 {
     client->limits.key_bytes_max = client_lower(welcome->key_bytes_max, KV_KEY_BYTES_MAX);
     client->limits.value_bytes_max = client_lower(welcome->value_bytes_max, KV_VALUE_BYTES_MAX);
-    client->limits.command_keys_max = client_lower(welcome->command_keys_max, KV_COMMAND_KEYS_MAX);
+    /* A lagging node's welcome does not take back what the level has granted. */
+    if (welcome->version >= client->level.number) {
+        client->limits.command_keys_max =
+            client_lower(welcome->command_keys_max, KV_COMMAND_KEYS_MAX);
+    }
     client->window = 1;
     while (2 * client->window <=
            client_lower(welcome->session_outstanding_max, CLIENT_OUTSTANDING_MAX)) {

@@ -54,7 +54,7 @@ struct kv_tx {
     kv_status status;
     uint64_t until_us;
     uint32_t fetched_count;
-    kv_result *fetched[KV_TXN_STEPS_MAX + 1]; /* that `rows` borrow from */
+    kv_result *fetched[KV_TXN_STEPS_MAX + 2]; /* that `rows` borrow from */
 
     /* Only what the counts cover is ever set. */
     struct tx_key *keys[KV_TXN_STEPS_MAX]; /* ascending */
@@ -316,8 +316,8 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
 static kv_status read_ordered(kv_tx *tx, uint32_t count)
 {
     kv_status status = KV_OK;
+    uint32_t max = kv_client_steps_max(tx->client);
     for (uint32_t done = 0, part = 0; done < count && status == KV_OK; done += part) {
-        const uint32_t max = kv_client_steps_max(tx->client);
         const uint32_t room = max > tx->guards ? (max - tx->guards) / 2 : 0;
         const kv_result *found = NULL;
         if (room == 0) {
@@ -330,6 +330,12 @@ static kv_status read_ordered(kv_tx *tx, uint32_t count)
             tx->steps[tx->guards + 2 * i + 1] = (kv_step){.code = KV_STEP_STAT, .key = key};
         }
         status = run_guarded(tx, (kv_op){.step_count = 2 * part}, &found);
+        if (status == KV_TOO_LARGE && tx->guards + 2 * part > KV_BATCH_KEYS_MAX) {
+            /* The values exceed one answer, or the cluster's level allows fewer steps. */
+            max = tx->guards + 2 <= KV_BATCH_KEYS_MAX ? KV_BATCH_KEYS_MAX : 0;
+            part = 0;
+            status = KV_OK;
+        }
         for (uint32_t i = 0; i < part && status == KV_OK; i++) {
             const struct wire_row *row = &found->rows[(size_t)2 * i];
             tx->rows[tx->wanted[done + i]] = *row;

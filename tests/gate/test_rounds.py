@@ -42,6 +42,17 @@ class Rounds(Case):
             self.assertEqual(pipe.execute(), list(range(2, 5002)))
         self.assertEqual(self.redis.delete(*names, *range(11384)), 5000)
 
+    def test_a_long_exec_on_few_keys_may_exceed_one_command(self):
+        value = b"x" * 5000
+        with self.redis.pipeline() as pipe:
+            pipe.set("k", value)
+            for _ in range(2000):
+                pipe.get("k")
+            self.assertEqual(pipe.execute(), [True] + [value] * 2000)
+            for i in range(1500):
+                pipe.set(f"k{i % 5}", value)
+            self.assertEqual(pipe.execute(), [True] * 1500)
+
     def test_a_script_of_too_many_keys_writes_nothing(self):
         self.assertIn(b"8192", self.wire("eval", "for i = 0, 8192 do redis.call('set', i, 1) end", 0))
         self.assertIn(b"16384", self.wire("eval", "for i = 1, 5500 do redis.call('setex', i, 99, 1) end", 0))

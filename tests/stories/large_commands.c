@@ -143,6 +143,24 @@ static kv_status rewrite_half(kv_tx *tx, void *context)
     return status == KV_OK ? kv_tx_execute(tx, &op, NULL) : status;
 }
 
+static kv_status read_first_keys(kv_tx *tx, void *context)
+{
+    kv_op op = on_keys(KV_OP_MGET);
+    op.count = *(const uint32_t *)context;
+    return kv_tx_execute(tx, &op, NULL);
+}
+
+/* The values exceed one answer, so the transaction has to read them in parts. */
+static void read_large_values(void)
+{
+    static char large[5000];
+    uint32_t rows = count < 1000 ? count : 1000;
+    for (uint32_t i = 0; i < rows; i++) {
+        require(kv_put(client, keys[i], kv_bytes_of(large, sizeof large)) == KV_OK, "a put");
+    }
+    require(kv_transact(client, read_first_keys, &rows, 0) == KV_OK, "reading 5 MB");
+}
+
 int main(int argc, char **argv)
 {
     const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = PATIENCE_MS};
@@ -155,6 +173,7 @@ int main(int argc, char **argv)
         keys[i] = kv_bytes_of(names[i], (size_t)snprintf(names[i], sizeof names[i], "large:%u", i));
         values[i] = kv_bytes_of(value, sizeof value);
     }
+    read_large_values();
     write_by_each_policy();
     move_all(2);
     write_under_lock();

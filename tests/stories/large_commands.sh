@@ -35,3 +35,4 @@ expect 0 ctl cluster stop
 expect 0 ctl cluster start
 expect 0 ctl mget "${keys[@]:0:16384}"
 same "the keys" 16384 "$(grep -c . <<<"$out")"
+done_

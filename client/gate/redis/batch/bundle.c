@@ -90,6 +90,15 @@ static bool can_omit_values(const struct gate_batch *batch)
     return call != NULL && batch->task_count == 1 && !batch->writes && !batch->by_steps;
 }
 
+/* A round sends each key once, so it may succeed where many steps on few keys are too large. Its
+ * limit on keys counts no repetitions either. */
+static bool is_long_exec(const struct gate_batch *batch)
+{
+    const struct gate_task *task = TAILQ_FIRST(&batch->tasks);
+    return batch->task_count == 1 && task->step_count > KV_BATCH_KEYS_MAX &&
+           task->calls->next != NULL;
+}
+
 static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
@@ -100,6 +109,9 @@ static void on_done(void *context, kv_status status, kv_result *result)
         overdue || status == KV_LOCKED || status == KV_NOT_A_NUMBER || status == KV_OVERFLOW ||
         (is_shared_read(batch) && (status == KV_UNAVAILABLE || status == KV_IN_DOUBT));
     if (unusual && has_other_way(batch)) {
+        gate_batch_compute(batch);
+    } else if (status == KV_TOO_LARGE && is_long_exec(batch)) {
+        TAILQ_FIRST(&batch->tasks)->direct = false;
         gate_batch_compute(batch);
     } else if ((status == KV_TOO_LARGE || too_large) && can_omit_values(batch)) {
         batch->by_steps = true;

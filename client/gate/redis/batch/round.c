@@ -350,6 +350,13 @@ static void start_without_guesses(struct gate_batch *batch)
     gate_round_retry(batch, KV_MISMATCH);
 }
 
+/* Whether the last read asked together for keys that a script had found one by one. */
+static bool has_read_found_keys(const struct gate_batch *batch)
+{
+    return batch->script.asked == NULL && batch->key_count > 0 &&
+           batch->keys[batch->key_count - 1].copy != NULL;
+}
+
 static void on_read(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
@@ -357,7 +364,8 @@ static void on_read(void *context, kv_status status, kv_result *result)
     if (status == KV_LOCKED || status == KV_LOCK_LOST) {
         batch->reads_in_order = false; /* this one waits */
         gate_round_retry(batch, status);
-    } else if ((status == KV_REFUSED || status == KV_TOO_LARGE) && batch->has_guessed) {
+    } else if ((status == KV_REFUSED && batch->has_guessed) ||
+               (status == KV_TOO_LARGE && (batch->has_guessed || has_read_found_keys(batch)))) {
         start_without_guesses(batch);
     } else if (read == NULL) {
         gate_batch_fail(batch, status == KV_OK ? KV_CLOSED : status, /* wrote */ false);
