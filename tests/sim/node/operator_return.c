@@ -133,19 +133,16 @@ bool operator_await_return(void)
     }
     leave(host);
     check_nodes_note_commits();
-    network.slow_us[machine] = os_spread(10 * OS_MS, 200 * OS_MS);
+    /* A window of tiny chunks must still carry more than the clients write. */
+    const uint64_t carries_us = world.chunk_bytes * OS_MS / 10;
+    network.slow_us[machine] =
+        os_spread(10 * OS_MS, carries_us < 200 * OS_MS ? carries_us : 200 * OS_MS);
     host_enable(host);
     if (world.keeps_little) {
         interrupt_snapshot(host);
     }
-    uint64_t until = os.now + HEAL_US;
+    const uint64_t until = os.now + HEAL_US;
     while (!status_vouches_for(host)) {
-        if (os.now > until && network.slow_us[machine] != 0) {
-            /* With the simulator's tiny chunks, this link may carry less than clients write. */
-            os_say("repairs the slow link of node %u", (unsigned)host->node);
-            network.slow_us[machine] = 0;
-            until = os.now + HEAL_US;
-        }
         if (os.now > until) {
             os_fail("liveness", "node %u does not catch up", (unsigned)host->node);
         }
