@@ -236,7 +236,8 @@ static void a_slow_group_is_not_vetoed(void **state)
 {
     (void)state;
     struct cluster *cluster = cluster_of(2, "12");
-    for (char name = 'a'; name <= 'c'; name++) {
+    for (int i = 0; i < 3; i++) {
+        const char name = (char)('a' + i);
         cluster_rule(cluster, CLUSTER_HOLD, 0, 2, 1);
         cluster_submit(cluster, name, "12");
         cluster_run_timers(cluster, PATIENCE * (name == 'a' ? 0.9 : 2.0));
