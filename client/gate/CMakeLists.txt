@@ -31,7 +31,7 @@ kv_library(gate_doors
   redis/scripts/cmsgpack.c redis/scripts/pool.c redis/scripts/process.c redis/scripts/values.c
   redis/server/census.c redis/server/scripts.c redis/server/sweeper.c redis/server/waiters.c redis/server/wide.c
   redis/server/channels.c redis/server/connection.c redis/server/door.c redis/server/errands.c redis/server/greeting.c
-  redis/server/keyspace.c redis/server/procedures.c redis/server/server.c redis/server/session.c
+  redis/server/keyspace.c redis/server/paging.c redis/server/procedures.c redis/server/server.c redis/server/session.c
   http/http.c http/http_exchange.c http/http_head.c http/http_health.c http/http_keys.c http/http_lines.c http/http_ranges.c http/http_writer.c
   LIBS gate_redis kv_endpoints kv_file kv_format kv_scout kv_survey kv_client PkgConfig::GNUTLS PkgConfig::SODIUM
   PkgConfig::LUA kv_msgpack PkgConfig::MICROHTTPD PkgConfig::XXHASH PkgConfig::ZMQ ${KV_EV_LIBRARY} Threads::Threads)
@@ -48,7 +48,7 @@ kv_fuzzer(pages ${tests}/fuzz/fuzz_pages.c LIBS gate_pages)
 kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
 if(KV_TESTS)
   # Debian's Python, which has Debian's clients.
-  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts rounds queues placed pages import export apps.Quick)
+  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts rounds queues placed pages paging_default import export apps.Quick)
     add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
     set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
   endforeach()

@@ -52,7 +52,7 @@
     X(KEY, "tls-key", "FILE", "its private key")                                                   \
     X(ORIGIN, "allow-origin", "ORIGIN", "origin allowed by CORS, such as https://example.org")     \
     X(HOST, "allow-host", "NAME,...", "also accept this HTTP Host, for use behind a proxy")        \
-    X(PAGING, "paging", "on|off", "allow Redis collections above 1 MiB; default: off")             \
+    X(PAGING, "paging", "on|off", "Redis collections above 1 MiB; default: on in a new cluster")   \
     X(ORDER, "pipeline-order", "ORDER", "strict (default), or key: only per key, but faster")      \
     X(ADDRESSES, "addresses", "FILE", "write the addresses to this file; exit when it is removed")
 
@@ -177,7 +177,10 @@ static void make_gate(struct program *program)
                           &gate->timeout_ms)) {
         fail(EXIT_USAGE, "--timeout", "must be a duration with a unit, such as 500ms or 5s");
     }
-    gate->paging = is_chosen(program, OPTION_PAGING, "off", "on");
+    if (options[OPTION_PAGING] != NULL) {
+        gate->paging =
+            is_chosen(program, OPTION_PAGING, "off", "on") ? GATE_PAGING_ON : GATE_PAGING_OFF;
+    }
     gate->orders_by_key = is_chosen(program, OPTION_ORDER, "strict", "key");
     gate->origin = options[OPTION_ORIGIN];
     const char *host = gate->origin == NULL ? NULL : strstr(gate->origin, "://");

@@ -62,8 +62,8 @@ class Pages(Case):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.flat, cls.gate = cls.gate, Gate("--timeout=30s", "--paging=on", doors=cls.doors)
-        cls.addClassCleanup(cls.gate.close)
+        cls.flat = Gate("--timeout=30s", "--paging=off", doors=cls.doors)
+        cls.addClassCleanup(cls.flat.close)
 
     def test_replies_are_those_of_redis_and_no_page_is_left(self):
         path = self.work + "/redis"

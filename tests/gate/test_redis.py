@@ -116,7 +116,8 @@ class Redis(Case):
             self.assertEqual(self.wire.read(), [b">", b"$message", b"$__keyspace@0__:told", event])
 
     def test_what_is_beyond_a_limit_is_refused_and_the_connection_goes_on(self):
-        self.redis.hset("h", "a", bytes(MIB // 2))
+        self.wire = Wire(self.another_gate("--timeout=30s", "--paging=off").redis)
+        self.wire("hset", "h", "a", bytes(MIB // 2))
         for command, error in [(("set", "k", bytes(MIB + 1)), b"1 MiB"), (("hset", "h", "b", bytes(MIB // 2)), b"1 MiB"),
                                (("get", "k" * 481), b"480"), (("del", *range(16385)), b"16384"), (("hmget", "h", *"a" * 9999), b"32 MiB"),
                                (("set", "k", b"\xff\xff\xffkv\x01h"), b"cannot begin"), (("get", "\0kvgate\0x"), b"reserved")]:

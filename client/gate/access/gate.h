@@ -22,6 +22,9 @@ struct gate_counters {
     _Atomic int64_t identity_ends_s;    /* Unix time; 0: the gateway has no certificate */
 };
 
+/* Whether large collections become pages: as the cluster's setting says, or as --paging does. */
+enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
+
 /* Set before the first door opens; any thread reads it. */
 struct gate {
     const char *endpoints;
@@ -32,8 +35,8 @@ struct gate {
     const char *origin;                  /* whose pages may use the HTTP door; NULL: none */
     const char *hosts;     /* names for Host beside loopback, with commas; NULL: none */
     kv_slice messages_key; /* through which PUBLISH travels */
-    bool paging;           /* large collections become pages */
-    bool orders_by_key;    /* a pipeline keeps only the order of commands that share a key */
+    enum gate_paging paging;
+    bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
     struct gate_account *own;       /* with the gate's key: never for a user's command */
     struct gate_account *anonymous; /* of those who give no name; NULL: they are not served */

@@ -42,9 +42,9 @@ enum kvctl_row_kind kvctl_row_kind_of(kv_slice key, kv_slice value)
     if (has_front(key, REDIS_OWN_KEY("P"), REDIS_PAGE_FRONT)) {
         return KVCTL_ROW_PAGE;
     }
-    const bool transient = kv_slice_equal(key, REDIS_OWN_KEY("messages")) ||
-                           has_front(key, REDIS_OWN_KEY("U"), 0) ||
-                           has_front(key, REDIS_OWN_KEY("cursor\0"), 0);
+    const bool transient =
+        kv_slice_equal(key, REDIS_OWN_KEY("messages")) || kv_slice_equal(key, REDIS_PAGING_KEY) ||
+        has_front(key, REDIS_OWN_KEY("U"), 0) || has_front(key, REDIS_OWN_KEY("cursor\0"), 0);
     return transient ? KVCTL_ROW_TRANSIENT : KVCTL_ROW_PLAIN;
 }
 

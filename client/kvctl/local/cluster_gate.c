@@ -60,11 +60,8 @@ static bool start_at(struct kvctl_local *local, struct file_path *program, struc
 {
     struct file_path file;
     off_t log = 0;
-    const bool pages = access(kvctl_node_path(local, KVCTL_GATE, "paging"), F_OK) == 0;
-    char *words[] = {
-        program->text, "--cluster", local->directory, "--redis", at->redis,
-        "--http",      at->http,    "--addresses",    file.text, pages ? "--paging=on" : NULL,
-        NULL};
+    char *words[] = {program->text, "--cluster", local->directory, "--redis", at->redis,
+                     "--http",      at->http,    "--addresses",    file.text, NULL};
     snprintf(file.text, sizeof file.text, "%s/gate/addresses", local->directory);
     (void)file_unlink(NULL, file.text, NULL);
     const pid_t pid = kvctl_process_start_with(local, KVCTL_GATE, words, &log, error, ERROR_BYTES);
@@ -98,7 +95,8 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
 {
     struct file_path program;
     char error[ERROR_BYTES];
-    if (cluster->created) { /* no older gateway or program has to read its collections */
+    /* Gateways look for this file. No older program has to read a new cluster's collections. */
+    if (cluster->created && cluster->backup == NULL) {
         (void)file_make_directory(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ""), NULL);
         (void)file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "paging"),
                            (kv_slice){0}, NULL);

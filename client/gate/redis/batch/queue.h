@@ -26,7 +26,7 @@ struct gate_queue_options {
     struct ev_loop *loop;
     struct redis_cache *pages, *scripts; /* the latter: sources by SHA-1 */
     struct gate_room *room;
-    bool paging;
+    const bool *paging; /* large collections become pages; it may turn true later */
     void (*done)(struct gate_task *task); /* gets each task back, with its replies */
     void *context;
     void (*on_change)(void *context, kv_slice key); /* a round has given it a new value */

@@ -217,7 +217,7 @@ static const char *why_too_large(const struct redis_collection *collection)
     return collection->paged ? "ERR an element would exceed its limit of 1 MiB; nothing was changed"
            : !redis_collection_can_page(collection)
                ? TOO_LARGE "; only keys of at most 442 bytes can have larger collections"
-               : TOO_LARGE "; start kvgate with --paging for larger collections";
+               : TOO_LARGE "; start kvgate with --paging on for larger collections";
 }
 
 kv_slice redis_collection_seal(struct redis_collection *collection, uint64_t nonce)

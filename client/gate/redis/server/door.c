@@ -135,7 +135,7 @@ static kv_status open_queue(struct door_tenant *tenant)
                                                    .pages = door->pages,
                                                    .scripts = door->scripts,
                                                    .room = &door->room,
-                                                   .paging = door->gate->paging,
+                                                   .paging = &door->paging.converts,
                                                    .done = door_session_on_done,
                                                    .context = door,
                                                    .on_change = door_waiters_on_change,
@@ -246,6 +246,7 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     turn_connections(door);
     gate_queues_resume(&door->room);
     door_census_turn(door->census);
+    door_paging_turn(door);
     LIST_FOREACH(tenant, &door->tenants, in_door)
     {
         turn_tenant(tenant);
@@ -324,6 +325,7 @@ struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener)
     gate_room_init(&door->room, 1000 * gate->timeout_ms);
     add_commands(door, redis_tables);
     add_commands(door, own);
+    door_paging_open(door);
     door->errands = door_errands_new(door);
     door->waiters = door_waiters_new(door);
     door->census = door_census_new(door);

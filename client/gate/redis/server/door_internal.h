@@ -7,7 +7,7 @@
  *   greeting.c    commands about the connection;  server.c  about the gate
  *   errands.c     threads for commands that block;  keyspace.c  those about all keys;  channels.c  subscriptions
  *   waiters.c     BLPOP and its kin;  scripts.c  SCRIPT;  census.c  PUBSUB;  sweeper.c  deletes unused pages
- *   wide.c        an MGET of very many keys
+ *   wide.c        an MGET of very many keys;  paging.c  the cluster's setting
  *
  * Callbacks only note that a connection has news (door_touch); it is looked at, and freed, in the turn. */
 #ifndef CLIENT_GATE_DOOR_DOOR_INTERNAL_H
@@ -107,6 +107,18 @@ struct door_connection {
     uint32_t subscription_count;
 };
 
+struct door_paging {
+    enum {
+        DOOR_PAGING_UNUSED, /* a local cluster stays empty until its first Redis client comes */
+        DOOR_PAGING_DUE,
+        DOOR_PAGING_TRYING, /* an errand reads `converts` and writes `status` */
+        DOOR_PAGING_SETTLED
+    } phase;
+    bool converts;
+    kv_status status;
+    ev_tstamp due_at;
+};
+
 /* Places for commands by name: a power of two, and half of them stay free. */
 #define DOOR_COMMAND_SLOTS 1024
 
@@ -131,6 +143,7 @@ struct door {
     struct door_waiters *waiters;
     struct door_census *census;
     struct door_sweeper *sweeper;
+    struct door_paging paging;
     struct redis_cache *pages, *scripts;
     const struct redis_command *commands[DOOR_COMMAND_SLOTS];
     uint32_t command_count, connection_count, connections_max, blocked_count;
@@ -261,6 +274,12 @@ void door_waiters_turn(struct door_waiters *waiters);
 /* A task with scripts or SCRIPT begins; one with scripts is back from the queue. */
 bool door_scripts_begin(struct gate_task *task);
 bool door_scripts_store(struct gate_task *task);
+
+/* ---- paging.c ---- */
+
+/* Opening blocks for one try to learn the setting; turns start further ones. */
+void door_paging_open(struct door *door);
+void door_paging_turn(struct door *door);
 
 /* ---- census.c and sweeper.c ---- */
 

@@ -1,0 +1,58 @@
+"""Paging is on in a new cluster at every gateway, and off in one that had data before. Backups keep that."""
+import json
+import os
+import shutil
+
+from rig import Case, Wire, kvctl, until
+
+
+class Default(Case):
+    cluster = ("--nodes", 1, "--partitions", 2)
+    doors = ("redis",)
+
+    def pages(self, address):
+        wire = Wire(address)
+        wire("del", "large")
+        return [wire("rpush", "large", bytes(600000)) for _ in range(2)] == [b":1", b":2"]
+
+    def gate_at(self, directory, *options):
+        """It has only a copy of the cluster file, as on a server."""
+        shutil.copy(directory + "/cluster.yaml", self.work)
+        return self.another_gate("--timeout=30s", "--cluster", self.work + "/cluster.yaml", *options, doors=self.doors).redis
+
+    def start(self, name, *words):
+        directory = os.path.join(self.work, name)
+        started = json.loads(kvctl(*words, "--dir", directory, "--nodes", 1, "--timeout=60s", "-o", "json"))
+        self.addCleanup(kvctl, "cluster", "destroy", "--dir", directory)
+        return directory, started["gate"]["redis"]
+
+    def restored(self, directory):
+        kvctl("backup", "-q", directory + ".kvb", "--cluster", directory)
+        return self.start(directory + "-restored", "restore", directory + ".kvb")[1]
+
+    def test_every_gateway_of_a_local_cluster_pages_unless_it_is_told_not_to(self):
+        self.assertEqual(Wire(self.gate.redis)("set", "k", 1), b"+OK")
+        until(lambda: "paging" in kvctl("scan", "--all", "-o", "json"))
+        self.assertTrue(self.pages(self.gate.redis))
+        self.assertTrue(self.pages(self.gate_at(os.environ["KV_CLUSTER"])))
+        self.assertFalse(self.pages(self.gate_at(os.environ["KV_CLUSTER"], "--paging=off")))
+
+    def test_a_cluster_that_its_first_gateway_finds_empty_pages_also_after_a_restore(self):
+        directory, _ = self.start("new", "cluster", "start")
+        first = self.gate_at(directory)
+        kvctl("put", "k", 1, "--cluster", directory)
+        self.assertEqual([self.pages(at) for at in (self.gate_at(directory), first, self.restored(directory))], [True] * 3)
+
+    def test_a_cluster_with_older_data_does_not_page_also_after_a_restore(self):
+        directory, _ = self.start("old", "cluster", "start")
+        kvctl("put", "k", 1, "--cluster", directory)
+        self.assertEqual([self.pages(at) for at in (self.gate_at(directory), self.restored(directory))], [False] * 2)
+        self.assertTrue(self.pages(self.gate_at(directory, "--paging=on")))
+
+    def test_a_gateway_that_starts_before_its_cluster_learns_the_setting(self):
+        directory, _ = self.start("late", "cluster", "start")
+        kvctl("cluster", "pause", 1, "--dir", directory)
+        early = self.gate_at(directory)
+        kvctl("cluster", "resume", 1, "--dir", directory)
+        until(lambda: "paging" in kvctl("scan", "--all", "-o", "json", "--cluster", directory))
+        until(lambda: self.pages(early))
