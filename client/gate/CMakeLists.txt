@@ -9,7 +9,7 @@ kv_library(gate_pages
 
 # The protocol and its commands: no I/O, no clock, no client.
 kv_library(gate_redis
-  redis/commands/algebra.c redis/commands/bind.c redis/commands/call.c redis/commands/collections.c redis/commands/hashes.c
+  redis/commands/algebra.c redis/commands/bind.c redis/commands/bits.c redis/commands/call.c redis/commands/collections.c redis/commands/hashes.c
   redis/commands/keys.c redis/commands/lcs.c redis/commands/lists.c redis/commands/messages.c redis/commands/pattern.c
   redis/commands/pops.c redis/commands/ranges.c redis/commands/reply.c redis/commands/request.c redis/commands/sets.c
   redis/commands/sorted.c redis/commands/streams.c redis/commands/strings.c redis/commands/view.c

@@ -22,7 +22,16 @@ zunion|zinter|zdiff 2 K K |weights+S+S |aggregate+min|aggregate+max |withscores;
 zrangestore K K N N |rev; xadd K |maxlen+N I V V; xrange|xrevrange K I|-|(1 I|9 |count+N; xdel K I; xlen K; xtrim K minid+I; xread streams K I;
 move K 0|1; select 0|0|1;
 multi; exec; exec; exec; discard|unwatch""".split(";")
+# R index, F type of a field, O its offset, X its value. Versions of Redis differ on a bad range of an absent key, so there is none.
+BIT_FORMS = """set K V; del K; rpush K V; get K; get K; setbit K R 0|1; getbit K R; bitcount K; bitcount K R R |bit|byte; bitpos K 0|1|2|x |R;
+bitpos K 0|1 R R |bit|byte; bitop and|or|xor|not|nand K K |K|K+K; bitfield|bitfield_ro K |get+F+O |get+F+O|get+F|overflow+x|set+F+O+X;
+bitfield K |overflow+sat|overflow+fail|overflow+wrap set|incrby F O X |overflow+sat|overflow+fail incrby F O X get F O;
+bitfield K overflow sat|fail|wrap incrby F 0 X; pexpireat K T; pexpiretime K; multi; exec; exec""".split(";")
 WORDS = {
+    "R": ["0", "1", "2", "7", "8", "13", "70", "-1", "-2", "-9", "-200", "-300"],
+    "F": ["u1", "i1", "u8", "i8", "i5", "u16", "i32", "u63", "i64", "u8", "i64", "u64", "x"],
+    "O": ["0", "0", "1", "7", "13", "#0", "#1", "#3", "100", "-1", "4294967296"],
+    "X": ["0", "1", "-1", "127", "-128", "255", "256", "-70000", "4611686018427387904", "-4611686018427387904", "9223372036854775807", "x"],
     "K": ["a", "b", "c", "d", "e", "f"],
     "V": ["", "x", "abcab", "bcaxb", "1", "-7", "01", "9223372036854775807", "-9223372036854775808", "\r\n"],
     "N": ["0", "1", "2", "9", "-1", "-2", "-50", "x"],
@@ -33,8 +42,8 @@ WORDS = {
 }
 
 
-def draw(chance):
-    words = [word for choices in chance.choice(FORMS).split() for word in chance.choice(choices.split("|")).split("+") if word]
+def draw(chance, forms):
+    words = [word for choices in chance.choice(forms).split() for word in chance.choice(choices.split("|")).split("+") if word]
     return [chance.choice(WORDS.get(word, [word])) for word in words]
 
 
@@ -59,14 +68,28 @@ def replies(wire, commands):
 
 class SameAsRedis(Case):
     def test_replies_are_those_of_redis(self):
-        path = self.work + "/redis"
+        self.compare(FORMS)
+
+    def test_replies_of_bit_commands_are_those_of_redis(self):
+        self.compare(BIT_FORMS)
+
+    def test_a_bit_command_beyond_a_limit_changes_nothing(self):
+        wire = Wire(self.gate.redis)
+        self.assertIn(b"1 MiB", wire("bitfield", "wide", "set", "u8", 0, 1, "set", "u8", 2**23 - 7, 1))
+        self.assertEqual([wire("exists", "wide"), wire("bitfield", "wide", "set", "u8", 2**23 - 8, 1)], [b":0", [b"*", b":0"]])
+        self.assertIn(b"64 MiB", wire("bitop", "or", "result", *["wide"] * 65))
+        self.assertEqual([wire("exists", "result"), wire("bitpos", "wide", 1)], [b":0", b":%d" % (2**23 - 1)])
+
+    def compare(self, forms):
+        path = f"{self.work}/redis-{len(forms)}"
         server = subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", self.work], stdout=subprocess.PIPE)
         self.addCleanup(server.kill)
         until(lambda: b"ready" in server.stdout.readline().lower())
         wires = Wire(path), Wire(self.gate.redis)
+        wires[1]("flushall")
         for seed in range(int(os.environ.get("KV_SEEDS", 30))):
             chance = random.Random(seed)
-            commands = [draw(chance) for _ in range(300)] + [["exec"], ["dbsize"]]
+            commands = [draw(chance, forms) for _ in range(300)] + [["exec"], ["dbsize"]]
             for wire in wires:
                 wire("hello", 2 + seed % 2)
             for i, (wanted, found) in enumerate(zip(*(replies(wire, commands) for wire in wires))):

@@ -83,6 +83,8 @@ static struct places places_of(const struct redis_call *call)
         return (struct places){1, call->count / 2, 2, false};
     case REDIS_KEYS_SECOND:
         return (struct places){2, 1, 1, false};
+    case REDIS_KEYS_BUT_FIRST:
+        return (struct places){2, call->count - 2, 1, false};
     case REDIS_KEYS_BUT_LAST:
         return (struct places){1, call->count - 2, 1, false};
     case REDIS_KEYS_COUNTED:

@@ -15,19 +15,13 @@
 /* The largest long double has 4933 digits. */
 #define FLOAT_BYTES_MAX (5 * 1024)
 
-const struct redis_command *const redis_tables[] = {redis_string_commands,
-                                                    redis_key_commands,
-                                                    redis_hash_commands,
-                                                    redis_set_commands,
-                                                    redis_sorted_commands,
-                                                    redis_list_commands,
-                                                    redis_lcs_commands,
-                                                    redis_message_commands,
-                                                    redis_range_commands,
-                                                    redis_pop_commands,
-                                                    redis_algebra_commands,
-                                                    redis_stream_commands,
-                                                    NULL};
+const struct redis_command *const redis_tables[] = {redis_string_commands,  redis_key_commands,
+                                                    redis_hash_commands,    redis_set_commands,
+                                                    redis_sorted_commands,  redis_list_commands,
+                                                    redis_lcs_commands,     redis_message_commands,
+                                                    redis_range_commands,   redis_pop_commands,
+                                                    redis_algebra_commands, redis_stream_commands,
+                                                    redis_bit_commands,     NULL};
 
 struct redis_call *redis_call_new(const struct redis_reader *reader)
 {

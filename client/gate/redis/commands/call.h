@@ -39,6 +39,7 @@ enum redis_keys {
     REDIS_KEYS_ALL,
     REDIS_KEYS_PAIRS,
     REDIS_KEYS_SECOND,    /* behind a subcommand */
+    REDIS_KEYS_BUT_FIRST, /* an operator leads */
     REDIS_KEYS_BUT_LAST,  /* a timeout follows */
     REDIS_KEYS_COUNTED,   /* word 1 says how many follow */
     REDIS_KEYS_COUNTED_2, /* word 2 does */
@@ -67,7 +68,7 @@ struct redis_command {
 extern const struct redis_command redis_string_commands[], redis_key_commands[],
     redis_hash_commands[], redis_set_commands[], redis_sorted_commands[], redis_list_commands[],
     redis_lcs_commands[], redis_message_commands[], redis_range_commands[], redis_pop_commands[],
-    redis_algebra_commands[], redis_stream_commands[];
+    redis_algebra_commands[], redis_stream_commands[], redis_bit_commands[];
 
 /* All of these tables, and NULL. */
 extern const struct redis_command *const redis_tables[];

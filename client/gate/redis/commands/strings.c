@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* strings: GET, SET and their kin, counters, ranges and bits. */
+/* strings: GET, SET and their kin, counters and ranges. */
 #include <string.h>
 
 #include "client/gate/redis/commands/call.h"
@@ -279,32 +279,6 @@ static void run_setrange(struct redis_call *call)
     }
 }
 
-/* GETBIT, and SETBIT with one word more. */
-static void run_bit(struct redis_call *call)
-{
-    const bool sets = call->count == 4, one = redis_word_is(call, 3, "1");
-    int64_t offset;
-    if (!redis_integer_parse(call->words[2], &offset) || offset < 0 || offset > UINT32_MAX) {
-        redis_error(&call->reply, "ERR bit offset is not an integer or out of range");
-        return;
-    }
-    if (sets && !one && !redis_word_is(call, 3, "0")) {
-        redis_error(&call->reply, "ERR bit is not an integer or out of range");
-        return;
-    }
-    struct redis_entry *entry = redis_typed(call, 1, REDIS_STRING);
-    if (entry == NULL) {
-        return;
-    }
-    const size_t at = (size_t)offset / 8;
-    const bool has = at < entry->value.bytes.size;
-    const unsigned mask = 0x80u >> offset % 8, before = has ? entry->value.bytes.data[at] : 0;
-    const uint8_t after = (uint8_t)(one ? before | mask : before & ~mask);
-    if (!sets || (has && after == before) || write_at(call, entry, at, kv_slice_of(&after, 1))) {
-        redis_integer(&call->reply, (before & mask) != 0);
-    }
-}
-
 bool redis_strings_ignore_values(const struct redis_call *call)
 {
     const struct redis_command *command = call->command;
@@ -337,7 +311,5 @@ const struct redis_command redis_string_commands[] = {
     {"substr", 4, REDIS_KEYS_ONE, REDIS_WAY_READ, run_getrange, 0},
     {"append", 3, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_append, 0},
     {"setrange", 4, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_setrange, 0},
-    {"getbit", 3, REDIS_KEYS_ONE, REDIS_WAY_READ, run_bit, 0},
-    {"setbit", 4, REDIS_KEYS_ONE, REDIS_WAY_CHANGE, run_bit, 0},
     {0},
 };

@@ -202,11 +202,12 @@ static void describe(struct redis_reply *reply, const struct redis_command *comm
 {
     /* The first key, the last one, and the step between. */
     static const int places[][3] = {
-        [REDIS_KEYS_ONE] = {1, 1, 1},    [REDIS_KEYS_TWO] = {1, 2, 1},
-        [REDIS_KEYS_ALL] = {1, -1, 1},   [REDIS_KEYS_PAIRS] = {1, -1, 2},
-        [REDIS_KEYS_SECOND] = {2, 2, 1}, [REDIS_KEYS_BUT_LAST] = {1, -2, 1},
-        [REDIS_KEYS_STORED] = {1, 1, 1}, [REDIS_KEYS_MOVED] = {1, 1, 1},
-        [REDIS_KEYS_COPIED] = {1, 2, 1}, [REDIS_KEYS_MESSAGES] = {0, 0, 0}};
+        [REDIS_KEYS_ONE] = {1, 1, 1},        [REDIS_KEYS_TWO] = {1, 2, 1},
+        [REDIS_KEYS_ALL] = {1, -1, 1},       [REDIS_KEYS_PAIRS] = {1, -1, 2},
+        [REDIS_KEYS_SECOND] = {2, 2, 1},     [REDIS_KEYS_BUT_LAST] = {1, -2, 1},
+        [REDIS_KEYS_BUT_FIRST] = {2, -1, 1}, [REDIS_KEYS_STORED] = {1, 1, 1},
+        [REDIS_KEYS_MOVED] = {1, 1, 1},      [REDIS_KEYS_COPIED] = {1, 2, 1},
+        [REDIS_KEYS_MESSAGES] = {0, 0, 0}};
     enum { FIELDS = 10, EMPTY_FIELDS = 4 }; /* categories, tips, key specifications, subcommands */
     if (command == NULL) {
         redis_null(reply);
