@@ -79,6 +79,7 @@ class Faults(Case):
             late.send(pack("blmove", "late", "taken", "left", "left", 0))
             stream.send(pack("xread", "block", 0, "streams", "events", "$"))
             plain.send(pack("xread", "streams", "other", 0))
+            self.assertIn(b"# Keyspace", wire("info"))
             self.assertEqual(brief("brpop", "brief", 1), b"*-1")
             self.assertRegex(plain.read(), b"^-TRYAGAIN (?!.*may have)")
         finally:

@@ -34,6 +34,18 @@ class Queues(Case):
         one.flushall()
         self.assertEqual((last.dbsize(), self.redis.dbsize()), (0, 0))
 
+    def test_info_counts_the_keys_of_each_database_without_the_gateways_own(self):
+        self.assertEqual(self.redis.info("keyspace"), {})
+        client(self.gate.redis, db=15).mset(dict.fromkeys(range(1500), 1))
+        self.redis.rpush("paged", *[bytes(100)] * 1000)
+        self.wire.send(pack("set", "k", 1) + pack("info", "keyspace"))
+        self.assertEqual([self.wire.read(), self.wire.read()],
+                         [b"+OK", b"$# Keyspace\r\ndb0:keys=2,expires=0,avg_ttl=0\r\ndb15:keys=1500,expires=0,avg_ttl=0\r\n"])
+        self.redis.delete("k")
+        until(lambda: self.redis.info()["db0"]["keys"] == 1)
+        self.assertEqual(self.redis.pipeline().info("all").execute()[0]["db15"]["keys"], 1500)
+        self.assertNotIn("db0", self.redis.info("clients"))
+
     def test_an_mget_of_thousands_of_keys_sees_one_moment(self):
         one, keys = client(self.gate.redis, db=1), [f"k{i:04}" for i in range(2000)]
         for half in (keys[:1000], keys[1000:]):

@@ -41,6 +41,10 @@ struct door_tenant {
     struct gate_queue *queue;
     uint32_t waiting_calls; /* procedures.c */
 
+    /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */
+    int64_t key_counts[REDIS_DATABASES];
+    uint64_t recount_us; /* until then a plain INFO reuses them */
+
     uint64_t revoked_us; /* when the account was first seen to be invalid; 0: it is valid */
 
     LIST_HEAD(, door_connection) subscribers;
@@ -59,6 +63,7 @@ struct door_errand {
     kv_client *client;                  /* of the account, if it takes one; it is given back */
     struct gate_account *login;         /* that AUTH has found */
     struct door_feed feeds[DOOR_FEEDS]; /* opened for the tenant */
+    uint64_t deadline_us;               /* of its walks over keys; 0: each page has --timeout */
     struct kv_buffer found;             /* for `finish` */
     void *context;
     void (*work)(struct door_errand *errand);   /* NULL: the command of the task */
@@ -246,6 +251,15 @@ void door_channels_each(const struct door *door,
 
 /* On an errand's thread, as its user. False: the call has its error. */
 bool door_delete_own_keys(struct redis_call *call, kv_slice prefix);
+
+/* Whether the task is an INFO that needs new counts of keys; count them, and finish the task. */
+bool door_keyspace_is_due(const struct gate_task *task);
+void door_keyspace_count(struct gate_task *task);
+
+/* ---- server.c ---- */
+
+/* Whether the call is an INFO that prints this section. */
+bool door_info_has_section(const struct redis_call *call, const char *name);
 
 /* ---- wide.c ---- */
 

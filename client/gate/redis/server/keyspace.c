@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE and FLUSHALL, page by page, as errands. */
+/* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHALL and INFO's counts, page by page, as errands. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/gate/redis/server/door_internal.h"
 #include "client/gate/redis/commands/pattern.h"
@@ -15,6 +16,12 @@
 #define CURSOR_LAST_MS   3600000
 #define CURSOR_KEY_BYTES 48
 #define PAGE_KEYS_MIN    100
+
+/* Clients send a plain INFO whenever they connect. It waits at most so long for counts, and reuses
+ * them for a second, or for so many times as long as counting took. */
+#define PLAIN_INFO_WAIT_US 500000
+#define RECOUNT_US_MIN     1000000
+#define RECOUNT_FACTOR     20
 
 struct walk {
     struct redis_call *call;
@@ -75,7 +82,9 @@ static kv_status execute(struct door_errand *errand, const kv_op *op, kv_result 
                              : errand->client != NULL
                                  ? KV_OK
                                  : gate_account_take(errand->account, &errand->client);
-    return status != KV_OK ? status : kv_execute(errand->client, op, ret);
+    kv_op timed = *op;
+    timed.deadline_us = errand->deadline_us;
+    return status != KV_OK ? status : kv_execute(errand->client, &timed, ret);
 }
 
 static bool next_page(struct walk *walk)
@@ -270,7 +279,8 @@ static int64_t count_keys(struct walk *walk)
     return count;
 }
 
-static void run_dbsize(struct redis_call *call)
+/* Of the call's database. False: the call has its error. */
+static bool count_database(struct redis_call *call, int64_t *ret)
 {
     struct walk walk = walk_over(call, REDIS_OWN_KEY(""));
     const int64_t own = call->database == 0 ? count_keys(&walk) : 0;
@@ -282,10 +292,78 @@ static void run_dbsize(struct redis_call *call)
         walk = walk_of(call, call->database, (kv_slice){0});
         count = count_keys(&walk);
     }
-    if (!walk.failed) {
+    walk_close(&walk);
+    *ret = count;
+    return !walk.failed;
+}
+
+static void run_dbsize(struct redis_call *call)
+{
+    int64_t count;
+    if (count_database(call, &count)) {
         redis_integer(&call->reply, count);
     }
-    walk_close(&walk);
+}
+
+/* ---- INFO's counts ---- */
+
+struct tally {
+    uint64_t began_us;
+    bool complete;
+    int64_t counts[REDIS_DATABASES];
+};
+
+static void count_databases(struct door_errand *errand)
+{
+    struct tally *tally = errand->context;
+    struct redis_call call = {.context = errand};
+    while (call.database < REDIS_DATABASES &&
+           count_database(&call, &tally->counts[call.database])) {
+        call.database++;
+    }
+    tally->complete = call.database == REDIS_DATABASES;
+    kv_buffer_close(&call.reply.bytes);
+    gate_account_give(errand->account, &errand->client);
+}
+
+/* INFO also has to work in an outage, so after a failure it shows the last counts. */
+static void on_counted(struct door_errand *errand)
+{
+    struct door_tenant *tenant = ((struct door_connection *)errand->task->owner)->tenant;
+    struct tally *tally = errand->context;
+    const uint64_t now_us = kv_now_us();
+    if (tally->complete) {
+        memcpy(tenant->key_counts, tally->counts, sizeof tally->counts);
+    }
+    tenant->recount_us = now_us + MAX(RECOUNT_US_MIN, RECOUNT_FACTOR * (now_us - tally->began_us));
+    kv_free(tally);
+    door_session_finish(errand->task);
+}
+
+bool door_keyspace_is_due(const struct gate_task *task)
+{
+    const struct door_connection *connection = task->owner;
+    const struct redis_call *call = task->calls;
+    return !task->transaction && call != NULL && door_info_has_section(call, "Keyspace") &&
+           connection->tenant->account != NULL &&
+           (call->count > 1 || kv_now_us() >= connection->tenant->recount_us);
+}
+
+void door_keyspace_count(struct gate_task *task)
+{
+    const struct door_connection *connection = task->owner;
+    const uint64_t wait_us =
+        task->calls->count == 1 ? PLAIN_INFO_WAIT_US : 1000 * connection->door->gate->timeout_ms;
+    struct tally *tally = kv_alloc(sizeof *tally);
+    *tally = (struct tally){.began_us = kv_now_us()};
+    connection->tenant->recount_us = UINT64_MAX; /* no plain INFO counts meanwhile */
+    door_errands_start(connection->door->errands,
+                       (struct door_errand){.account = connection->tenant->account,
+                                            .deadline_us = tally->began_us + wait_us,
+                                            .work = count_databases,
+                                            .finish = on_counted,
+                                            .context = tally,
+                                            .task = task});
 }
 
 /* Closes the walk. *begun: something may have been deleted. False: the call has its error. */

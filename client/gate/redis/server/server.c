@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* server: INFO, CONFIG, COMMAND and the like, as far as clients and tools ask for them. All of it is about this gate alone. */
+/* server: INFO, CONFIG, COMMAND and the like, as far as clients and tools ask for them. All but INFO's Keyspace is about this gate alone. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -35,17 +35,28 @@ static void run_flush_code(struct redis_call *call)
 
 /* ---- INFO ---- */
 
+static void run_info(struct redis_call *call);
+
+bool door_info_has_section(const struct redis_call *call, const char *name)
+{
+    if (call->command == NULL || call->command->run != run_info) {
+        return false;
+    }
+    bool wanted = call->count == 1;
+    for (uint32_t i = 1; i < call->count; i++) {
+        wanted = wanted || redis_word_is(call, i, name) || redis_word_is(call, i, "all") ||
+                 redis_word_is(call, i, "default") || redis_word_is(call, i, "everything");
+    }
+    return wanted;
+}
+
 __attribute__((format(printf, 4, 5))) static void add_section(const struct redis_call *call,
                                                               struct kv_buffer *text,
                                                               const char *name, const char *format,
                                                               ...)
 {
     char section[SECTION_BYTES_MAX];
-    bool wanted = call->count == 1;
-    for (uint32_t i = 1; i < call->count; i++) {
-        wanted = wanted || redis_word_is(call, i, name) || redis_word_is(call, i, "all") ||
-                 redis_word_is(call, i, "default") || redis_word_is(call, i, "everything");
-    }
+    const bool wanted = door_info_has_section(call, name);
     const size_t head =
         (size_t)snprintf(section, sizeof section, "%s# %s\r\n", text->size > 0 ? "\r\n" : "", name);
     va_list arguments;
@@ -53,6 +64,19 @@ __attribute__((format(printf, 4, 5))) static void add_section(const struct redis
     vsnprintf(section + head, sizeof section - head, format, arguments);
     va_end(arguments);
     kv_buffer_append(text, section, wanted ? strlen(section) : 0);
+}
+
+/* The store does not count keys with an expiry time, but parsers require all three fields. */
+static void add_keyspace(const struct redis_call *call, struct kv_buffer *text)
+{
+    const struct door_tenant *tenant = ((const struct door_connection *)call->context)->tenant;
+    add_section(call, text, "Keyspace", "%s", "");
+    for (int i = 0; i < REDIS_DATABASES && door_info_has_section(call, "Keyspace"); i++) {
+        char line[SECTION_BYTES_MAX];
+        snprintf(line, sizeof line, "db%d:keys=%" PRId64 ",expires=0,avg_ttl=0\r\n", i,
+                 tenant->key_counts[i]);
+        kv_buffer_append(text, line, tenant->key_counts[i] > 0 ? strlen(line) : 0);
+    }
 }
 
 static void run_info(struct redis_call *call)
@@ -81,6 +105,7 @@ static void run_info(struct redis_call *call)
                 door->accepted, door->processed);
     add_section(call, &text, "Replication", "role:master\r\nconnected_slaves:0\r\n");
     add_section(call, &text, "Cluster", "cluster_enabled:0\r\n");
+    add_keyspace(call, &text);
     redis_bulk(&call->reply, kv_buffer_slice(&text));
     kv_buffer_close(&text);
 }

@@ -426,7 +426,8 @@ static void maybe_begin(struct door_connection *connection)
         return;
     }
     const bool errand = has_way(task, REDIS_WAY_ERRAND, REDIS_WAY_ERRAND);
-    if ((errand && connection->task_count > 0) ||
+    const bool counts = door_keyspace_is_due(task);
+    if (((errand || counts) && connection->task_count > 0) ||
         (task->writes && connection->unordered_count > 0)) {
         return;
     }
@@ -450,7 +451,11 @@ static void maybe_begin(struct door_connection *connection)
     connection->unordered_count += task->unordered;
     connection->reading_count += is_reading(task);
     STAILQ_INSERT_TAIL(&connection->tasks, task, in_owner);
-    hand_over(connection, task, errand);
+    if (counts) {
+        door_keyspace_count(task);
+    } else {
+        hand_over(connection, task, errand);
+    }
 }
 
 void door_session_on_done(struct gate_task *task)
