@@ -18,6 +18,7 @@
 #include "client/gate/access/account.h"
 #include "client/gate/redis/batch/queue.h"
 #include "client/gate/redis/server/door.h"
+#include "client/gate/redis/server/paging.h"
 #include "client/gate/access/tls.h"
 
 /* The version of Redis whose commands these are; clients choose theirs by it. */
@@ -110,18 +111,6 @@ struct door_connection {
     struct kv_buffer name;
     struct door_subscription *subscriptions;
     uint32_t subscription_count;
-};
-
-struct door_paging {
-    enum {
-        DOOR_PAGING_UNUSED, /* a local cluster stays empty until its first Redis client comes */
-        DOOR_PAGING_DUE,
-        DOOR_PAGING_TRYING, /* an errand reads `converts` and writes `status` */
-        DOOR_PAGING_SETTLED
-    } phase;
-    bool converts;
-    kv_status status;
-    ev_tstamp due_at;
 };
 
 /* Places for commands by name: a power of two, and half of them stay free. */
@@ -288,12 +277,6 @@ void door_waiters_turn(struct door_waiters *waiters);
 /* A task with scripts or SCRIPT begins; one with scripts is back from the queue. */
 bool door_scripts_begin(struct gate_task *task);
 bool door_scripts_store(struct gate_task *task);
-
-/* ---- paging.c ---- */
-
-/* Opening blocks for one try to learn the setting; turns start further ones. */
-void door_paging_open(struct door *door);
-void door_paging_turn(struct door *door);
 
 /* ---- census.c and sweeper.c ---- */
 

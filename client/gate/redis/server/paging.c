@@ -3,6 +3,8 @@
  *
  * The cluster's setting is a reserved key, so upgrades and backups keep it. The first gateway that
  * finds the cluster without any keys stores it. */
+#include "client/gate/redis/server/paging.h"
+
 #include <unistd.h>
 
 #include "client/gate/redis/server/door_internal.h"
