@@ -118,12 +118,13 @@ redis-suite: everything ## Redis' own tests against kvgate (needs tcl, and fetch
 	@KV_BIN=$(abspath $(BUILD))/bin tests/gate/redis_suite.sh
 
 .PHONY: redis-apps
-redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvgate (fetches from npm); 100,000 jobs through failovers
+redis-apps: all ## Redis libraries for Python, Ruby, PHP and Node.js against kvgate (fetches from npm and Debian 13); 100,000 jobs through failovers
 	@cmake/install-dependencies.sh --redis-apps
 	@mkdir -p $(BUILD)/redis-apps && cp tests/gate/apps/package.json $(BUILD)/redis-apps
 	@npm install --prefix $(BUILD)/redis-apps --ignore-scripts --no-audit --no-fund --silent
-	@cd tests/gate && KV_BIN=$(abspath $(BUILD))/bin NODE_PATH=$(abspath $(BUILD))/redis-apps/node_modules KV_JOBS=100000 \
-		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_failover test_job_costs
+	@tests/gate/fetch_sidekiq.sh $(BUILD)/redis-apps/gems
+	@cd tests/gate && KV_GEMS=$(abspath $(BUILD))/redis-apps/gems KV_BIN=$(abspath $(BUILD))/bin NODE_PATH=$(abspath $(BUILD))/redis-apps/node_modules KV_JOBS=100000 \
+		/usr/bin/python3 -B -W ignore -m unittest -v test_apps test_large_apps test_balancer test_failover test_job_costs
 
 compare: everything ## benchmark against Debian's etcd, ZooKeeper and Redis, in interleaved rounds (root)
 	@bench/scripts/compare.sh $(BUILD)/bin

@@ -36,6 +36,7 @@ class App(Case):
     def start_worker(self, *words):
         worker = subprocess.Popen(words, stdout=subprocess.DEVNULL, **self.options)
         self.addCleanup(stop, worker)
+        return worker
 
 
 class Quick(App):
