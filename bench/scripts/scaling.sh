@@ -7,6 +7,7 @@
 #
 # usage: bench/scripts/scaling.sh [BIN [ROUNDS [SECONDS [QUOTA_PERCENT]]]]
 #   PARTITIONS="1 2 4 8" SHARES="0 1 5 10" RECORDS=2000 CLIENTS=256 REPLICAS=3 (of a partition)
+#   CONNECTIONS=N (of each partition's clients; by default 1024 clients share one)
 #   KEEP=DIR (the JSON of every run is left there) PAGE=FILE.html (plots)
 #
 # Needs root, and cgroups of version 1 or 2 with the cpu controller. Data is below $TMPDIR: with it on tmpfs (the default here, if there is
@@ -118,7 +119,7 @@ for round in $(seq "$rounds"); do
             read -r idle_before all_before < <(ticks)
             throttled_before="$(throttling)"
             kvbench run -w put -n $((records * partitions)) --no-load --clients $((clients * partitions)) --threads $(((clients * partitions + 1023) / 1024)) --seconds "$seconds" --warmup 2 \
-                --keys-per-command 2 --multi "$share" --pinned --seed "$round" --timeout 20s -o json >"$work/run"
+                ${CONNECTIONS:+--connections $((CONNECTIONS * partitions))} --keys-per-command 2 --multi "$share" --pinned --seed "$round" --timeout 20s -o json >"$work/run"
             read -r idle_after all_after < <(ticks)
             jq --argjson partitions "$partitions" --argjson share "$share" --argjson round "$round" --argjson quota "$quota" \
                 --argjson limited "$(limited "$throttled_before" "$(throttling)")" \

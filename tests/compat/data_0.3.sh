@@ -56,7 +56,7 @@ expect 0 old kvctl cluster kill 1 2 3 gate
 [ "$failures" = 0 ] || done_
 
 say "this version opens the store, and continues the series"
-start --kvd "$KV_BIN/kvd"
+KV_LEVEL_MAX=12 start --kvd "$KV_BIN/kvd" # so that version 0.3 can take over again
 has "the label" db1 "$(kvctl node list)"
 works "the store"
 cp -r "$work/series" "$work/continued"
@@ -75,6 +75,11 @@ await 30 has_kept
 expect 0 kvctl cluster restart 2 3 --kvd "$KV_RELEASED/bin/kvd" --timeout 60s
 await 60 kvctl status
 await 60 status_is 'all(.groups[]; [.members[].digest] | unique | length == 1)'
+
+say "the store is whole at the new level"
+expect 0 kvctl cluster restart 1 2 3 --kvd "$KV_BIN/kvd" --timeout 60s
+await 60 status_is '.level >= 14'
+same "the length of a list" 1501 "$(redis llen alist)"
 expect 1 grep -r ALARM "$KV_CLUSTER" --include=log
 
 say "it restores the chain"
