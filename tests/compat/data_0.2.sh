@@ -87,11 +87,7 @@ same "files" 4 "$(find "$work/series" -name '*.kvb' | wc -l)"
 
 say "a gateway of version 0.2 reads small collections, and does no harm to a paged one"
 old_redis() { redis-cli -u "redis://$(sed 's/^redis //' "$work/old-gate")" "$@"; }
-has "the restored cluster keeps paging off" "--paging on" "$(redis eval "for i = 1, 2 do redis.call('rpush', 'large', ('x'):rep(600000)) end" 0)"
-"$KV_BIN/kvgate" --paging on --redis 127.0.0.1:0 --addresses "$work/paging-gate" >/dev/null &
-paging_gate=$!
-await 30 test -s "$work/paging-gate"
-expect 0 redis-cli -u "redis://$(sed 's/^redis //' "$work/paging-gate")" eval "for i = 1, 5000 do redis.call('rpush', 'large', i) end redis.call('zadd', 'small', 2, 'a', 1, 'b')" 0
+expect 0 redis eval "for i = 1, 5000 do redis.call('rpush', 'large', i) end redis.call('zadd', 'small', 2, 'a', 1, 'b')" 0
 "$KV_RELEASED/bin/kvgate" --redis 127.0.0.1:0 --addresses "$work/old-gate" >/dev/null &
 old_gate=$!
 await 30 test -s "$work/old-gate"
@@ -99,5 +95,5 @@ same "a small collection" "b a" "$(old_redis zrange small 0 -1 | xargs)"
 has "a push" WRONGTYPE "$(old_redis rpush large x)"
 has "a rename" "nothing was changed" "$(old_redis rename large other)"
 same "the paged collection" "5000 2500" "$(redis llen large) $(redis lindex large 2499)"
-kill "$old_gate" "$paging_gate"
+kill "$old_gate"
 done_

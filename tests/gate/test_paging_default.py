@@ -28,7 +28,7 @@ class Default(Case):
 
     def restored(self, directory):
         kvctl("backup", "-q", directory + ".kvb", "--cluster", directory)
-        return self.start(directory + "-restored", "restore", directory + ".kvb")[1]
+        return self.gate_at(self.start(directory + "-restored", "restore", directory + ".kvb")[0])
 
     def test_every_gateway_of_a_local_cluster_pages_unless_it_is_told_not_to(self):
         self.assertEqual(Wire(self.gate.redis)("set", "k", 1), b"+OK")
@@ -48,6 +48,12 @@ class Default(Case):
         kvctl("put", "k", 1, "--cluster", directory)
         self.assertEqual([self.pages(at) for at in (self.gate_at(directory), self.restored(directory))], [False] * 2)
         self.assertTrue(self.pages(self.gate_at(directory, "--paging=on")))
+
+    def test_the_gateway_of_a_local_restore_pages_as_in_version_0_3(self):
+        directory, _ = self.start("plain", "cluster", "start")
+        kvctl("put", "k", 1, "--cluster", directory)
+        kvctl("backup", "-q", directory + ".kvb", "--cluster", directory)
+        self.assertTrue(self.pages(self.start("local", "restore", directory + ".kvb")[1]))
 
     def test_a_gateway_that_starts_before_its_cluster_learns_the_setting(self):
         directory, _ = self.start("late", "cluster", "start")

@@ -96,7 +96,7 @@ void kvctl_gate_ensure(struct kvctl_cluster *cluster)
     struct file_path program;
     char error[ERROR_BYTES];
     /* Gateways look for this file. No older program has to read a new cluster's collections. */
-    if (cluster->created && cluster->backup == NULL) {
+    if (cluster->created) {
         (void)file_make_directory(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, ""), NULL);
         (void)file_replace(NULL, kvctl_node_path(&cluster->local, KVCTL_GATE, "paging"),
                            (kv_slice){0}, NULL);
