@@ -18,7 +18,12 @@ nodes:
   - {id: 2, endpoint: "tcp://two:7402"}
   - {id: 3, endpoint: "tcp://three:7403"}
 EOF
-all_have() { [ "$(kvctl status -o json | jq -c '[.groups[1].members[].keys]')" = "[$1,$1,$1]" ]; }
+# The gateway stores a setting in a new cluster, which the replicas count too.
+all_have() {
+    local keys
+    keys=$(($1 + $(kvctl scan --all --count-only) - $(kvctl scan --count-only)))
+    [ "$(kvctl status -o json | jq -c '[.groups[1].members[].keys]')" = "[$keys,$keys,$keys]" ]
+}
 
 say "names are bound and reached, also one with only an IPv6 address"
 start
