@@ -13,7 +13,7 @@
 
 static unsigned bit_at(kv_slice bytes, uint64_t at)
 {
-    return at / 8 < bytes.size ? (bytes.data[at / 8] >> (7 - at % 8)) & 1u : 0;
+    return at / 8 < bytes.size ? ((unsigned)bytes.data[at / 8] >> (7 - at % 8)) & 1u : 0;
 }
 
 /* The `width` bits from `offset` on, as an unsigned number. */
