@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "client/gate/redis/commands/call.h"
+#include "multicast/base/assert.h"
 
 #define BAD_OFFSET "ERR bit offset is not an integer or out of range"
 
@@ -29,6 +30,8 @@ static uint64_t load_bits(kv_slice bytes, uint64_t offset, uint32_t width)
 /* The entry has room for them. Writing the same bits again is no change. */
 static void store_bits(struct redis_entry *entry, uint64_t offset, uint32_t width, uint64_t bits)
 {
+    KV_ASSERT(width >= 1 && width <= 64);
+    KV_ASSERT(offset + width <= 8 * (uint64_t)entry->value.bytes.size);
     for (uint32_t i = 0; i < width; i++) {
         const uint64_t at = offset + i;
         if (bit_at(entry->value.bytes, at) != ((bits >> (width - 1 - i)) & 1)) {
