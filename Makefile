@@ -46,6 +46,10 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim --seeds $(SEEDS) --first $$(date +%s) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)
 
+.PHONY: sim-cores
+sim-cores: everything ## which planted bugs of the core simulator the node simulator finds; 15 minutes
+	@$(BUILD)/bin/kvsim-node-mutants --all-planted --first 1 --jobs $(JOBS) || test $$? = 1
+
 .PHONY: sim-sealed services service-pace
 service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
 	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh

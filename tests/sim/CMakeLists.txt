@@ -1,3 +1,26 @@
+# kv_plant(NAME LIST LIBS ...): the objects of the sources in which LIST plants bugs (plant.cmake).
+# A program that links NAME gets them in place of those in the libraries.
+function(kv_plant name list)
+  kv_split_(${ARGN})
+  set(script ${PROJECT_SOURCE_DIR}/tests/sim/plant.cmake)
+  file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/${list})
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${list})
+  file(STRINGS ${list} files REGEX "^mutate\\(")
+  list(TRANSFORM files REPLACE "^mutate\\(" "")
+  list(REMOVE_DUPLICATES files)
+  foreach(file ${files})
+    set(copy ${CMAKE_CURRENT_BINARY_DIR}/${name}/${file})
+    add_custom_command(OUTPUT ${copy}
+      COMMAND ${CMAKE_COMMAND} -DROOT=${PROJECT_SOURCE_DIR} -DLIST=${path} -DFILE=${file} -DOUT=${copy} -P ${script}
+      DEPENDS ${PROJECT_SOURCE_DIR}/${file} ${list} ${script} VERBATIM)
+  endforeach()
+  list(TRANSFORM files PREPEND ${CMAKE_CURRENT_BINARY_DIR}/${name}/)
+  add_library(${name} OBJECT ${files})
+  target_link_libraries(${name} PUBLIC kv_flags ${KV_LIBS})
+endfunction()
+
+kv_library(kv_sim_command sim_command.c LIBS kv_base)
+
 set(sim_sources sim_report.c sim_queue.c sim_packet.c sim_net.c sim_disk.c sim_parameters.c history.c model.c
   check_raft.c check_order.c check_digest.c check_wgl.c check_linear.c check_once.c check_replay.c check_sorted.c check_cut.c check_locks.c check_leases.c check_lives.c
   sim_node.c sim_member.c sim_snapshot.c sim_serve.c sim_calls.c sim_elastic.c sim_execute.c sim_jobs.c sim_layers.c sim_slow.c sim_client.c sim_life.c sim_lock.c sim_workload.c sim_faults.c
@@ -10,30 +33,11 @@ if(sim_no_commit)
 endif()
 set_source_files_properties(kvsim_main.c PROPERTIES COMPILE_DEFINITIONS "KVSIM_COMMIT=\"${sim_commit}\"")
 
-kv_library(kv_sim ${sim_sources} LIBS kv_support kv_calls_host kv_order kv_engine kv_machine kv_oracle kv_client_core kv_reference kv_strict_order kv_wire)
+kv_library(kv_sim ${sim_sources} LIBS kv_sim_command kv_support kv_calls_host kv_order kv_engine kv_machine kv_oracle kv_client_core kv_reference kv_strict_order kv_wire)
 kv_program(kvsim kvsim_main.c LIBS kv_sim)
 
-# kvsim-mutants: the simulator with copies of the sources in which a bug is planted. The linker takes the rest from the libraries.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS mutants/mutants.cmake)
-file(STRINGS mutants/mutants.cmake planted_lines REGEX "^mutate\\(")
-set(mutated_sources)
-foreach(core kv_wire kv_command kv_raft kv_order kv_engine kv_placement kv_calls kv_machine kv_oracle kv_client_core)
-  get_target_property(core_sources ${core} SOURCES)
-  get_target_property(core_directory ${core} SOURCE_DIR)
-  file(RELATIVE_PATH core_path ${PROJECT_SOURCE_DIR} ${core_directory})
-  foreach(source ${core_sources})
-    if(NOT "mutate(${core_path}/${source}" IN_LIST planted_lines)
-      continue()
-    endif()
-    set(copy ${CMAKE_CURRENT_BINARY_DIR}/mutants/${source})
-    add_custom_command(OUTPUT ${copy}
-      COMMAND ${CMAKE_COMMAND} -DROOT=${PROJECT_SOURCE_DIR} -DFILE=${core_path}/${source} -DOUT=${copy}
-        -P ${CMAKE_CURRENT_SOURCE_DIR}/mutants/mutants.cmake
-      DEPENDS ${core_directory}/${source} mutants/mutants.cmake VERBATIM)
-    list(APPEND mutated_sources ${copy})
-  endforeach()
-endforeach()
-kv_program(kvsim-mutants kvsim_main.c ${mutated_sources} LIBS kv_sim)
+kv_plant(kv_planted_cores mutants/mutants.cmake LIBS kv_sim)
+kv_program(kvsim-mutants kvsim_main.c LIBS kv_planted_cores kv_sim)
 target_compile_definitions(kvsim-mutants PRIVATE KVSIM_CORE_MUTANTS)
 
 if(KV_TESTS)
@@ -53,8 +57,8 @@ if(KV_TESTS)
   add_test(NAME sim.elastic COMMAND kvsim --seeds 150 --profile elastic --jobs 2)
   add_test(NAME sim.calls COMMAND kvsim --seeds 150 --profile calls --jobs 2)
   add_test(NAME sim.lives COMMAND kvsim --seeds 150 --profile lives --jobs 2)
-  add_test(NAME sim.driver_mutants_are_found COMMAND kvsim --mutants --once --seeds 40 --first 1 --jobs 2)
-  add_test(NAME sim.core_mutants_are_found COMMAND kvsim-mutants --mutants --once --seeds 40 --first 1 --jobs 2)
+  add_test(NAME sim.driver_mutants_are_found COMMAND kvsim --all-planted --once --seeds 40 --first 1 --jobs 2)
+  add_test(NAME sim.core_mutants_are_found COMMAND kvsim-mutants --all-planted --once --seeds 40 --first 1 --jobs 2)
   add_test(NAME sim.same_seed_same_trace COMMAND ${CMAKE_COMMAND} -DKVSIM=$<TARGET_FILE:kvsim>
     -P ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.cmake)
   # A run that goes on for too many events is a violation; how long it takes says only how busy the machine is. So this ends hangs.

@@ -4,8 +4,6 @@
  * Many seeds are shared among worker processes by a counter in shared memory. A run that ends its
  * process (an assertion of a core is a finding like any other) costs one worker: the parent says
  * which seed it was and starts the next worker. */
-#include <errno.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -18,40 +16,36 @@
 
 #include "tests/sim/multicast/multicast_main.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/sim_command.h"
+#include "tests/sim/sim_planted.h"
 
 #ifndef KVSIM_COMMIT
 #define KVSIM_COMMIT "unknown"
 #endif
 
-/* Worker processes: more do not help on any machine that we know. */
-#define JOBS_MAX 64
+/* Bugs of the cores exist only in the program that is linked with the broken cores. */
+#ifdef KVSIM_CORE_MUTANTS
+#define PROGRAM         "kvsim-mutants"
+#define IN_DRIVER(name) NULL
+#define IN_CORE(name)   name
+#else
+#define PROGRAM         "kvsim"
+#define IN_DRIVER(name) name
+#define IN_CORE(name)   NULL
+#endif
 
-static const struct {
-    const char *name;
-    enum sim_mutant mutant;
-    bool core;
-    const char *text;
-} mutants[] = {
-#define DRIVER                     false
-#define CORE                       true
-#define X(NAME, name, WHERE, text) {#name, SIM_MUTANT_##NAME, WHERE, text},
-    SIM_MUTANT_MAP(X)
+static const struct sim_bug mutants[] = {{0},
+#define X(NAME, name, WHERE, text) {IN_##WHERE(#name), text, SIM_ANY_PROFILE, 0},
+                                         SIM_MUTANT_MAP(X)
 #undef X
-#undef DRIVER
-#undef CORE
 };
 #define MUTANT_COUNT (sizeof(mutants) / sizeof(mutants[0]))
 
-static const struct {
-    const char *name;
-    enum sim_profile profile;
-    const char *text;
-} profiles[] = {
-#define X(NAME, name, text) {#name, SIM_PROFILE_##NAME, text},
+static const char *const profiles[] = {
+#define X(NAME, name, text) #name,
     SIM_PROFILE_MAP(X)
 #undef X
-};
-#define PROFILE_COUNT (sizeof(profiles) / sizeof(profiles[0]))
+        NULL};
 
 static const struct {
     const char *name;
@@ -85,21 +79,11 @@ static const struct {
     {"gather_same_id", 92},      {"hints_recorded", 84},          {"calls_second_verdict", 131},
 };
 
-/* Core mutants exist in the program that is linked with the broken cores only. */
-#ifdef KVSIM_CORE_MUTANTS
-#define HAS_CORE_MUTANTS true
-#define PROGRAM          "kvsim-mutants"
-#else
-#define HAS_CORE_MUTANTS false
-#define PROGRAM          "kvsim"
-#endif
-
 struct command_line {
+    struct sim_command command;
     struct sim_options options;
-    bool single; /* --seed */
     uint64_t first, count;
     uint32_t jobs;
-    bool all_mutants;
     bool once; /* a mutant is run only until it is found */
 };
 
@@ -111,54 +95,19 @@ struct shared {
     _Atomic uint64_t digest; /* sum over all runs: does not depend on who ran what */
     _Atomic uint64_t virtual_us;
     _Atomic uint64_t counters[sizeof(struct sim_counters) / sizeof(uint64_t)];
-    _Atomic uint64_t seeds[JOBS_MAX]; /* being run; for the parent of a worker that died */
+    _Atomic uint64_t seeds[SIM_JOBS_MAX]; /* being run; for the parent of a worker that died */
     _Atomic uint64_t found_by[FINDER_COUNT];
 };
 
-static void usage(FILE *out)
-{
-    fprintf(out,
-            "usage: " PROGRAM " --seed S [--trace]                 one run, everything printed\n"
-            "       " PROGRAM
-            " --seeds N [--first S] [--jobs J]   many runs, failures and a summary printed\n"
-            "       " PROGRAM " --mutants [--seeds N] [--jobs J]   each planted bug: in how many "
-            "seeds it is found; --once: whether\n"
-            "  --first S       first seed (default: from the clock)\n"
-            "  --profile NAME  which faults may be drawn:");
-    for (size_t i = 0; i < PROFILE_COUNT; i++) {
-        fprintf(out, " %s", profiles[i].name);
-    }
-    fprintf(out, "\n  --without NAME  leave a checker out; may be repeated:");
-    for (size_t i = 0; i < CHECKER_COUNT; i++) {
-        fprintf(out, " %s", checkers[i].name);
-    }
-    fprintf(out, "\n  --mutant NAME   plant a bug:\n");
-    for (size_t i = 0; i < MUTANT_COUNT; i++) {
-        fprintf(out, "      %-26s %s%s\n", mutants[i].name, mutants[i].text,
-                mutants[i].core ? " (kvsim-mutants)" : "");
-    }
-    fprintf(out, "exit status: 0 no violation (--mutants: each was found), 1 otherwise, 2 usage\n");
-}
-
 /* The options of a run as they have to be typed. */
-static void format_replay(const struct sim_options *options, char *ret, size_t size)
+static void format_replay(const struct command_line *line, uint64_t seed, char *ret, size_t size)
 {
-    int used = snprintf(ret, size, "replay: " PROGRAM " --seed %" PRIu64, options->seed);
-    size_t at = (size_t)used;
-    if (options->profile != SIM_PROFILE_ALL) {
-        at +=
-            (size_t)snprintf(ret + at, size - at, " --profile %s", profiles[options->profile].name);
-    }
-    if (options->mutant != SIM_MUTANT_NONE) {
-        at += (size_t)snprintf(ret + at, size - at, " --mutant %s",
-                               mutants[options->mutant - 1].name);
-    }
-    for (size_t i = 0; i < CHECKER_COUNT; i++) {
-        if ((options->checkers & checkers[i].checker) == 0) {
+    size_t at = (size_t)snprintf(ret, size, "%s", sim_command_replay(&line->command, seed).text);
+    for (size_t i = 0; i < CHECKER_COUNT && at < size; i++) {
+        if ((line->options.checkers & checkers[i].checker) == 0) {
             at += (size_t)snprintf(ret + at, size - at, " --without %s", checkers[i].name);
         }
     }
-    (void)snprintf(ret + at, size - at, " --trace");
 }
 
 /* ---- One run ---- */
@@ -185,11 +134,12 @@ static void print_counters(const uint64_t *values)
     printf("\n");
 }
 
-static int run_single(struct sim_options options)
+static int run_single(const struct command_line *line)
 {
+    struct sim_options options = line->options;
     struct sim_result result;
     char replay[400];
-    format_replay(&options, replay, sizeof(replay));
+    format_replay(line, options.seed, replay, sizeof(replay));
     snprintf(abort_text, sizeof(abort_text), "VIOLATION: an assertion of a core failed\n%s\n",
              replay);
     signal(SIGABRT, on_abort);
@@ -235,7 +185,7 @@ static void work(const struct command_line *line, struct shared *shared, uint32_
         sim_run(&options, &result);
         if (result.report.failed) {
             char replay[400];
-            format_replay(&options, replay, sizeof(replay));
+            format_replay(line, options.seed, replay, sizeof(replay));
             note_found(shared, result.report.checker);
             if (!quiet) {
                 printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s\n", options.seed,
@@ -280,7 +230,7 @@ static void on_death(const struct command_line *line, struct shared *shared, uin
     struct sim_options options = line->options;
     char replay[400];
     options.seed = atomic_load(&shared->seeds[worker]);
-    format_replay(&options, replay, sizeof(replay));
+    format_replay(line, options.seed, replay, sizeof(replay));
     note_found(shared, "assertion");
     atomic_fetch_add(&shared->runs, 1);
     if (!quiet) {
@@ -297,7 +247,7 @@ static struct shared *run_many(const struct command_line *line, bool quiet, bool
         perror("mmap");
         exit(2);
     }
-    pid_t pids[JOBS_MAX];
+    pid_t pids[SIM_JOBS_MAX];
     uint32_t running = line->jobs;
     for (uint32_t i = 0; i < line->jobs; i++) {
         pids[i] = start_worker(line, shared, i, quiet, stop_when_found);
@@ -326,7 +276,7 @@ static int run_seeds(const struct command_line *line)
     struct timespec begin, end;
     clock_gettime(CLOCK_MONOTONIC, &begin);
     printf("seeds %" PRIu64 "..%" PRIu64 ", profile %s, commit %s\n", line->first,
-           line->first + line->count - 1, profiles[line->options.profile].name, KVSIM_COMMIT);
+           line->first + line->count - 1, profiles[line->options.profile], KVSIM_COMMIT);
     struct shared *shared = run_many(line, /* quiet */ false, /* stop_when_found */ false);
     clock_gettime(CLOCK_MONOTONIC, &end);
     double seconds =
@@ -370,10 +320,10 @@ static int run_mutants(struct command_line *line)
     const enum sim_profile profile = line->options.profile;
     int missed = 0;
     for (size_t i = 0; i < MUTANT_COUNT; i++) {
-        if (mutants[i].core != HAS_CORE_MUTANTS) {
+        if (mutants[i].name == NULL) {
             continue;
         }
-        line->options.mutant = mutants[i].mutant;
+        line->options.mutant = (enum sim_mutant)i;
         line->options.profile = strncmp(mutants[i].name, "lock_", 5) == 0     ? SIM_PROFILE_LOCKS
                                 : strncmp(mutants[i].name, "life_", 5) == 0   ? SIM_PROFILE_LIVES
                                 : strncmp(mutants[i].name, "cross_", 6) == 0  ? SIM_PROFILE_CROSS
@@ -404,108 +354,17 @@ static int run_mutants(struct command_line *line)
 
 /* ---- Command line ---- */
 
-enum {
-    OPTION_SEED = 256,
-    OPTION_SEEDS,
-    OPTION_FIRST,
-    OPTION_JOBS,
-    OPTION_MUTANT,
-    OPTION_MUTANTS,
-    OPTION_ONCE,
-    OPTION_TRACE,
-    OPTION_PROFILE,
-    OPTION_WITHOUT,
-    OPTION_HELP
-};
+static unsigned checkers_left_out;
 
-static const struct option long_options[] = {
-    {"seed", required_argument, NULL, OPTION_SEED},
-    {"seeds", required_argument, NULL, OPTION_SEEDS},
-    {"first", required_argument, NULL, OPTION_FIRST},
-    {"jobs", required_argument, NULL, OPTION_JOBS},
-    {"mutant", required_argument, NULL, OPTION_MUTANT},
-    {"mutants", no_argument, NULL, OPTION_MUTANTS},
-    {"once", no_argument, NULL, OPTION_ONCE},
-    {"trace", no_argument, NULL, OPTION_TRACE},
-    {"profile", required_argument, NULL, OPTION_PROFILE},
-    {"without", required_argument, NULL, OPTION_WITHOUT},
-    {"help", no_argument, NULL, OPTION_HELP},
-    {NULL, 0, NULL, 0},
-};
-
-static bool parse_number(const char *text, uint64_t *ret)
-{
-    char *end = NULL;
-    errno = 0;
-    *ret = strtoull(text, &end, 0);
-    return errno == 0 && end != text && *end == '\0' && text[0] != '-';
-}
-
-static bool parse_mutant(const char *name, enum sim_mutant *ret)
-{
-    for (size_t i = 0; i < MUTANT_COUNT; i++) {
-        if (strcmp(mutants[i].name, name) == 0 && (!mutants[i].core || HAS_CORE_MUTANTS)) {
-            *ret = mutants[i].mutant;
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool parse_profile(const char *name, enum sim_profile *ret)
-{
-    for (size_t i = 0; i < PROFILE_COUNT; i++) {
-        if (strcmp(profiles[i].name, name) == 0) {
-            *ret = profiles[i].profile;
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool parse_without(const char *name, unsigned *ret)
+static bool take_without(const char *name)
 {
     for (size_t i = 0; i < CHECKER_COUNT; i++) {
         if (strcmp(checkers[i].name, name) == 0) {
-            *ret &= ~(unsigned)checkers[i].checker;
+            checkers_left_out |= (unsigned)checkers[i].checker;
             return true;
         }
     }
     return false;
-}
-
-static bool parse_option(int option, struct command_line *line)
-{
-    uint64_t number = 0;
-    switch (option) {
-    case OPTION_SEED:
-        line->single = true;
-        return parse_number(optarg, &line->options.seed);
-    case OPTION_SEEDS:
-        return parse_number(optarg, &line->count) && line->count > 0;
-    case OPTION_FIRST:
-        return parse_number(optarg, &line->first);
-    case OPTION_JOBS:
-        line->jobs = parse_number(optarg, &number) && number <= JOBS_MAX ? (uint32_t)number : 0;
-        return line->jobs > 0;
-    case OPTION_MUTANT:
-        return parse_mutant(optarg, &line->options.mutant);
-    case OPTION_ONCE:
-        line->once = true;
-        return true;
-    case OPTION_MUTANTS:
-        line->all_mutants = true;
-        return true;
-    case OPTION_TRACE:
-        line->options.trace = stdout;
-        return true;
-    case OPTION_PROFILE:
-        return parse_profile(optarg, &line->options.profile);
-    case OPTION_WITHOUT:
-        return parse_without(optarg, &line->options.checkers);
-    default:
-        return false;
-    }
 }
 
 int main(int argc, char **argv)
@@ -513,28 +372,24 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "multicast") == 0) {
         return multicast_main(argc - 1, argv + 1);
     }
-    struct command_line line = {.options = {.checkers = SIM_CHECK_ALL}, .count = 100, .jobs = 1};
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    line.first = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000; /* fresh seeds */
-    int option;
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        if (option == OPTION_HELP || option == 'h') {
-            usage(stdout);
-            return 0;
-        }
-        if (!parse_option(option, &line)) {
-            usage(stderr);
-            return 2;
-        }
+    struct command_line line = {0};
+    const struct sim_option own[] = {
+        {"once", "with --all-planted, run each bug only until it is found", &line.once, NULL},
+        {"without", "leave out a checker: raft, order, digest, wgl, replay or once", NULL,
+         take_without},
+        {0}};
+    const struct sim_syntax syntax = {PROGRAM, profiles, mutants, MUTANT_COUNT, own};
+    line.command = sim_command_read(&syntax, argc, argv);
+    line.first = line.command.first;
+    line.count = line.command.seeds > 0 ? line.command.seeds : 100;
+    line.jobs = line.command.jobs;
+    line.options = (struct sim_options){.seed = line.first,
+                                        .profile = (enum sim_profile)line.command.profile,
+                                        .mutant = (enum sim_mutant)sim_planted,
+                                        .checkers = SIM_CHECK_ALL & ~checkers_left_out};
+    if (line.command.single) {
+        line.options.trace = line.command.trace ? stdout : NULL;
+        return run_single(&line);
     }
-    if (optind != argc || argc == 1) {
-        usage(stderr);
-        return 2;
-    }
-    if (line.single) {
-        return run_single(line.options);
-    }
-    line.options.trace = NULL; /* of many runs at once nobody can read it */
-    return line.all_mutants ? run_mutants(&line) : run_seeds(&line);
+    return line.command.all_planted ? run_mutants(&line) : run_seeds(&line);
 }

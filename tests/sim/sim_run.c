@@ -31,9 +31,6 @@
  * circles. */
 #define EVENTS_MAX 5000000
 
-/* Only the broken copies of the cores look at it. */
-enum sim_mutant sim_planted = SIM_MUTANT_NONE;
-
 void sim_trace(struct sim *sim, const char *format, ...)
 {
     va_list arguments;
@@ -539,7 +536,7 @@ void sim_run(const struct sim_options *options, struct sim_result *ret)
 {
     struct sim *sim = kv_alloc_zero(1, sizeof(*sim));
     sim->options = *options;
-    sim_planted = options->mutant;
+    sim_planted = (uint32_t)options->mutant;
     sim_parameters_draw(options->seed, options->profile, &sim->parameters);
     if (options->mutant != SIM_MUTANT_NONE && options->profile != SIM_PROFILE_ISOLATION) {
         sim->parameters.offers_percent = 0; /* many of the other bugs need a PROPOSE to show */

@@ -5,8 +5,6 @@
  * says which seed it was, and starts the next worker. */
 #include "tests/sim/multicast/multicast_main.h"
 
-#include <errno.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -19,33 +17,27 @@
 
 #include "tests/sim/multicast/planted.h"
 #include "tests/sim/multicast/world.h"
+#include "tests/sim/sim_command.h"
 
-/* Worker processes: more do not help on any machine that we know. */
-#define JOBS_MAX 64
-
-enum multicast_mutant multicast_planted;
-
-static const struct {
-    const char *name;
-    enum multicast_mutant mutant;
-    enum world_profile profile;
-    bool facts;
-    uint64_t seeds;
-    const char *text;
-} mutants[] = {
-#define X(NAME, name, PROFILE, FACTS, SEEDS, text)                                                 \
-    {#name, MULTICAST_MUTANT_##NAME, WORLD_PROFILE_##PROFILE, FACTS, SEEDS, text},
-    MULTICAST_MUTANT_MAP(X)
+static const struct sim_bug mutants[] = {{0},
+#define X(NAME, name, PROFILE, FACTS, SEEDS, text) {#name, text, WORLD_PROFILE_##PROFILE, SEEDS},
+                                         MULTICAST_MUTANT_MAP(X)
 #undef X
 };
 #define MUTANT_COUNT (sizeof mutants / sizeof mutants[0])
+
+/* By the value of sim_planted: whether FIX is checked. */
+static const bool checks_facts[] = {true,
+#define X(NAME, name, PROFILE, FACTS, SEEDS, text) FACTS,
+                                    MULTICAST_MUTANT_MAP(X)
+#undef X
+};
 
 static const char *const profiles[] = {
 #define X(NAME, name, text) #name,
     WORLD_PROFILE_MAP(X)
 #undef X
-};
-#define PROFILE_COUNT (sizeof profiles / sizeof profiles[0])
+        NULL};
 
 #ifdef MULTICAST_MUTANTS
 #define HAS_MUTANTS true
@@ -59,12 +51,11 @@ static const char *const profiles[] = {
 #define COUNTER_COUNT (sizeof(struct world_counters) / sizeof(uint64_t))
 
 struct command_line {
-    const char *program;
+    struct sim_command command;
     struct world_options options;
-    bool single;
     uint64_t first, count; /* count 0: the default */
     uint32_t jobs;
-    bool all_mutants, long_mutants;
+    bool long_mutants;
 };
 
 /* What the workers share with their parent. */
@@ -75,48 +66,10 @@ struct shared {
     _Atomic uint64_t digest; /* sum over all runs: does not depend on who ran what */
     _Atomic uint64_t virtual_us;
     _Atomic uint64_t counters[COUNTER_COUNT];
-    _Atomic uint64_t seeds[JOBS_MAX];
+    _Atomic uint64_t seeds[SIM_JOBS_MAX];
     _Atomic uint64_t first_found; /* runs until the first violation; 0: none */
     char found_by[16];
 };
-
-static void usage(FILE *out, const char *program)
-{
-    fprintf(
-        out,
-        "usage: %s --seed S [--trace]                 one run, everything printed\n"
-        "       %s --seeds N [--first S] [--jobs J]   many runs, failures and a summary printed\n"
-        "  --first S       first seed (default: from the clock)\n"
-        "  --profile NAME  how parameters are drawn:",
-        program, program);
-    for (size_t i = 0; i < PROFILE_COUNT; i++) {
-        fprintf(out, " %s", profiles[i]);
-    }
-    fprintf(out, "\n");
-    if (HAS_MUTANTS) {
-        fprintf(out, "  --mutants       each planted bug, in as many seeds as it needs; --long: "
-                     "also the rarest\n"
-                     "  --mutant NAME   plant a bug:\n");
-        for (size_t i = 0; i < MUTANT_COUNT; i++) {
-            fprintf(out, "      %-26s %s\n", mutants[i].name, mutants[i].text);
-        }
-    }
-    fprintf(out, "exit status: 0 no violation (--mutants: each was found), 1 otherwise, 2 usage\n");
-}
-
-static void format_replay(const struct command_line *line, uint64_t seed, char *ret, size_t size)
-{
-    size_t at = (size_t)snprintf(ret, size, "replay: %s --seed %" PRIu64, line->program, seed);
-    if (multicast_planted != MULTICAST_MUTANT_NONE) {
-        at += (size_t)snprintf(ret + at, size - at, " --mutant %s",
-                               mutants[multicast_planted - 1].name);
-    }
-    if (line->options.profile != WORLD_PROFILE_ALL) {
-        at +=
-            (size_t)snprintf(ret + at, size - at, " --profile %s", profiles[line->options.profile]);
-    }
-    (void)snprintf(ret + at, size - at, " --trace");
-}
 
 static void print_counters(const uint64_t *values, double seconds)
 {
@@ -144,17 +97,16 @@ static void on_abort(int signal_number)
 static int run_single(struct command_line *line)
 {
     struct world *world = kv_alloc_zero(1, sizeof *world);
-    char replay[400];
-    format_replay(line, line->options.seed, replay, sizeof replay);
+    const struct sim_replay replay = sim_command_replay(&line->command, line->options.seed);
     snprintf(abort_text, sizeof abort_text, "VIOLATION: an assertion of a core failed\n%s\n",
-             replay);
+             replay.text);
     signal(SIGABRT, on_abort);
     line->options.print = true;
     printf("seed %" PRIu64 "\n", line->options.seed);
     world_run(world, &line->options);
     bool failed = world->report.failed;
     if (failed) {
-        printf("VIOLATION of %s: %s\n%s\n", world->report.checker, world->report.text, replay);
+        printf("VIOLATION of %s: %s\n%s\n", world->report.checker, world->report.text, replay.text);
     }
     uint64_t values[COUNTER_COUNT];
     memcpy(values, &world->counters, sizeof values);
@@ -191,12 +143,11 @@ static void work(const struct command_line *line, struct shared *shared, uint32_
         atomic_store(&shared->seeds[worker], options.seed);
         world_run(world, &options);
         if (world->report.failed) {
-            char replay[400];
-            format_replay(line, options.seed, replay, sizeof replay);
+            const struct sim_replay replay = sim_command_replay(&line->command, options.seed);
             note_found(shared, run, world->report.checker);
             if (!quiet) {
                 printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s\n", options.seed,
-                       world->report.checker, world->report.text, replay);
+                       world->report.checker, world->report.text, replay.text);
                 fflush(stdout);
             }
         }
@@ -237,13 +188,13 @@ static void on_death(const struct command_line *line, struct shared *shared, uin
                      int status, bool quiet)
 {
     uint64_t seed = atomic_load(&shared->seeds[worker]);
-    char replay[400];
-    format_replay(line, seed, replay, sizeof replay);
+    const struct sim_replay replay = sim_command_replay(&line->command, seed);
     note_found(shared, seed - line->first, "assertion");
     atomic_fetch_add(&shared->runs, 1);
     if (!quiet) {
         printf("seed %" PRIu64 ": VIOLATION: the run died with %s\n  %s\n", seed,
-               WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : "an exit of its own", replay);
+               WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : "an exit of its own",
+               replay.text);
     }
 }
 
@@ -255,7 +206,7 @@ static struct shared *run_many(const struct command_line *line, bool quiet)
         perror("mmap");
         exit(2);
     }
-    pid_t pids[JOBS_MAX];
+    pid_t pids[SIM_JOBS_MAX];
     uint32_t running = line->jobs;
     for (uint32_t i = 0; i < line->jobs; i++) {
         pids[i] = start_worker(line, shared, i, quiet);
@@ -309,13 +260,13 @@ static int run_mutants(struct command_line line)
 {
     int missed = 0;
     uint64_t count = line.count;
-    for (size_t i = 0; i < MUTANT_COUNT; i++) {
+    for (uint32_t i = 1; i < MUTANT_COUNT; i++) {
         if (line.long_mutants != (mutants[i].seeds > SHORT_SEEDS)) {
             continue;
         }
-        multicast_planted = mutants[i].mutant;
-        line.options.profile = mutants[i].profile;
-        line.options.no_fact_check = !mutants[i].facts;
+        sim_planted = i;
+        line.options.profile = (enum world_profile)mutants[i].profile;
+        line.options.no_fact_check = !checks_facts[i];
         line.count = count > 0 ? count : mutants[i].seeds;
         double begin = seconds_now();
         struct shared *shared = run_many(&line, /* quiet */ true);
@@ -339,124 +290,27 @@ static int run_mutants(struct command_line line)
 
 /* ---- Command line ---- */
 
-enum {
-    OPTION_SEED = 256,
-    OPTION_SEEDS,
-    OPTION_FIRST,
-    OPTION_JOBS,
-    OPTION_MUTANT,
-    OPTION_MUTANTS,
-    OPTION_LONG,
-    OPTION_TRACE,
-    OPTION_PROFILE,
-    OPTION_HELP
-};
-
-static const struct option long_options[] = {
-    {"seed", required_argument, NULL, OPTION_SEED},
-    {"seeds", required_argument, NULL, OPTION_SEEDS},
-    {"first", required_argument, NULL, OPTION_FIRST},
-    {"jobs", required_argument, NULL, OPTION_JOBS},
-    {"mutant", required_argument, NULL, OPTION_MUTANT},
-    {"mutants", no_argument, NULL, OPTION_MUTANTS},
-    {"long", no_argument, NULL, OPTION_LONG},
-    {"trace", no_argument, NULL, OPTION_TRACE},
-    {"profile", required_argument, NULL, OPTION_PROFILE},
-    {"help", no_argument, NULL, OPTION_HELP},
-    {NULL, 0, NULL, 0},
-};
-
-static bool parse_number(const char *text, uint64_t *ret)
-{
-    char *end = NULL;
-    errno = 0;
-    *ret = strtoull(text, &end, 0);
-    return errno == 0 && end != text && *end == '\0' && text[0] != '-';
-}
-
-static bool parse_mutant(const char *name, struct command_line *line)
-{
-    for (size_t i = 0; i < MUTANT_COUNT && HAS_MUTANTS; i++) {
-        if (strcmp(mutants[i].name, name) == 0) {
-            multicast_planted = mutants[i].mutant;
-            line->options.profile = mutants[i].profile;
-            line->options.no_fact_check = !mutants[i].facts;
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool parse_profile(const char *name, enum world_profile *ret)
-{
-    for (size_t i = 0; i < PROFILE_COUNT; i++) {
-        if (strcmp(profiles[i], name) == 0) {
-            *ret = (enum world_profile)i;
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool parse_option(int option, struct command_line *line)
-{
-    uint64_t number = 0;
-    switch (option) {
-    case OPTION_SEED:
-        line->single = true;
-        return parse_number(optarg, &line->options.seed);
-    case OPTION_SEEDS:
-        return parse_number(optarg, &line->count) && line->count > 0;
-    case OPTION_FIRST:
-        return parse_number(optarg, &line->first);
-    case OPTION_JOBS:
-        line->jobs = parse_number(optarg, &number) && number <= JOBS_MAX ? (uint32_t)number : 0;
-        return line->jobs > 0;
-    case OPTION_MUTANT:
-        return parse_mutant(optarg, line);
-    case OPTION_MUTANTS:
-        line->all_mutants = true;
-        return HAS_MUTANTS;
-    case OPTION_LONG:
-        line->long_mutants = true;
-        return HAS_MUTANTS;
-    case OPTION_TRACE:
-        line->options.trace = true;
-        return true;
-    case OPTION_PROFILE:
-        return parse_profile(optarg, &line->options.profile);
-    default:
-        return false;
-    }
-}
-
 int multicast_main(int argc, char **argv)
 {
-    struct command_line line = {
-        .program = HAS_MUTANTS ? "kvsim-multicast-mutants" : "kvsim multicast", .jobs = 1};
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    line.first = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000; /* fresh seeds */
-    int option;
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        if (option == OPTION_HELP || option == 'h') {
-            usage(stdout, line.program);
-            return 0;
-        }
-        if (!parse_option(option, &line)) {
-            usage(stderr, line.program);
-            return 2;
-        }
-    }
-    if (optind != argc || argc == 1) {
-        usage(stderr, line.program);
-        return 2;
-    }
-    if (line.single) {
+    struct command_line line = {0};
+    const struct sim_option own[] = {
+        {"long", "with --all-planted, take the rarest bugs instead", &line.long_mutants, NULL},
+        {0}};
+    const struct sim_syntax plain = {"kvsim multicast", profiles, NULL, 0, NULL};
+    const struct sim_syntax planted = {"kvsim-multicast-mutants", profiles, mutants, MUTANT_COUNT,
+                                       own};
+    line.command = sim_command_read(HAS_MUTANTS ? &planted : &plain, argc, argv);
+    line.first = line.command.first;
+    line.count = line.command.seeds;
+    line.jobs = line.command.jobs;
+    line.options = (struct world_options){.seed = line.first,
+                                          .profile = (enum world_profile)line.command.profile,
+                                          .no_fact_check = !checks_facts[sim_planted],
+                                          .trace = line.command.single && line.command.trace};
+    if (line.command.single) {
         return run_single(&line);
     }
-    line.options.trace = false; /* of many runs at once nobody can read it */
-    if (line.all_mutants) {
+    if (line.command.all_planted) {
         return run_mutants(line);
     }
     line.count = line.count > 0 ? line.count : 100;

@@ -1,26 +1,4 @@
-# The planted bugs of multicast/order and multicast/raft (mutants.h): each replaces a passage of a source file. The copies are
-# made when kvsim-multicast-mutants is built, so the cores themselves carry no hooks. A passage that is no longer there stops
-# the build: adapt it here.
-#
-#   mutate(FILE OLD NEW)
-#
-# Run as: cmake -DROOT=... -DFILE=multicast/order/x.c -DOUT=... -P mutants.cmake
-
-file(READ ${ROOT}/${FILE} text)
-string(PREPEND text "#include \"tests/sim/multicast/planted.h\"\n#line 1 \"${FILE}\"\n")
-
-function(mutate file old new)
-  if(NOT file STREQUAL FILE)
-    return()
-  endif()
-  string(FIND "${text}" "${old}" first)
-  string(FIND "${text}" "${old}" last REVERSE)
-  if(first EQUAL -1 OR NOT first EQUAL last)
-    message(FATAL_ERROR "a planted bug must find its passage exactly once in ${file}:\n${old}")
-  endif()
-  string(REPLACE "${old}" "${new}" changed "${text}")
-  set(text "${changed}" PARENT_SCOPE)
-endfunction()
+# The planted bugs of multicast/order and multicast/raft (mutants.h), for ../plant.cmake.
 
 # above_last_only, above_committed_only: what a new timestamp has to be above of.
 mutate(multicast/order/order_submit.c
@@ -309,5 +287,3 @@ mutate(multicast/order/order_send.c
 mutate(multicast/order/order_submit.c
   "    entry->oracle = oracle;"
   "    entry->oracle = PLANTED(ORACLE_REPEATED_WRONG) && oracle.value != 0 ? entry->timestamp.clock : oracle;")
-
-file(WRITE ${OUT} "${text}")

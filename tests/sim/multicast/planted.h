@@ -4,9 +4,8 @@
 #define KV_MULTICAST_PLANTED_H
 
 #include "tests/sim/multicast/mutants.h"
+#include "tests/sim/sim_planted.h"
 
-extern enum multicast_mutant multicast_planted;
-
-#define PLANTED(NAME) (multicast_planted == MULTICAST_MUTANT_##NAME)
+#define PLANTED(NAME) (sim_planted == MULTICAST_MUTANT_##NAME)
 
 #endif

@@ -1,42 +1,4 @@
-# The planted bugs of the cores: each replaces a passage of a source file. The copies are made when kvsim-mutants is built, so
-# the cores themselves carry no hooks. A passage that is no longer there stops the build: adapt it here.
-#
-#   mutate(FILE OLD NEW)
-#
-# Run as: cmake -DROOT=... -DFILE=multicast/raft/x.c -DOUT=... -P mutants.cmake
-
-# A line and its continuation are one line here, so that a passage is found however the source is wrapped.
-function(unwrap text result)
-  string(REGEX REPLACE "([^\\\\])\n +" "\\1 " text "${text}")
-  set(${result} "${text}" PARENT_SCOPE)
-endfunction()
-
-file(READ ${ROOT}/${FILE} text)
-unwrap("${text}" text)
-
-
-function(mutate file old new)
-  if(NOT file STREQUAL FILE)
-    return()
-  endif()
-  unwrap("${old}" old)
-  string(STRIP "${old}" old)
-  string(FIND "${text}" "${old}" first)
-  string(FIND "${text}" "${old}" last REVERSE)
-  if(first EQUAL -1 OR NOT first EQUAL last)
-    message(FATAL_ERROR "a planted bug must find its passage exactly once in ${file}:\n${old}")
-  endif()
-  string(REPLACE "${old}" "${new}" changed "${text}")
-  set(text "${changed}" PARENT_SCOPE)
-endfunction()
-
-# -DPLANTS=PATH: the bugs of PATH.cmake, which PATH.h wakes, in place of those below.
-if(PLANTS)
-  include(${ROOT}/${PLANTS}.cmake)
-  file(WRITE ${OUT} "#include \"${PLANTS}.h\"\n${text}")
-  return()
-endif()
-string(PREPEND text "#include \"tests/sim/mutants/planted.h\"\n")
+# The planted bugs of the cores (../sim_mutants.h), for ../plant.cmake.
 
 # blank_votes, blank_acknowledges [decision 0009]
 mutate(multicast/raft/raft.c
@@ -836,5 +798,3 @@ mutate(partition/placement/placement_passing.c
 mutate(multicast/order/order_deliver.c
   ".cursor = order->cursor, .vetoed"
   ".cursor = PLANTED(OFFER_PASS_MOVES_CURSOR) ? order->horizon : order->cursor, .vetoed")
-
-file(WRITE ${OUT} "${text}")

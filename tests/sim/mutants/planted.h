@@ -4,8 +4,7 @@
 #define KV_SIM_PLANTED_H
 
 #include "tests/sim/sim_mutants.h"
-
-extern enum sim_mutant sim_planted;
+#include "tests/sim/sim_planted.h"
 
 #define PLANTED(NAME) (sim_planted == SIM_MUTANT_##NAME)
 

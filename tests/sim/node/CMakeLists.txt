@@ -12,7 +12,7 @@ endif()
 target_link_libraries(kv_sim_node PUBLIC -Wl,--whole-archive ${KV_LMDB_ARCHIVE} -Wl,--no-whole-archive
   kv_flags kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
 
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${sources} planted.cmake)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${sources})
 foreach(source ${sources})
   file(READ ${source} text)
   string(REGEX MATCHALL "\nOS_(WRAP|IGNORE)\\([A-Za-z_0-9]+" wrapped "${text}")
@@ -21,21 +21,13 @@ foreach(source ${sources})
 endforeach()
 
 kv_program(kvsim-node main.c LIBS kv_sim_node)
-target_compile_definitions(kvsim-node PRIVATE HAS_PLANTED=0)
 
-# kvsim-node-planted: the same with copies of some sources, in which bugs are planted. The linker takes the rest from the libraries.
-file(STRINGS planted.cmake planted_files REGEX "^mutate\\(")
-list(TRANSFORM planted_files REPLACE "^mutate\\(" "")
-list(REMOVE_DUPLICATES planted_files)
-foreach(file ${planted_files})
-  add_custom_command(OUTPUT planted/${file}
-    COMMAND ${CMAKE_COMMAND} -DROOT=${PROJECT_SOURCE_DIR} -DFILE=${file} -DOUT=${CMAKE_CURRENT_BINARY_DIR}/planted/${file}
-      -DPLANTS=tests/sim/node/planted -P ${CMAKE_CURRENT_SOURCE_DIR}/../mutants/mutants.cmake
-    DEPENDS ${PROJECT_SOURCE_DIR}/${file} planted.cmake VERBATIM)
-endforeach()
-list(TRANSFORM planted_files PREPEND ${CMAKE_CURRENT_BINARY_DIR}/planted/)
-kv_program(kvsim-node-planted main.c ${planted_files} LIBS kv_sim_node)
-target_compile_definitions(kvsim-node-planted PRIVATE HAS_PLANTED=1)
+# The same with its own planted bugs, and with those of the core simulator (`make sim-cores`).
+kv_plant(kv_planted_node planted.cmake LIBS kvctl_commands kvd_daemon)
+kv_program(kvsim-node-planted main.c LIBS kv_planted_node kv_sim_node)
+target_compile_definitions(kvsim-node-planted PRIVATE PLANTED_IN_NODE)
+kv_program(kvsim-node-mutants main.c LIBS kv_planted_cores kv_sim_node)
+target_compile_definitions(kvsim-node-mutants PRIVATE PLANTED_IN_CORES)
 
 # The seeds are fixed, so that a test fails for everybody or for nobody; `make sim` takes fresh ones. One real thread has no races.
 if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kvsim-node: runs the real kvd, kvctl and client library on a simulated operating system, one
  * forked process for each seed (docs/simulator.md). */
-#include <getopt.h>
 #include <inttypes.h>
 #include <malloc.h>
 #include <stdlib.h>
@@ -12,11 +11,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "multicast/base/clock.h"
 #include "tests/sim/node/planted.h"
 #include "tests/sim/node/world.h"
-
-#define JOBS_MAX 64
+#include "tests/sim/sim_command.h"
+#include "tests/sim/sim_mutants.h"
 
 /* One seed in so many runs twice, the second time with other garbage in fresh memory. */
 #define REPEAT_ONE_IN 20
@@ -31,20 +29,42 @@
 /* Ends a process that loops without waiting. A seed takes less than a second. */
 #define CPU_SECONDS_MAX 300
 
-enum { EXIT_VIOLATION = 1, EXIT_USAGE = 2 };
+enum profile { PROFILE_CLUSTER, PROFILE_TRANSACTIONS };
+static const char *const profiles[] = {"cluster", "transactions", NULL};
 
-enum planted planted_awake;
+#ifdef PLANTED_IN_CORES
 
-static const struct {
-    const char *name;
-    uint64_t seeds;
-    bool transactions;
-} bugs[PLANTED_COUNT] = {{"", 0, false},
-#define X(NAME, name, seeds) {name, seeds, false},
-                         PLANTED_MAP(X)
+static const struct sim_bug bugs[] = {{0},
+#define IN_DRIVER(name)            NULL
+#define IN_CORE(name)              name
+#define X(NAME, name, WHERE, text) {IN_##WHERE(#name), text, SIM_ANY_PROFILE, 0},
+                                      SIM_MUTANT_MAP(X)
 #undef X
-#define X(NAME, name, seeds) {name, seeds, true},
-                             PLANTED_TRANSACTIONS_MAP(X)
+};
+
+/* The beginning of a name says what the bug is about. */
+static enum world_need need_of(uint32_t bug)
+{
+    static const struct {
+        const char *prefix;
+        enum world_need need;
+    } needs[] = {{"calls_", WORLD_NEEDS_PROCEDURES}, {"offer_", WORLD_NEEDS_APART}};
+    for (size_t i = 0; bug != 0 && i < sizeof needs / sizeof needs[0]; i++) {
+        if (strncmp(bugs[bug].name, needs[i].prefix, strlen(needs[i].prefix)) == 0) {
+            return needs[i].need;
+        }
+    }
+    return bug != 0 ? WORLD_NEEDS_PARTITIONS : WORLD_NEEDS_NOTHING;
+}
+
+#else
+
+static const struct sim_bug bugs[PLANTED_COUNT] = {{0},
+#define X(NAME, name, seeds) {name, NULL, PROFILE_CLUSTER, seeds},
+                                                   PLANTED_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_TRANSACTIONS, seeds},
+                                                       PLANTED_TRANSACTIONS_MAP(X)
 #undef X
 };
 
@@ -60,11 +80,24 @@ static const enum world_need needs[PLANTED_COUNT] = {
     [PLANTED_READ_NOT_CONFIRMED_AGAIN] = WORLD_NEEDS_PARTITIONS,
 };
 
-static struct {
-    const char *program;
-    uint64_t first, seeds, jobs;
-    bool trace, all_planted, counts;
-} options = {.seeds = 1, .jobs = 1};
+static enum world_need need_of(uint32_t bug)
+{
+    return needs[bug];
+}
+
+#endif
+
+#if defined(PLANTED_IN_NODE) || defined(PLANTED_IN_CORES)
+#define BUG_COUNT (sizeof bugs / sizeof bugs[0])
+#else
+#define BUG_COUNT 0
+#endif
+
+static struct sim_command options;
+static bool prints_counts;
+
+/* For each profile of a bug that states no number of seeds. */
+static uint64_t search_cpu_seconds = 5;
 
 struct job {
     pid_t pid; /* 0: it is free */
@@ -85,7 +118,7 @@ static void start(struct job *job)
     const pid_t pid = fork();
     if (pid < 0) {
         perror("kvsim-node: fork");
-        exit(EXIT_USAGE);
+        exit(SIM_EXIT_USAGE);
     }
     if (pid > 0) {
         job->pid = pid;
@@ -97,8 +130,11 @@ static void start(struct job *job)
         (void)mallopt(M_PERTURB, GARBAGE);
     }
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
-    world.need = needs[planted_awake];
-    planted_awake = job->repeats && options.all_planted ? PLANTED_NONE : planted_awake;
+    world.transactions = options.profile == PROFILE_TRANSACTIONS;
+    world.need = need_of(sim_planted);
+    if (job->repeats && options.all_planted) {
+        sim_planted = 0;
+    }
     kv_prng_init(&os.prng, job->seed);
     os.result = &job->result;
     os.trace = options.trace ? stdout : NULL;
@@ -138,11 +174,8 @@ static bool judge(struct job *job, int ended, struct totals *totals)
         totals->seeds_with[count] += result->counts[count] > 0;
     }
     if (result->report.failed && (totals->violations++ == 0 || !options.all_planted)) {
-        printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  replay: %s --seed %" PRIu64
-               " --trace%s%s%s\n",
-               job->seed, result->report.checker, result->report.text, options.program, job->seed,
-               world.transactions ? " --transactions" : "",
-               planted_awake == PLANTED_NONE ? "" : " --planted ", bugs[planted_awake].name);
+        printf("seed %" PRIu64 ": VIOLATION of %s: %s\n  %s\n", job->seed, result->report.checker,
+               result->report.text, sim_command_replay(&options, job->seed).text);
     }
     return true;
 }
@@ -153,7 +186,7 @@ static bool lacks_a_count(const struct totals *totals)
     for (enum count count = 0; count < COUNTS; count++) {
         lacks = lacks || totals->counts[count] == 0;
     }
-    return options.counts && lacks;
+    return prints_counts && lacks;
 }
 
 static void print_counts(const struct totals *totals)
@@ -169,14 +202,24 @@ static void print_counts(const struct totals *totals)
     }
 }
 
-static struct totals run_seeds(struct job *jobs, uint64_t seeds)
+static uint64_t cpu_ms_of_runs(void)
+{
+    struct rusage usage;
+    (void)getrusage(RUSAGE_CHILDREN, &usage);
+    return (uint64_t)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1000 +
+           (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1000;
+}
+
+/* No seed starts once cpu_ms_of_runs has reached `until_cpu_ms`. */
+static struct totals run_seeds(struct job *jobs, uint64_t seeds, uint64_t until_cpu_ms)
 {
     struct totals totals = {0};
     uint64_t started = 0;
     uint64_t running = 0;
     for (;;) {
         const uint64_t wanted = lacks_a_count(&totals) ? COUNTS_SEEDS_FACTOR * seeds : seeds;
-        const bool more = started < wanted && (!options.all_planted || totals.violations == 0);
+        const bool more = started < wanted && cpu_ms_of_runs() < until_cpu_ms &&
+                          (!options.all_planted || totals.violations == 0);
         struct job *job = jobs;
         int ended = 0;
         if (!more && running == 0) {
@@ -200,124 +243,82 @@ static struct totals run_seeds(struct job *jobs, uint64_t seeds)
 }
 
 /* A bug that needs more seeds than stated is an error, too: the simulator has become weaker. */
+static bool find_within_seeds(struct job *jobs, const struct sim_bug *bug)
+{
+    const struct totals totals = run_seeds(jobs, bug->seeds, UINT64_MAX);
+    printf("%s: %s %" PRIu64 " seeds\n", bug->name,
+           totals.violations > 0 ? "found within" : "NOT FOUND in", totals.seeds);
+    return totals.violations > 0;
+}
+
+static bool find_within_time(struct job *jobs, const struct sim_bug *bug)
+{
+    const uint64_t began_ms = cpu_ms_of_runs();
+    bool found = false;
+    for (options.profile = PROFILE_CLUSTER; options.profile <= PROFILE_TRANSACTIONS && !found;
+         options.profile++) {
+        const bool has_no_calls = options.profile == PROFILE_TRANSACTIONS;
+        if (!has_no_calls || need_of(sim_planted) != WORLD_NEEDS_PROCEDURES) {
+            const uint64_t until_ms = cpu_ms_of_runs() + search_cpu_seconds * 1000;
+            found = run_seeds(jobs, UINT32_MAX, until_ms).violations > 0;
+        }
+    }
+    printf("%s: %s %" PRIu64 " ms of CPU time\n", bug->name,
+           found ? "found within" : "NOT FOUND in", cpu_ms_of_runs() - began_ms);
+    return found;
+}
+
 static int find_all_planted(struct job *jobs)
 {
     int status = EXIT_SUCCESS;
-    for (planted_awake = PLANTED_NONE + 1; planted_awake < PLANTED_COUNT; planted_awake++) {
-        if (bugs[planted_awake].transactions != world.transactions ||
-            (options.seeds > 1 && bugs[planted_awake].seeds > options.seeds)) {
-            continue;
+    for (sim_planted = 1; sim_planted < options.syntax->bug_count; sim_planted++) {
+        const struct sim_bug *bug = &bugs[sim_planted];
+        const bool too_rare = options.seeds > 0 && bug->seeds > options.seeds;
+        bool found = true;
+        if (bug->name != NULL && bug->seeds == 0) {
+            found = find_within_time(jobs, bug);
+        } else if (bug->name != NULL && bug->profile == options.profile && !too_rare) {
+            found = find_within_seeds(jobs, bug);
         }
-        const struct totals totals = run_seeds(jobs, bugs[planted_awake].seeds);
-        printf("%s: %s %" PRIu64 " seeds\n", bugs[planted_awake].name,
-               totals.violations > 0 ? "found within" : "NOT FOUND in", totals.seeds);
-        status = totals.violations > 0 ? status : EXIT_VIOLATION;
+        status = found ? status : SIM_EXIT_VIOLATION;
     }
     return status;
 }
 
-static _Noreturn void usage(FILE *to, int status)
+static bool take_cpu_seconds(const char *text)
 {
-    fputs(
-        "usage: kvsim-node [--seeds N] [--first SEED] [--jobs N]   run N seeds (fresh by default)\n"
-        "       kvsim-node --seed SEED [--trace | --decisions]     run one, and tell all of it\n"
-        "       kvsim-node-planted --all-planted                   find every planted bug\n"
-        "       kvsim-node-planted --planted NAME ...              run with one of them\n"
-        "--transactions selects that profile and its bugs; with --seeds, only those found so soon\n"
-        "--counts       print how often rare events have happened; each must, if need be in more "
-        "seeds\n"
-        "exit status: 0 no violation (or all bugs found), 1 otherwise, 2 usage\n",
-        to);
-    exit(status);
-}
-
-static uint64_t number_of(const char *text, uint64_t least, uint64_t most)
-{
-    char *end = NULL;
-    const uint64_t number = strtoull(text, &end, 10);
-    if (end == text || *end != '\0' || number < least || number > most) {
-        usage(stderr, EXIT_USAGE);
-    }
-    return number;
-}
-
-static enum planted bug_named(const char *name)
-{
-    for (enum planted bug = PLANTED_NONE + 1; bug < PLANTED_COUNT; bug++) {
-        if (strcmp(bugs[bug].name, name) == 0) {
-            return bug;
-        }
-    }
-    usage(stderr, EXIT_USAGE);
-}
-
-static void read_options(int argc, char **argv)
-{
-    static const struct option names[] = {
-        {"seed", required_argument, NULL, 'f'},    {"first", required_argument, NULL, 'f'},
-        {"seeds", required_argument, NULL, 'n'},   {"jobs", required_argument, NULL, 'j'},
-        {"planted", required_argument, NULL, 'p'}, {"all-planted", no_argument, NULL, 'a'},
-        {"trace", no_argument, NULL, 't'},         {"help", no_argument, NULL, 'h'},
-        {"decisions", no_argument, NULL, 'd'},     {"transactions", no_argument, NULL, 'x'},
-        {"counts", no_argument, NULL, 'c'},        {NULL, 0, NULL, 0}};
-    options.program = argv[0];
-    options.first = kv_unix_us();
-    for (int code; (code = getopt_long(argc, argv, "", names, NULL)) != -1;) {
-        switch (code) {
-        case 'f':
-            options.first = number_of(optarg, 0, UINT64_MAX);
-            break;
-        case 'n':
-            options.seeds = number_of(optarg, 1, UINT64_MAX);
-            break;
-        case 'j':
-            options.jobs = number_of(optarg, 1, JOBS_MAX);
-            break;
-        case 'p':
-            planted_awake = bug_named(optarg);
-            break;
-        case 'a':
-            options.all_planted = true;
-            break;
-        case 'x':
-            world.transactions = true;
-            break;
-        case 'c':
-            options.counts = true;
-            break;
-        case 'd':
-        case 't':
-            world.tells_decisions = world.tells_decisions || code == 'd';
-            options.trace = true;
-            break;
-        default:
-            usage(code == 'h' ? stdout : stderr, code == 'h' ? EXIT_SUCCESS : EXIT_USAGE);
-        }
-    }
-    if (optind < argc || (!HAS_PLANTED && (options.all_planted || planted_awake != PLANTED_NONE))) {
-        usage(stderr, EXIT_USAGE);
-    }
+    return sim_command_number(text, &search_cpu_seconds) && search_cpu_seconds <= UINT32_MAX;
 }
 
 int main(int argc, char **argv)
 {
-    read_options(argc, argv);
-    struct job *jobs = mmap(NULL, JOBS_MAX * sizeof *jobs, PROT_READ | PROT_WRITE,
+    static const struct sim_option own[] = {
+        {"decisions", "trace, with the decisions of the cores", &world.tells_decisions, NULL},
+        {"counts", "print how often rare events happen; each must, if need be in more seeds",
+         &prints_counts, NULL},
+        {"cpu-seconds", "how long kvsim-node-mutants searches each profile for a bug", NULL,
+         take_cpu_seconds},
+        {0}};
+    static struct sim_syntax syntax = {NULL, profiles, bugs, BUG_COUNT, own};
+    syntax.program = argv[0];
+    options = sim_command_read(&syntax, argc, argv);
+    options.trace = options.trace || world.tells_decisions;
+    struct job *jobs = mmap(NULL, SIM_JOBS_MAX * sizeof *jobs, PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (jobs == MAP_FAILED) {
         perror("kvsim-node: mmap");
-        return EXIT_USAGE;
+        return SIM_EXIT_USAGE;
     }
     if (options.all_planted) {
         return find_all_planted(jobs);
     }
-    const struct totals totals = run_seeds(jobs, options.seeds);
-    if (options.counts) {
+    const struct totals totals = run_seeds(jobs, options.seeds > 0 ? options.seeds : 1, UINT64_MAX);
+    if (prints_counts) {
         print_counts(&totals);
     }
     printf("%" PRIu64 " seeds from %" PRIu64 ": %" PRIu64 " violations; %" PRIu64
            " virtual seconds, %" PRIu64 " operations, %" PRIu64 " faults; digest %016" PRIx64 "\n",
            totals.seeds, options.first, totals.violations, totals.virtual_us / OS_SECOND,
            totals.operations, totals.faults, totals.digest);
-    return totals.violations == 0 && !lacks_a_count(&totals) ? EXIT_SUCCESS : EXIT_VIOLATION;
+    return totals.violations == 0 && !lacks_a_count(&totals) ? EXIT_SUCCESS : SIM_EXIT_VIOLATION;
 }

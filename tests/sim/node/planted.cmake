@@ -1,4 +1,4 @@
-# The planted bugs of kvsim-node (planted.h), in the form of ../mutants/mutants.cmake.
+# The planted bugs of kvsim-node (planted.h), for ../plant.cmake.
 
 mutate(multicast/node/node_effects.c
   "bool waits = sends[i].after > member->durable;"

@@ -6,6 +6,8 @@
 
 #include <unistd.h> /* for the planted passages */
 
+#include "tests/sim/sim_planted.h"
+
 /* X(NAME, "name", seeds) Each has to be found within so many seeds. */
 #define PLANTED_MAP(X)                                                                             \
     X(ACK_BEFORE_SYNC, "ack_before_sync", 10)                                                      \
@@ -81,8 +83,6 @@ enum planted {
         PLANTED_COUNT
 };
 
-extern enum planted planted_awake;
-
-#define PLANTED(NAME) (planted_awake == PLANTED_##NAME)
+#define PLANTED(NAME) (sim_planted == PLANTED_##NAME)
 
 #endif

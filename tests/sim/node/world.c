@@ -99,6 +99,8 @@ static bool meets_need(void)
         return world.replicas == 3 && world.keeps_little;
     case WORLD_NEEDS_PARTITIONS:
         return world.replicas == 3 && world.partitions > 1;
+    case WORLD_NEEDS_PROCEDURES:
+        return world.replicas == 3 && world.procedures;
     case WORLD_NEEDS_APART:
         return world.apart.bits != 0;
     }

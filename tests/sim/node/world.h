@@ -51,6 +51,7 @@ enum world_need {
     WORLD_NEEDS_LONE_REPLICA, /* of a single partition */
     WORLD_NEEDS_SNAPSHOTS,    /* three replicas that keep little */
     WORLD_NEEDS_PARTITIONS,   /* several, with three replicas */
+    WORLD_NEEDS_PROCEDURES,   /* and three replicas */
     WORLD_NEEDS_APART         /* a group on nodes of its own */
 };
 
