@@ -6,6 +6,7 @@ if(KV_TESTS AND KV_FROST_VECTORS)
   set_property(TEST unit.frost APPEND PROPERTY ENVIRONMENT KV_FROST_VECTORS=${KV_FROST_VECTORS})
 endif()
 kv_test(unit sealed_pace test_sealed_pace.c LIBS kv_sealed)
+kv_test(unit sealed_restart test_sealed_restart.c LIBS kv_sealed kv_counter_sodium)
 kv_test(unit sealed_store test_sealed_store.c LIBS kv_sealed_store)
 
 kv_fuzzer(counter ../fuzz/fuzz_counter.c LIBS kv_support kv_counter_process)

@@ -77,6 +77,7 @@ struct sealed *sealed_new(const struct sealed_settings *settings, const struct s
     sealed->era.blank = list->era > 1;
     if (saved != NULL) {
         sealed_take_saved(sealed, saved);
+        sealed->has_unlogged_link = sealed_link_of(sealed, seal_era(saved->at.term)) != NULL;
     }
     return sealed;
 }
@@ -188,6 +189,11 @@ const struct sealed_effects *sealed_step(struct sealed *sealed, const struct sea
     kv_buffer_clear(&effects->sends);
     effects->request.kind = SEAL_NONE;
     sealed->now = event->now;
+    if (sealed->has_unlogged_link) {
+        /* [rule 19] The next checkpoint replaces what may be its only durable copy. */
+        sealed_write_links(sealed);
+        sealed->has_unlogged_link = false;
+    }
     if (sealed->era.certified.at.index <= commit) {
         sealed->moved_at = event->now;
     }

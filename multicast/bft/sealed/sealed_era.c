@@ -174,6 +174,15 @@ static void adopt(struct sealed *sealed, const struct sealed_certificate *saved)
     sealed_sweep(sealed, /* thorough */ false);
 }
 
+void sealed_write_links(struct sealed *sealed)
+{
+    for (uint32_t i = 0; i < SEALED_LINKS_MAX; i++) {
+        if (sealed->links[i].at.index > 0) {
+            sealed_write_link(sealed, &sealed->links[i]);
+        }
+    }
+}
+
 void sealed_take_saved(struct sealed *sealed, const struct sealed_certificate *saved)
 {
     sealed_drop_log(sealed, saved->at.index);
@@ -181,11 +190,7 @@ void sealed_take_saved(struct sealed *sealed, const struct sealed_certificate *s
         adopt(sealed, saved);
     }
     /* [rules 8, 19] What outlives the entries is written again, so that older records can go. */
-    for (uint32_t i = 0; i < SEALED_LINKS_MAX; i++) {
-        if (sealed->links[i].at.index > 0) {
-            sealed_write_link(sealed, &sealed->links[i]);
-        }
-    }
+    sealed_write_links(sealed);
     sealed_write_evidence(sealed, &sealed->evidence);
 }
 

@@ -54,6 +54,7 @@ struct sealed {
     struct sealed_term term;
     struct sealed_era era;
     struct sealed_certificate links[SEALED_LINKS_MAX]; /* by the era that they end */
+    bool has_unlogged_link; /* from the checkpoint of a restart, until the first step */
 
     struct seal_mark commit;  /* its term means nothing */
     struct sealed_shelf log;  /* up to the commit */
@@ -133,6 +134,7 @@ bool sealed_choose(const struct sealed *sealed, struct sealed_choice *ret);
 void sealed_enter(struct sealed *sealed, const struct sealed_list *list, struct seal_mark begin);
 void sealed_pass_link(struct sealed *sealed, const struct sealed_certificate *link);
 const struct sealed_certificate *sealed_link_of(const struct sealed *sealed, uint32_t era);
+void sealed_write_links(struct sealed *sealed);
 bool sealed_is_stalled(const struct sealed *sealed);
 void sealed_maybe_pass(struct sealed *sealed);
 bool sealed_maybe_check(struct sealed *sealed);

@@ -157,15 +157,21 @@ static enum status on_prepare(void *state, const char *path, kv_slice certificat
     }
     const struct member_application trial = sealed_store_new();
     snprintf(next, sizeof next, "%s.next", store->directory.text);
-    const bool right = on_open(trial.state, next, &found) == STATUS_OK &&
-                       kv_slice_equal(certificate, kv_buffer_slice(&found)) &&
-                       has_state(trial.state, wanted);
+    status = on_open(trial.state, next, &found);
+    /* A failure of the own disk says nothing about the replica that sent the snapshot. */
+    const bool disk_failed = status == STATUS_IO || status == STATUS_NO_SPACE;
+    if (!disk_failed) {
+        const bool right = status == STATUS_OK &&
+                           kv_slice_equal(certificate, kv_buffer_slice(&found)) &&
+                           has_state(trial.state, wanted);
+        status = right ? STATUS_OK : STATUS_CORRUPT;
+    }
     sealed_store_destroy(trial);
     kv_buffer_close(&found);
-    if (!right) {
+    if (status != STATUS_OK) {
         file_remove_tree(next);
     }
-    return right ? STATUS_OK : STATUS_CORRUPT;
+    return status;
 }
 
 static struct sealed_shared *on_shared(void *state)
