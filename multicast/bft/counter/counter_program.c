@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kvcounter: the trusted counter of one member. It serves one connection at a time, and may be killed at any moment. */
+/* counter_program: kvcounter, the trusted counter of one replica. It serves one connection at a time, and may be killed at any moment. */
+#include "multicast/bft/counter/counter_program.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -100,7 +102,7 @@ static enum status run(const char *path, const char *socket_path, struct file_er
     return status;
 }
 
-int main(int argc, char **argv)
+int counter_program_main(int argc, char **argv)
 {
     struct file_error error;
     seal_key service;

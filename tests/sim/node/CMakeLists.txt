@@ -2,6 +2,7 @@
 set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hosts.c check_nodes.c faults.c
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c outage.c expiry.c large.c limits.c serial.c transactions.c)
+list(APPEND sources os_sockets.c bft_hosts.c bft_operator.c)
 add_library(kv_sim_node OBJECT ${sources})
 
 # The linker can redirect LMDB's calls only if it is linked statically. It comes first, so that the shared one is not used.
@@ -10,7 +11,7 @@ if(NOT KV_LMDB_ARCHIVE)
   message(FATAL_ERROR "kvsim-node needs liblmdb.a (Debian: liblmdb-dev); or configure with -DKV_TESTS=OFF")
 endif()
 target_link_libraries(kv_sim_node PUBLIC -Wl,--whole-archive ${KV_LMDB_ARCHIVE} -Wl,--no-whole-archive
-  kv_flags kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
+  kv_flags kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
 
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${sources})
 foreach(source ${sources})
@@ -37,10 +38,13 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   add_test(NAME sim.transactions COMMAND kvsim-node --transactions --seeds 60 --first 1)
   add_test(NAME sim.transactions_planted COMMAND kvsim-node-planted --transactions --all-planted --seeds 100 --first 1)
   set_tests_properties(sim.node_few sim.node sim.node_planted sim.transactions sim.transactions_planted PROPERTIES LABELS sim TIMEOUT 14400)
+  add_test(NAME sim.bft COMMAND kvsim-node --bft --seeds 12 --first 1 --counts)
+  add_test(NAME sim.bft_planted COMMAND kvsim-node-planted --bft --all-planted --first 1)
+  set_tests_properties(sim.bft sim.bft_planted PROPERTIES LABELS sim TIMEOUT 14400)
   kv_label(check sim.node_few)
   kv_script(sim node_same_trace same_trace.sh)
   set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_node_workers kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline
-    kvd_daemon kv_client kv_survey)
+    kvd_daemon kv_client kv_survey kv_member kv_sealed_store kv_counter_program)
   list(TRANSFORM simulated REPLACE ".+" "$<TARGET_FILE:\\0>")
   kv_script(sim node_imports imports.sh ARGS ${simulated} ${KV_LMDB_ARCHIVE})
 endif()

@@ -3,6 +3,7 @@
  * starts, and has to follow the cluster from there. */
 #include <string.h>
 
+#include "tests/sim/node/bft.h"
 #include "tests/sim/node/expiry.h"
 #include "tests/sim/node/record.h"
 #include "tests/sim/node/workload.h"
@@ -37,7 +38,7 @@ static kv_client *open_client(const char *addresses, uint64_t timeout_ms)
 {
     const kv_client_options options = {.struct_size = sizeof options, .timeout_ms = timeout_ms};
     kv_client *client = NULL;
-    if (kv_client_open(addresses, &options, &client) != KV_OK) {
+    if (kv_client_open(world.bft ? BFT_CARD : addresses, &options, &client) != KV_OK) {
         os_fail("client", "no client can be opened for '%s'", addresses);
     }
     return client;
@@ -183,8 +184,9 @@ void clients_begin(void)
     }
     for (struct client_program *program = programs; program < programs + program_count; program++) {
         if (first) {
-            program->role = program == programs ? ROLE_BUSY : (enum role)os_between(0, ROLES - 1);
-            program->think_us = os_spread(100 * OS_MS, OS_SECOND);
+            const enum role last = world.bft ? ROLE_ASLEEP : ROLE_WATCHER; /* BFT has no watches */
+            program->role = program == programs ? ROLE_BUSY : (enum role)os_between(0, last);
+            program->think_us = os_spread((world.bft ? 20 : 100) * OS_MS, OS_SECOND);
         }
         if (first && program->role == ROLE_FICKLE) {
             (void)os_spawn(&world.machines[0], "killer", kill_the_fickle, program);

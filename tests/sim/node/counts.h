@@ -3,26 +3,35 @@
 #ifndef KV_SIM_NODE_COUNTS_H
 #define KV_SIM_NODE_COUNTS_H
 
-/* X(NAME, "what is counted") */
+enum count_scope { COUNT_IN_CLUSTER, COUNT_IN_BFT, COUNT_IN_BOTH };
+
+/* X(NAME, SCOPE, "what is counted") */
 #define COUNT_MAP(X)                                                                               \
-    X(APART, "clusters with a group on nodes of its own")                                          \
-    X(DISTANT, "distant groups")                                                                   \
-    X(OUTAGES, "outages of a whole group")                                                         \
-    X(ISOLATION_PROBES, "commands sent while another partition was stopped")                       \
-    X(SERIAL, "operations in histories that were found strictly serializable")                     \
-    X(LEASED, "keys bound to lease sessions")                                                      \
-    X(LEASE_EXPIRED, "reads of a key whose lease had expired")                                     \
-    X(DATE_EXPIRED, "reads of a key after its expiry date")                                        \
-    X(PLANNED_MOVES, "keys moved by the planner")                                                  \
-    X(VERIFIED, "settlements of verified calls, at each replica")                                  \
-    X(CLIENT_ENDED, "client sessions ended by another client")                                     \
-    X(LARGE_WRITES, "writes of more than 1024 keys")                                               \
-    X(LARGE_MOVES, "moves of more than 1024 keys")                                                 \
-    X(LARGE_READS, "reads of more than 1024 keys")                                                 \
-    X(VIEW_EVICTED, "reads of a missing view at a replica that has evicted views")
+    X(APART, CLUSTER, "clusters with a group on nodes of its own")                                 \
+    X(DISTANT, CLUSTER, "distant groups")                                                          \
+    X(OUTAGES, CLUSTER, "outages of a whole group")                                                \
+    X(ISOLATION_PROBES, CLUSTER, "commands sent while another partition was stopped")              \
+    X(SERIAL, CLUSTER, "operations in histories that were found strictly serializable")            \
+    X(LEASED, BOTH, "keys bound to lease sessions")                                                \
+    X(LEASE_EXPIRED, CLUSTER, "reads of a key whose lease had expired")                            \
+    X(DATE_EXPIRED, CLUSTER, "reads of a key after its expiry date")                               \
+    X(PLANNED_MOVES, CLUSTER, "keys moved by the planner")                                         \
+    X(VERIFIED, CLUSTER, "settlements of verified calls, at each replica")                         \
+    X(CLIENT_ENDED, CLUSTER, "client sessions ended by another client")                            \
+    X(LARGE_WRITES, CLUSTER, "writes of more than 1024 keys")                                      \
+    X(LARGE_MOVES, CLUSTER, "moves of more than 1024 keys")                                        \
+    X(LARGE_READS, CLUSTER, "reads of more than 1024 keys")                                        \
+    X(VIEW_EVICTED, CLUSTER, "reads of a missing view at a replica that has evicted views")        \
+    X(CALLS, BOTH, "procedure calls that were answered")                                           \
+    X(BFT_EPOCHS, BFT, "new configuration epochs")                                                 \
+    X(BFT_SNAPSHOTS, BFT, "snapshots that a replica has installed")                                \
+    X(BFT_REPEATED, BFT, "requests to a counter that were repeated after a restart")               \
+    X(BFT_ROLLBACK_REPAIRED, BFT, "rollbacks of a counter that its replica has repaired")          \
+    X(BFT_ROLLBACK_REFUSED, BFT,                                                                   \
+      "rollbacks of a counter after which its replica has refused to start")
 
 enum count {
-#define X(NAME, text) COUNT_##NAME,
+#define X(NAME, SCOPE, text) COUNT_##NAME,
     COUNT_MAP(X)
 #undef X
         COUNTS

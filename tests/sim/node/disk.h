@@ -14,7 +14,7 @@
 
 #include "tests/sim/node/os.h"
 
-#define DISK_NAME_BYTES 64
+#define DISK_NAME_BYTES 80
 #define DISK_ROOMY      (UINT64_C(1) << 40)
 
 struct disk_name {

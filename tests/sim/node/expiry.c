@@ -34,7 +34,7 @@ static kv_bytes bytes_of(const struct key *key)
 
 static void move_sometimes(kv_client *client, kv_bytes key)
 {
-    if (os_one_in(4)) {
+    if (!world.bft && os_one_in(4)) {
         (void)kv_move(client, &key, 1, (uint32_t)os_between(1, world.partitions), NULL);
     }
 }

@@ -4,6 +4,7 @@
  * out half of the kinds, because one fault often hides another. */
 #include <inttypes.h>
 
+#include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/outage.h"
 
@@ -227,6 +228,25 @@ static const struct fault {
 
 #define KINDS (sizeof kinds / sizeof kinds[0])
 
+static void kill_counter(struct host *host)
+{
+    if (lie_in_wait(host)) {
+        bft_kill_counter(host);
+    }
+}
+
+/* A BFT service has one group, so these take the places of the last kinds. */
+static const struct fault bft_kinds[] = {
+    {"kill of the counter", kill_counter},
+    {"rollback of the counter", bft_roll_back_counter},
+};
+
+static const struct fault *fault_of(uint64_t kind)
+{
+    const uint64_t shared = KINDS - sizeof bft_kinds / sizeof bft_kinds[0];
+    return world.bft && kind >= shared ? &bft_kinds[kind - shared] : &kinds[kind];
+}
+
 static void *strike(void *context)
 {
     const struct fault *fault = context;
@@ -248,7 +268,7 @@ void faults_provoke(void)
         kind = os_between(0, KINDS - 1);
     } while ((faults.enabled >> kind & 1) == 0);
     if (faults.mode == FAULTS_RAGE) {
-        (void)os_thread(strike, (void *)&kinds[kind]);
+        (void)os_thread(strike, (void *)fault_of(kind));
     }
 }
 
@@ -265,7 +285,7 @@ static int rage(void *unused)
 void faults_begin(void)
 {
     faults.enabled = os_between(1, (1 << KINDS) - 1);
-    faults.gap_us = os_spread(500 * OS_MS, 8 * OS_SECOND);
+    faults.gap_us = os_spread(500 * OS_MS, (world.bft ? 2 : 8) * OS_SECOND);
     (void)os_spawn(&world.machines[0], "fault", rage, NULL);
 }
 

@@ -4,6 +4,7 @@
 
 #include "multicast/node/node_internal.h"
 #include "oracle/kvd/kvd.h"
+#include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/world.h"
@@ -210,14 +211,19 @@ static void note_map(const struct host *host)
     }
 }
 
+void hosts_fail_exit(const struct os_process *process)
+{
+    const struct kv_buffer *output = &process->output;
+    const char *line = memrchr(output->data, '\n', output->size > 0 ? output->size - 1 : 0);
+    os_fail("exit", "%s exits with %d: %s", process->name, process->exit_status,
+            line == NULL ? (const char *)output->data : line + 1);
+}
+
 static void on_kvd_exit(struct os_process *process)
 {
     struct host *host = process->owner;
-    const struct kv_buffer *output = &process->output;
     if (!has_reason_to_exit(host, process)) {
-        const char *line = memrchr(output->data, '\n', output->size > 0 ? output->size - 1 : 0);
-        os_fail("exit", "%s exits with %d: %s", process->name, process->exit_status,
-                line == NULL ? (const char *)output->data : line + 1);
+        hosts_fail_exit(process);
     }
     os_say("%s exits with %d", process->name, process->exit_status);
     note_map(host);
@@ -279,7 +285,9 @@ static int manage(void *unused)
             if (!host->wanted || host->kvd != NULL || host->held_down > 0) {
                 continue;
             }
-            if (host->start_at <= os.now) {
+            if (host->start_at <= os.now && world.bft) {
+                bft_host_start(host);
+            } else if (host->start_at <= os.now) {
                 start(host);
             } else if (host->start_at < next) {
                 next = host->start_at;
@@ -343,6 +351,7 @@ void host_cut_power(struct host *host)
         host->machine->off = true;
         host->lost_power = true;
         host_kill(host);
+        bft_kill_counter(host);
         disk_cut_power(host->machine->disk);
         host->machine->monotonic_base_us = os_spread(10 * OS_SECOND, 60 * OS_SECOND);
     }

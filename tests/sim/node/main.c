@@ -29,8 +29,8 @@
 /* Ends a process that loops without waiting. A seed takes less than a second. */
 #define CPU_SECONDS_MAX 300
 
-enum profile { PROFILE_CLUSTER, PROFILE_TRANSACTIONS };
-static const char *const profiles[] = {"cluster", "transactions", NULL};
+enum profile { PROFILE_CLUSTER, PROFILE_TRANSACTIONS, PROFILE_BFT };
+static const char *const profiles[] = {"cluster", "transactions", "bft", NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -65,6 +65,9 @@ static const struct sim_bug bugs[PLANTED_COUNT] = {{0},
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_TRANSACTIONS, seeds},
                                                        PLANTED_TRANSACTIONS_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_BFT, seeds},
+                                                           PLANTED_BFT_MAP(X)
 #undef X
 };
 
@@ -131,6 +134,7 @@ static void start(struct job *job)
     }
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
     world.transactions = options.profile == PROFILE_TRANSACTIONS;
+    world.bft = options.profile == PROFILE_BFT;
     world.need = need_of(sim_planted);
     if (job->repeats && options.all_planted) {
         sim_planted = 0;
@@ -180,11 +184,21 @@ static bool judge(struct job *job, int ended, struct totals *totals)
     return true;
 }
 
+static bool is_counted(enum count count)
+{
+    static const enum count_scope scopes[] = {
+#define X(NAME, SCOPE, text) COUNT_IN_##SCOPE,
+        COUNT_MAP(X)
+#undef X
+    };
+    return scopes[count] != (options.profile == PROFILE_BFT ? COUNT_IN_CLUSTER : COUNT_IN_BFT);
+}
+
 static bool lacks_a_count(const struct totals *totals)
 {
     bool lacks = false;
     for (enum count count = 0; count < COUNTS; count++) {
-        lacks = lacks || totals->counts[count] == 0;
+        lacks = lacks || (is_counted(count) && totals->counts[count] == 0);
     }
     return prints_counts && lacks;
 }
@@ -192,13 +206,15 @@ static bool lacks_a_count(const struct totals *totals)
 static void print_counts(const struct totals *totals)
 {
     static const char *const texts[] = {
-#define X(NAME, text) text,
+#define X(NAME, SCOPE, text) text,
         COUNT_MAP(X)
 #undef X
     };
     for (enum count count = 0; count < COUNTS; count++) {
-        printf("%8" PRIu64 " in %5" PRIu64 " seeds: %s\n", totals->counts[count],
-               totals->seeds_with[count], texts[count]);
+        if (is_counted(count)) {
+            printf("%8" PRIu64 " in %5" PRIu64 " seeds: %s\n", totals->counts[count],
+                   totals->seeds_with[count], texts[count]);
+        }
     }
 }
 

@@ -126,6 +126,10 @@ uint64_t os_after(uint64_t us);
 void os_close_files(const struct os_process *process);
 bool os_is_readable(int fd);
 
+/* A descriptor for an object of another file of the simulator, and the object behind it. */
+int os_open_object(void *object, void (*on_close)(void *object));
+void *os_object_of(int fd);
+
 /* Replace a function for all simulated processes, by the linker's --wrap. The body follows.
  * CMakeLists.txt finds the names by this macro's name at the beginning of a line. */
 #define OS_WRAP(name, type, parameters, arguments)                                                 \

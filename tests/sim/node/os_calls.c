@@ -3,6 +3,7 @@
  * randomness, the environment, signals and exit. */
 #include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -142,6 +143,29 @@ OS_WRAP(pthread_cond_signal, int, (pthread_cond_t * condition), (condition))
     return pthread_cond_broadcast(condition);
 }
 
+OS_WRAP(sem_post, int, (sem_t * semaphore), (semaphore))
+{
+    os_wake(semaphore, os.now);
+    return __real_sem_post(semaphore);
+}
+
+/* This one waits by the wall clock. */
+OS_WRAP(sem_timedwait, int, (sem_t * semaphore, const struct timespec *until), (semaphore, until))
+{
+    const uint64_t now_us = os.self->machine->wall_base_us + os.now;
+    if (sem_trywait(semaphore) == 0) {
+        return 0;
+    }
+    if (us_of(until) > now_us) {
+        (void)os_wait(semaphore, os.now + us_of(until) - now_us);
+    }
+    if (sem_trywait(semaphore) == 0) {
+        return 0;
+    }
+    errno = ETIMEDOUT;
+    return -1;
+}
+
 /* ---- Time and randomness ---- */
 
 OS_WRAP(clock_gettime, int, (clockid_t clock, struct timespec *ret), (clock, ret))
@@ -279,6 +303,7 @@ OS_IGNORE(signal, sighandler_t, (int number, sighandler_t handler), (number, han
 OS_IGNORE(sigprocmask, int, (int how, const sigset_t *set, sigset_t *ret), (how, set, ret))
 OS_IGNORE(pthread_sigmask, int, (int how, const sigset_t *set, sigset_t *ret), (how, set, ret))
 OS_IGNORE(atexit, int, (void (*run)(void)), (run))
+OS_IGNORE(prctl, int, (int option, unsigned long argument), (option, argument))
 OS_IGNORE(nice, int, (int by), (by))
 OS_IGNORE(malloc_trim, int, (size_t keep), (keep))
 OS_IGNORE(isatty, int, (int fd), (fd))

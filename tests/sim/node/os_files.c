@@ -24,7 +24,7 @@
 #define FDS_MAX     1024
 #define WATCHED_MAX 4
 
-enum kind { KIND_FILE, KIND_EVENT, KIND_SIGNAL, KIND_EPOLL };
+enum kind { KIND_FILE, KIND_EVENT, KIND_SIGNAL, KIND_EPOLL, KIND_OBJECT };
 
 static struct descriptor {
     const struct os_process *process; /* NULL: it is free */
@@ -35,6 +35,8 @@ static struct descriptor {
     bool holds_lock;
     uint64_t count; /* of an eventfd; or of the descriptors that an epoll watches */
     int watched[WATCHED_MAX];
+    void *object;
+    void (*on_close)(void *object);
 } descriptors[FDS_MAX];
 
 static struct disk *own_disk(void)
@@ -77,8 +79,25 @@ static struct disk_file *file_of(int fd)
     return descriptor_of(fd)->file;
 }
 
+int os_open_object(void *object, void (*on_close)(void *object))
+{
+    const int fd = new_descriptor(KIND_OBJECT, 0, NULL);
+    descriptor_of(fd)->object = object;
+    descriptor_of(fd)->on_close = on_close;
+    return fd;
+}
+
+void *os_object_of(int fd)
+{
+    KV_ASSERT(descriptor_of(fd)->kind == KIND_OBJECT);
+    return descriptor_of(fd)->object;
+}
+
 static void release(struct descriptor *descriptor)
 {
+    if (descriptor->kind == KIND_OBJECT) {
+        descriptor->on_close(descriptor->object);
+    }
     if (descriptor->holds_lock) {
         descriptor->file->is_locked = false;
     }
@@ -161,13 +180,16 @@ OS_WRAP(epoll_ctl, int, (int epoll, int change, int fd, struct epoll_event *even
     return 0;
 }
 
-/* The product only sleeps by it, or looks at one descriptor without waiting. */
+/* The product only sleeps by it, or looks at one descriptor. */
 OS_WRAP(poll, int, (struct pollfd * fds, nfds_t count, int timeout_ms), (fds, count, timeout_ms))
 {
-    KV_ASSERT(count == 0 || (count == 1 && timeout_ms == 0));
+    KV_ASSERT(count <= 1 && timeout_ms >= 0);
     if (count == 0) {
         (void)os_wait(NULL, os_after((uint64_t)timeout_ms * OS_MS));
         return 0;
+    }
+    if (timeout_ms > 0 && !os_is_readable(fds->fd)) {
+        (void)os_wait(os_events_of(os.self), os_after((uint64_t)timeout_ms * OS_MS));
     }
     fds->revents = os_is_readable(fds->fd) ? POLLIN : 0;
     return fds->revents != 0;

@@ -241,3 +241,21 @@ mutate(partition/placement/placement_ranges.c
 mutate(client/core/client_gather.c
   "gather->round == ROUND_VALUES && !client_is_alone(operation)"
   "gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(READ_ONCE)")
+
+# The BFT replica and its counter (docs/protocol/sealed.md).
+mutate(multicast/bft/member/member.c
+  "const kv_instant began = now();"
+  "if (PLANTED(BFT_ATTEST_BEFORE_SYNC)) { return member_sign(member, request, ret) && member_check(member, log_sync(member->log, member->error)); }
+   @OLD@")
+mutate(multicast/bft/member/member_disk.c
+  "const struct counter_request unfinished = sealed_unfinished(member->core);"
+  "if (PLANTED(BFT_REQUEST_NOT_REPEATED)) { return STATUS_OK; } @OLD@")
+mutate(multicast/bft/member/member_disk.c
+  "return member_check(member, log_sync(member->log, member->error));"
+  "if (PLANTED(BFT_CHECKPOINT_BEFORE_SYNC)) { return true; } @OLD@")
+mutate(multicast/bft/member/member_disk.c
+  "all[gone].tag <= saved->at.index"
+  "(@OLD@ || PLANTED(BFT_PRUNE_AHEAD))")
+mutate(multicast/bft/counter/counter_file.c
+  "file_sync(file->io, file->handle, file->path, error)"
+  "(PLANTED(BFT_COUNTER_SYNC) ? STATUS_OK : @OLD@)")

@@ -75,10 +75,18 @@
     X(CLEAR_TAKES_NAMED_KEYS, "clear_takes_named_keys", 100)                                       \
     X(READ_ONCE, "read_once", 2000)
 
+/* The same for the profile of bft.h. */
+#define PLANTED_BFT_MAP(X)                                                                         \
+    X(BFT_ATTEST_BEFORE_SYNC, "bft_attest_before_sync", 100)                                       \
+    X(BFT_REQUEST_NOT_REPEATED, "bft_request_not_repeated", 100)                                   \
+    X(BFT_CHECKPOINT_BEFORE_SYNC, "bft_checkpoint_before_sync", 100)                               \
+    X(BFT_PRUNE_AHEAD, "bft_prune_ahead", 100)                                                     \
+    X(BFT_COUNTER_SYNC, "bft_counter_sync", 100)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
-    PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X)
+    PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X)
 #undef X
         PLANTED_COUNT
 };

@@ -221,6 +221,9 @@ static void run_call(kv_client *client)
         const kv_status status =
             kv_call(client, TAG, PROCEDURES_COUNT, bytes_of(key.of + strlen(TAG)), &result);
         record_count_end(number, status, number_of(kv_result_value(result, 0)));
+        if (status == KV_OK) {
+            os_count(COUNT_CALLS);
+        }
         kv_result_free(result);
     }
 }
@@ -329,25 +332,26 @@ static void run_bank(kv_client *client)
 static const struct {
     void (*draw)(struct request *request);
     void (*run)(kv_client *client);
+    bool in_bft; /* a BFT service supports it */
 } kinds[] = {
-    {draw_get, NULL},
-    {draw_count, NULL},
-    {NULL, run_call},
-    {draw_put, NULL},
-    {draw_append, NULL},
-    {draw_large, NULL},
-    {draw_several, NULL},
-    {draw_move, NULL},
-    {draw_transfer, NULL},
-    {NULL, expiry_run_ttl},
-    {NULL, run_swap},
-    {NULL, run_locked},
-    {NULL, run_scan},
-    {NULL, run_bank},
-    {NULL, expiry_run_lease},
-    {NULL, expiry_run_date},
-    {NULL, expiry_run_client_end},
-    {NULL, large_run},
+    {draw_get, NULL, true},
+    {draw_count, NULL, true},
+    {NULL, run_call, true},
+    {draw_put, NULL, true},
+    {draw_append, NULL, true},
+    {draw_large, NULL, true},
+    {draw_several, NULL, true},
+    {draw_move, NULL, false},
+    {draw_transfer, NULL, true},
+    {NULL, expiry_run_ttl, true},
+    {NULL, run_swap, true},
+    {NULL, run_locked, false},
+    {NULL, run_scan, true},
+    {NULL, run_bank, false},
+    {NULL, expiry_run_lease, true},
+    {NULL, expiry_run_date, false},
+    {NULL, expiry_run_client_end, false},
+    {NULL, large_run, false},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])
@@ -355,6 +359,11 @@ static const struct {
 void workload_draw(void)
 {
     workload.enabled = os_between(0, (1 << KINDS) - 1) | ((1 << ALWAYS) - 1);
+    for (size_t kind = 0; world.bft && kind < KINDS; kind++) {
+        if (!kinds[kind].in_bft) {
+            workload.enabled &= ~(UINT64_C(1) << kind);
+        }
+    }
     large_draw();
 }
 
@@ -373,6 +382,9 @@ void workload_step(kv_client *client)
             kinds[kind].run(client);
         } else {
             kinds[kind].draw(&request);
+            if (world.bft) {
+                request.op.policy = KV_POLICY_DEFAULT;
+            }
             (void)kv_submit(client, &request.op, request.done, NULL);
         }
     }

@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/net/keys.h"
 #include "multicast/wire/level.h"
+#include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 
 #define KIB UINT64_C(1024)
@@ -126,7 +127,7 @@ static int begin(void *unused)
         world_certify(&world.machines[i], 0, "admin");
     }
     world_identify(os.self);
-    return operator_run(unused);
+    return world.bft ? bft_operator_run() : operator_run(unused);
 }
 
 void world_run(void)
@@ -156,7 +157,12 @@ void world_run(void)
         world.level_held = 0;
         world.procedures = false;
     }
-    if (os_one_in(4)) {
+    if (world.bft) {
+        world.nodes = world.replicas = os_one_in(4) ? (uint32_t)os_between(4, 5) : 3;
+        world.partitions = 1;
+        world.level_held = world.sessions_max = 0;
+        world.procedures = os_one_in(2);
+    } else if (os_one_in(4)) {
         draw_apart();
     }
     if (os_one_in(3)) {

@@ -77,6 +77,7 @@ extern struct world {
      * the cluster must not call itself healthy over a loss. */
     bool mistaken;
     bool transactions;    /* the profile of transactions.h */
+    bool bft;             /* the profile of bft.h */
     enum world_need need; /* end at once in a world that lacks this */
     bool tells_decisions; /* of the protocol cores, in the trace */
 } world;
@@ -118,6 +119,9 @@ void hosts_look(void);
 
 /* Wait until a read waits for a command at some node, and return its host; NULL at `until`. */
 struct host *hosts_await_waiting_read(uint64_t until);
+
+/* Report that a program has exited without a reason. */
+_Noreturn void hosts_fail_exit(const struct os_process *process);
 
 /* Remove its data; and give it the certificate of its id. */
 void host_empty_disk(struct host *host);

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* bft: the profile in which each host runs the real BFT replica and its trusted counter.
+ *
+ * All replicas are correct here; Byzantine ones are the subject of kvsim-sealed. The rules are those
+ * of docs/protocol/sealed.md. Besides the history of the clients, we check that
+ *   1. replicas execute the same entry at each index [rule 5];
+ *   2. a restarted replica has the entries and the evidence for what its counter has attested
+ *      [rules 4, 8];
+ *   3. its counter is not behind any attestation that it has released [rules 15, 16];
+ *   4. it has the certificate that led it into its epoch [rule 19];
+ *   5. no replica raises an alarm, and no program exits without a reason. */
+#ifndef KV_SIM_NODE_BFT_H
+#define KV_SIM_NODE_BFT_H
+
+#include "multicast/bft/sealed/sealed_list.h"
+#include "tests/sim/node/world.h"
+
+/* The client file, on the machines of the operator and of the clients. */
+#define BFT_CARD "simulated.kvs"
+
+/* ---- bft_hosts.c ---- */
+
+void bft_hosts_begin(void);
+
+/* Create the counter of a spare host, which joins with `era`. Returns its entry for a list. */
+struct sealed_member bft_host_prepare(struct host *host, seal_key service, uint32_t era);
+
+/* Give a prepared host its first list, and let the service manager run its programs. */
+void bft_host_enable(struct host *host, struct sealed_list list);
+
+/* For the service manager: start the replica. Its counter follows by itself. */
+void bft_host_start(struct host *host);
+
+/* The hash by which the settings name the file of procedures.h. */
+seal_digest bft_module_digest(void);
+
+/* Faults: the counter is killed; or both programs are, and the counter's file is put back by one or
+ * two changes. If the replica then refuses to start, the operator finds the current file again. */
+void bft_kill_counter(struct host *host);
+void bft_roll_back_counter(struct host *host);
+
+/* ---- bft_operator.c ---- */
+
+int bft_operator_run(void);
+
+#endif

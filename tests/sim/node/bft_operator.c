@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* bft_operator: deploys a BFT service, changes its settings and membership while faults rage, and
+ * checks it at the end. `kvctl service` needs a shell on each host, so this sends its messages
+ * [rules 17, 21, 22]. */
+#include <sodium.h>
+
+#include "client/kvctl/service/service_probe.h"
+#include "multicast/base/assert.h"
+#include "multicast/base/clock.h"
+#include "tests/sim/node/bft.h"
+
+#define TASKS_MAX 3
+
+/* How long the operator listens for the answers to one question. */
+#define LOOK_US (300 * OS_MS)
+
+/* A step that faults have held up for so long gets the second time without them. */
+#define RAGE_US_MAX (15 * OS_SECOND)
+#define CALM_US_MAX (120 * OS_SECOND)
+
+static seal_secret secret;
+static struct service_probe probe;
+static struct sealed_list list;     /* the newest that the operator has submitted */
+static struct sealed_policy policy; /* the same */
+static uint32_t hosts_used;
+
+/* What each host has said when it was last asked. Zeros: nothing. */
+static struct sighting {
+    uint32_t era;
+    uint64_t executed, serial;
+    bool ready, serves;
+} sightings[WORLD_HOSTS];
+
+/* The highest executed index that was ever reported; and the one that a step waits for. */
+static uint64_t highest_index, awaited_index;
+
+static struct host *host_of(const struct sealed_member *member)
+{
+    struct host *host = world.hosts;
+    while (strcmp(host_address(host).of, member->address) != 0) {
+        host++;
+    }
+    return host;
+}
+
+/* The probe's slots are in the order of the hosts. */
+static void look(void)
+{
+    const uint64_t until_us = kv_now_us() + LOOK_US;
+    const struct sealed_report *report = &probe.heard.report;
+    seal_digest nonce;
+    randombytes_buf(&nonce, sizeof nonce);
+    memset(sightings, 0, sizeof sightings);
+    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_QUERY, .nonce = nonce});
+    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_ASK, .nonce = nonce});
+    while (service_probe_hear(&probe, until_us)) {
+        struct sighting *sighting = &sightings[probe.slot];
+        if (probe.heard.kind == SEALED_STANDING) {
+            sighting->serial = probe.heard.standing.policy.serial;
+        } else if (probe.heard.kind == SEALED_REPORT) {
+            sighting->era = report->list.era;
+            sighting->executed = report->executed;
+            sighting->ready = report->ready;
+            sighting->serves = report->seal.kind == SEAL_REPORT;
+            highest_index = report->executed > highest_index ? report->executed : highest_index;
+        }
+    }
+}
+
+static void insist(bool (*attempt)(void), const char *what)
+{
+    const uint64_t calm_at = os.now + RAGE_US_MAX;
+    os_say("waits until %s", what);
+    while (!attempt()) {
+        if (os.now > calm_at + CALM_US_MAX) {
+            os_fail("liveness", "all faults are repaired, but the operator still waits until %s",
+                    what);
+        }
+        if (os.now > calm_at) {
+            faults_set(FAULTS_CALM);
+        }
+    }
+}
+
+static bool try_settings(void)
+{
+    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_POLICY, .policy = policy});
+    look();
+    for (uint32_t i = 0; i < hosts_used; i++) {
+        if (sightings[i].serial == policy.serial) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_learner_caught_up(void)
+{
+    const struct sighting *learner = &sightings[hosts_used - 1];
+    look();
+    return learner->ready && learner->executed >= awaited_index;
+}
+
+static bool do_all_serve(void)
+{
+    look();
+    for (uint32_t i = 0; i < list.count; i++) {
+        const struct sighting *sighting = &sightings[host_of(&list.members[i]) - world.hosts];
+        if (sighting->era != list.era || !sighting->serves || sighting->executed < awaited_index) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool try_list(void)
+{
+    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_LIST, .list = list});
+    return do_all_serve();
+}
+
+/* ---- Tasks ---- */
+
+static void change_settings(void)
+{
+    policy =
+        (struct sealed_policy){.serial = policy.serial + 1,
+                               .issued_us = kv_unix_us(),
+                               .delay_ms = SEALED_DELAY_MS_DEFAULT,
+                               .mode = (uint32_t)os_between(SEALED_MODE_ORDER, SEALED_MODE_AUTO),
+                               .threads = (uint32_t)os_between(0, 2)};
+    if (world.procedures) {
+        policy.modules[policy.module_count++] = bft_module_digest();
+    }
+    sealed_policy_sign(seal_sodium(), &secret, &policy);
+    insist(try_settings, "the settings are in force");
+}
+
+/* `outgoing` is zeros if the members stay. */
+static void begin_epoch(struct sealed_member outgoing)
+{
+    list.era++;
+    list.members[list.count] = outgoing;
+    sealed_list_sign(seal_sodium(), &secret, &list);
+    insist(try_list, "all replicas are in the next epoch");
+    os_count(COUNT_BFT_EPOCHS);
+}
+
+static void keep_members(void)
+{
+    begin_epoch((struct sealed_member){0});
+}
+
+static void replace_replica(void)
+{
+    struct sealed_member *seat = &list.members[os_between(0, list.count - 1)];
+    const struct sealed_member outgoing = *seat;
+    struct host *host = &world.hosts[hosts_used++];
+    const struct sealed_member incoming = bft_host_prepare(host, secret.key, list.era + 1);
+    os_say("replaces %s by %s", outgoing.place, incoming.place);
+    bft_host_enable(host, list);
+    awaited_index = highest_index;
+    insist(has_learner_caught_up, "the new replica has caught up");
+    *seat = incoming;
+    begin_epoch(outgoing);
+    /* The outgoing replica attests nothing any more, so it rarely syncs its log. */
+    if (os_one_in(2)) {
+        os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
+        host_cut_power(host_of(&outgoing));
+    }
+    os_sleep(os_spread(100 * OS_MS, 4 * OS_SECOND));
+    host_disable(host_of(&outgoing), /* gracefully */ false);
+    bft_kill_counter(host_of(&outgoing));
+}
+
+/* ---- A run ---- */
+
+static void hand_out_card(void)
+{
+    struct world_text addresses = host_address(&world.hosts[0]);
+    for (uint32_t i = 1; i < list.count + TASKS_MAX; i++) {
+        addresses = world_format("%s,%s", addresses.of, host_address(&world.hosts[i]).of);
+    }
+    const struct world_text card = world_format(
+        "service: " WORLD_NAME "\nkey: %s\nsecurity: %s\nendpoints: %s\n",
+        seal_text_of(secret.key.bytes).text, world.secure ? "keys" : "none", addresses.of);
+    for (uint32_t i = 0; i < OS_MACHINES; i++) {
+        disk_put_bytes(world.machines[i].disk, BFT_CARD, kv_slice_of_text(card.of));
+    }
+    static struct service errors;
+    if (!service_probe_open(&errors, &probe, secret.key, world.secure ? WORLD_KEY : NULL)) {
+        os_fail("client", "%s", errors.error);
+    }
+    service_probe_add(&probe, addresses.of);
+}
+
+static void deploy(void)
+{
+    secret = seal_secret_new();
+    list = (struct sealed_list){.era = 1, .faults = (world.nodes - 1) / 2, .count = world.nodes};
+    KV_ASSERT(list.count + TASKS_MAX <= WORLD_HOSTS);
+    for (hosts_used = 0; hosts_used < list.count; hosts_used++) {
+        list.members[hosts_used] = bft_host_prepare(&world.hosts[hosts_used], secret.key, list.era);
+    }
+    sealed_list_sign(seal_sodium(), &secret, &list);
+    for (uint32_t i = 0; i < list.count; i++) {
+        bft_host_enable(&world.hosts[i], list);
+    }
+    hand_out_card();
+}
+
+int bft_operator_run(void)
+{
+    static void (*const tasks[])(void) = {replace_replica, replace_replica, keep_members,
+                                          change_settings};
+    bft_hosts_begin();
+    deploy();
+    faults_begin();
+    change_settings();
+    if (world.procedures) {
+        clients_allow_calls();
+    }
+    clients_begin();
+    for (uint64_t left = os_between(1, TASKS_MAX); left > 0; left--) {
+        faults_set(FAULTS_RAGE);
+        os_sleep(os_spread(OS_SECOND, 8 * OS_SECOND));
+        tasks[os_between(0, sizeof tasks / sizeof tasks[0] - 1)]();
+    }
+    faults_set(FAULTS_CALM);
+    if (os_one_in(2)) {
+        os_say("the power fails everywhere now");
+        EACH_HOST(host)
+        {
+            host_cut_power(host);
+        }
+    }
+    clients_finish();
+    look();
+    awaited_index = highest_index;
+    insist(do_all_serve, "all replicas have caught up");
+    clients_probe();
+    clients_verify(NULL);
+    os_finish();
+}
