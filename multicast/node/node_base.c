@@ -77,6 +77,16 @@ void node_note(struct kv_buffer *notes, const char *format, ...)
     }
 }
 
+void node_problem(struct kv_buffer *notes, enum problem kind, const char *format, ...)
+{
+    char text[NODE_ERROR_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    node_note(notes, "%s=%s", problem_table[kind].note, text);
+}
+
 struct node_member *node_member_of(struct node *node, kv_group_id group)
 {
     uint8_t position = group.value < KV_GROUPS_MAX ? node->member_of[group.value] : 0;
@@ -155,7 +165,7 @@ void node_distrust(struct node *node, const struct node_member *member, const ch
     node->failure = STATUS_CORRUPT;
     snprintf(node->failure_text.text, sizeof node->failure_text.text, "ALARM: group %u in %s: %s",
              (unsigned)member->group.value, node->settings.directory, why);
-    if (member->application.ops->open != NULL && node_set_aside(node, member) != STATUS_OK) {
+    if (member->application.checkpoint_ops != NULL && node_set_aside(node, member) != STATUS_OK) {
         node->failure = STATUS_IO; /* the next life would meet it again */
     }
 }

@@ -4,20 +4,6 @@
 
 #include <string.h>
 
-struct node_held_request {
-    struct node_held_request *next;
-    struct net_route route;
-    struct wire_request request;
-    bool ordered; /* before the end of the pause */
-    uint8_t body[];
-};
-
-static bool pauses(const struct node_member *member)
-{
-    const struct node_application *application = &member->application;
-    return application->ops->pauses != NULL && application->ops->pauses(application->state);
-}
-
 bool node_held_add(struct node *node, struct node_member *member, const struct net_route *route,
                    const struct wire_request *request)
 {
@@ -40,36 +26,6 @@ bool node_held_add(struct node *node, struct node_member *member, const struct n
     held->count++;
     held->bytes += request->body.size;
     return true;
-}
-
-void node_held_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
-{
-    struct node_held *held = &member->held;
-    if (!pauses(member)) {
-        return;
-    }
-    held->proposed[held->proposed_count++ % NODE_HELD_PROPOSED] = id;
-    for (struct node_held_request *copy = held->first; copy != NULL; copy = copy->next) {
-        if (!copy->ordered && kv_message_id_equal(copy->request.id, id)) {
-            copy->ordered = true;
-            node_on_ordered(node, member, &copy->route, &copy->request);
-        }
-    }
-}
-
-void node_held_turn(struct node *node, struct node_member *member)
-{
-    if (pauses(member)) {
-        return;
-    }
-    struct node_held all = {.first = member->held.first};
-    member->held = (struct node_held){0};
-    for (struct node_held_request *copy = all.first; copy != NULL; copy = copy->next) {
-        if (!copy->ordered) {
-            node_on_ordered(node, member, &copy->route, &copy->request);
-        }
-    }
-    node_held_close(&all);
 }
 
 void node_held_close(struct node_held *held)

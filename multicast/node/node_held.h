@@ -20,6 +20,14 @@
 struct node;
 struct node_member;
 
+struct node_held_request {
+    struct node_held_request *next;
+    struct net_route route;
+    struct wire_request request;
+    bool ordered; /* before the end of the pause */
+    uint8_t body[];
+};
+
 /* Zero-initialise. */
 struct node_held {
     struct node_held_request *first, *last; /* in the order of arrival */
@@ -33,12 +41,14 @@ struct node_held {
 bool node_held_add(struct node *node, struct node_member *member, const struct net_route *route,
                    const struct wire_request *request);
 
+void node_held_close(struct node_held *held);
+
+/* node_requests.c, which orders them. */
+
 /* Another group has proposed this message. */
 void node_held_on_proposal(struct node *node, struct node_member *member, kv_message_id id);
 
 /* Offer all held requests again, if the pause is over. */
 void node_held_turn(struct node *node, struct node_member *member);
-
-void node_held_close(struct node_held *held);
 
 #endif

@@ -177,6 +177,10 @@ void node_complain(struct node *node, enum node_severity severity, const char *f
     __attribute__((format(printf, 3, 4)));
 void node_log(struct node *node, enum node_severity severity, const char *lines);
 
+/* Append one problem to the notes of a status. */
+void node_problem(struct kv_buffer *notes, enum problem kind, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
 /* The member of a group, or NULL. */
 struct node_member *node_member_of(struct node *node, kv_group_id group);
 struct wire_member_status node_member_status(const struct node_member *member);
@@ -259,10 +263,8 @@ void node_reads_unpark(struct node *node, struct node_member *member);  /* after
 void node_reads_give_up(struct node *node, struct node_member *member); /* now and then */
 void node_reads_close(struct node_member *member);
 
-/* node_problems.c: append one problem to the notes of a status; or all that the node has now, with
- * the notes of its applications. */
-void node_problem(struct kv_buffer *notes, enum problem kind, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
+/* node_problems.c: append all problems that the node has now to the notes of a status, with the
+ * notes of its applications. */
 void node_problems_notes(const struct node *node, struct kv_buffer *ret);
 void node_problems_find(const struct node *node, bool ret[PROBLEMS]); /* sets those that it has */
 void node_problems_hide_keys(struct kv_buffer *notes);                /* PROBLEM_PRIVATE */

@@ -1,24 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_problems: the problems that a node finds itself, as notes of its status (base/problem.h). */
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "multicast/node/node_internal.h"
 
 /* Election timeouts without a leader after which a replica is isolated: an election takes two. */
 #define ISOLATED_TIMEOUTS 5
-
-void node_problem(struct kv_buffer *notes, enum problem kind, const char *format, ...)
-{
-    char text[NODE_ERROR_BYTES];
-    va_list arguments;
-    va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
-    node_note(notes, "%s=%s", problem_table[kind].note, text);
-}
 
 void node_problems_tick(struct node *node)
 {

@@ -243,7 +243,7 @@ static void on_checkpoint_request(struct node *node, const struct net_route *rou
     struct wire_message reply = {.kind = WIRE_MESSAGE_CHECKPOINT_REPLY};
     for (uint32_t i = 0; i < node->member_count; i++) {
         node->members[i].cut.wanted = true;
-        reply.as.checkpoint_reply.members += node->members[i].application.ops->freeze != NULL;
+        reply.as.checkpoint_reply.members += node->members[i].application.checkpoint_ops != NULL;
     }
     node_outbox_answer(&node->outbox, route, &reply);
 }
@@ -294,4 +294,42 @@ void node_on_client(struct node *node, const struct net_route *route,
         node->frames_dropped++; /* not for a client to say */
         return;
     }
+}
+
+/* ---- Requests that were held (node_held.h) ---- */
+
+static bool pauses(const struct node_member *member)
+{
+    const struct node_application *application = &member->application;
+    return application->ops->pauses != NULL && application->ops->pauses(application->state);
+}
+
+void node_held_on_proposal(struct node *node, struct node_member *member, kv_message_id id)
+{
+    struct node_held *held = &member->held;
+    if (!pauses(member)) {
+        return;
+    }
+    held->proposed[held->proposed_count++ % NODE_HELD_PROPOSED] = id;
+    for (struct node_held_request *copy = held->first; copy != NULL; copy = copy->next) {
+        if (!copy->ordered && kv_message_id_equal(copy->request.id, id)) {
+            copy->ordered = true;
+            node_on_ordered(node, member, &copy->route, &copy->request);
+        }
+    }
+}
+
+void node_held_turn(struct node *node, struct node_member *member)
+{
+    if (pauses(member)) {
+        return;
+    }
+    struct node_held all = {.first = member->held.first};
+    member->held = (struct node_held){0};
+    for (struct node_held_request *copy = all.first; copy != NULL; copy = copy->next) {
+        if (!copy->ordered) {
+            node_on_ordered(node, member, &copy->route, &copy->request);
+        }
+    }
+    node_held_close(&all);
 }

@@ -415,6 +415,15 @@ static void look_at_health(struct node *node)
     }
 }
 
+/* What changes too slowly to be looked at in every turn. */
+static void look_around(struct node *node)
+{
+    node_keep_look(node);
+    node_catch_up_look(node);
+    node_links_read_files(node);
+    node_door_look(node);
+}
+
 bool node_turn(struct node *node)
 {
     node->now = node_clock();
@@ -424,7 +433,9 @@ bool node_turn(struct node *node)
     node_sync_collect(node);
     receive(node);
     const bool computed = node_crew_collect(node);
-    node_links_turn(node);
+    if (node_links_turn(node)) {
+        look_around(node);
+    }
     node_catch_up_turn(node);
     tick(node);
     node_peers_turn(node);

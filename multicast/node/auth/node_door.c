@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include "multicast/file/file_stamp.h"
 #include "multicast/node/node_internal.h"
@@ -29,35 +28,6 @@ static const char not_founded[] =
     "refusing to create a cluster without TLS on an address that other machines can reach; "
     "create certificates with 'kvctl keygen', or set 'security: none' in the cluster file (kvd "
     "--security none)";
-
-/* The files end with a checksum. */
-bool node_door_load(const struct node *node, const char *name, struct kv_buffer *ret)
-{
-    struct file_path path;
-    XXH64_canonical_t sum;
-    if (file_path_join(&path, node->settings.directory, name, NULL) != STATUS_OK ||
-        file_load(NULL, path.text, KV_VALUE_BYTES_MAX + sizeof sum, ret, NULL) != STATUS_OK ||
-        ret->size < sizeof sum) {
-        return false;
-    }
-    ret->size -= sizeof sum;
-    memcpy(&sum, ret->data + ret->size, sizeof sum);
-    return XXH64_hashFromCanonical(&sum) == XXH3_64bits(ret->data, ret->size);
-}
-
-bool node_door_save(const struct node *node, const char *name, kv_slice bytes)
-{
-    struct file_path path;
-    struct kv_buffer whole = {0};
-    XXH64_canonical_t sum;
-    XXH64_canonicalFromHash(&sum, XXH3_64bits(bytes.data, bytes.size));
-    kv_buffer_append(&whole, bytes.data, bytes.size);
-    kv_buffer_append(&whole, &sum, sizeof sum);
-    const bool saved = file_path_join(&path, node->settings.directory, name, NULL) == STATUS_OK &&
-                       file_replace(NULL, path.text, kv_buffer_slice(&whole), NULL) == STATUS_OK;
-    kv_buffer_close(&whole);
-    return saved;
-}
 
 static enum node_security said(const struct node *node)
 {

@@ -95,7 +95,8 @@ bool node_door_on_peer(struct node *node, const struct wire_message *message);
 /* Append its notes for a status. */
 void node_door_notes(const struct node *node, struct kv_buffer *ret);
 
-/* A small file of the node's directory: append it to *ret, or replace it. False: there is none that is whole, or no room. */
+/* node_door_files.c: append a small file of the node's directory to *ret, or replace it. False:
+ * there is none that is whole, or no room. */
 bool node_door_load(const struct node *node, const char *name, struct kv_buffer *ret);
 bool node_door_save(const struct node *node, const char *name, kv_slice bytes);
 

@@ -20,8 +20,9 @@ static kv_session_id holder_of(struct node *node, uint64_t number)
 {
     const struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
     const kv_timestamp token = {{number / KV_GROUPS_MAX}, {(uint16_t)(number % KV_GROUPS_MAX)}};
-    return oracle == NULL ? (kv_session_id){0}
-                          : oracle->application.ops->holder(oracle->application.state, token);
+    return oracle == NULL
+               ? (kv_session_id){0}
+               : oracle->application.oracle_ops->holder(oracle->application.state, token);
 }
 
 static bool leads_oracle(struct node *node)

@@ -58,7 +58,7 @@ void node_users_look(struct node *node)
     struct node_door *door = &node->door;
     const struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
     const struct wire_users *own =
-        oracle == NULL ? NULL : oracle->application.ops->users(oracle->application.state);
+        oracle == NULL ? NULL : oracle->application.oracle_ops->users(oracle->application.state);
     const bool leads = own != NULL && raft_can_serve(order_raft(oracle->order));
     const bool early = node->level.in_force.number < WIRE_LEVEL_USERS;
     if (own != NULL && (door->keys != NULL || own->version > 0)) {

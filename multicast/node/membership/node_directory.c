@@ -324,7 +324,7 @@ static void maybe_change(struct node *node, struct node_member *oracle)
     }
     if (next->wanted.version > directory->copy.wanted.version) {
         const struct node_port port = node_port_of(node, oracle);
-        oracle->application.ops->redirect(oracle->application.state, &port, next);
+        oracle->application.oracle_ops->redirect(oracle->application.state, &port, next);
     }
     kv_free(next);
 }
@@ -333,11 +333,11 @@ static void look_at_oracle(struct node *node)
 {
     struct node_directory *directory = &node->directory;
     struct node_member *oracle = node_member_of(node, KV_GROUP_ORACLE);
-    if (oracle == NULL || oracle->application.ops->directory == NULL) {
+    if (oracle == NULL || oracle->application.oracle_ops == NULL) {
         return;
     }
     const struct wire_directory *truth =
-        oracle->application.ops->directory(oracle->application.state);
+        oracle->application.oracle_ops->directory(oracle->application.state);
     const bool leads = raft_can_serve(order_raft(oracle->order));
     if (truth->wanted.version > directory->copy.wanted.version ||
         truth->partitions > directory->copy.partitions ||

@@ -168,7 +168,7 @@ void node_links_note_crowds(struct node *node)
     }
 }
 
-void node_links_turn(struct node *node)
+bool node_links_turn(struct node *node)
 {
     struct node_links *links = &node->links;
     const bool look = kv_instant_reached(links->look_at, node->now);
@@ -177,19 +177,21 @@ void node_links_turn(struct node *node)
             tell_members(node, (kv_node_id){id}, look);
         }
     }
-    if (!look) {
-        return;
+    if (look) {
+        links->look_at = kv_instant_add(node->now, LOOK_US);
     }
-    links->look_at = kv_instant_add(node->now, LOOK_US);
-    node_keep_look(node);
-    node_catch_up_look(node);
+    return look;
+}
+
+void node_links_read_files(struct node *node)
+{
+    struct node_links *links = &node->links;
     if (file_has_changed(node->settings.config_path, &links->file_stamp)) {
         read_file(node);
     }
     if (file_has_changed(node->settings.faults_path, &links->faults_stamp)) {
         read_faults(node);
     }
-    node_door_look(node);
 }
 
 /* An endpoint that stands for all addresses is one of this machine, and the asker has just found a way to that. */

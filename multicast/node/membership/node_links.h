@@ -28,8 +28,11 @@ KV_MUST_CHECK enum status node_links_open(struct node *node, struct node_error *
 /* A node is at this endpoint from now on; "": it is gone. A failure changes nothing. */
 KV_MUST_CHECK enum status node_links_set(struct node *node, kv_node_id peer, const char *endpoint);
 
-/* In each turn, before the members look at the time. */
-void node_links_turn(struct node *node);
+/* In each turn, before the members look at the time. True ten times a second. */
+bool node_links_turn(struct node *node);
+
+/* Follow the cluster file and the file of faults, if they have changed. */
+void node_links_read_files(struct node *node);
 
 /* After something was sent to a replica that catches up: tell the members of links that have enough
  * of that waiting. */

@@ -153,8 +153,8 @@ void node_backup_on_written(struct node *node, struct node_member *member, bool 
 enum status node_backup_dump(struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    return application->ops->dump(application->state, member->backup_path, &member->backup.bytes,
-                                  &member->backup.digest);
+    return application->checkpoint_ops->dump(application->checkpoints, member->backup_path,
+                                             &member->backup.bytes, &member->backup.digest);
 }
 
 void node_backup_on_dumped(struct node *node, struct node_member *member, enum status result)

@@ -86,8 +86,9 @@ static bool has_many_pages(const struct node *node, const struct node_member *me
     const struct node_compact *file = &member->compact;
     return exceeds(node, file->file_bytes - file->free_bytes + member->cut.log_bytes,
                    PAGES_EIGHTHS) &&
-           application->ops->changed_rows != NULL &&
-           exceeds(node, application->ops->changed_rows(application->state) * PAGE_BYTES,
+           application->checkpoint_ops != NULL &&
+           exceeds(node,
+                   application->checkpoint_ops->changed_rows(application->checkpoints) * PAGE_BYTES,
                    PAGES_EIGHTHS);
 }
 
@@ -116,7 +117,7 @@ bool node_checkpoint_can_begin(const struct node_member *member)
                          member->effects.remote_count == 0;
     /* Before that it does not know who the members were. */
     const bool admitted = raft_commit(raft).value >= raft_roll(raft)->admitted.value;
-    return member->application.ops->freeze != NULL && between && admitted &&
+    return member->application.checkpoint_ops != NULL && between && admitted &&
            order_delivered_index(member->order).value > raft_snapshot_index(raft).value;
 }
 
@@ -150,7 +151,8 @@ void node_checkpoint_freeze(struct node *node, struct node_member *member)
         raft_snapshot_point_at(order_raft(member->order), order_delivered_index(member->order));
     order_save(member->order, &order);
     node_mark_encode(&cut->point, kv_buffer_slice(&order), &mark);
-    member->application.ops->freeze(member->application.state, kv_buffer_slice(&mark));
+    member->application.checkpoint_ops->freeze(member->application.checkpoints,
+                                               kv_buffer_slice(&mark));
     kv_buffer_close(&order);
     kv_buffer_close(&mark);
     cut->wanted = false;
@@ -170,11 +172,11 @@ void node_checkpoint_begin_due(struct node *node, struct node_member *member)
         node_checkpoint_freeze(node, member);
         cut->hurries = hurries;
         node_writer_start(node, member, NODE_JOB_WRITE);
-    } else if (cut->shrinks && member->application.ops->shrink != NULL &&
+    } else if (cut->shrinks && member->application.checkpoint_ops != NULL &&
                !node_backup_holds(node, member)) {
         cut->shrinks = false;
         node_writer_start(node, member, NODE_JOB_SHRINK);
-    } else if (member->application.ops->scrub != NULL && !node_backup_holds(node, member) &&
+    } else if (member->application.checkpoint_ops != NULL && !node_backup_holds(node, member) &&
                kv_instant_reached(cut->scrub_at, node->now)) {
         cut->scrub_at = kv_instant_add(node->now, node->settings.scrub_us);
         node_writer_start(node, member, NODE_JOB_SCRUB);
@@ -236,7 +238,8 @@ void node_checkpoint_on_written(struct node *node, struct node_member *member, e
         return;
     }
     node_backup_on_written(node, member, written);
-    const enum status status = member->application.ops->thaw(member->application.state, written);
+    const enum status status =
+        member->application.checkpoint_ops->thaw(member->application.checkpoints, written);
     if (status != STATUS_OK) {
         node_checkpoint_fail(node, member, status);
         return;

@@ -23,9 +23,9 @@
 void node_compact_measure(struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    if (application->ops->sizes != NULL) {
-        application->ops->sizes(application->state, &member->compact.file_bytes,
-                                &member->compact.free_bytes);
+    if (application->checkpoint_ops != NULL) {
+        application->checkpoint_ops->sizes(application->checkpoints, &member->compact.file_bytes,
+                                           &member->compact.free_bytes);
     }
 }
 
@@ -33,7 +33,7 @@ void node_want_compaction(struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        if (member->application.ops->pack != NULL && !member->compact.wanted) {
+        if (member->application.checkpoint_ops != NULL && !member->compact.wanted) {
             member->compact.wanted = member->cut.wanted = true;
             member->compact.after = order_delivered_index(member->order);
         }
@@ -114,7 +114,7 @@ void node_compact_on_done(struct node *node, struct node_member *member, enum st
         node_checkpoint_fail(node, member, result);
         return;
     }
-    member->application.ops->use_packed(member->application.state);
+    member->application.checkpoint_ops->use_packed(member->application.checkpoints);
     node_compact_measure(member);
     compact->count++;
     compact->not_before =

@@ -174,7 +174,7 @@ static enum status open_state(struct node *node, struct node_member *member, str
                               struct node_error *error)
 {
     char path[NODE_PATH_BYTES];
-    if (member->application.ops->open == NULL) {
+    if (member->application.checkpoint_ops == NULL) {
         return STATUS_OK;
     }
     const int size = snprintf(path, sizeof path, "%s/state/%u", node->settings.directory,
@@ -192,7 +192,8 @@ static enum status open_state(struct node *node, struct node_member *member, str
     memcpy(member->backup_path + size, ".backup", sizeof ".backup");
     node_transfer_forget(member);
     node_backup_forget(member);
-    return member->application.ops->open(member->application.state, path, mark, error);
+    return member->application.checkpoint_ops->open(member->application.checkpoints, path, mark,
+                                                    error);
 }
 
 /* Before anything else is written. */
@@ -313,7 +314,7 @@ static enum status discard(struct node *node, struct node_member *member, struct
 static bool can_discard(const struct node *node, const struct node_member *member,
                         enum status status)
 {
-    return status == STATUS_CORRUPT && member->application.ops->open != NULL &&
+    return status == STATUS_CORRUPT && member->application.checkpoint_ops != NULL &&
            node->config->groups[member->group.value].count > 1;
 }
 

@@ -76,7 +76,7 @@ void node_transfer_send(struct node *node, struct node_member *member,
     struct wire_message message = *wanted;
     struct wire_snapshot_chunk *chunk = &message.as.snapshot_chunk;
     if (image->index.value != chunk->index.value) {
-        image->wanted = member->application.ops->dump != NULL;
+        image->wanted = member->application.checkpoint_ops != NULL;
         return; /* raft asks again */
     }
     if (chunk->offset > image->bytes) {
@@ -98,8 +98,8 @@ void node_transfer_send(struct node *node, struct node_member *member,
 enum status node_transfer_dump(struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    return application->ops->dump(application->state, member->image_path, &member->image.bytes,
-                                  &member->image.digest);
+    return application->checkpoint_ops->dump(application->checkpoints, member->image_path,
+                                             &member->image.bytes, &member->image.digest);
 }
 
 void node_transfer_on_dumped(struct node *node, struct node_member *member, enum status result)
@@ -267,7 +267,7 @@ void node_transfer_receive(struct node *node, struct node_member *member,
 {
     const struct wire_snapshot_chunk *chunk = &received->chunk;
     struct node_incoming *incoming = &member->incoming;
-    if (member->application.ops->prepare == NULL || incoming->preparing) {
+    if (member->application.checkpoint_ops == NULL || incoming->preparing) {
         return;
     }
     struct file_error error = {{0}};
@@ -298,8 +298,9 @@ void node_transfer_receive(struct node *node, struct node_member *member,
 enum status node_transfer_prepare(struct node_member *member)
 {
     const struct node_application *application = &member->application;
-    return application->ops->prepare(application->state, member->incoming_path,
-                                     sizeof(struct incoming_head), member->incoming.digest);
+    return application->checkpoint_ops->prepare(application->checkpoints, member->incoming_path,
+                                                sizeof(struct incoming_head),
+                                                member->incoming.digest);
 }
 
 /* Raft would take it: nothing has gone past it meanwhile. */
@@ -315,7 +316,8 @@ static enum status adopt(struct node *node, struct node_member *member,
     struct kv_buffer mark = {0};
     struct raft_snapshot_point marked;
     kv_slice order;
-    enum status status = member->application.ops->adopt(member->application.state, &mark);
+    enum status status =
+        member->application.checkpoint_ops->adopt(member->application.checkpoints, &mark);
     if (status == STATUS_OK && (!node_mark_decode(kv_buffer_slice(&mark), &marked, &order) ||
                                 marked.index.value != point->index.value)) {
         status = STATUS_CORRUPT;

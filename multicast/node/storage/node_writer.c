@@ -50,16 +50,16 @@ static enum status run_job(const struct node_writer *writer)
         (void)malloc_trim(0);
         return STATUS_OK;
     case NODE_JOB_WRITE:
-        return application->ops->write(application->state);
+        return application->checkpoint_ops->write(application->checkpoints);
     case NODE_JOB_SCRUB:
-        return application->ops->scrub(application->state);
+        return application->checkpoint_ops->scrub(application->checkpoints);
     case NODE_JOB_SWEEP:
-        application->ops->sweep(application->state);
+        application->checkpoint_ops->sweep(application->checkpoints);
         return STATUS_OK;
     case NODE_JOB_SHRINK:
-        return application->ops->shrink(application->state);
+        return application->checkpoint_ops->shrink(application->checkpoints);
     case NODE_JOB_PACK:
-        return application->ops->pack(application->state);
+        return application->checkpoint_ops->pack(application->checkpoints);
     case NODE_JOB_DUMP:
         return node_transfer_dump(member);
     case NODE_JOB_PREPARE:
@@ -125,7 +125,7 @@ void node_writer_open(struct node *node)
 {
     bool any = false;
     for (uint32_t i = 0; i < node->member_count; i++) {
-        any = any || node->members[i].application.ops->freeze != NULL;
+        any = any || node->members[i].application.checkpoint_ops != NULL;
         node->members[i].cut.at = node->now;
         node->members[i].cut.scrub_at = node->now; /* what is on disk has not been looked at yet */
         node_compact_measure(&node->members[i]);

@@ -174,8 +174,7 @@ static void application_permit(void *state, struct node_permit *permit)
 
 static const struct wire_users *application_users(const void *state)
 {
-    const struct application *application = state;
-    return application->oracle.ops == NULL ? NULL : oracle_machine_users(&application->oracle);
+    return oracle_machine_users(&((const struct application *)state)->oracle);
 }
 
 static kv_session_id application_holder(const void *state, kv_timestamp token)
@@ -564,93 +563,6 @@ static void application_notes(void *state, const struct order_silence *silence,
     }
 }
 
-static enum status application_open(void *state, const char *directory, struct kv_buffer *ret_mark,
-                                    struct node_error *error)
-{
-    return state_open(((struct application *)state)->checkpoints, directory, ret_mark, error);
-}
-
-static void application_freeze(void *state, kv_slice mark)
-{
-    struct application *application = state;
-    calls_seat_enter(&application->seat);
-    state_freeze(application->checkpoints, mark);
-    calls_seat_leave(&application->seat);
-}
-
-static enum status application_write(void *state)
-{
-    return state_write(((struct application *)state)->checkpoints);
-}
-
-static enum status application_thaw(void *state, bool written)
-{
-    struct application *application = state;
-    calls_seat_enter(&application->seat);
-    const enum status status = state_thaw(application->checkpoints, written);
-    calls_seat_leave(&application->seat);
-    return status;
-}
-
-static enum status application_scrub(void *state)
-{
-    return state_scrub(((struct application *)state)->checkpoints);
-}
-
-static enum status application_shrink(void *state)
-{
-    return state_shrink(((struct application *)state)->checkpoints);
-}
-
-static void application_sizes(const void *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes)
-{
-    state_sizes(((const struct application *)state)->checkpoints, ret_bytes, ret_free_bytes);
-}
-
-static uint64_t application_changed_rows(const void *state)
-{
-    return state_changed_rows(((const struct application *)state)->checkpoints);
-}
-
-static enum status application_pack(void *state)
-{
-    return state_pack(((struct application *)state)->checkpoints);
-}
-
-static void application_use_packed(void *state)
-{
-    state_use_packed(((struct application *)state)->checkpoints);
-}
-
-static void application_sweep(void *state)
-{
-    state_sweep(((struct application *)state)->checkpoints);
-}
-
-static enum status application_dump(void *state, const char *path, uint64_t *ret_bytes,
-                                    uint64_t *ret_digest)
-{
-    return state_dump(((struct application *)state)->checkpoints, path, ret_bytes, ret_digest);
-}
-
-static enum status application_prepare(void *state, const char *path, uint64_t offset,
-                                       uint64_t digest)
-{
-    return state_prepare(
-        ((struct application *)state)->checkpoints,
-        &(struct state_image_source){
-            .path = path, .offset = offset, .bytes = STATE_IMAGE_TO_THE_END, .digest = digest});
-}
-
-static enum status application_adopt(void *state, struct kv_buffer *ret_mark)
-{
-    struct application *application = state;
-    calls_seat_enter(&application->seat);
-    const enum status status = state_adopt(application->checkpoints, ret_mark);
-    calls_seat_leave(&application->seat);
-    return status;
-}
-
 static struct node_order_mark application_marked(const void *state)
 {
     const struct application *application = state;
@@ -707,8 +619,6 @@ static const struct node_application_ops application_ops = {
     .pauses = application_pauses,
     .trim = application_trim,
     .permit = application_permit,
-    .users = application_users,
-    .holder = application_holder,
     .refusal = permit_refusal,
     .recall = application_recall,
     .deliver = application_deliver,
@@ -724,27 +634,18 @@ static const struct node_application_ops application_ops = {
     .tick = application_tick,
     .deadline = application_deadline,
     .status = application_status,
-    .directory = application_directory,
-    .redirect = application_redirect,
     .notes = application_notes,
     .destroy = application_destroy,
-    .open = application_open,
-    .freeze = application_freeze,
-    .write = application_write,
-    .thaw = application_thaw,
-    .scrub = application_scrub,
-    .shrink = application_shrink,
-    .sizes = application_sizes,
-    .changed_rows = application_changed_rows,
-    .pack = application_pack,
-    .use_packed = application_use_packed,
-    .sweep = application_sweep,
     .health = application_health,
-    .dump = application_dump,
-    .prepare = application_prepare,
-    .adopt = application_adopt,
     .marked = application_marked,
     .pass_mark = application_pass_mark,
+};
+
+static const struct node_oracle_ops oracle_ops = {
+    .users = application_users,
+    .holder = application_holder,
+    .directory = application_directory,
+    .redirect = application_redirect,
 };
 
 struct node_application application_new(kv_group_id group, void *context)
@@ -772,11 +673,15 @@ struct node_application application_new(kv_group_id group, void *context)
         &(struct state_settings){.cluster = wire_cluster_id(kv_slice_of_text(config->name)),
                                  .group = group,
                                  .node = given->self,
-                                 .map_bytes = given->state_bytes},
+                                 .map_bytes = given->state_bytes,
+                                 .seat = &application->seat},
         application->engine, machine);
     return (struct node_application){
         .ops = &application_ops,
+        .oracle_ops = is_oracle ? &oracle_ops : NULL,
         .state = application,
+        .checkpoint_ops = &state_ops,
+        .checkpoints = application->checkpoints,
         .classify = application->partition.ops == NULL ? NULL : placement_classify,
         .classify_context = &application->command};
 }

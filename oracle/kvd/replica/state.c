@@ -10,6 +10,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/file/file.h"
 #include "oracle/kvd/replica/state_image.h"
+#include "partition/calls/calls_host.h"
 
 #define BLOB_ENGINE "engine"
 #define BLOB_MARK   "mark"
@@ -198,8 +199,24 @@ enum status state_open(struct state *state, const char *directory, struct kv_buf
 
 /* ---- Writing ---- */
 
+/* Procedure calls on other threads must not see a store while its layers change. */
+static void lock_stores(const struct state *state)
+{
+    if (state->settings.seat != NULL) {
+        calls_seat_enter(state->settings.seat);
+    }
+}
+
+static void unlock_stores(const struct state *state)
+{
+    if (state->settings.seat != NULL) {
+        calls_seat_leave(state->settings.seat);
+    }
+}
+
 void state_freeze(struct state *state, kv_slice mark)
 {
+    lock_stores(state);
     kv_buffer_clear(&state->head);
     kv_buffer_clear(&state->mark);
     kv_buffer_append(&state->mark, mark.data, mark.size);
@@ -207,6 +224,7 @@ void state_freeze(struct state *state, kv_slice mark)
     for (uint32_t i = 0; i < state->count; i++) {
         store_freeze(state->stores[i].store, &state->layers[i]);
     }
+    unlock_stores(state);
 }
 
 void state_extend_mark(struct state *state, kv_slice more)
@@ -278,7 +296,7 @@ enum status state_write(struct state *state)
     return good ? STATUS_OK : STATUS_CORRUPT;
 }
 
-enum status state_thaw(struct state *state, bool written)
+static enum status thaw(struct state *state, bool written)
 {
     struct store_base bases[MACHINE_STORES_MAX];
     if (!written) {
@@ -300,6 +318,14 @@ enum status state_thaw(struct state *state, bool written)
     state->view = state->written;
     state->written = NULL;
     return STATUS_OK;
+}
+
+enum status state_thaw(struct state *state, bool written)
+{
+    lock_stores(state);
+    const enum status status = thaw(state, written);
+    unlock_stores(state);
+    return status;
 }
 
 static enum status read_back(struct store_lmdb *lmdb)
@@ -452,7 +478,7 @@ static enum status swap_directories(const struct state *state)
     return status;
 }
 
-enum status state_adopt(struct state *state, struct kv_buffer *ret_mark)
+static enum status adopt(struct state *state, struct kv_buffer *ret_mark)
 {
     struct store_lmdb *old_lmdb = state->lmdb;
     struct store_lmdb_view *old_view = state->view;
@@ -475,6 +501,14 @@ enum status state_adopt(struct state *state, struct kv_buffer *ret_mark)
         store_lmdb_close(&old_lmdb);
     }
     return status; /* or the process ends, with both of them open */
+}
+
+enum status state_adopt(struct state *state, struct kv_buffer *ret_mark)
+{
+    lock_stores(state);
+    const enum status status = adopt(state, ret_mark);
+    unlock_stores(state);
+    return status;
 }
 
 /* ---- Compaction ---- */
@@ -532,3 +566,30 @@ void state_use_packed(struct state *state)
     state->view = state->written;
     state->written = NULL;
 }
+
+/* ---- For a node ---- */
+
+static enum status prepare_rest_of_file(struct state *state, const char *path, uint64_t offset,
+                                        uint64_t digest)
+{
+    const struct state_image_source source = {
+        .path = path, .offset = offset, .bytes = STATE_IMAGE_TO_THE_END, .digest = digest};
+    return make_next(state, &source);
+}
+
+const struct node_checkpoint_ops state_ops = {
+    .open = state_open,
+    .freeze = state_freeze,
+    .write = state_write,
+    .thaw = state_thaw,
+    .sweep = state_sweep,
+    .shrink = state_shrink,
+    .sizes = state_sizes,
+    .changed_rows = state_changed_rows,
+    .pack = state_pack,
+    .use_packed = state_use_packed,
+    .scrub = state_scrub,
+    .dump = state_dump,
+    .prepare = prepare_rest_of_file,
+    .adopt = state_adopt,
+};

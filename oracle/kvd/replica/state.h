@@ -21,13 +21,15 @@
 /* A fifth of a second of a warm cache: how long a restart takes must not grow with the state. */
 #define STATE_WALK_BYTES (UINT64_C(256) * 1024 * 1024)
 
-struct state;
+struct calls_seat;
 
 struct state_settings {
     kv_cluster_id cluster;
     kv_group_id group;
     kv_node_id node;
     uint64_t map_bytes; /* what a member's file may grow to: address space */
+    /* Of procedure calls that may read the stores meanwhile; NULL: there are none. */
+    struct calls_seat *seat;
 };
 
 /* The machine is the engine's. */
@@ -35,7 +37,9 @@ struct state *state_new(const struct state_settings *settings, struct engine *en
                         struct machine machine);
 void state_close(struct state **state);
 
-/* As the slots of node.h. */
+/* The functions below, for a node. node_application.h describes them. */
+extern const struct node_checkpoint_ops state_ops;
+
 enum status state_open(struct state *state, const char *directory, struct kv_buffer *ret_mark,
                        struct node_error *error);
 void state_freeze(struct state *state, kv_slice mark);

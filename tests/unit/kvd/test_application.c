@@ -117,7 +117,7 @@ static void a_restored_oracle_refuses_a_change_of_a_guessed_cluster_map(void **s
     (void)state;
     node_config_single(&config, "tcp://127.0.0.1:*", 1);
     const struct node_application application = application_new(KV_GROUP_ORACLE, &context);
-    ((struct wire_directory *)application.ops->directory(application.state))->moves = 1;
+    ((struct wire_directory *)application.oracle_ops->directory(application.state))->moves = 1;
     for (uint64_t moves = 0; moves <= 1; moves++) {
         struct kv_buffer room = {0};
         struct kv_buffer body = {0};

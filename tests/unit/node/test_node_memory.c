@@ -28,55 +28,76 @@ static enum node_admission admit(void *state, const struct wire_request *request
     return NODE_ADMIT;
 }
 
-/* The state is the number of changed rows. */
-static uint64_t changed_rows(const void *state)
+struct state {
+    uint64_t changed_rows;
+};
+
+static enum status open_empty(struct state *state, const char *path, struct kv_buffer *ret_mark,
+                              struct node_error *error)
 {
-    return *(const uint64_t *)state;
+    (void)state, (void)path, (void)ret_mark, (void)error;
+    return STATUS_OK;
 }
 
-static void sizes(const void *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes)
+static enum status succeed(struct state *state)
+{
+    (void)state;
+    return STATUS_OK;
+}
+
+static uint64_t changed_rows(const struct state *state)
+{
+    return state->changed_rows;
+}
+
+static void sizes(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes)
 {
     (void)state;
     *ret_bytes = 10 * MEMORY_BYTES;
     *ret_free_bytes = 0;
 }
 
-static void freeze(void *state, kv_slice mark)
+static void freeze(struct state *state, kv_slice mark)
 {
     (void)mark;
-    *(uint64_t *)state = 0;
+    state->changed_rows = 0;
 }
 
-static enum status write_slowly(void *state)
+static enum status write_slowly(struct state *state)
 {
     (void)state;
     return sem_wait(&may_finish) == 0 ? STATUS_OK : STATUS_IO;
 }
 
-static enum status thaw(void *state, bool written)
+static enum status thaw(struct state *state, bool written)
 {
     (void)state, (void)written;
     return STATUS_OK;
 }
 
-static void sweep(void *state)
+static void sweep(struct state *state)
 {
     (void)state;
 }
 
 static struct node_application application_new(kv_group_id group, void *context)
 {
+    static const struct node_checkpoint_ops checkpoint_ops = {.open = open_empty,
+                                                              .freeze = freeze,
+                                                              .write = write_slowly,
+                                                              .thaw = thaw,
+                                                              .sweep = sweep,
+                                                              .shrink = succeed,
+                                                              .sizes = sizes,
+                                                              .changed_rows = changed_rows,
+                                                              .scrub = succeed};
     static struct node_application_ops ops;
     (void)group, (void)context;
     ops = node_rig_ops();
     ops.admit = admit;
-    ops.changed_rows = changed_rows;
-    ops.sizes = sizes;
-    ops.freeze = freeze;
-    ops.write = write_slowly;
-    ops.thaw = thaw;
-    ops.sweep = sweep;
-    return (struct node_application){.ops = &ops, .state = kv_alloc_zero(1, sizeof(uint64_t))};
+    struct state *state = kv_alloc_zero(1, sizeof *state);
+    return (struct node_application){
+        .ops = &ops, .state = state, .checkpoint_ops = &checkpoint_ops, .checkpoints = state};
 }
 
 /* Whether a new request gets into the log. */
@@ -109,7 +130,8 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
                                          .checkpoint_us = UINT64_C(3600000000)});
     struct node *node = rig.node;
     struct node_member *member = node_member_of(node, (kv_group_id){1});
-    uint64_t *rows = member->application.state;
+    uint64_t *rows = &member->application.checkpoints->changed_rows;
+    member->cut.scrub_at = KV_INSTANT_NEVER; /* so that the writer is free for checkpoints */
     while (!raft_can_serve(order_raft(member->order))) {
         (void)node_turn(node);
     }
