@@ -131,7 +131,9 @@ static void writes_wait_for_a_checkpoint_that_falls_behind(void **state)
     struct node *node = rig.node;
     struct node_member *member = node_member_of(node, (kv_group_id){1});
     uint64_t *rows = &member->application.checkpoints->changed_rows;
-    member->cut.scrub_at = KV_INSTANT_NEVER; /* so that the writer is free for checkpoints */
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        node->members[i].cut.scrub_at = KV_INSTANT_NEVER; /* keeps the writer free */
+    }
     while (!raft_can_serve(order_raft(member->order))) {
         (void)node_turn(node);
     }
