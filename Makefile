@@ -43,6 +43,8 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 	@$(BUILD)/bin/kvsim-node --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --transactions --seeds $(SEEDS) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node --bft --seeds $(SEEDS) --jobs $(JOBS)
+	@$(BUILD)/bin/kvsim-node --gateways --seeds $(SEEDS) --jobs $(JOBS)
+	@$(BUILD)/bin/kvsim-node-planted --gateways --all-planted --first 1 --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim-node-planted --transactions --all-planted --first 1 --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim --seeds $(SEEDS) --first $$(date +%s) --jobs $(JOBS)
 	@$(BUILD)/bin/kvsim multicast --seeds $(SEEDS)0 --first $$(date +%s) --jobs $(JOBS)

@@ -3,6 +3,9 @@ set(sources os.c os_calls.c os_files.c disk.c network.c procedures.c world.c hos
   record.c workload.c clients.c operator.c operator_nodes.c operator_backups.c operator_return.c
   operator_isolation.c operator_planner.c outage.c expiry.c large.c limits.c serial.c transactions.c)
 list(APPEND sources os_sockets.c bft_hosts.c bft_operator.c)
+foreach(name garbage gateways libc loop model run scripts session streams)
+  list(APPEND sources ../gate/${name}.c)
+endforeach()
 add_library(kv_sim_node OBJECT ${sources})
 
 # The linker can redirect LMDB's calls only if it is linked statically. It comes first, so that the shared one is not used.
@@ -11,7 +14,7 @@ if(NOT KV_LMDB_ARCHIVE)
   message(FATAL_ERROR "kvsim-node needs liblmdb.a (Debian: liblmdb-dev); or configure with -DKV_TESTS=OFF")
 endif()
 target_link_libraries(kv_sim_node PUBLIC -Wl,--whole-archive ${KV_LMDB_ARCHIVE} -Wl,--no-whole-archive
-  kv_flags kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
+  kv_flags gate_doors kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
 
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${sources})
 foreach(source ${sources})
@@ -25,7 +28,8 @@ kv_program(kvsim-node main.c LIBS kv_sim_node)
 
 # The same with its own planted bugs, and with those of the core simulator (`make sim-cores`).
 kv_plant(kv_planted_node planted.cmake LIBS kvctl_commands kvd_daemon)
-kv_program(kvsim-node-planted main.c LIBS kv_planted_node kv_sim_node)
+kv_plant(kv_planted_gate ../gate/planted.cmake LIBS kvctl_commands gate_doors)
+kv_program(kvsim-node-planted main.c LIBS kv_planted_node kv_planted_gate kv_sim_node)
 target_compile_definitions(kvsim-node-planted PRIVATE PLANTED_IN_NODE)
 kv_program(kvsim-node-mutants main.c LIBS kv_planted_cores kv_sim_node)
 target_compile_definitions(kvsim-node-mutants PRIVATE PLANTED_IN_CORES)
@@ -37,6 +41,9 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   add_test(NAME sim.node_planted COMMAND kvsim-node-planted --all-planted --first 1)
   add_test(NAME sim.transactions COMMAND kvsim-node --transactions --seeds 60 --first 1)
   add_test(NAME sim.transactions_planted COMMAND kvsim-node-planted --transactions --all-planted --seeds 100 --first 1)
+  add_test(NAME sim.gateways COMMAND kvsim-node --gateways --seeds 15 --first 6 --counts)
+  add_test(NAME sim.gateways_planted COMMAND kvsim-node-planted --gateways --all-planted --seeds 100 --first 1)
+  set_tests_properties(sim.gateways sim.gateways_planted PROPERTIES LABELS sim TIMEOUT 14400)
   set_tests_properties(sim.node_few sim.node sim.node_planted sim.transactions sim.transactions_planted PROPERTIES LABELS sim TIMEOUT 14400)
   add_test(NAME sim.bft COMMAND kvsim-node --bft --seeds 12 --first 1 --counts)
   add_test(NAME sim.bft_planted COMMAND kvsim-node-planted --bft --all-planted --first 1)

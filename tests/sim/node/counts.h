@@ -3,7 +3,7 @@
 #ifndef KV_SIM_NODE_COUNTS_H
 #define KV_SIM_NODE_COUNTS_H
 
-enum count_scope { COUNT_IN_CLUSTER, COUNT_IN_BFT, COUNT_IN_BOTH };
+enum count_scope { COUNT_IN_CLUSTER, COUNT_IN_BFT, COUNT_IN_BOTH, COUNT_IN_GATEWAYS };
 
 /* X(NAME, SCOPE, "what is counted") */
 #define COUNT_MAP(X)                                                                               \
@@ -28,7 +28,14 @@ enum count_scope { COUNT_IN_CLUSTER, COUNT_IN_BFT, COUNT_IN_BOTH };
     X(BFT_REPEATED, BFT, "requests to a counter that were repeated after a restart")               \
     X(BFT_ROLLBACK_REPAIRED, BFT, "rollbacks of a counter that its replica has repaired")          \
     X(BFT_ROLLBACK_REFUSED, BFT,                                                                   \
-      "rollbacks of a counter after which its replica has refused to start")
+      "rollbacks of a counter after which its replica has refused to start")                       \
+    X(GATE_ORDERED, GATEWAYS, "histories of Redis clients that were found strictly serializable")  \
+    X(GATE_DOUBTS, GATEWAYS, "Redis commands in doubt")                                            \
+    X(GATE_LOCKS, GATEWAYS, "locks of rounds")                                                     \
+    X(GATE_STAGED, GATEWAYS, "TXNs that stage pages")                                              \
+    X(GATE_FETCHES, GATEWAYS, "fetches of pages")                                                  \
+    X(GATE_RECORDS, GATEWAYS, "tries of sweepers to change a record")                              \
+    X(GATE_IMPORTS, GATEWAYS, "imports of a list")
 
 enum count {
 #define X(NAME, SCOPE, text) COUNT_##NAME,

@@ -29,8 +29,8 @@
 /* Ends a process that loops without waiting. A seed takes less than a second. */
 #define CPU_SECONDS_MAX 300
 
-enum profile { PROFILE_CLUSTER, PROFILE_TRANSACTIONS, PROFILE_BFT };
-static const char *const profiles[] = {"cluster", "transactions", "bft", NULL};
+enum profile { PROFILE_CLUSTER, PROFILE_TRANSACTIONS, PROFILE_BFT, PROFILE_GATEWAYS };
+static const char *const profiles[] = {"cluster", "transactions", "bft", "gateways", NULL};
 
 #ifdef PLANTED_IN_CORES
 
@@ -68,6 +68,9 @@ static const struct sim_bug bugs[PLANTED_COUNT] = {{0},
 #undef X
 #define X(NAME, name, seeds) {name, NULL, PROFILE_BFT, seeds},
                                                            PLANTED_BFT_MAP(X)
+#undef X
+#define X(NAME, name, seeds) {name, NULL, PROFILE_GATEWAYS, seeds},
+                                                               PLANTED_GATEWAYS_MAP(X)
 #undef X
 };
 
@@ -135,6 +138,7 @@ static void start(struct job *job)
     (void)mallopt(M_MMAP_THRESHOLD, LAZY_BYTES);
     world.transactions = options.profile == PROFILE_TRANSACTIONS;
     world.bft = options.profile == PROFILE_BFT;
+    world.gateways = options.profile == PROFILE_GATEWAYS;
     world.need = need_of(sim_planted);
     if (job->repeats && options.all_planted) {
         sim_planted = 0;
@@ -191,6 +195,9 @@ static bool is_counted(enum count count)
         COUNT_MAP(X)
 #undef X
     };
+    if (options.profile == PROFILE_GATEWAYS || scopes[count] == COUNT_IN_GATEWAYS) {
+        return options.profile == PROFILE_GATEWAYS && scopes[count] == COUNT_IN_GATEWAYS;
+    }
     return scopes[count] != (options.profile == PROFILE_BFT ? COUNT_IN_CLUSTER : COUNT_IN_BFT);
 }
 

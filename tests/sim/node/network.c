@@ -289,6 +289,13 @@ static struct link *first_due(struct link_set *set, uint64_t *ret_due)
     }
 }
 
+uint64_t network_due(struct link_set *set)
+{
+    uint64_t due = 0;
+    (void)first_due(set, &due);
+    return due;
+}
+
 struct link *link_set_receive(struct link_set *set, kv_slice *ret_frame)
 {
     uint64_t due = 0;
@@ -327,7 +334,7 @@ bool link_set_wait(struct link_set *set, uint64_t timeout_us)
 int link_set_fd(const struct link_set *set)
 {
     (void)set;
-    os_fail("simulator", "foreign event loops are not simulated");
+    os_fail("simulator", "only ../gate/loop.c simulates a foreign event loop");
 }
 
 /* ---- Links ---- */

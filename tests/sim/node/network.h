@@ -31,6 +31,10 @@ bool network_connects(uint32_t from, uint32_t to);
 /* Reset the connections that a machine has made; their frames are lost. */
 void network_reset(uint32_t machine);
 
+/* For a foreign event loop: when a set next has a frame, or changes the state of a link. */
+struct link_set;
+uint64_t network_due(struct link_set *set);
+
 void network_on_exit(const struct os_process *process);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "client/kvctl/commands.h"
 #include "multicast/base/assert.h"
+#include "tests/sim/gate/run.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/procedures.h"
 #include "tests/sim/node/transactions.h"
@@ -458,6 +459,10 @@ int operator_run(void *unused)
     faults_begin();
     if (world.transactions) {
         transactions_run();
+        os_finish();
+    }
+    if (world.gateways) {
+        gate_run();
         os_finish();
     }
     clients_begin();

@@ -83,10 +83,28 @@
     X(BFT_PRUNE_AHEAD, "bft_prune_ahead", 100)                                                     \
     X(BFT_COUNTER_SYNC, "bft_counter_sync", 100)
 
+/* The same for the profile of ../gate/run.h. Names begin with a rule of gate.md. */
+#define PLANTED_GATEWAYS_MAP(X)                                                                    \
+    X(R7_READS_UNGUARDED, "r7_reads_unguarded", 100)                                               \
+    X(R7_ABSENT_UNGUARDED, "r7_absent_unguarded", 100)                                             \
+    X(R26_GUESS_COUNTS, "r26_guess_counts", 100)                                                   \
+    X(R28_DOUBT_WAITS, "r28_doubt_waits", 600)                                                     \
+    X(R33_ID_WITHOUT_NONCE, "r33_id_without_nonce", 100)                                           \
+    X(R33_OLD_PAGES_STAY, "r33_old_pages_stay", 100)                                               \
+    X(R34_MISSING_IS_CORRUPT, "r34_missing_is_corrupt", 100)                                       \
+    X(R35_RECORD_UNGUARDED, "r35_record_unguarded", 100)                                           \
+    X(R35_LEFTOVERS_UNNOTED, "r35_leftovers_unnoted", 600)                                         \
+    X(R35_RECORD_NOT_REWRITTEN, "r35_record_not_rewritten", 600)                                   \
+    X(R36_REVOCATION_UNGUARDED, "r36_revocation_unguarded", 600)                                   \
+    X(R36_NO_REVOCATION, "r36_no_revocation", 100)                                                 \
+    X(R36_LATER_EPOCHS, "r36_later_epochs", 100)                                                   \
+    X(R38_NO_CONFIRMATION, "r38_no_confirmation", 100)                                             \
+    X(R40_GENERATION_REUSED, "r40_generation_reused", 600)
+
 enum planted {
     PLANTED_NONE,
 #define X(NAME, name, seeds) PLANTED_##NAME,
-    PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X)
+    PLANTED_MAP(X) PLANTED_TRANSACTIONS_MAP(X) PLANTED_BFT_MAP(X) PLANTED_GATEWAYS_MAP(X)
 #undef X
         PLANTED_COUNT
 };

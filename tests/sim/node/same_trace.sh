@@ -2,11 +2,12 @@
 # A seed gives the same trace in two processes, with other addresses and other garbage in memory;
 # tracing does not change a run; and the command that a violation prints reproduces it.
 set -euo pipefail
-for seed in 1 2 3; do
-    first="$("$KV_BIN/kvsim-node" --seed $seed --trace)"
-    [ "$first" = "$(MALLOC_PERTURB_=7 "$KV_BIN/kvsim-node" --seed $seed --trace)" ] ||
+for seed in 1 2 3 "4 --gateways"; do
+    read -ra run <<<"--seed $seed"
+    first="$("$KV_BIN/kvsim-node" "${run[@]}" --trace)"
+    [ "$first" = "$(MALLOC_PERTURB_=7 "$KV_BIN/kvsim-node" "${run[@]}" --trace)" ] ||
         { echo "seed $seed has two traces"; exit 1; }
-    [ "$(tail -n 1 <<<"$first")" = "$("$KV_BIN/kvsim-node" --seed $seed)" ] ||
+    [ "$(tail -n 1 <<<"$first")" = "$("$KV_BIN/kvsim-node" "${run[@]}")" ] ||
         { echo "seed $seed changes when it is traced"; exit 1; }
 done
 

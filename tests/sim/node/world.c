@@ -9,6 +9,7 @@
 #include "multicast/base/assert.h"
 #include "multicast/net/keys.h"
 #include "multicast/wire/level.h"
+#include "tests/sim/gate/run.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
 
@@ -171,6 +172,9 @@ void world_run(void)
     network.distance_us = os_spread(10 * OS_MS, 100 * OS_MS);
     network.latency_us = os_spread(50, 10 * OS_MS);
     network.bloat = os_one_in(4) ? (uint32_t)os_spread(16, 512) : 1;
+    if (world.gateways) {
+        gate_run_draw_world();
+    }
     draw_machines();
     os_run(&world.machines[0], begin, NULL);
 }

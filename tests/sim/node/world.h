@@ -78,6 +78,7 @@ extern struct world {
     bool mistaken;
     bool transactions;    /* the profile of transactions.h */
     bool bft;             /* the profile of bft.h */
+    bool gateways;        /* the profile of ../gate/run.h */
     enum world_need need; /* end at once in a world that lacks this */
     bool tells_decisions; /* of the protocol cores, in the trace */
 } world;

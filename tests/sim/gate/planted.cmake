@@ -1,0 +1,53 @@
+# The planted bugs of the gateway (../node/planted.h), in the form of ../plant.cmake.
+
+mutate(client/gate/redis/batch/commit.c
+  "*steps++ = kv_step_of(KV_GUARD_VERSION, gate_bytes(entry->key), gate_bytes(entry->version));"
+  "if (!(PLANTED(R7_READS_UNGUARDED) && !entry->changed && view->count > 1) &&
+       !(PLANTED(R7_ABSENT_UNGUARDED) && entry->changed && entry->version.size == 0)) { @OLD@ }")
+
+mutate(client/gate/redis/batch/round.c
+  "gate_recent_add_entry(&batch->view, found); batch->scattered = true;"
+  "gate_recent_add_entry(&batch->view, found); batch->scattered = batch->scattered || !PLANTED(R26_GUESS_COUNTS);")
+
+mutate(client/gate/redis/server/waiters.c
+  "!redis_reply_is_error(&task->instead, \"TRYAGAIN\")"
+  "(@OLD@ && !PLANTED(R28_DOUBT_WAITS))")
+
+mutate(client/gate/redis/pages/tree.c
+  "sizeof home->epoch, home->nonce);"
+  "sizeof home->epoch, PLANTED(R33_ID_WITHOUT_NONCE) ? 1 : home->nonce);")
+mutate(client/gate/redis/batch/commit.c
+  "end = add_rows(&items->home.dropped, KV_STEP_DELETE, end);"
+  "if (!PLANTED(R33_OLD_PAGES_STAY)) { @OLD@ }")
+
+mutate(client/gate/redis/batch/round.c
+  "versions == batch->missed_versions && batch->reads_in_order"
+  "(@OLD@) || PLANTED(R34_MISSING_IS_CORRUPT)")
+
+mutate(client/gate/redis/batch/commit.c
+  "items->born && batch->staged && !locked"
+  "@OLD@ && !PLANTED(R35_RECORD_UNGUARDED)")
+mutate(client/gate/redis/batch/commit.c
+  "redis_collection_litter(items);"
+  "if (!PLANTED(R35_LEFTOVERS_UNNOTED)) { @OLD@ }")
+mutate(client/gate/redis/batch/commit.c
+  "batch->staged_count += batch->staged_row == NULL;"
+  "@OLD@ if (PLANTED(R35_RECORD_NOT_REWRITTEN) && !items->born) { steps++; }")
+
+mutate(client/gate/redis/server/sweeper.c
+  ".guard_count = 1 + revokes,"
+  ".guard_count = PLANTED(R36_REVOCATION_UNGUARDED) && revokes ? 0 : 1 + (uint32_t)revokes,")
+mutate(client/gate/redis/server/sweeper.c
+  "change_record(generation, KV_STEP_PUT, dead, /* revokes */ true)"
+  "(PLANTED(R36_NO_REVOCATION) || @OLD@)")
+mutate(client/gate/redis/server/sweeper.c
+  "redis_load_64(id) > generation->items->home.epoch"
+  "@OLD@ && !PLANTED(R36_LATER_EPOCHS)")
+
+mutate(client/gate/redis/batch/round.c
+  "batch->scattered = batch->has_guessed = true;"
+  "@OLD@ batch->scattered = !PLANTED(R38_NO_CONFIRMATION);")
+
+mutate(client/kvctl/data/import_paged.c
+  "writing->generation |= 1;"
+  "@OLD@ if (PLANTED(R40_GENERATION_REUSED)) { writing->generation = collection->paged.generation; }")

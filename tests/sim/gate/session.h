@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* session: a Redis client. It sends the operations of the model, one at a time, and records what it
+ * is told. Any error that the model cannot explain, such as a missing page, fails the run. */
+#ifndef KV_SIM_GATE_SESSION_H
+#define KV_SIM_GATE_SESSION_H
+
+#include "tests/sim/gate/model.h"
+
+/* Set `gateway`; the rest begins as zero. It connects again when it has to. */
+struct redis_session {
+    uint32_t gateway;
+    struct stream *stream;
+    size_t read; /* of the stream's replies */
+};
+
+/* The size of every element and string. Set it before the first operation. */
+extern size_t redis_session_element_bytes;
+
+/* False: it was not executed, or its outcome is unknown. If there is no reply by the true time
+ * `until`, the client closes its connection. */
+bool redis_session_run(struct redis_session *session, const struct redis_model_operation *operation,
+                       uint64_t until);
+
+#endif
