@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_sealed: see the header. A packet goes to one member, at best the leader; behind a timeout it goes to all [rule 7]. */
+/* kv_sealed: see the header. A packet goes to one replica, preferably the leader. After a timeout it goes to all [rule 7]. */
 #include <stdio.h>
 #include <time.h>
 
@@ -7,20 +7,20 @@
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/sealed/sealed_packet.h"
 
-/* Those of the card, and as many that lists have named; the oldest of these makes room. */
+/* Connections: those to the client file's addresses, and as many to addresses from membership lists. The oldest of the latter is reused. */
 #define SLOTS_MAX (2 * SERVICE_ADDRESSES_MAX)
 #define NO_SLOT   SLOTS_MAX
 
-/* How long a member that left a packet unanswered is passed by: a liar costs one timeout in so long. */
+/* How long a replica that left a packet unanswered is avoided. A Byzantine one costs one timeout in each such period. */
 #define SHUN_US 3000000
 
-/* A packet is closed behind so many bytes, and so has room for the largest command. */
+/* A packet is sent once it has this many bytes, so it always has room for the largest command. */
 #define PACKET_BYTES_WANTED (64 * 1024)
 
 #define THE_NODE            ((kv_node_id){1})
 
-/* Each copy of a request is ordered, so copies make a busy service busier. None is sent before three times what answers have taken
- * lately: but no later than this while only one member has it, who may be slow on purpose; and than this when all have. */
+/* Each copy of a request is ordered, so copies make a busy service busier. A copy therefore waits for three times the recent
+ * response time. The first limit applies while only one replica has the request, because that one may be slow on purpose; the second once all have it. */
 #define ALONE_US_MAX  1000000
 #define SPREAD_US_MAX 4000000
 
@@ -37,7 +37,7 @@ struct kept {
     size_t size;
 };
 
-/* A request in flight. One that has lost its place to another is only sent more often. */
+/* A request in flight. If another request takes its slot, it is merely resent more often. */
 struct flight {
     kv_message_id id;
     uint64_t first_us, last_us;
@@ -50,7 +50,7 @@ struct kv_sealed {
     struct sealed_packet packet;
     seal_digest self;
     bool greets;  /* the core waits for a WELCOME */
-    bool refuses; /* it is being told of an operation that is not served */
+    bool refuses; /* the core is being told that an operation is unsupported */
     uint32_t call_count;
     struct kv_buffer calls, bytes, frame;
     kv_message_id first; /* of the packet that is being gathered */
@@ -67,7 +67,7 @@ struct kv_sealed {
     struct wire_answer answer;
 };
 
-/* Connects, if it is new. */
+/* The slot of an address. Connects if the address is new. */
 static uint32_t slot_of(kv_client *client, const char *address, size_t size)
 {
     char endpoint[NAMES_ENDPOINT_BYTES];
@@ -135,9 +135,11 @@ static void transmit(kv_client *client, kv_slice packet, bool to_all)
                   &sealed->frame);
     client->active = true;
     for (uint32_t slot = 0; slot < SLOTS_MAX && kv_keys_may_send(client); slot++) {
-        if (to_all ? is_reached(client, slot) && slot != sealed->target : slot == sealed->target) {
-            client->frames_out +=
-                net_client_send(client->net, slot, kv_buffer_slice(&sealed->frame)) == STATUS_OK;
+        const bool is_target = slot == sealed->target;
+        const bool is_wanted = to_all ? !is_target && is_reached(client, slot) : is_target;
+        if (is_wanted &&
+            net_client_send(client->net, slot, kv_buffer_slice(&sealed->frame)) == STATUS_OK) {
+            client->frames_out++;
         }
     }
 }
@@ -213,7 +215,7 @@ kv_instant kv_sealed_deadline(const kv_client *client)
 }
 
 /* False: it is too early for another copy. */
-static bool take_off(kv_client *client, kv_message_id id)
+static bool begin_sending(kv_client *client, kv_message_id id)
 {
     struct kv_sealed *sealed = client->sealed;
     struct flight *flight = flight_of(sealed, id);
@@ -224,14 +226,14 @@ static bool take_off(kv_client *client, kv_message_id id)
     } else if (waited_us < 3 * sealed->answer_us &&
                waited_us < (alone ? ALONE_US_MAX : SPREAD_US_MAX) &&
                (sealed->target == NO_SLOT || is_reached(client, sealed->target))) {
-        sealed->timeouts++; /* it is nobody's fault */
+        sealed->timeouts++; /* so that send_packet does not blame the target for it */
         return false;
     }
     flight->last_us = now_us;
     return true;
 }
 
-static void land(struct kv_sealed *sealed, kv_message_id id)
+static void note_answered(struct kv_sealed *sealed, kv_message_id id)
 {
     struct flight *flight = flight_of(sealed, id);
     if (flight->first_us != 0 && kv_message_id_equal(flight->id, id)) {
@@ -251,10 +253,12 @@ void kv_sealed_send(kv_client *client, const struct wire_message *message)
         sealed->greets = true;
         return;
     }
-    if (!take_off(client, request->id)) {
+    if (!begin_sending(client, request->id)) {
         return;
     }
-    sealed->first = sealed->call_count == 0 ? request->id : sealed->first;
+    if (sealed->call_count == 0) {
+        sealed->first = request->id;
+    }
     sealed_code_call(CODER_TO(&sealed->calls),
                      &(struct sealed_call){request->id, request->floor,
                                            request->mode != WIRE_REQUEST_ORDERED, request->body});
@@ -320,8 +324,8 @@ void kv_sealed_on_turn(kv_client *client)
     }
 }
 
-/* A liar can have a packet executed twice, and show only the second answer, or show one answer twice. So "not executed this time" must
- * not clear the booking of a write: NO_ROOM is silence to it, and SESSION_UNKNOWN comes as from a node that was never asked. */
+/* A Byzantine replica can have a packet executed twice and show only the second answer, or show one answer twice. So "not executed this time" must
+ * not convince the core that a write was never executed. NO_ROOM is hidden from it, and SESSION_UNKNOWN seems to come from a node that it has not asked. */
 static void on_answer(kv_client *client, const struct sealed_answer *answer, uint64_t index)
 {
     struct kv_sealed *sealed = client->sealed;
@@ -386,26 +390,29 @@ static const char *on_reply(kv_client *client, uint32_t slot, const struct seale
     const uint32_t leader = slot_of_member(client, list, reply->leader % list->count);
     const uint64_t now_us = kv_now_us();
     if (sealed->target == NO_SLOT || sealed->target == slot) {
-        sealed->target = is_reached(client, leader) && sealed->shunned_until_us[leader] < now_us
-                             ? leader
-                         : sealed->shunned_until_us[slot] < now_us ? slot
-                                                                   : NO_SLOT;
+        if (is_reached(client, leader) && sealed->shunned_until_us[leader] < now_us) {
+            sealed->target = leader;
+        } else {
+            sealed->target = sealed->shunned_until_us[slot] < now_us ? slot : NO_SLOT;
+        }
     }
     sealed->doubt = NULL;
     for (struct coder coder = {.rest = reply->answers}; coder_has_more(&coder) && !client->spent;) {
         struct sealed_answer answer;
         sealed_code_answer(&coder, &answer);
-        land(sealed, answer.id);
+        note_answered(sealed, answer.id);
         on_answer(client, &answer, reply->seals.seals[0].mark.index);
     }
     return NULL;
 }
 
-/* Of a member that has not taken a packet. */
+/* A replica has rejected a packet. Returns why, or NULL if another replica may accept it. */
 static const char *on_report(kv_client *client, uint32_t slot, const struct sealed_list *list)
 {
     struct kv_sealed *sealed = client->sealed;
-    sealed->target = sealed->target == slot ? NO_SLOT : sealed->target;
+    if (sealed->target == slot) {
+        sealed->target = NO_SLOT;
+    }
     if (!sealed_list_is_signed(&sealed->belief.trust, list)) {
         return "it belongs to a service with a different signing key; get a current .kvs file "
                "from its operator";
@@ -424,10 +431,12 @@ void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
 {
     struct sealed_message message;
     const bool read = sealed_decode(frame, &message);
-    const char *doubt =
-        read && message.kind == SEALED_REPLY    ? on_reply(client, slot, &message.reply)
-        : read && message.kind == SEALED_REPORT ? on_report(client, slot, &message.report.list)
-                                                : "it is not a replica of a BFT service";
+    const char *doubt = "it is not a replica of a BFT service";
+    if (read && message.kind == SEALED_REPLY) {
+        doubt = on_reply(client, slot, &message.reply);
+    } else if (read && message.kind == SEALED_REPORT) {
+        doubt = on_report(client, slot, &message.report.list);
+    }
     client->frames_in++;
     if (doubt != NULL) {
         client->frames_dropped++;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_sealed: stands between the client core and a service whose members may lie [C1, C3 of docs/protocol/sealed.md].
+/* kv_sealed: stands between the client core and a service whose replicas may be Byzantine [C1, C3 of docs/protocol/sealed.md].
  *
  * The core sees one honest node with one partition. What it sends in a turn is signed as one packet, and only answers that f+1 members
  * have sealed come back to it. So nothing that one member says settles anything.

@@ -66,12 +66,18 @@ bool bft_image_open(kv_slice bytes, const struct sealed_state *wanted, struct bf
     kv_slice head = {0};
     coder_require(&coder, get_number(&coder, 8) == IMAGE_MAGIC);
     (void)get_number(&coder, 2); /* the group */
-    const uint64_t blobs = get_number(&coder, 2), tables = get_number(&coder, 2);
+    const uint64_t blobs = get_number(&coder, 2);
+    const uint64_t tables = get_number(&coder, 2);
     (void)get_number(&coder, 2);
     for (uint64_t i = 0; i < blobs; i++) {
-        const kv_slice name = get_name(&coder), blob = coder_take(&coder, get_number(&coder, 8));
-        head = is(name, "engine") ? blob : head;
-        of_mark.rest = is(name, "mark") ? blob : of_mark.rest;
+        const kv_slice name = get_name(&coder);
+        const kv_slice blob = coder_take(&coder, get_number(&coder, 8));
+        if (is(name, "engine")) {
+            head = blob;
+        }
+        if (is(name, "mark")) {
+            of_mark.rest = blob;
+        }
     }
     const kv_slice whole_mark = of_mark.rest; /* the certificate is at its end */
     bft_code_mark(&of_mark, &mark);
@@ -82,8 +88,12 @@ bool bft_image_open(kv_slice bytes, const struct sealed_state *wanted, struct bf
     for (uint32_t i = 0; i < tables; i++) {
         (void)get_name(&coder);
         const kv_slice rows = get_table(&coder, i, wanted != NULL ? &mark.sum : NULL);
-        ret->rows = i == TABLE_ROWS ? rows : ret->rows;
-        ret->bonds = i == TABLE_BONDS ? rows : ret->bonds;
+        if (i == TABLE_ROWS) {
+            ret->rows = rows;
+        }
+        if (i == TABLE_BONDS) {
+            ret->bonds = rows;
+        }
     }
     (void)get_number(&coder, 8); /* a checksum, which proves nothing */
     bft_mark_close(&mark);

@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                                {.id.sequence = UINT64_MAX, .floor = UINT64_MAX - 1},
                                                {.id.sequence = 2},
                                                {.reads = true}};
-    const struct member_application application = sealed_store_new();
+    const struct member_application application = sealed_store_new(NULL);
     struct sealed_store *store = application.state;
     struct sealed_answer opened, answer;
     struct kv_buffer body = {0};

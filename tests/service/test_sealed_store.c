@@ -44,7 +44,7 @@ static kv_timestamp call(struct member_application store, seal_digest client, en
 
 static void a_session_is_its_owners_and_runs_each_command_once(void **unused)
 {
-    const struct member_application store = sealed_store_new();
+    const struct member_application store = sealed_store_new(NULL);
     (void)unused;
     store.ops->begin(store.state, 1, UINT64_MAX, 1);
     const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
@@ -70,7 +70,7 @@ static bool registers(const seal_secret *admitted, const seal_secret *named,
     static struct member member;
     struct kv_buffer body = {0}, calls = {0}, bytes = {0}, entry = {0};
     member = (struct member){
-        .application = sealed_store_new(),
+        .application = sealed_store_new(NULL),
         .trust.crypto = seal_sodium(),
         .executed_list = {.era = 1, .count = 3, .client_count = 1, .clients = {admitted->key}}};
     member.core = sealed_new(&(struct sealed_settings){member.trust, 1, 1}, &member.executed_list,
@@ -84,7 +84,8 @@ static bool registers(const seal_secret *admitted, const seal_secret *named,
                      1 + sizeof(uint64_t));
     coder_slice(CODER_TO(&entry), &(kv_slice){bytes.data, bytes.size}, UINT32_MAX);
     for (size_t size = 0; size <= entry.size; size++) { /* also cut off anywhere */
-        member_execute(&member, &(struct sealed_entry){.block.body = {entry.data, size}});
+        member_execute(&member, &(struct sealed_entry){.block = {.index = member.executed + 1,
+                                                                 .body = {entry.data, size}}});
     }
     const bool registered = ((struct sealed_store *)member.application.state)->mark.owners.size > 0;
     sealed_store_destroy(member.application);
@@ -112,8 +113,8 @@ static enum status offer(struct member_application giver, struct member_applicat
     uint64_t bytes;
     *ret = giver.ops->freeze(giver.state);
     assert_int_equal(giver.ops->write(giver.state, certificate), STATUS_OK);
-    assert_int_equal(giver.ops->thaw(giver.state, true), STATUS_OK);
-    giver.ops->sweep(giver.state);
+    assert_int_equal(giver.ops->thaw(giver.checkpoints, true), STATUS_OK);
+    giver.ops->sweep(giver.checkpoints);
     assert_int_equal(giver.ops->dump(giver.state, "image", &bytes), STATUS_OK);
     assert_true(bytes <= ret->bytes);
     struct kv_buffer image = {0};
@@ -134,7 +135,7 @@ static enum status offer(struct member_application giver, struct member_applicat
 static void an_image_counts_only_with_the_certified_rows(void **unused)
 {
     char directory[] = "/tmp/kv-sealed-XXXXXX";
-    const struct member_application giver = sealed_store_new(), taker = sealed_store_new();
+    const struct member_application giver = sealed_store_new(NULL), taker = sealed_store_new(NULL);
     struct store *rows = ((struct sealed_store *)giver.state)->tables[0].rows;
     struct sealed_state first = {0}, second = {0};
     (void)unused;
@@ -212,7 +213,7 @@ static bool has_key(struct member_application store)
 
 static void a_key_expires_never_early_and_what_was_refused_stays_so(void **unused)
 {
-    const struct member_application store = sealed_store_new();
+    const struct member_application store = sealed_store_new(NULL);
     (void)unused;
     store.ops->begin(store.state, 1, 1, 1);
     const kv_timestamp before = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
@@ -239,7 +240,7 @@ static void a_key_expires_never_early_and_what_was_refused_stays_so(void **unuse
 
 static void a_replayed_renewal_does_not_extend_a_lease(void **unused)
 {
-    const struct member_application store = sealed_store_new();
+    const struct member_application store = sealed_store_new(NULL);
     (void)unused;
     store.ops->begin(store.state, 1, 1, 1);
     configure(store);
@@ -269,7 +270,7 @@ static void a_replayed_renewal_does_not_extend_a_lease(void **unused)
 
 static void a_missing_procedure_file_decides_no_answer(void **unused)
 {
-    const struct member_application store = sealed_store_new();
+    const struct member_application store = sealed_store_new(NULL);
     struct sealed_shared *shared = store.ops->shared(store.state);
     enum status status = STATUS_OK;
     (void)unused;
@@ -298,7 +299,7 @@ static void a_missing_procedure_file_decides_no_answer(void **unused)
 static void snapshots_and_ranges_are_refused(void **unused)
 {
     enum { VIEW, PAGE, VIEWED, STAMPED, VERSIONS, RANGE, TRIMMED, FORMS };
-    const struct member_application store = sealed_store_new();
+    const struct member_application store = sealed_store_new(NULL);
     (void)unused;
     store.ops->begin(store.state, 1, 1, 1);
     configure(store);
@@ -341,7 +342,7 @@ static bool waits_for(struct sealed_packet packet)
 {
     static struct member member;
     struct kv_buffer bytes = {0};
-    member = (struct member){.application = sealed_store_new(),
+    member = (struct member){.application = sealed_store_new(NULL),
                              .trust.crypto = seal_sodium(),
                              .list = {.era = 1,
                                       .count = 3,

@@ -40,8 +40,10 @@ struct file_path service_path(const struct service *service, const char *format,
 bool service_write(struct service *service, const char *name, kv_slice bytes)
 {
     struct file_error error;
-    return file_replace(NULL, service_path(service, "%s", name).text, bytes, &error) == STATUS_OK ||
-           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (file_replace(NULL, service_path(service, "%s", name).text, bytes, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 uint64_t service_written_s(const struct service *service, const char *name)
@@ -95,15 +97,17 @@ bool service_open(struct service *service)
                             "%s is not deployed, according to %s; run 'kvctl service deploy'",
                             service->name, service->home.text);
     }
-    const bool same =
-        kv_slice_equal(kv_buffer_slice(&kept), service_promise(service, wanted)) ||
-        service_fail(service, KVCTL_EXIT_CONDITION,
-                     "%s was deployed with '%.*s', which cannot be changed; restore those "
-                     "settings, or use another service name",
-                     service->name, (int)kept.size, kept.data);
+    bool good = true;
+    if (!kv_slice_equal(kv_buffer_slice(&kept), service_promise(service, wanted))) {
+        good = service_fail(service, KVCTL_EXIT_CONDITION,
+                            "%s was deployed with '%.*s', which cannot be changed; restore those "
+                            "settings, or use another service name",
+                            service->name, (int)kept.size, kept.data);
+    } else if (why != NULL) {
+        good = service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", path.text, why);
+    }
     kv_buffer_close(&kept);
-    return same &&
-           (why == NULL || service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", path.text, why));
+    return good;
 }
 
 bool service_write_secret(struct service *service, const char *path, const seal_secret *secret)
@@ -112,8 +116,10 @@ bool service_write_secret(struct service *service, const char *path, const seal_
     struct file_error error;
     snprintf(text, sizeof text, "secret: %s\npublic: %s\n", seal_text_of(secret->seed).text,
              seal_text_of(secret->key.bytes).text);
-    return file_replace(NULL, path, kv_slice_of_text(text), &error) == STATUS_OK ||
-           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (file_replace(NULL, path, kv_slice_of_text(text), &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms)
@@ -124,9 +130,11 @@ uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms)
 bool service_wait(struct service *service, uint64_t until_us, const char *name, const char *what)
 {
     kvctl_pause(PAUSE_MS);
-    return (!kvctl_interrupted() && kv_now_us() < until_us) ||
-           service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s %s; run the same command to continue",
-                        name, what);
+    if (kvctl_interrupted() || kv_now_us() >= until_us) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                            "%s %s; run the same command to continue", name, what);
+    }
+    return true;
 }
 
 struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id)
@@ -141,7 +149,9 @@ uint32_t service_serving(const struct service *service)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        count += service->view.seats[i].serves && !service->view.seats[i].lies;
+        if (service->view.seats[i].serves && !service->view.seats[i].lies) {
+            count++;
+        }
     }
     return count;
 }
@@ -162,9 +172,12 @@ bool service_find_card(struct service *service, struct service_card *ret,
         snprintf(ret_path->text, sizeof ret_path->text, "%s", endpoints.list);
     }
     kv_endpoints_close(&endpoints);
-    return sealed || service_fail(service, KVCTL_EXIT_USAGE,
-                                  "only services of kind process or machine sign their answers; "
-                                  "give --cluster NAME.kvs");
+    if (!sealed) {
+        return service_fail(service, KVCTL_EXIT_USAGE,
+                            "only services of kind process or machine sign their answers; "
+                            "give --cluster NAME.kvs");
+    }
+    return true;
 }
 
 bool service_connect(struct service *service, kv_client **ret)
@@ -173,7 +186,10 @@ bool service_connect(struct service *service, kv_client **ret)
     const struct file_path admin = service_path(service, "keys/user-admin.pem");
     const kv_client_options options = {.struct_size = sizeof options, .identity = admin.text};
     const kv_status status = kv_client_open(card.text, &options, ret);
-    return status == KV_OK || service_fail(service, KVCTL_EXIT_FAILURE,
-                                           "%s: %s; 'kvctl service deploy' writes it again",
-                                           card.text, kv_status_text(status));
+    if (status != KV_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE,
+                            "%s: %s; 'kvctl service deploy' writes it again", card.text,
+                            kv_status_text(status));
+    }
+    return true;
 }

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service: what `kvctl service` knows of a service: the plan in its file, and what it sees (docs/services.md, D1 to D6).
+/* service: what `kvctl service` knows of a service: the plan in its file, and what it observes
+ * (docs/services.md, D1 to D6).
  *
- * Beside the file, NAME.service has keys and hints. Who the members are is always asked of the service, so a command may die anywhere.
- * Errors.     A function that returns false has left exit code and sentence in the service; nothing is printed before the command ends.
+ * The directory NAME.service beside the file holds keys and hints. The membership is always read
+ * from the service itself, so a command may be killed at any point.
+ *
+ * Errors.     A function that returns false has left an exit code and a message in the service.
+ *             Nothing is printed before the command ends.
  * Ownership.  Inputs are borrowed. One thread. */
 #ifndef KV_SERVICE_SERVICE_H
 #define KV_SERVICE_SERVICE_H
@@ -20,7 +24,7 @@
 /* Of a command line or a path in the file, with the final NUL. */
 #define SERVICE_TEXT_BYTES 1024
 
-/* How long a new member has to learn, unless --timeout says otherwise; and what is said then. */
+/* How long a new replica has to catch up, unless --timeout says otherwise; and the error after that. */
 #define SERVICE_LEARN_MS 3600000
 #define SERVICE_NOT_LEARNT                                                                         \
     "has not caught up; check that both of its ports are reachable from here and from the "        \
@@ -31,13 +35,13 @@
     "service "                                                                                     \
     "skip', or renew it if the other replicas serve"
 
-/* [D6] Node ids are given once; a third of them is not spent on age. */
+/* [D6] Node ids are never reused, so scheduled renewals leave a third of them for failures. */
 #define SERVICE_RENEWED_ID_MAX (KV_NODES_MAX * 2 / 3)
 
 /* How long replicas have to come up, unless --timeout says otherwise. */
 #define SERVICE_START_MS 60000
 
-/* In NAME.service: the operator is a client before anybody else is. */
+/* The operator's own client file in NAME.service, which exists before the public one. */
 #define SERVICE_OWN_CARD "own.kvs"
 
 enum service_kind { SERVICE_CRASH, SERVICE_PROCESS, SERVICE_MACHINE };
@@ -45,15 +49,15 @@ extern const char *const service_kind_names[];
 
 struct service_place {
     char name[SEALED_NAME_BYTES];
-    char addresses[2][SEALED_ADDRESS_BYTES]; /* two ports: a new member learns beside the old one */
+    char addresses[2][SEALED_ADDRESS_BYTES]; /* two, so that a successor can run beside it */
     char monitors[2][SEALED_ADDRESS_BYTES];  /* for the member at each of those; may be "" */
     char zone[SEALED_ADDRESS_BYTES];
     char run[SERVICE_TEXT_BYTES], directory[SERVICE_TEXT_BYTES]; /* may be "" */
 };
 
-/* A member, as it was seen last. */
+/* A replica, as it was last observed. */
 struct service_seat {
-    const struct service_place *place; /* NULL: the file has it no more */
+    const struct service_place *place; /* NULL: no longer in the file */
     char name[SEALED_NAME_BYTES], address[SEALED_ADDRESS_BYTES];
     uint32_t id; /* names its directory; a later member has a higher one */
     uint64_t born_s, term, lag;
@@ -99,9 +103,9 @@ struct service {
 
     seal_secret secret;
     int lock;
-    struct seal_text programs; /* their digest, behind service_install */
-    struct sealed_list list;   /* where members may lie: that of the view */
-    uint64_t list_ends_s;      /* at the member where it ends first */
+    struct seal_text programs; /* their digest, set by service_install */
+    struct sealed_list list;   /* of the view, for the Byzantine kinds */
+    uint64_t list_ends_s;      /* the earliest expiry that a replica has */
     struct service_view view;
 };
 
@@ -111,9 +115,9 @@ struct service_way {
     bool (*found)(struct service *service);
     /* Fill the view; false: it is not confirmed. */
     bool (*look)(struct service *service);
-    /* Let a new member learn, and have it take a seat. May be repeated from any point. */
+    /* Let a new replica catch up, and have it take a seat. Safe to repeat after any interruption. */
     bool (*change)(struct service *service, uint32_t seat, struct service_seat *next);
-    /* What is due beside members, on a confirmed view in which all serve or not. */
+    /* Do the upkeep that is not a change of replicas. The view is confirmed, but not all replicas need serve. */
     bool (*keep)(struct service *service);
     /* Whether any replica answers; quick if none does. */
     bool (*runs)(struct service *service);
@@ -127,6 +131,7 @@ const char *service_crowded_zone(const struct service *service);
 const struct service_place *service_place_named(const struct service *service, const char *name);
 
 /* service.c */
+/* Record the error, and return false. */
 bool service_fail(struct service *service, enum kvctl_exit code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Files in NAME.service: the path; write one; when it was written, 0 if there is none. */
@@ -141,11 +146,11 @@ void service_unlock(struct service *service);
 bool service_open(struct service *service);
 bool service_write_secret(struct service *service, const char *path, const seal_secret *secret);
 kv_slice service_promise(const struct service *service, char ret[SERVICE_TEXT_BYTES]);
-/* The end of --timeout from now on; a pause, or failure with "`name` `what`" when that end has come. */
+/* When --timeout expires, counted from now. service_wait pauses briefly, and fails with the message "`name` `what`" after that deadline. */
 uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms);
 bool service_wait(struct service *service, uint64_t until_us, const char *name, const char *what);
 struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id);
-/* Members that serve and are not known to lie. */
+/* How many replicas serve and are not known to be Byzantine. */
 uint32_t service_serving(const struct service *service);
 bool service_connect(struct service *service, kv_client **ret);
 
@@ -203,7 +208,7 @@ bool service_deploy(struct service *service);
 bool service_await(struct service *service, uint32_t id, uint64_t until_us);
 /* [rule 21] Retire former members, where that can be done. */
 void service_tidy(struct service *service);
-/* The first one that fits and can be reached; NULL is a failure. */
+/* The first spare place that is suitable and reachable. NULL is a failure. */
 const struct service_place *service_find_spare(struct service *service,
                                                const struct service_seat *seat);
 /* [D3] A new member at this place takes a seat of the view, which is confirmed. */

@@ -81,11 +81,12 @@ const char *service_backup_open(const char *path, struct service_backup *ret)
         return "it is not a backup of a BFT service";
     }
     const kv_slice all = {ret->mapped.data, ret->mapped.size - sizeof signature};
-    return seal_sodium()->verify(&ret->key, seal_sodium()->hash(SEAL_OF_BACKUP, all, (kv_slice){0}),
-                                 &signature) &&
-                   bft_image_open(image, NULL, &ret->image)
-               ? NULL
-               : "it is damaged or incomplete: its signature does not match";
+    const seal_digest digest = seal_sodium()->hash(SEAL_OF_BACKUP, all, (kv_slice){0});
+    if (!seal_sodium()->verify(&ret->key, digest, &signature) ||
+        !bft_image_open(image, NULL, &ret->image)) {
+        return "it is damaged or incomplete: its signature does not match";
+    }
+    return NULL;
 }
 
 /* ---- Fetching ---- */
@@ -229,8 +230,10 @@ static bool write_signed(struct service *service, struct service_backup *backup,
     file_writer_put(*writer, backup->mapped.data, backup->mapped.size);
     file_writer_put(*writer, &signature, sizeof signature);
     kv_buffer_close(&head);
-    return file_writer_commit(writer, &error) == STATUS_OK ||
-           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (file_writer_commit(writer, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 /* [rule 23] The same settings once more make the replicas certify a checkpoint. */
@@ -266,13 +269,17 @@ bool service_backup_write(struct service *service, const char *path)
     if (strcmp(path, "-") == 0 && isatty(STDOUT_FILENO) == 1) {
         return service_fail(service, KVCTL_EXIT_USAGE, "stdout is a terminal; redirect it");
     }
-    bool good = (file_writer_new(path, FILE_WRITER_SECRET, &writer, &fetch.error) == STATUS_OK ||
-                 service_fail(service, KVCTL_EXIT_FAILURE, "%s", fetch.error.text)) &&
-                order_checkpoint(service, &fetch.after);
+    if (file_writer_new(path, FILE_WRITER_SECRET, &writer, &fetch.error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", fetch.error.text);
+    }
+    bool good = order_checkpoint(service, &fetch.after);
     service_unlock(service); /* a long transfer must not hold up the repair of a replica */
-    fetch.fd = good ? mkostemp(temporary.text, O_CLOEXEC) : -1;
-    good = good && ((fetch.fd >= 0 && unlink(temporary.text) == 0) ||
-                    service_fail(service, KVCTL_EXIT_FAILURE, "%s: %m", temporary.text));
+    if (good) {
+        fetch.fd = mkostemp(temporary.text, O_CLOEXEC);
+        if (fetch.fd < 0 || unlink(temporary.text) != 0) {
+            good = service_fail(service, KVCTL_EXIT_FAILURE, "%s: %m", temporary.text);
+        }
+    }
     good = good && service_probe_as_operator(service, &fetch.probe) &&
            fetch_any(service, &fetch, &backup) && write_signed(service, &backup, &writer);
     if (good) {
@@ -303,13 +310,16 @@ static bool open_by_card(struct service *service)
     service->secure = card.identity[0] != '\0';
     const struct file_path key = service_path(service, "service.key");
     const char *why = service_secret_read(key.text, &service->secret);
-    why = why == NULL && !SEAL_SAME(service->secret.key, card.key)
-              ? "it is the key of another service"
-              : why;
-    return why == NULL || service_fail(service, KVCTL_EXIT_AUTH,
-                                       "%s: %s; only its operator can back up a BFT service, with "
-                                       "%s.service beside the client file",
-                                       key.text, why, card.name);
+    if (why == NULL && !SEAL_SAME(service->secret.key, card.key)) {
+        why = "it is the key of another service";
+    }
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_AUTH,
+                            "%s: %s; only its operator can back up a BFT service, with "
+                            "%s.service beside the client file",
+                            key.text, why, card.name);
+    }
+    return true;
 }
 
 bool service_is_named(const struct kvctl_options *options)

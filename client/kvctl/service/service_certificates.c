@@ -31,8 +31,11 @@ static struct file_path copy_of(const struct service *service, uint32_t node)
 static bool issue(struct service *service, const char *path, const struct keys_who *who)
 {
     struct keys_error error;
-    return keys_make(path, authority_of(service).text, who, &error) == STATUS_OK ||
-           service_fail(service, KVCTL_EXIT_FAILURE, "cannot issue a certificate: %s", error.text);
+    if (keys_make(path, authority_of(service).text, who, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "cannot issue a certificate: %s",
+                            error.text);
+    }
+    return true;
 }
 
 static struct keys_who who_of(uint32_t node, const struct sealed_member *member)
@@ -61,9 +64,10 @@ bool service_make_authority(struct service *service)
     (void)mkdir(service_path(service, KEYS_DIRECTORY).text, S_IRWXU); /* a failure shows below */
     const enum status status =
         keys_make_authority(authority_of(service).text, service->name, &error);
-    return status == STATUS_OK || status == STATUS_EXISTS
-               ? issue_admin(service)
-               : service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (status != STATUS_OK && status != STATUS_EXISTS) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return issue_admin(service);
 }
 
 bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node,
@@ -127,8 +131,10 @@ static bool reissue(struct service *service, const struct service_place *place, 
         return service_fail(service, service->code, "%s; its certificate was not reissued",
                             service->error);
     }
-    return file_rename(NULL, next.text, copy_of(service, node).text, &error) == STATUS_OK ||
-           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (file_rename(NULL, next.text, copy_of(service, node).text, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 static uint32_t node_of(const struct service *service, uint32_t i)
@@ -155,10 +161,14 @@ static bool refresh_seat(struct service *service, uint32_t i)
                             seat.name);
     }
     snprintf(enter, sizeof enter, "running_member %u", seat.id);
-    return reissue(service, seat.place, node_of(service, i), &who, enter,
-                   restarts ? "stop\nstart" : "start") &&
-           (!restarts || !seat.serves ||
-            service_await(service, seat.id, service_deadline(service, SERVICE_START_MS)));
+    if (!reissue(service, seat.place, node_of(service, i), &who, enter,
+                 restarts ? "stop\nstart" : "start")) {
+        return false;
+    }
+    if (restarts && seat.serves) {
+        return service_await(service, seat.id, service_deadline(service, SERVICE_START_MS));
+    }
+    return true;
 }
 
 /* A service of kind crash that does not answer cannot name its nodes, so each one that was ever
@@ -183,7 +193,8 @@ bool service_refresh_replicas(struct service *service)
     const bool blind = service->kind == SERVICE_CRASH && !service->view.confirmed;
     bool good = true;
     for (uint32_t i = 0; service->secure && i < (blind ? KV_NODES_MAX : service->view.count); i++) {
-        good = (blind ? refresh_node(service, i + 1) : refresh_seat(service, i)) && good;
+        const bool refreshed = blind ? refresh_node(service, i + 1) : refresh_seat(service, i);
+        good = good && refreshed;
     }
     return good;
 }
@@ -203,10 +214,12 @@ static bool check(struct service *service, const char *path, const char *whose)
         kvctl_warn(service->options, "the certificate of %s expires within %d days; %s", whose,
                    (int)days, remedy);
     }
-    return days > KEYS_WARN_DAYS ||
-           service_fail(service, KVCTL_EXIT_UNHEALTHY,
-                        "the certificate of %s has at most %d days left; %s", whose, KEYS_WARN_DAYS,
-                        remedy);
+    if (days <= KEYS_WARN_DAYS) {
+        return service_fail(service, KVCTL_EXIT_UNHEALTHY,
+                            "the certificate of %s has at most %d days left; %s", whose,
+                            KEYS_WARN_DAYS, remedy);
+    }
+    return true;
 }
 
 bool service_check_certificates(struct service *service)
@@ -214,9 +227,10 @@ bool service_check_certificates(struct service *service)
     bool good = !service->secure ||
                 check(service, service_path(service, KEYS_ADMIN_FILE).text, "the admin");
     for (uint32_t i = 0; service->secure && i < service->view.count; i++) {
-        good = check(service, copy_of(service, node_of(service, i)).text,
-                     service->view.seats[i].name) &&
-               good;
+        if (!check(service, copy_of(service, node_of(service, i)).text,
+                   service->view.seats[i].name)) {
+            good = false;
+        }
     }
     return good;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_change: from what is to the plan: founding, and one member for another [D1 to D4; rules 17, 21].
+/* service_change: brings a service to its plan: the bootstrap, and the replacement of a replica [D1 to D4; rules 17, 21].
  *
- * While the file `founding` is there no client has been given the service, so a deployment that broke off begins anew. */
+ * While the file `founding` exists, no client knows the service, so an interrupted deployment starts over. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -20,7 +20,9 @@ bool service_await(struct service *service, uint32_t id, uint64_t until_us)
             if (seat->serves || (id != 0 && id != seat->id)) {
                 continue;
             }
-            late = late == NULL || !seat->answers ? seat : late;
+            if (late == NULL || !seat->answers) {
+                late = seat;
+            }
             if (seat->standing.hold == SEALED_HOLD_CRASHED) {
                 return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s %s", seat->name,
                                     SERVICE_STALLED);
@@ -95,7 +97,10 @@ static bool write_card(struct service *service, const char *path)
     }
     const enum status status = file_publish(path, kv_buffer_slice(&text), &error);
     kv_buffer_close(&text);
-    return status == STATUS_OK || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (status != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 /* For the nodes of kind crash; and for `kvctl keygen`, whatever the kind. */
@@ -118,11 +123,13 @@ static bool write_cluster(struct service *service)
         kvctl_cluster_file_write(config, /* write_groups */ true,
                                  service_path(service, KVCTL_FILE_NAME).text, error, sizeof error);
     kv_free(config);
-    return good ? service_make_authority(service)
-                : service_fail(service, KVCTL_EXIT_FAILURE, "%s", error);
+    if (!good) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error);
+    }
+    return service_make_authority(service);
 }
 
-/* [D1] A put and a get as a client, before there is any other. */
+/* [D1] Write, read and delete a key, before any other client exists. */
 static bool try_it(struct service *service)
 {
     const kv_bytes key = kv_bytes_of("kvctl service", strlen("kvctl service"));
@@ -137,9 +144,10 @@ static bool try_it(struct service *service)
         kv_result *result = NULL;
         const kv_status status = kvctl_execute(&client, &op, &result);
         kv_result_free(result);
-        good = status == KV_OK ||
-               service_fail(service, KVCTL_EXIT_UNAVAILABLE, "the test command failed: %s",
-                            client != NULL ? kv_client_error(client) : kv_status_text(status));
+        if (status != KV_OK) {
+            good = service_fail(service, KVCTL_EXIT_UNAVAILABLE, "the test command failed: %s",
+                                client != NULL ? kv_client_error(client) : kv_status_text(status));
+        }
     }
     kv_client_close(&client);
     return good;
@@ -154,10 +162,12 @@ static bool load(struct service *service, const struct service_backup *backup)
     }
     const char *why =
         service_backup_load(backup, &client, kvctl_timeout_ms(service->options, SERVICE_START_MS));
-    const bool good = why == NULL || service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                                                  "loading the backup has failed: %s", why);
+    if (why != NULL) {
+        (void)service_fail(service, KVCTL_EXIT_UNAVAILABLE, "loading the backup has failed: %s",
+                           why);
+    }
     kv_client_close(&client);
-    return good;
+    return why == NULL;
 }
 
 static bool prepare_home(struct service *service)
@@ -171,23 +181,29 @@ static bool prepare_home(struct service *service)
         return false;
     }
     const char *why = service_secret_read(key.text, &service->secret);
-    return why == NULL || service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", key.text, why);
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_AUTH, "%s: %s", key.text, why);
+    }
+    return true;
 }
 
 /* A service that is to hold a backup must never be published without it. */
 static bool check_restore(struct service *service, const struct service_backup *backup)
 {
     if (backup == NULL) {
-        return service_written_s(service, "restoring") == 0 ||
-               service_fail(
-                   service, KVCTL_EXIT_CONDITION,
-                   "'deploy --from' was interrupted; run it again, or remove %s to start empty",
-                   service_path(service, "restoring").text);
+        if (service_written_s(service, "restoring") != 0) {
+            return service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "'deploy --from' was interrupted; run it again, or remove %s to start empty",
+                service_path(service, "restoring").text);
+        }
+        return true;
     }
-    return SEAL_SAME(backup->key, service->secret.key)
-               ? service_fail(service, KVCTL_EXIT_CONDITION,
-                              "a restored service needs new keys; move %s away", service->home.text)
-               : service_write(service, "restoring", kv_slice_of_text("\n"));
+    if (SEAL_SAME(backup->key, service->secret.key)) {
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "a restored service needs new keys; move %s away", service->home.text);
+    }
+    return service_write(service, "restoring", kv_slice_of_text("\n"));
 }
 
 /* `backup` may be NULL. */
@@ -208,8 +224,9 @@ static bool found(struct service *service, const struct service_backup *backup)
                 write_cluster(service) &&
                 write_card(service, service_path(service, SERVICE_OWN_CARD).text);
     for (uint32_t i = 0; good && i < service->place_count; i++) {
-        good = service_do(service, &service->places[i], "may_found; each retire") ||
-               i >= service->count;
+        const bool is_spare = i >= service->count; /* which may be unreachable */
+        const bool cleared = service_do(service, &service->places[i], "may_found; each retire");
+        good = cleared || is_spare;
     }
     for (uint32_t i = 0; good && i < service->count; i++) {
         good = service_install(service, &service->places[i]);
@@ -231,7 +248,7 @@ static bool found(struct service *service, const struct service_backup *backup)
     return true;
 }
 
-/* What the file says of a running replica, and only a new one would follow. */
+/* Fail if the file has changed in a way that only a new replica would follow. */
 static bool check_places(struct service *service)
 {
     for (uint32_t i = 0; i < service->view.count; i++) {
@@ -353,8 +370,8 @@ static bool deploy(struct service *service, const struct service_backup *backup)
         return service_fail(service, KVCTL_EXIT_CONDITION,
                             "another command has deployed %s meanwhile", service->name);
     }
-    return (is_founded(service) ? resume(service) : found(service, backup)) &&
-           write_card(service, service->card.text);
+    const bool serves = is_founded(service) ? resume(service) : found(service, backup);
+    return serves && write_card(service, service->card.text);
 }
 
 bool service_deploy(struct service *service)
@@ -368,22 +385,23 @@ bool service_deploy(struct service *service)
     return good;
 }
 
-/* [D2] Whether its zone has room, or would be no fuller than that of the seat is now. */
+/* [D2] Whether the place's zone has room for the replica, or is the zone that the replica is in now. */
 static bool fits_zone(const struct service *service, const struct service_seat *seat,
                       const struct service_place *place)
 {
     uint32_t others = 0;
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_seat *other = &service->view.seats[i];
-        others +=
-            other != seat && other->place != NULL && strcmp(other->place->zone, place->zone) == 0;
+        if (other != seat && other->place != NULL && strcmp(other->place->zone, place->zone) == 0) {
+            others++;
+        }
     }
     return others == 0 || others < service->faults ||
            (seat->place != NULL && strcmp(seat->place->zone, place->zone) == 0) ||
            kvctl_given(service->options, KVCTL_OPTION_ANYWAY);
 }
 
-/* [D3] A place whose member has lied is taken again only when a person says so. */
+/* [D3] A place whose replica was Byzantine is used again only when the operator says so. */
 const struct service_place *service_find_spare(struct service *service,
                                                const struct service_seat *seat)
 {
@@ -450,14 +468,17 @@ static bool await_others(struct service *service, uint32_t seat)
 bool service_change(struct service *service, uint32_t seat, const struct service_place *place)
 {
     const struct service_seat *old = &service->view.seats[seat];
-    if (!await_others(service, seat) || !may_change(service, old) ||
-        (old->lies && place != old->place &&
-         !service_write(service, basename(service_path(service, "lied-%s", old->name).text),
-                        kv_slice_of_text("\n")))) {
+    if (!await_others(service, seat) || !may_change(service, old)) {
         return false;
     }
-    struct service_seat next = service_seat_at(
-        place, strcmp(old->address, place->addresses[0]) == 0, service->view.era + 1);
+    if (old->lies && place != old->place) {
+        const struct file_path mark = service_path(service, "lied-%s", old->name);
+        if (!service_write(service, basename(mark.text), kv_slice_of_text("\n"))) {
+            return false;
+        }
+    }
+    const uint32_t free_port = strcmp(old->address, place->addresses[0]) == 0 ? 1 : 0;
+    struct service_seat next = service_seat_at(place, free_port, service->view.era + 1);
     service_tidy(service);
     if (!service_install(service, place) ||
         !write_card(service, service_path(service, SERVICE_OWN_CARD).text) ||

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_commands: from a command line to its act, and the acts that are short. */
+/* service_commands: dispatches the subcommands of `kvctl service`, and implements the short ones. */
 #include "client/kvctl/service/service_commands.h"
 
 #include <unistd.h>
 
 #include "client/kvctl/service/service_backup.h"
 
-/* Looks until the others serve: one may be a moment behind the last change, or choosing a leader. */
+/* How often the service is polled until all replicas serve. One may lag briefly after the last change, or be choosing a leader. */
 #define LOOKS_MAX     10
 #define LOOK_PAUSE_MS 200
 
@@ -65,7 +65,7 @@ static bool renew_all(struct service *service)
     return good;
 }
 
-/* Also of a service that was never whole, or whose file promises something else by now. */
+/* Run a script at all places. This also works if the deployment never finished, or if the file has changed since. */
 static bool everywhere(struct service *service, const char *what)
 {
     const struct file_path key = service_path(service, "service.key");
@@ -78,24 +78,33 @@ static bool everywhere(struct service *service, const char *what)
         return false;
     }
     for (uint32_t i = 0; i < service->place_count; i++) {
-        good = service_do(service, &service->places[i], "%s", what) && good;
+        if (!service_do(service, &service->places[i], "%s", what)) {
+            good = false;
+        }
     }
-    return good || service_fail(
-                       service, service->code,
-                       "%s; run the command again when it is reachable, or remove it from the file",
-                       service->error);
+    if (!good) {
+        return service_fail(
+            service, service->code,
+            "%s; run the command again when it is reachable, or remove it from the file",
+            service->error);
+    }
+    return true;
 }
 
 /* A script finds nothing to stop if the file's 'dir' or 'run' has changed, or its place is gone. */
 static bool stop(struct service *service)
 {
-    return service_lock(service) && everywhere(service, "each stop") &&
-           (service_written_s(service, "founding") != 0 || !service->way->runs(service) ||
-            service_fail(
-                service, KVCTL_EXIT_CONDITION,
-                "a replica of %s still answers; the file must have its place, with the 'run' and "
-                "'dir' that it was deployed with",
-                service->name));
+    if (!service_lock(service) || !everywhere(service, "each stop")) {
+        return false;
+    }
+    if (service_written_s(service, "founding") == 0 && service->way->runs(service)) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "a replica of %s still answers; the file must have its place, with the 'run' and "
+            "'dir' that it was deployed with",
+            service->name);
+    }
+    return true;
 }
 
 static bool destroy(struct service *service)
@@ -110,12 +119,14 @@ static bool destroy(struct service *service)
     }
     (void)unlink(service->card.text);
     file_remove_tree(service->home.text);
-    const char *left = access(service->home.text, F_OK) == 0   ? service->home.text
-                       : access(service->card.text, F_OK) == 0 ? service->card.text
-                                                               : NULL;
-    return left == NULL ? done(service, "destroyed")
-                        : service_fail(service, KVCTL_EXIT_FAILURE,
-                                       "the replicas are gone, but %s cannot be removed", left);
+    const char *const removed[] = {service->home.text, service->card.text};
+    for (size_t i = 0; i < sizeof removed / sizeof removed[0]; i++) {
+        if (access(removed[i], F_OK) == 0) {
+            return service_fail(service, KVCTL_EXIT_FAILURE,
+                                "the replicas are gone, but %s cannot be removed", removed[i]);
+        }
+    }
+    return done(service, "destroyed");
 }
 
 static bool keygen(struct service *service, const char *path)
@@ -138,6 +149,19 @@ static bool open_locked(struct service *service)
     return service_lock(service) && service_open(service);
 }
 
+static bool renew_or_replace(struct service *service, struct kvctl_arguments arguments, bool moves)
+{
+    if (!open_locked(service) || !service_refresh_admin(service)) {
+        return false;
+    }
+    const bool changed =
+        arguments.count == 1 ? renew_all(service) : change(service, arguments.words[1], moves);
+    if (!changed || (service->kind != SERVICE_CRASH && !service->way->keep(service))) {
+        return false;
+    }
+    return done(service, "serving");
+}
+
 static bool act(struct service *service, enum kvctl_service_act what,
                 struct kvctl_arguments arguments)
 {
@@ -155,13 +179,8 @@ static bool act(struct service *service, enum kvctl_service_act what,
         return service_read(service, path) && service_status(service);
     case KVCTL_SERVICE_REPLACE:
     case KVCTL_SERVICE_RENEW:
-        return service_read(service, path) && open_locked(service) &&
-               service_refresh_admin(service) &&
-               (arguments.count == 1
-                    ? renew_all(service)
-                    : change(service, arguments.words[1], what == KVCTL_SERVICE_REPLACE)) &&
-               (service->kind == SERVICE_CRASH || service->way->keep(service)) &&
-               done(service, "serving");
+        return service_read(service, path) &&
+               renew_or_replace(service, arguments, what == KVCTL_SERVICE_REPLACE);
     case KVCTL_SERVICE_TEND:
         return service_read(service, path) && service_tend(service);
     case KVCTL_SERVICE_STOP:

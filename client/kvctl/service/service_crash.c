@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_crash: a service whose members only stop is a cluster with all groups on all of its nodes. A member is changed by the
- * directory: one node more, then one less [D6; docs/protocol/elastic.md]. */
+/* service_crash: a service of kind crash is a cluster with all groups on all of its nodes. A replica is replaced through the
+ * cluster map: one node is added, and then one is removed [D6; docs/protocol/elastic.md]. */
 #include "client/lib/kv_directory.h"
 #include "client/kvctl/service/service.h"
 #include "client/survey/recovery.h"
@@ -20,7 +20,7 @@ static const char *address_of(const struct cluster *cluster, uint32_t id)
     return cluster->directory.wanted.nodes[id].endpoint + strlen("tcp://");
 }
 
-/* Each node has a copy, and they are asked in turns. */
+/* Merge the copies of the cluster map from all nodes, which the client asks in turn. */
 static bool read_directory(struct service *service, struct cluster *cluster)
 {
     for (uint32_t i = 0; i <= service->count; i++) {
@@ -37,32 +37,33 @@ static bool read_directory(struct service *service, struct cluster *cluster)
     return true;
 }
 
-static bool close_cluster(struct cluster *cluster, bool result)
+static void close_cluster(struct cluster *cluster)
 {
     kv_client_close(&cluster->client);
     kv_free(cluster);
-    return result;
 }
 
 static struct cluster *open_cluster(struct service *service)
 {
     struct cluster *cluster = kv_alloc_zero(1, sizeof *cluster);
-    return (service_connect(service, &cluster->client) && read_directory(service, cluster)) ||
-                   close_cluster(cluster, false)
-               ? cluster
-               : NULL;
+    if (!service_connect(service, &cluster->client) || !read_directory(service, cluster)) {
+        close_cluster(cluster);
+        return NULL;
+    }
+    return cluster;
 }
 
 static bool want(struct service *service, struct cluster *cluster)
 {
     cluster->directory.wanted.version++;
     const kv_status status = kv_directory_set(cluster->client, &cluster->directory);
-    return status == KV_OK ||
-           service_fail(service,
-                        status == KV_MISMATCH ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_UNAVAILABLE,
-                        "%s; run the command again",
-                        status == KV_MISMATCH ? "another change came first"
-                                              : kv_client_error(cluster->client));
+    if (status != KV_OK) {
+        return service_fail(
+            service, status == KV_MISMATCH ? KVCTL_EXIT_CONDITION : KVCTL_EXIT_UNAVAILABLE,
+            "%s; run the command again",
+            status == KV_MISMATCH ? "another change came first" : kv_client_error(cluster->client));
+    }
+    return true;
 }
 
 static struct service_seat seat_of(const struct service *service, const char *address, uint32_t id)
@@ -90,10 +91,17 @@ static void judge(struct service_seat *seat, const kv_cluster_status *status,
             const uint64_t lag =
                 commits[member.group] > member.applied ? commits[member.group] - member.applied : 0;
             seat->answers = true;
-            seat->term = member.group == 0 ? member.term : seat->term;
-            seat->lag = lag > seat->lag ? lag : seat->lag;
-            voting += member.leader != 0 &&
-                      (strcmp(member.role, "leader") == 0 || strcmp(member.role, "follower") == 0);
+            if (member.group == 0) {
+                seat->term = member.term;
+            }
+            if (lag > seat->lag) {
+                seat->lag = lag;
+            }
+            const bool votes =
+                strcmp(member.role, "leader") == 0 || strcmp(member.role, "follower") == 0;
+            if (votes && member.leader != 0) {
+                voting++;
+            }
         }
     }
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
@@ -113,13 +121,16 @@ static void fill_view(struct service *service, const struct cluster *cluster,
     uint64_t commits[KV_GROUPS_MAX] = {0};
     for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
         const kv_member_status member = kv_cluster_status_member(status, i);
-        commits[member.group] =
-            member.commit > commits[member.group] ? member.commit : commits[member.group];
+        if (member.commit > commits[member.group]) {
+            commits[member.group] = member.commit;
+        }
     }
     *view = (struct service_view){0};
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         const enum wire_node_state state = wanted->nodes[id].state;
-        view->era = state != WIRE_NODE_NONE ? id : view->era;
+        if (state != WIRE_NODE_NONE) {
+            view->era = id;
+        }
         view->changing = view->changing || state == WIRE_NODE_LEAVING;
         if (state == WIRE_NODE_IN || state == WIRE_NODE_LEAVING) {
             view->kept[view->kept_count++] = id;
@@ -148,15 +159,17 @@ static bool look(struct service *service)
         fill_view(service, cluster, status);
     }
     kv_cluster_status_free(status);
-    return close_cluster(
-        cluster, service->view.confirmed ||
-                     service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                                  "a majority of the replicas of %s is not serving; 'kvctl service "
-                                  "deploy' starts stopped replicas",
-                                  service->name));
+    close_cluster(cluster);
+    if (!service->view.confirmed) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                            "a majority of the replicas of %s is not serving; 'kvctl service "
+                            "deploy' starts stopped replicas",
+                            service->name);
+    }
+    return true;
 }
 
-/* Without `joins` it is a founder. */
+/* Start a node. Without `joins` it bootstraps the cluster. */
 static bool start(struct service *service, const struct service_seat *seat, const char *joins)
 {
     const char *programs = service->programs.text;
@@ -194,7 +207,7 @@ static bool found(struct service *service)
     return good;
 }
 
-/* Whether a change that broke off has added it, and no group wants it. */
+/* Whether an interrupted change has added this node, and no group wants it. */
 static bool is_idle(const struct service *service, const struct cluster *cluster, uint16_t id)
 {
     const struct wire_wanted *wanted = &cluster->directory.wanted;
@@ -249,7 +262,9 @@ static bool change(struct service *service, uint32_t seat, struct service_seat *
     struct wire_wanted *wanted = &cluster->directory.wanted;
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_seat *other = &service->view.seats[i];
-        joins = other->serves && other->place != NULL ? other->address : joins;
+        if (other->serves && other->place != NULL) {
+            joins = other->address;
+        }
     }
     bool good = add_node(service, cluster, next) && start(service, next, joins);
     while (good && !is_up(cluster, next->id)) {
@@ -260,7 +275,9 @@ static bool change(struct service *service, uint32_t seat, struct service_seat *
     for (uint32_t g = 0; g < wanted->group_count; g++) {
         for (uint32_t i = 0; i < wanted->voters[g].count; i++) {
             kv_node_id *node = &wanted->voters[g].members[i].node;
-            node->value = kv_node_equal(*node, old) ? (uint16_t)next->id : node->value;
+            if (kv_node_equal(*node, old)) {
+                node->value = (uint16_t)next->id;
+            }
         }
     }
     wanted->nodes[old.value].state = WIRE_NODE_LEAVING;
@@ -269,7 +286,8 @@ static bool change(struct service *service, uint32_t seat, struct service_seat *
         (void)read_directory(service, cluster); /* nodes may be away for a while */
         good = service_wait(service, until_us, next->name, SERVICE_NOT_LEARNT);
     }
-    return close_cluster(cluster, good);
+    close_cluster(cluster);
+    return good;
 }
 
 /* An idle node would hold up the feature level. */
@@ -280,13 +298,18 @@ static bool keep(struct service *service)
         return true;
     }
     struct cluster *cluster = open_cluster(service);
-    for (uint16_t id = 1; cluster != NULL && id <= KV_NODES_MAX; id++) {
+    if (cluster == NULL) {
+        return false;
+    }
+    for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         if (is_idle(service, cluster, id)) {
             cluster->directory.wanted.nodes[id].state = WIRE_NODE_LEAVING;
             any = true;
         }
     }
-    return cluster != NULL && close_cluster(cluster, !any || want(service, cluster));
+    const bool good = !any || want(service, cluster);
+    close_cluster(cluster);
+    return good;
 }
 
 static bool runs(struct service *service)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_file: the YAML file of a service, read and checked. What gets into scripts unquoted has only harmless letters. */
+/* service_file: the YAML file of a service, read and checked. Values that get into scripts unquoted may contain only harmless characters. */
 #include <ctype.h>
 #include <stdlib.h>
 
@@ -24,7 +24,7 @@ struct reader {
     service_fail((reader)->service, KVCTL_EXIT_USAGE, "%s:%zu: " format, (reader)->path,           \
                  (node)->start_mark.line + 1, __VA_ARGS__)
 
-/* The values of a mapping by the places of their keys; the first `needed` must be there. */
+/* Set ret[i] to the value of keys[i] in a mapping. The first `needed` keys are required. */
 static bool read_map(struct reader *reader, const yaml_node_t *map, const char *const *keys,
                      uint32_t needed, const yaml_node_t **ret)
 {
@@ -46,7 +46,7 @@ static bool read_map(struct reader *reader, const yaml_node_t *map, const char *
     return true;
 }
 
-/* These leave *ret as it is without a node. */
+/* If `node` is NULL, the read_ functions below succeed and leave *ret unchanged. */
 
 static bool read_text(struct reader *reader, const yaml_node_t *node, char *ret, size_t size)
 {
@@ -55,18 +55,26 @@ static bool read_text(struct reader *reader, const yaml_node_t *node, char *ret,
     }
     snprintf(ret, size, "%s", config_yaml_text(node));
     kv_text_tame(ret);
-    return (ret[0] != '\0' && strcmp(ret, config_yaml_text(node)) == 0) ||
-           WRONG(reader, node, "one line of 1 to %zu bytes is expected", size - 1);
+    if (ret[0] == '\0' || strcmp(ret, config_yaml_text(node)) != 0) {
+        return WRONG(reader, node, "one line of 1 to %zu bytes is expected", size - 1);
+    }
+    return true;
 }
 
 static bool read_name(struct reader *reader, const yaml_node_t *node, char ret[SEALED_NAME_BYTES])
 {
-    return node == NULL ||
-           (read_text(reader, node, ret, SEALED_NAME_BYTES) &&
-            ((isalnum((unsigned char)ret[0]) && ret[strspn(ret, LETTERS)] == '\0') ||
-             WRONG(reader, node,
-                   "'%s' is not a valid name; use letters and digits, with - and _ between them",
-                   ret)));
+    if (node == NULL) {
+        return true;
+    }
+    if (!read_text(reader, node, ret, SEALED_NAME_BYTES)) {
+        return false;
+    }
+    if (!isalnum((unsigned char)ret[0]) || ret[strspn(ret, LETTERS)] != '\0') {
+        return WRONG(reader, node,
+                     "'%s' is not a valid name; use letters and digits, with - and _ between them",
+                     ret);
+    }
+    return true;
 }
 
 static bool read_word(struct reader *reader, const yaml_node_t *node, const char *const *words,
@@ -76,8 +84,10 @@ static bool read_word(struct reader *reader, const yaml_node_t *node, const char
         return true;
     }
     *ret = config_yaml_word(node, words);
-    return words[*ret] != NULL ||
-           WRONG(reader, node, "write %s, not '%s'", all, config_yaml_text(node));
+    if (words[*ret] == NULL) {
+        return WRONG(reader, node, "write %s, not '%s'", all, config_yaml_text(node));
+    }
+    return true;
 }
 
 static bool read_number(struct reader *reader, const yaml_node_t *node, uint32_t min, uint32_t max,
@@ -99,10 +109,13 @@ static bool read_time(struct reader *reader, const yaml_node_t *node, uint64_t *
         return true;
     }
     *ret_ms = 0;
-    return strcmp(config_yaml_text(node), "0") == 0 ||
-           kvctl_ttl_parse(config_yaml_text(node), ret_ms) ||
-           WRONG(reader, node, "write a time like 10m or 7d, up to 49d, or 0 for never, not '%s'",
-                 config_yaml_text(node));
+    if (strcmp(config_yaml_text(node), "0") != 0 &&
+        !kvctl_ttl_parse(config_yaml_text(node), ret_ms)) {
+        return WRONG(reader, node,
+                     "write a time like 10m or 7d, up to 49d, or 0 for never, not '%s'",
+                     config_yaml_text(node));
+    }
+    return true;
 }
 
 static bool read_address(struct reader *reader, const yaml_node_t *node,
@@ -158,8 +171,11 @@ static bool read_monitor(struct reader *reader, const yaml_node_t *node,
 {
     char text[SEALED_ADDRESS_BYTES - 1] = "", endpoint[NAMES_ENDPOINT_BYTES];
     struct names_endpoint parsed;
-    if (node == NULL || !read_text(reader, node, text, sizeof text)) {
-        return node == NULL;
+    if (node == NULL) {
+        return true;
+    }
+    if (!read_text(reader, node, text, sizeof text)) {
+        return false;
     }
     if (reader->service->kind == SERVICE_CRASH) {
         return WRONG(reader, node, "kind crash has no '%s'", "monitor");
@@ -213,16 +229,20 @@ static bool read_place(struct reader *reader, const yaml_node_t *node)
         return WRONG(reader, node, "there are two places called %s", place->name);
     }
     reader->service->place_count++;
-    return values[DIRECTORY] == NULL || place->directory[0] == '/' ||
-           WRONG(reader, node, "%s: 'dir' must be an absolute path", place->name);
+    if (values[DIRECTORY] != NULL && place->directory[0] != '/') {
+        return WRONG(reader, node, "%s: 'dir' must be an absolute path", place->name);
+    }
+    return true;
 }
 
 static bool read_client(struct reader *reader, const yaml_node_t *node)
 {
-    return seal_key_parse(kv_slice_of_text(config_yaml_text(node)),
-                          &reader->service->clients[reader->service->client_count++]) ||
-           WRONG(reader, node, "'%s' is not a public key as 'kvctl service keygen' prints it",
-                 config_yaml_text(node));
+    if (!seal_key_parse(kv_slice_of_text(config_yaml_text(node)),
+                        &reader->service->clients[reader->service->client_count++])) {
+        return WRONG(reader, node, "'%s' is not a public key as 'kvctl service keygen' prints it",
+                     config_yaml_text(node));
+    }
+    return true;
 }
 
 static bool read_list(struct reader *reader, const yaml_node_t *node, int max,
@@ -233,8 +253,10 @@ static bool read_list(struct reader *reader, const yaml_node_t *node, int max,
     }
     yaml_document_t *document = &reader->document;
     const yaml_node_t *item = config_yaml_item(document, node, 0);
-    bool good = (item != NULL && config_yaml_item(document, node, max) == NULL) ||
-                WRONG(reader, node, "a list of 1 to %d is expected", max);
+    if (item == NULL || config_yaml_item(document, node, max) != NULL) {
+        return WRONG(reader, node, "a list of 1 to %d is expected", max);
+    }
+    bool good = true;
     for (int i = 0; good && (item = config_yaml_item(document, node, i)) != NULL; i++) {
         good = read(reader, item);
     }
@@ -253,10 +275,12 @@ static bool check_promise(struct reader *reader, const yaml_node_t *faults)
             "process'",
             service->faults);
     }
-    return service->place_count >= service->count ||
-           WRONG(reader, faults, "%u place%s cannot survive %u %s%s: %u are needed",
-                 service->place_count, service->place_count == 1 ? "" : "s", service->faults,
-                 what[service->kind], service->faults == 1 ? "" : "s", service->count);
+    if (service->place_count < service->count) {
+        return WRONG(reader, faults, "%u place%s cannot survive %u %s%s: %u are needed",
+                     service->place_count, service->place_count == 1 ? "" : "s", service->faults,
+                     what[service->kind], service->faults == 1 ? "" : "s", service->count);
+    }
+    return true;
 }
 
 /* The keys of a file: the required ones, those of all kinds, of kind crash, of the Byzantine kinds. */
@@ -345,7 +369,9 @@ static uint32_t founders_in(const struct service *service, uint32_t count, const
 {
     uint32_t found = 0;
     for (uint32_t i = 0; i < count; i++) {
-        found += strcmp(service->places[i].zone, zone) == 0;
+        if (strcmp(service->places[i].zone, zone) == 0) {
+            found++;
+        }
     }
     return found;
 }
@@ -366,10 +392,10 @@ static void choose_founders(struct service *service)
     for (uint32_t i = 0; i < service->count; i++) {
         uint32_t best = i;
         for (uint32_t k = i; k < service->place_count; k++) {
-            best = founders_in(service, i, service->places[k].zone) <
-                           founders_in(service, i, service->places[best].zone)
-                       ? k
-                       : best;
+            if (founders_in(service, i, service->places[k].zone) <
+                founders_in(service, i, service->places[best].zone)) {
+                best = k;
+            }
         }
         const struct service_place chosen = service->places[best];
         memmove(&service->places[i + 1], &service->places[i], (best - i) * sizeof chosen);
@@ -406,21 +432,22 @@ static bool parse(struct reader *reader, struct kv_buffer *text)
                             reader->path, broken);
     }
     kv_buffer_append(text, "\n", 1);
-    bool good = config_yaml_load(kv_buffer_slice(text), &reader->document, &problem, &warning) ||
-                service_fail(reader->service, KVCTL_EXIT_USAGE, "%s:%zu: %s", reader->path,
-                             problem.line, problem.text);
+    const bool loaded =
+        config_yaml_load(kv_buffer_slice(text), &reader->document, &problem, &warning);
     if (warning.line != 0) {
         kvctl_warn(reader->service->options, "%s:%zu: %s", reader->path, warning.line,
                    warning.text);
     }
-    if (good) {
-        const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
-        good = root != NULL
-                   ? read_service(reader, root)
-                   : service_fail(reader->service, KVCTL_EXIT_USAGE,
-                                  "%s is empty; see 'kvctl help service plan'", reader->path);
-        yaml_document_delete(&reader->document);
+    if (!loaded) {
+        return service_fail(reader->service, KVCTL_EXIT_USAGE, "%s:%zu: %s", reader->path,
+                            problem.line, problem.text);
     }
+    const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
+    const bool good =
+        root != NULL ? read_service(reader, root)
+                     : service_fail(reader->service, KVCTL_EXIT_USAGE,
+                                    "%s is empty; see 'kvctl help service plan'", reader->path);
+    yaml_document_delete(&reader->document);
     return good;
 }
 

@@ -13,7 +13,9 @@ static void on_written(void *context, kv_status status, kv_result *result)
 {
     kv_status *first_failure = context;
     (void)result;
-    *first_failure = *first_failure == KV_OK ? status : *first_failure;
+    if (*first_failure == KV_OK) {
+        *first_failure = status;
+    }
 }
 
 static const char *text_of(const kv_client *client, kv_status status)

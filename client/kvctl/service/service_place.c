@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_place: all that connects us to a place is its `run`: a prefix to `sh -s`, which gets a script on stdin [D1]. */
+/* service_place: runs scripts at a place. The only access is its `run` setting: a prefix to `sh -s`, which gets the script on stdin [D1]. */
 #include <dirent.h>
 #include <signal.h>
 #include <sodium.h>
@@ -47,8 +47,11 @@ static void quote(struct kv_buffer *script, const char *before, const char *text
     kv_buffer_append(script, before, strlen(before));
     kv_buffer_append(script, "'", 1);
     for (; *text != '\0'; text++) {
-        kv_buffer_append(script, *text == '\'' ? "'\\''" : text,
-                         *text == '\'' ? strlen("'\\''") : 1);
+        if (*text == '\'') {
+            kv_buffer_append(script, "'\\''", strlen("'\\''"));
+        } else {
+            kv_buffer_append(script, text, 1);
+        }
     }
     kv_buffer_append(script, "'", 1);
 }
@@ -72,10 +75,13 @@ bool service_put_file(struct service *service, struct kv_buffer *script, const c
     if (status != STATUS_OK) {
         kv_buffer_close(script);
     }
-    return status == STATUS_OK || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (status != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
-/* A descriptor with the whole script. In braces, so that nothing runs of one that was cut off on its way. */
+/* A descriptor with the whole script. The script is in braces, so that none of it runs if it arrives truncated. */
 static int input_of(const struct service *service, const struct service_place *place,
                     struct kv_buffer *script)
 {
@@ -98,7 +104,7 @@ static int input_of(const struct service *service, const struct service_place *p
     return fd;
 }
 
-/* Its wait status; -1: it could not be started, or was given up. */
+/* The script's wait status; -1: it could not be started, or was killed after a timeout or an interrupt. */
 static int spawn_and_wait(const struct service_place *place, const int fds[3], uint64_t until_us)
 {
     char command[2 * SERVICE_TEXT_BYTES];
@@ -110,8 +116,8 @@ static int spawn_and_wait(const struct service_place *place, const int fds[3], u
     for (int i = 0; i <= STDERR_FILENO; i++) {
         posix_spawn_file_actions_adddup2(&actions, fds[i], i);
     }
-    posix_spawn_file_actions_addclosefrom_np(
-        &actions, STDERR_FILENO + 1); /* members outlive our caller's pipes */
+    /* Replicas outlive this command, and must not keep its caller's pipes open. */
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
     const bool started = fds[0] >= 0 && fds[1] >= 0 && fds[2] >= 0 &&
                          posix_spawn(&pid, "/bin/sh", &actions, NULL,
                                      (char *[]){"sh", "-c", command, NULL}, environ) == 0;
@@ -159,11 +165,15 @@ bool service_run(struct service *service, const struct service_place *place,
     for (int i = 0; i <= STDERR_FILENO; i++) {
         close(fds[i]);
     }
-    return status == 0 ||
-           service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s: %s", place->name,
-                        status == -1      ? "its 'run' command timed out"
-                        : said[0] != '\0' ? said
-                                          : "its 'run' command failed without a message");
+    if (status == -1) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s: its 'run' command timed out",
+                            place->name);
+    }
+    if (status != 0) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s: %s", place->name,
+                            said[0] != '\0' ? said : "its 'run' command failed without a message");
+    }
+    return true;
 }
 
 bool service_do(struct service *service, const struct service_place *place, const char *format, ...)
@@ -195,7 +205,10 @@ static bool compare_file(struct service *service, struct kv_buffer *script, cons
     quote(script, "has ", path);
     service_say(script, " %s", sum_of(&bytes).text);
     kv_buffer_close(&bytes);
-    return status == STATUS_OK || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (status != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 static int is_module(const struct dirent *entry)
@@ -209,8 +222,11 @@ static bool for_procedures(struct service *service, struct kv_buffer *script, fi
     const int count = service->procedures.text[0] == '\0'
                           ? 0
                           : scandir(service->procedures.text, &entries, is_module, alphasort);
-    bool good = count >= 0 || service_fail(service, KVCTL_EXIT_USAGE, "procedures: %s: %m",
-                                           service->procedures.text);
+    if (count < 0) {
+        return service_fail(service, KVCTL_EXIT_USAGE, "procedures: %s: %m",
+                            service->procedures.text);
+    }
+    bool good = true;
     for (int i = 0; i < count; i++) {
         struct file_path from = {""}, to = {""};
         (void)file_path_join(&from, service->procedures.text, entries[i]->d_name, NULL);
@@ -273,7 +289,7 @@ static bool check_name(struct service *service, const struct service_place *plac
     return true;
 }
 
-/* [D4] Those that are there are compared each time: a member that was taken over may have changed them. */
+/* [D4] Installed programs are compared each time, because a compromised replica may have changed them. */
 bool service_install(struct service *service, const struct service_place *place)
 {
     struct kv_buffer comparisons = {0};

@@ -51,8 +51,10 @@ void service_probe_add(struct service_probe *probe, const char *addresses)
         const size_t size = strcspn(at, ",");
         char endpoint[NAMES_ENDPOINT_BYTES];
         snprintf(endpoint, sizeof endpoint, "tcp://%.*s", (int)size, at);
-        probe->count += slot_of(probe, kv_slice_of(at, size)) == probe->count &&
-                        net_client_connect(probe->net, probe->count, endpoint) == STATUS_OK;
+        const bool is_new = slot_of(probe, kv_slice_of(at, size)) == probe->count;
+        if (is_new && net_client_connect(probe->net, probe->count, endpoint) == STATUS_OK) {
+            probe->count++;
+        }
         at += size;
     }
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_probe: a client that waits, for what the library does not show: lists, reports and sealed answers as they came.
+/* service_probe: a blocking client for what the library does not show: membership lists, reports, and replies with their attestations.
  *
  * Ownership.  A message that was heard borrows from the probe until its next call. One thread. */
 #ifndef KV_SERVICE_SERVICE_PROBE_H
@@ -16,30 +16,30 @@ struct service_probe {
     uint64_t now_s;    /* at which lists must not have ended; 0: they may have */
     const char *doubt; /* of the last answer that was not believed, or NULL */
     struct sealed_message heard;
-    kv_slice frame; /* of that */
-    uint32_t slot;  /* that it came from */
+    kv_slice frame; /* of `heard` */
+    uint32_t slot;  /* from which `heard` came */
 };
 
-/* `identity`: a key file, or NULL. Close it whatever comes of this. */
+/* `identity`: a key file, or NULL. Close the probe even after a failure. */
 bool service_probe_open(struct service *service, struct service_probe *probe, seal_key key,
                         const char *identity);
 void service_probe_close(struct service_probe *probe);
 
-/* Talk to these, too: HOST:PORT,... */
+/* Also connect to these addresses: HOST:PORT,... */
 void service_probe_add(struct service_probe *probe, const char *addresses);
 
 /* Whether an address is known not to be connected. */
 bool service_probe_misses(const struct service_probe *probe, const char *address);
 
-/* To all. */
+/* Send to all addresses. */
 void service_probe_send(struct service_probe *probe, const struct sealed_message *message);
 
-/* To one address; and whether the last message came from there. */
+/* Send to one address; and whether the last message came from there. */
 void service_probe_send_to(struct service_probe *probe, const char *address,
                            const struct sealed_message *message);
 bool service_probe_is_from(const struct service_probe *probe, const char *address);
 
-/* False: nothing until then, by kv_now_us. */
+/* Wait for the next message. False: none came before `until_us` of kv_now_us. */
 bool service_probe_hear(struct service_probe *probe, uint64_t until_us);
 
 /* Read a key; true: the confirmed REPLY is what was heard last. */

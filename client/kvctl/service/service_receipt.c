@@ -47,11 +47,13 @@ bool service_probe_as_client(struct service *service, struct service_probe *prob
     }
     probe->now_s = (uint64_t)time(NULL);
     service_probe_add(probe, card.endpoints);
-    return service_probe_get(probe, &service->secret, kv_buffer_slice(ret_key),
-                             service_deadline(service, KVCTL_TIMEOUT_MS_DEFAULT)) ||
-           service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                        "no verified answer before the timeout: %s",
-                        probe->doubt != NULL ? probe->doubt : "see 'kvctl service status'");
+    if (!service_probe_get(probe, &service->secret, kv_buffer_slice(ret_key),
+                           service_deadline(service, KVCTL_TIMEOUT_MS_DEFAULT))) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                            "no verified answer before the timeout: %s",
+                            probe->doubt != NULL ? probe->doubt : "see 'kvctl service status'");
+    }
+    return true;
 }
 
 bool service_get_receipt(struct service *service, const char *word)
@@ -90,7 +92,7 @@ void service_print_fact(const struct kvctl_options *options, const struct bft_fa
     kv_buffer_close(&text);
 }
 
-/* NULL: it holds, and is printed. */
+/* Print the fact that a valid receipt states, and return NULL; or return why it is invalid. */
 static const char *check(const struct kvctl_options *options, seal_key service, kv_slice bytes)
 {
     struct sealed_belief belief = {.trust = {seal_sodium(), service}};
@@ -105,35 +107,47 @@ static const char *check(const struct kvctl_options *options, seal_key service, 
     return why;
 }
 
-bool service_verify(struct service *service, const char *path)
+/* `text` ends with a NUL. */
+static bool verify_text(struct service *service, const struct service_card *card, const char *path,
+                        const char *text)
 {
-    struct service_card card = {0};
-    struct kv_buffer text = {0}, bytes = {0};
-    struct file_error error;
-    bool good = service_find_card(service, &card, NULL) &&
-                (file_load(NULL, path, RECEIPT_BYTES_MAX, &text, &error) == STATUS_OK ||
-                 service_fail(service, KVCTL_EXIT_USAGE, "%s", error.text));
-    if (good) {
-        (void)kvctl_input_whole(&text);
-        kv_buffer_append(&text, "", 1);
-        good = strncmp((const char *)text.data, THRESHOLD_PREFIX, strlen(THRESHOLD_PREFIX)) != 0 ||
-               service_fail(service, KVCTL_EXIT_USAGE,
+    struct kv_buffer bytes = {0};
+    const char *why = NULL;
+    if (strncmp(text, THRESHOLD_PREFIX, strlen(THRESHOLD_PREFIX)) == 0) {
+        return service_fail(service, KVCTL_EXIT_USAGE,
                             "%s is a threshold receipt, which this command does not check; use "
                             "'openssl pkeyutl -verify', as 'kvctl service receipt --help' shows",
                             path);
     }
-    if (good) {
-        const char *at = strstr((const char *)text.data, PREFIX), *why = NULL;
-        at = at != NULL ? at + strlen(PREFIX) : "";
-        if (kvctl_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(at, strcspn(at, "\" \t\r\n")), &bytes,
-                         &why)) {
-            why = check(service->options, card.key, kv_buffer_slice(&bytes));
-        }
-        good = why == NULL ||
-               service_fail(service, KVCTL_EXIT_CONDITION, "%s is not a valid receipt of %s: %s",
-                            path, card.name, why);
+    const char *prefix = strstr(text, PREFIX);
+    const char *encoded = prefix != NULL ? prefix + strlen(PREFIX) : "";
+    if (kvctl_decode(KVCTL_ENCODING_BASE64, kv_bytes_of(encoded, strcspn(encoded, "\" \t\r\n")),
+                     &bytes, &why)) {
+        why = check(service->options, card->key, kv_buffer_slice(&bytes));
     }
-    kv_buffer_close(&text);
     kv_buffer_close(&bytes);
+    if (why != NULL) {
+        return service_fail(service, KVCTL_EXIT_CONDITION, "%s is not a valid receipt of %s: %s",
+                            path, card->name, why);
+    }
+    return true;
+}
+
+bool service_verify(struct service *service, const char *path)
+{
+    struct service_card card = {0};
+    struct kv_buffer text = {0};
+    struct file_error error;
+    if (!service_find_card(service, &card, NULL)) {
+        return false;
+    }
+    if (file_load(NULL, path, RECEIPT_BYTES_MAX, &text, &error) != STATUS_OK) {
+        kv_buffer_close(&text);
+        return service_fail(service, KVCTL_EXIT_USAGE, "%s", error.text);
+    }
+    (void)kvctl_input_whole(&text);
+    kv_buffer_append(&text, "", 1);
+    const bool good = verify_text(service, &card, path, (const char *)text.data);
+    kv_buffer_close(&text);
     return good;
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_sealed: the operator of members that may lie [rules 17, 21, C3]. He believes a list when an answer is confirmed under it,
- * and that a member lies when f+1 others say so. */
+/* service_sealed: the operator's side of the Byzantine kinds [rules 17, 21, C3]. It trusts a membership list once an answer is confirmed under it,
+ * and takes a replica for Byzantine when f+1 others accuse it. */
 #include <sodium.h>
 #include <time.h>
 
 #include "client/kvctl/service/service_probe.h"
 
-/* For an answer, with a change of the leader in it; for reports; between two looks at links. */
+/* How long an answer may take, including a change of leader; how long reports may take; and the first pause before asking again. */
 #define ANSWER_US  5000000
 #define REPORTS_US 2000000
 #define GLANCE_US  20000
@@ -32,7 +32,7 @@ static bool save_list(struct service *service)
     return saved;
 }
 
-/* [C3] The newest one that was seen from here; none if the file is lost. */
+/* [C3] Load the newest membership list that this machine has seen. There is none if its file is lost. */
 static void load_list(struct service *service, struct sealed_belief *belief)
 {
     struct kv_buffer bytes = {0};
@@ -92,8 +92,9 @@ static void take_report(struct service *service, const struct sealed_report *rep
         seat->serves = service->view.confirmed && seat->lag <= LAG_MAX &&
                        seat->standing.hold <= SEALED_HOLD_RUNNING;
         accused[i] = report->accused;
-        service->list_ends_s =
-            report->list.ends_s < service->list_ends_s ? report->list.ends_s : service->list_ends_s;
+        if (report->list.ends_s < service->list_ends_s) {
+            service->list_ends_s = report->list.ends_s;
+        }
     }
 }
 
@@ -121,8 +122,10 @@ static void find_policy(struct service_view *view, uint32_t faults)
         uint32_t alike = 0;
         for (uint32_t k = 0; k < view->count; k++) {
             const struct sealed_standing *other = &view->seats[k].standing;
-            alike += is_fresh(view, k) && SEAL_SAME(own->policy, other->policy) &&
-                     own->suspended == other->suspended;
+            if (is_fresh(view, k) && SEAL_SAME(own->policy, other->policy) &&
+                own->suspended == other->suspended) {
+                alike++;
+            }
         }
         if (alike > faults) {
             view->agreed = true;
@@ -132,7 +135,7 @@ static void find_policy(struct service_view *view, uint32_t faults)
     }
 }
 
-/* An unsealed report ends no waiting: anybody may have sent it. */
+/* A report without an attestation does not count, because anybody may have sent it. */
 static bool all_have_reported(const struct service *service, const struct service_probe *probe)
 {
     bool all = true;
@@ -203,12 +206,16 @@ static bool look(struct service *service)
     view->index = view->confirmed ? probe.heard.reply.seals.seals[0].mark.index : 0;
     ask_members(service, &probe, view->index);
     service_probe_close(&probe);
-    return (view->confirmed ||
-            service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                         "%s gives no verified answer; 'kvctl service deploy' starts stopped "
-                         "replicas",
-                         service->name)) &&
-           (view->era == known || service->lock < 0 || save_list(service));
+    if (!view->confirmed) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                            "%s gives no verified answer; 'kvctl service deploy' starts stopped "
+                            "replicas",
+                            service->name);
+    }
+    if (view->era != known && service->lock >= 0) {
+        return save_list(service);
+    }
+    return true;
 }
 
 static bool make_counter(struct service *service, const struct service_seat *seat,
@@ -220,12 +227,16 @@ static bool make_counter(struct service *service, const struct service_seat *sea
     memcpy(ret->place, seat->name, sizeof ret->place);
     memcpy(ret->address, seat->address, sizeof ret->address);
     service_say(&script, "member %u\nmake_counter %s", seat->id, service->programs.text);
-    return service_run(service, seat->place, &script, key) &&
-           (seal_key_parse(kv_slice_of_text(key), &ret->key) ||
-            service_fail(service, KVCTL_EXIT_FAILURE,
-                         "%s: its 'run' command must pass stdin to 'sh -s' and return the "
-                         "output, but it printed '%s'",
-                         seat->name, key));
+    if (!service_run(service, seat->place, &script, key)) {
+        return false;
+    }
+    if (!seal_key_parse(kv_slice_of_text(key), &ret->key)) {
+        return service_fail(service, KVCTL_EXIT_FAILURE,
+                            "%s: its 'run' command must pass stdin to 'sh -s' and return the "
+                            "output, but it printed '%s'",
+                            seat->name, key);
+    }
+    return true;
 }
 
 static bool start(struct service *service, const struct service_seat *seat, uint32_t number,
@@ -307,7 +318,7 @@ static bool has_learnt(struct service *service, struct service_probe *probe, sea
     return false;
 }
 
-/* [rule 18] Until its era has come, by this list or by another one. */
+/* [rule 18] Submit the list until the service is in its epoch, even if another list has won. */
 static bool order(struct service *service, struct service_probe *probe, struct sealed_list *list)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_LEARN_MS);
@@ -318,26 +329,31 @@ static bool order(struct service *service, struct service_probe *probe, struct s
     } while ((!service_probe_confirm(service, probe) || now->era < list->era) &&
              service_wait(service, until_us, service->name,
                           "has not reached its next configuration epoch"));
-    bool same = now->era >= list->era;
-    for (uint32_t i = 0; same && i < list->count; i++) {
-        same = (SEAL_SAME(now->members[i].key, list->members[i].key) &&
-                SEAL_SAME(now->clients, list->clients)) ||
-               service_fail(service, KVCTL_EXIT_CONDITION,
-                            "another change came first (epoch %u); see 'kvctl service status'",
-                            now->era);
+    if (now->era < list->era) {
+        return false;
     }
-    return same;
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (!SEAL_SAME(now->members[i].key, list->members[i].key) ||
+            !SEAL_SAME(now->clients, list->clients)) {
+            return service_fail(service, KVCTL_EXIT_CONDITION,
+                                "another change came first (epoch %u); see 'kvctl service status'",
+                                now->era);
+        }
+    }
+    return true;
 }
 
 /* [rule 22] */
 static bool check_version(struct service *service, uint32_t version)
 {
-    return version > 0 || service->view.policy.serial == 0 ||
-           service_fail(
-               service, KVCTL_EXIT_CONDITION,
-               "the new replica is of version 0.2, which cannot read the data of %s any more; "
-               "use a newer kvd",
-               service->name);
+    if (version == 0 && service->view.policy.serial != 0) {
+        return service_fail(
+            service, KVCTL_EXIT_CONDITION,
+            "the new replica is of version 0.2, which cannot read the data of %s any more; "
+            "use a newer kvd",
+            service->name);
+    }
+    return true;
 }
 
 static bool change(struct service *service, uint32_t seat, struct service_seat *next)
@@ -408,17 +424,25 @@ static bool keep_list(struct service *service)
             "'clients:' was not applied, because %s is not serving; start or replace it",
             absent != NULL ? absent->name : "a replica");
     }
-    return is_list_young(service) || service_fail(service, KVCTL_EXIT_UNAVAILABLE,
-                                                  "a replica has not taken the membership list "
-                                                  "with its new expiry; run the command again");
+    if (!is_list_young(service)) {
+        return service_fail(service, KVCTL_EXIT_UNAVAILABLE,
+                            "a replica has not taken the membership list "
+                            "with its new expiry; run the command again");
+    }
+    return true;
 }
 
 /* Each part is tried, whatever has become of those before it. */
 static bool keep(struct service *service)
 {
     bool good = keep_list(service);
-    good = service->view.confirmed && service_configure(service) && good;
-    return service->view.confirmed && service_equip(service) && good;
+    if (!service->view.confirmed || !service_configure(service)) {
+        good = false;
+    }
+    if (!service->view.confirmed || !service_equip(service)) {
+        good = false;
+    }
+    return good;
 }
 
 static bool runs(struct service *service)

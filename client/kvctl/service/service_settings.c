@@ -39,8 +39,9 @@ static bool keep_module(struct service *service, const char *name, seal_digest *
     struct file_path from;
     struct file_error error;
     enum status status = file_path_join(&from, service->procedures.text, name, &error);
-    status =
-        status == STATUS_OK ? file_load(NULL, from.text, MODULE_BYTES_MAX, &bytes, &error) : status;
+    if (status == STATUS_OK) {
+        status = file_load(NULL, from.text, MODULE_BYTES_MAX, &bytes, &error);
+    }
     *ret = seal_sodium()->hash(SEAL_OF_MODULE, (kv_slice){0}, kv_buffer_slice(&bytes));
     const struct file_path to = module_path(service, *ret);
     if (status == STATUS_OK && stat(to.text, &(struct stat){0}) != 0) {
@@ -48,7 +49,10 @@ static bool keep_module(struct service *service, const char *name, seal_digest *
         status = file_replace(NULL, to.text, kv_buffer_slice(&bytes), &error);
     }
     kv_buffer_close(&bytes);
-    return status == STATUS_OK || service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (status != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 static bool read_wanted(struct service *service, struct wanted *ret)
@@ -56,9 +60,11 @@ static bool read_wanted(struct service *service, struct wanted *ret)
     const char *directory = service->procedures.text;
     struct dirent **entries = NULL;
     const int count = directory[0] == '\0' ? 0 : scandir(directory, &entries, is_module, alphasort);
-    bool good =
-        count >= 0 || service_fail(service, KVCTL_EXIT_USAGE, "procedures: %s: %m", directory);
-    if (good && directory[0] != '\0' && (count == 0 || count > SEALED_MODULES_MAX)) {
+    if (count < 0) {
+        return service_fail(service, KVCTL_EXIT_USAGE, "procedures: %s: %m", directory);
+    }
+    bool good = true;
+    if (directory[0] != '\0' && (count == 0 || count > SEALED_MODULES_MAX)) {
         good = service_fail(service, KVCTL_EXIT_USAGE,
                             "procedures: %s must hold 1 to %d files named *.so", directory,
                             SEALED_MODULES_MAX);
@@ -131,10 +137,11 @@ bool service_order_policy(struct service *service, struct sealed_policy policy)
     } while (!ordered &&
              service_wait(service, until_us, service->name, "has not confirmed its new settings"));
     service_probe_close(&probe);
-    return ordered &&
-           (sealed_policy_is_like(&view->policy, &policy) ||
-            service_fail(service, KVCTL_EXIT_CONDITION,
-                         "another change of the settings came first; run the command again"));
+    if (ordered && !sealed_policy_is_like(&view->policy, &policy)) {
+        return service_fail(service, KVCTL_EXIT_CONDITION,
+                            "another change of the settings came first; run the command again");
+    }
+    return ordered;
 }
 
 /* The first replica that may not understand settings, or NULL. */
@@ -221,12 +228,14 @@ bool service_configure(struct service *service)
     }
     const struct service_seat *outdated = find_outdated(view);
     if (view->policy.serial == 0 && outdated != NULL) {
-        return sealed_policy_is_like(&wanted.policy, &plain) ||
-               service_fail(
-                   service, KVCTL_EXIT_CONDITION,
-                   "'procedures', 'mode', 'threads' and 'delay' were not applied, because %s is "
-                   "down or of version 0.2; run 'kvctl service renew'",
-                   outdated->name);
+        if (!sealed_policy_is_like(&wanted.policy, &plain)) {
+            return service_fail(
+                service, KVCTL_EXIT_CONDITION,
+                "'procedures', 'mode', 'threads' and 'delay' were not applied, because %s is "
+                "down or of version 0.2; run 'kvctl service renew'",
+                outdated->name);
+        }
+        return true;
     }
     if (view->policy.serial > 0 && !view->suspended &&
         sealed_policy_is_like(&wanted.policy, &view->policy)) {
@@ -269,13 +278,14 @@ static const char *lack_of(const struct service *service, const struct service_s
     if (seat->place == NULL || seat->lies || !seat->answers) {
         return NULL;
     }
-    return strcmp(seat->standing.monitor, monitor_of(seat)) != 0
-               ? "does not serve HTTP as 'monitor' says; see its kvd.log, or renew it if it is of "
-                 "version 0.2"
-           : seat->standing.hold == SEALED_HOLD_LACKING
-               ? "cannot load a procedure file; see its kvd.log"
-           : lacks_share(service, seat) ? "has not taken its share of the receipt key"
-                                        : NULL;
+    if (strcmp(seat->standing.monitor, monitor_of(seat)) != 0) {
+        return "does not serve HTTP as 'monitor' says; see its kvd.log, or renew it if it is of "
+               "version 0.2";
+    }
+    if (seat->standing.hold == SEALED_HOLD_LACKING) {
+        return "cannot load a procedure file; see its kvd.log";
+    }
+    return lacks_share(service, seat) ? "has not taken its share of the receipt key" : NULL;
 }
 
 static bool equip(struct service *service, uint32_t i)
@@ -286,7 +296,7 @@ static bool equip(struct service *service, uint32_t i)
     struct kv_buffer script = {0};
     service_say(&script, "running_member %u", seat->id);
     put_monitor(&script, seat);
-    /* Those of its own settings, because it may be behind, or the whole service may have stopped. */
+    /* Send the files that the replica's own settings name, because it may lag, or the whole service may have stopped. */
     const bool lacks =
         seat->standing.hold == SEALED_HOLD_LACKING && sealed_policy_is_signed(&trust, policy);
     for (uint32_t k = 0; lacks && k < policy->module_count; k++) {
@@ -307,9 +317,11 @@ bool service_equip(struct service *service)
     uint32_t given = 0;
     for (uint32_t i = 0; i < view->count; i++) {
         if (lack_of(service, &view->seats[i]) != NULL) {
-            const bool sent = equip(service, i);
-            given |= (uint32_t)sent << i;
-            good = sent && good;
+            if (equip(service, i)) {
+                given |= 1U << i;
+            } else {
+                good = false;
+            }
         }
     }
     for (const uint64_t until_us = service_deadline(service, NOTICE_MS); given != 0;) {
@@ -334,11 +346,15 @@ static uint32_t find_stalled(const struct service_view *view, uint64_t *ret_inde
         uint32_t alike = 0;
         for (uint32_t k = 0; k < view->count; k++) {
             const struct sealed_standing *other = &view->seats[k].standing;
-            alike += other->hold == SEALED_HOLD_CRASHED &&
-                     other->executed == view->seats[i].standing.executed;
+            if (other->hold == SEALED_HOLD_CRASHED &&
+                other->executed == view->seats[i].standing.executed) {
+                alike++;
+            }
         }
-        *ret_index = alike > most ? view->seats[i].standing.executed + 1 : *ret_index;
-        most = alike > most ? alike : most;
+        if (alike > most) {
+            *ret_index = view->seats[i].standing.executed + 1;
+            most = alike;
+        }
     }
     return most;
 }

@@ -115,7 +115,13 @@ bool service_plan(struct service *service)
 
 static const char *state_of(const struct service_seat *seat)
 {
-    return seat->lies ? "lies" : seat->serves ? "serves" : seat->answers ? "waits" : "away";
+    if (seat->lies) {
+        return "lies";
+    }
+    if (seat->serves) {
+        return "serves";
+    }
+    return seat->answers ? "waits" : "away";
 }
 
 static void print_json(const struct service *service, uint64_t tended_s)
@@ -167,8 +173,12 @@ bool service_status(struct service *service)
         return false;
     }
     const bool confirmed = service->way->look(service);
-    (service->options->output == KVCTL_OUTPUT_JSON ? print_json : print_table)(
-        service, service_written_s(service, "tended"));
+    const uint64_t tended_s = service_written_s(service, "tended");
+    if (service->options->output == KVCTL_OUTPUT_JSON) {
+        print_json(service, tended_s);
+    } else {
+        print_table(service, tended_s);
+    }
     fflush(stdout);
     char why[sizeof service->error];
     memcpy(why, service->error, sizeof why);

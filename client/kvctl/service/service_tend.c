@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_tend: looks at a service again and again, and mends one thing at a time [D3 to D5]. What it remembers only delays it. */
+/* service_tend: supervises a service, and repairs one thing at a time [D3 to D5]. It keeps only timers and retry counts in memory, so it may be restarted at any time. */
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -8,10 +8,10 @@
 
 #define INTERVAL_MS 5000
 
-/* Places are tidied so often even if nothing has changed: one may have come back, and old directories end. */
+/* Places are tidied so often even if nothing has changed: one may have come back, and old directories expire. */
 #define TIDY_US UINT64_C(3600000000)
 
-/* Rounds without a change behind one that failed: each try visits all places. */
+/* Rounds to wait after a change that failed, because each attempt visits all places. */
 #define REST_ROUNDS 12
 
 struct memory {
@@ -42,7 +42,7 @@ static void start_missing(struct service *service, bool rotates)
     }
 }
 
-/* To a spare; else anew where it is, which mends a lost disk or a program that was taken over. */
+/* Move a replica to a spare. Without one, renew it in place, which repairs a lost disk or a compromised program. */
 static bool replace(struct service *service, uint32_t i, const char *why)
 {
     const struct service_seat *seat = &service->view.seats[i];
@@ -53,7 +53,7 @@ static bool replace(struct service *service, uint32_t i, const char *why)
            service_change(service, i, spare != NULL ? spare : seat->place);
 }
 
-/* [D3] Liars first, then who is away, then the oldest. One that cannot be replaced waits for the others. */
+/* [D3] Byzantine replicas come first, then those that are down, then the oldest. After a failed replacement the others get their turn. */
 static bool mend(struct service *service, struct memory *memory)
 {
     const struct service_view *view = &service->view;
@@ -67,7 +67,9 @@ static bool mend(struct service *service, struct memory *memory)
             failed = i;
             least = rank;
         }
-        oldest = view->seats[i].id < view->seats[oldest].id ? i : oldest;
+        if (view->seats[i].id < view->seats[oldest].id) {
+            oldest = i;
+        }
     }
     if (failed != SEALED_NOBODY) {
         memory->seats[failed].tries++;
@@ -80,12 +82,12 @@ static bool mend(struct service *service, struct memory *memory)
         service_serving(service) < view->count || view->changing || seat->place == NULL) {
         return true;
     }
-    return service->kind == SERVICE_CRASH && view->era >= SERVICE_RENEWED_ID_MAX
-               ? service_fail(
-                     service, KVCTL_EXIT_LIMIT,
-                     "scheduled renewals have stopped: the remaining node ids are kept for "
-                     "failures")
-               : service_change(service, oldest, seat->place);
+    if (service->kind == SERVICE_CRASH && view->era >= SERVICE_RENEWED_ID_MAX) {
+        return service_fail(service, KVCTL_EXIT_LIMIT,
+                            "scheduled renewals have stopped: the remaining node ids are kept for "
+                            "failures");
+    }
+    return service_change(service, oldest, seat->place);
 }
 
 static bool tend_once(struct service *service, struct memory *memory)
@@ -103,11 +105,15 @@ static bool tend_once(struct service *service, struct memory *memory)
         if (!confirmed || view->seats[i].serves || !same) {
             memory->seats[i].id = view->seats[i].id;
             memory->seats[i].served_us = kv_now_us();
-            memory->seats[i].tries = view->seats[i].lies && same ? memory->seats[i].tries : 0;
+            if (!view->seats[i].lies || !same) {
+                memory->seats[i].tries = 0;
+            }
         }
     }
     const bool rotates = kv_now_us() >= memory->rotate_us;
-    memory->rotate_us = rotates ? kv_now_us() + TIDY_US : memory->rotate_us;
+    if (rotates) {
+        memory->rotate_us = kv_now_us() + TIDY_US;
+    }
     start_missing(service, rotates);
     /* An expired service gives no answer, so this comes first. */
     const bool certified = admitted && service_refresh_replicas(service);
@@ -131,18 +137,24 @@ static bool tend_once(struct service *service, struct memory *memory)
     const bool mended = mend(service, memory);
     memory->rest = mended ? 0 : REST_ROUNDS;
     /* A node that has failed to join is kept for the next try: ids are few. */
-    return (mended || service->kind != SERVICE_CRASH) && view->confirmed &&
-           service->way->keep(service) && mended && certified;
+    if ((!mended && service->kind == SERVICE_CRASH) || !view->confirmed) {
+        return false;
+    }
+    const bool kept = service->way->keep(service);
+    return kept && mended && certified;
 }
 
 static void print_word(const char *word)
 {
     putchar('"');
     for (const unsigned char *at = (const unsigned char *)word; *at != '\0'; at++) {
-        printf(*at == '%' || *at == '$'                 ? "%c%c"
-               : *at < ' ' || *at == '"' || *at == '\\' ? "\\x%02x"
-                                                        : "%c",
-               *at, *at);
+        if (*at == '%' || *at == '$') {
+            printf("%c%c", *at, *at);
+        } else if (*at < ' ' || *at == '"' || *at == '\\') {
+            printf("\\x%02x", *at);
+        } else {
+            putchar(*at);
+        }
     }
     putchar('"');
 }

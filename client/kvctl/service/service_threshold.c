@@ -37,7 +37,7 @@ void service_deal(struct service *service, struct kv_buffer *script, uint32_t i)
     kv_buffer_close(&bytes);
 }
 
-/* It outlives the service, as its receipts do. */
+/* The file is beside the client file, because it must outlive the service as its receipts do. */
 static struct file_path receipt_key_path(const struct service *service)
 {
     struct file_path path = service->card;
@@ -193,8 +193,10 @@ static bool write_file(struct service *service, const char *prefix, const char *
     if (snprintf(path.text, sizeof path.text, "%s.%s", prefix, ending) >= FILE_PATH_BYTES) {
         return service_fail(service, KVCTL_EXIT_USAGE, "the name of the receipt is too long");
     }
-    return file_publish(path.text, bytes, &error) == STATUS_OK ||
-           service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    if (file_publish(path.text, bytes, &error) != STATUS_OK) {
+        return service_fail(service, KVCTL_EXIT_FAILURE, "%s", error.text);
+    }
+    return true;
 }
 
 bool service_sign_receipt(struct service *service, const char *word, const char *prefix)
@@ -202,16 +204,17 @@ bool service_sign_receipt(struct service *service, const char *word, const char 
     const uint64_t until_us = service_deadline(service, KVCTL_TIMEOUT_MS_DEFAULT);
     struct signing signing = {.round_us = ROUND_US};
     bool good = service_probe_as_client(service, &signing.probe, word, &signing.key);
-    while (good &&
-           !sign_reply(&signing)) { /* the epoch may have changed, so the key is read again */
+    /* After a failure the key is read again, because the epoch may have changed. */
+    while (good && !sign_reply(&signing)) {
         signing.round_us += ROUND_US;
-        good = (service_wait(service, until_us, "", "") &&
-                service_probe_get(&signing.probe, &service->secret, kv_buffer_slice(&signing.key),
-                                  until_us)) ||
-               service_fail(
-                   service, KVCTL_EXIT_UNAVAILABLE,
-                   "too few replicas have signed with a share of the receipt key; 'kvctl service "
-                   "deploy' deals the shares, once all replicas are of version 0.3");
+        if (!service_wait(service, until_us, "", "") ||
+            !service_probe_get(&signing.probe, &service->secret, kv_buffer_slice(&signing.key),
+                               until_us)) {
+            good = service_fail(
+                service, KVCTL_EXIT_UNAVAILABLE,
+                "too few replicas have signed with a share of the receipt key; 'kvctl service "
+                "deploy' deals the shares, once all replicas are of version 0.3");
+        }
     }
     good = good && write_file(service, prefix, "txt", kv_buffer_slice(&signing.text)) &&
            write_file(service, prefix, "sig", SEAL_BYTES(signing.signature));

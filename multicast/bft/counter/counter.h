@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* counter: has a member's only signing key, and gives each place in the log away once (docs/protocol/sealed.md).
+/* counter: holds a replica's only signing key, and attests each position of the log once (docs/protocol/sealed.md).
  *
- * A liar may say anything, but not two things under one number. This is the pure part: the rules, and the seals that they let out.
+ * A Byzantine replica may say anything, but not two things for one position. This is the pure part: the rules, and the attestations that they allow.
  * counter_file.h keeps the state, counter_socket.h puts it into a process of its own.
  *
  * Ownership.  All types are values. Threads: one at a time for a state. */
@@ -82,11 +82,11 @@ static inline uint64_t seal_first_term(uint32_t era)
 
 enum seal_kind {
     SEAL_NONE,
-    SEAL_PROMISE, /* nothing of a term below `promised` any more; the mark is the counter's last */
+    SEAL_PROMISE, /* to attest nothing below term `promised`; shows the last position */
     SEAL_LEAD,    /* the start of a term, once */
     SEAL_APPEND,  /* the leader's next entry */
     SEAL_ACCEPT,  /* this member has the log up to here */
-    /* Notes: nothing is kept of them. */
+    /* Notes, which do not change the counter's state. */
     SEAL_SUSPECT,
     SEAL_CHOICE,
     SEAL_OPEN,
@@ -131,11 +131,11 @@ static inline bool seal_is_note(enum seal_kind kind)
     return kind >= SEAL_SUSPECT;
 }
 
-/* What the signature of a seal is of. */
+/* The digest that an attestation signs. */
 seal_digest seal_digest_of(const struct seal_crypto *crypto, const seal_key *service,
                            const struct seal *seal);
 
-/* The head behind one more entry. */
+/* The head after one more entry. */
 seal_digest seal_next_head(const struct seal_crypto *crypto, seal_digest head, seal_digest entry);
 
 /* Forms. */

@@ -89,8 +89,10 @@ enum status counter_file_open(struct file_io *io, const char *path, struct count
                               struct file_error *error)
 {
     enum status status = counter_file_read(io, path, ret, error);
-    status = status == STATUS_OK ? file_open(io, path, FILE_WRITE, &ret->handle, error) : status;
-    /* The last seal leaves with every answer, and its write may not have been synced. */
+    if (status == STATUS_OK) {
+        status = file_open(io, path, FILE_WRITE, &ret->handle, error);
+    }
+    /* Every answer shows the last attestation, and a killed process may not have synced it. */
     return status == STATUS_OK ? save(ret, error) : status;
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* counter_file: a counter whose state is on the disk before a seal leaves.
  *
- * The file has the same state twice, each in a sector with a checksum; the newer whole one counts. Two states in turns would not do:
- * damage to the newer one looks like a torn write, and going back to the older one signs a number twice [rule 16].
+ * The file has the same state twice, each in a sector with a checksum; the newer whole one counts. Alternating between two states would be unsafe:
+ * damage to the newer one looks like a torn write, and going back to the older one attests a position twice [rule 16].
  *
  * Ownership.  `path` and `io` (NULL: the operating system) outlive it. Threads: one at a time. */
 #ifndef KV_COUNTER_COUNTER_FILE_H
@@ -23,11 +23,11 @@ struct counter_file {
 KV_MUST_CHECK enum status counter_file_make(struct file_io *io, const char *path, seal_key service,
                                             struct file_error *error);
 
-/* Only look at it. NOT_FOUND, CORRUPT, IO. */
+/* Read the file without opening it for signing. NOT_FOUND, CORRUPT, IO. */
 KV_MUST_CHECK enum status counter_file_read(struct file_io *io, const char *path,
                                             struct counter_file *ret, struct file_error *error);
 
-/* The same, to sign. The caller sees to it that nobody else has it open, and closes it whatever comes of this. */
+/* The same, for signing. The caller ensures that nobody else has the file open, and closes it even after a failure. */
 KV_MUST_CHECK enum status counter_file_open(struct file_io *io, const char *path,
                                             struct counter_file *ret, struct file_error *error);
 void counter_file_close(struct counter_file *file);

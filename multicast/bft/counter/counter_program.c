@@ -34,7 +34,9 @@ static enum status init(const char *path, seal_key service, struct file_error *e
     enum status status = counter_file_read(NULL, path, &file, error);
     if (status == STATUS_NOT_FOUND) {
         status = counter_file_make(NULL, path, service, error);
-        status = status == STATUS_OK ? counter_file_read(NULL, path, &file, error) : status;
+        if (status == STATUS_OK) {
+            status = counter_file_read(NULL, path, &file, error);
+        }
     }
     if (status != STATUS_OK) {
         return status;
@@ -90,10 +92,10 @@ static enum status run(const char *path, const char *socket_path, struct file_er
         return file_fail(error, STATUS_LOCKED, "another kvcounter is using %s", path);
     }
     enum status status = counter_file_open(NULL, path, &file, error);
-    const int door =
+    const int listener =
         status == STATUS_OK ? counter_socket_open(socket_path, /* listens */ true) : -1;
     while (status == STATUS_OK) {
-        const int fd = door < 0 ? -1 : accept4(door, NULL, NULL, SOCK_CLOEXEC);
+        const int fd = listener < 0 ? -1 : accept4(listener, NULL, NULL, SOCK_CLOEXEC);
         status = fd >= 0 ? serve(&file, fd, error)
                          : file_fail(error, STATUS_LOCKED, "cannot listen on %s: %s", socket_path,
                                      strerror(errno));
@@ -130,7 +132,8 @@ int counter_program_main(int argc, char **argv)
     }
     kv_text_tame(error.text);
     fprintf(stderr, "kvcounter: %s\n", error.text);
-    return status == STATUS_LOCKED                            ? EX_UNAVAILABLE
-           : status == STATUS_IO || status == STATUS_NO_SPACE ? EX_IOERR
-                                                              : EX_DATAERR;
+    if (status == STATUS_LOCKED) {
+        return EX_UNAVAILABLE;
+    }
+    return status == STATUS_IO || status == STATUS_NO_SPACE ? EX_IOERR : EX_DATAERR;
 }

@@ -80,10 +80,11 @@ struct frost_answer counter_shares_answer(struct counter_shares *shares,
                                           uint64_t now_us)
 {
     struct frost_share share;
-    const struct frost_answer answer = !load(shares, &share) ? (struct frost_answer){0}
-                                       : round->count == 0
-                                           ? commit(shares, &share, now_us)
-                                           : sign(shares, &share, round, message, now_us);
+    struct frost_answer answer = {0};
+    if (load(shares, &share)) {
+        answer = round->count == 0 ? commit(shares, &share, now_us)
+                                   : sign(shares, &share, round, message, now_us);
+    }
     explicit_bzero(&share, sizeof share);
     return answer;
 }

@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* A counter that takes longer has a disk that hangs: its member ends, and says so. */
+/* A counter that takes longer has a hanging disk. Its replica reports that, and exits. */
 #define PATIENCE_S 60
 
 /* In place of the kind of an attestation. */

@@ -2,7 +2,6 @@
 /* member: opening, turns, and the one place where effects of the core are carried out. */
 #include <errno.h>
 #include <poll.h>
-#include <stdarg.h>
 #include <unistd.h>
 
 #include "multicast/base/clock.h"
@@ -10,11 +9,11 @@
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/member/member_internal.h"
 
-/* Member and counter are started together: the counter has a minute to sync and listen. */
+/* A replica and its counter start together, so the counter gets a minute to sync and listen. */
 #define COUNTER_TRIES_MAX 6000
 #define COUNTER_PAUSE_MS  10
 
-/* Between two looks at the other thread, and at requests that wait. */
+/* How often the second thread and waiting requests are polled. */
 #define LOOK_US 5000
 
 static kv_instant now(void)
@@ -22,26 +21,22 @@ static kv_instant now(void)
     return (kv_instant){kv_monotonic_us()};
 }
 
-void member_say(struct member *member, const char *format, ...)
+void member_note(struct member *member, enum status status)
 {
-    char line[2 * FILE_ERROR_BYTES];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
-    va_end(arguments);
-    member->figures.alarms_total += strncmp(line, "ALARM", strlen("ALARM")) == 0;
-    member->settings->report(line, NULL);
+    if (member->failure == STATUS_OK) {
+        member->failure = status;
+    }
 }
 
 bool member_check(struct member *member, enum status status)
 {
-    member->failure = member->failure == STATUS_OK ? status : member->failure;
+    member_note(member, status);
     return member->failure == STATUS_OK;
 }
 
 struct file_path member_path(const struct member *member, const char *name)
 {
-    struct file_path path = {""}; /* if it is too long, which the log finds first */
+    struct file_path path = {""}; /* stays empty if it is too long, which log_open reports first */
     (void)file_path_join(&path, member->settings->directory, name, NULL);
     return path;
 }
@@ -49,8 +44,9 @@ struct file_path member_path(const struct member *member, const char *name)
 void member_accuse(struct member *member, uint32_t members, const char *what)
 {
     for (uint32_t left = members & ~member->accused; left != 0; left &= left - 1) {
-        member_say(member, "ALARM: the replica at %s has signed %s",
-                   member->list.members[__builtin_ctz(left)].place, what);
+        member_journal_problem(member->application.journal, PROBLEM_REPLICAS_DIFFER,
+                               "the replica at %s has signed %s",
+                               member->list.members[__builtin_ctz(left)].place, what);
     }
     member->accused |= members;
 }
@@ -61,11 +57,12 @@ bool member_sign(struct member *member, struct counter_request request, struct s
     if (member->failure != STATUS_OK) {
         return false;
     }
+    KV_ASSERT(seal_is_note(request.kind) || !log_has_unsynced(member->log)); /* B1 */
     if (!counter_socket_ask(member->counter, request, &view, ret) || ret->kind != request.kind) {
-        return member_check(member,
-                            file_fail(member->error, STATUS_NETWORK,
+        member_note(member, file_fail(member->error, STATUS_NETWORK,
                                       "the trusted counter at %s refuses to sign; see its log",
                                       member->settings->counter));
+        return false;
     }
     ret->member = sealed_status(member->core).self;
     return true;
@@ -116,7 +113,25 @@ bool member_step(struct member *member, struct sealed_event event)
     return true;
 }
 
-/* False: it has left nothing to do. */
+static void check_invariants(const struct member *member)
+{
+    KV_ASSERT(member->retired <= member->saved.at.index);              /* B4 */
+    KV_ASSERT(member->saved.at.index <= member->executed);             /* B4 */
+    KV_ASSERT(member->executed <= sealed_status(member->core).commit); /* B4 */
+    KV_ASSERT(member->frozen <= member->executed);
+    KV_ASSERT(TAILQ_EMPTY(&member->requests) == (member->request_count == 0));
+    KV_ASSERT(TAILQ_EMPTY(&member->parked) == (member->parked_bytes == 0));
+}
+
+/* Returns whether the core has had something attested. */
+static bool flush(struct member *member)
+{
+    const kv_instant since = member_waiting_since(member);
+    return member_step(member,
+                       (struct sealed_event){.kind = SEALED_EVENT_FLUSH, .waiting_since = since});
+}
+
+/* Returns whether the next turn is due at once. */
 static bool turn(struct member *member)
 {
     member->now = now();
@@ -124,18 +139,32 @@ static bool turn(struct member *member)
     if (member->open.hold != SEALED_HOLD_RUNNING) {
         member_disk_turn(member);
     }
-    do { /* answers first: behind the end of their era they cannot be sealed any more */
-        more = member_deliver(member) || more;
-    } while (
-        member_step(member, (struct sealed_event){.kind = SEALED_EVENT_FLUSH,
-                                                  .waiting_since = member_waiting_since(member)}));
+    /* Execution comes first, because answers cannot be attested after their epoch has ended. */
+    do {
+        if (member_deliver(member)) {
+            more = true;
+        }
+    } while (flush(member));
     member_maybe_vote(member);
     member_maybe_propose(member);
     member_pass_requests(member);
     member_expire_answers(member, member->now);
     member_image_turn(member);
     member_watch_turn(member);
+    if (member->failure == STATUS_OK) {
+        check_invariants(member);
+    }
     return more;
+}
+
+static uint64_t wait_us(const struct member *member, kv_instant at)
+{
+    kv_instant until = kv_instant_min(sealed_deadline(member->core), member->vote_at);
+    if (member->job != MEMBER_JOB_NONE || member->request_count > 0 ||
+        member->open.hold != SEALED_HOLD_NONE) {
+        until = kv_instant_min(until, kv_instant_add(at, LOOK_US));
+    }
+    return until.us > at.us ? until.us - at.us : 0;
 }
 
 static void serve(struct member *member)
@@ -144,14 +173,11 @@ static void serve(struct member *member)
     member_follow_era(member);
     for (bool stop = false; !stop && member->failure == STATUS_OK;) {
         const bool more = turn(member);
-        const bool looks = member->job != MEMBER_JOB_NONE || member->request_count > 0 ||
-                           member->open.hold != SEALED_HOLD_NONE;
         const kv_instant at = now();
-        const kv_instant until =
-            kv_instant_min(kv_instant_min(sealed_deadline(member->core), member->vote_at),
-                           looks ? kv_instant_add(at, LOOK_US) : KV_INSTANT_NEVER);
-        stop = link_set_wait(member->links, more || until.us < at.us ? 0 : until.us - at.us);
-        member->rest_us += member->open.hold == SEALED_HOLD_NONE ? now().us - at.us : 0;
+        stop = link_set_wait(member->links, more ? 0 : wait_us(member, at));
+        if (member->open.hold == SEALED_HOLD_NONE) {
+            member->rest_us += now().us - at.us;
+        }
     }
 }
 
@@ -204,7 +230,7 @@ enum status member_run(const struct member_settings *settings,
                        struct member_application application, struct file_error *error)
 {
     struct member *member = kv_alloc_zero(1, sizeof *member);
-    struct counter_view counter;
+    struct counter_view counter = {0};
     member->settings = settings;
     member->application = application;
     member->error = error;
@@ -215,9 +241,14 @@ enum status member_run(const struct member_settings *settings,
     TAILQ_INIT(&member->parked);
     member->vote_at = KV_INSTANT_NEVER;
     member->monitor = "";
-    if (member_check(member, meet_counter(member, &counter)) &&
-        member_check(member, member_listen(member)) &&
-        member_check(member, member_recover(member, &counter))) {
+    member_note(member, meet_counter(member, &counter));
+    if (member->failure == STATUS_OK) {
+        member_note(member, member_listen(member));
+    }
+    if (member->failure == STATUS_OK) {
+        member_note(member, member_recover(member, &counter));
+    }
+    if (member->failure == STATUS_OK) {
         serve(member);
     }
     const enum status status = member->failure;

@@ -1,14 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member: the driver of a member of a sealed service: clock, links, log, counter and checkpoints around multicast/bft/sealed.
+/* member: the driver of a BFT replica: clock, connections, log, counter and checkpoints around the
+ * protocol core.
  *
- * One thread takes turns: receive; execute what is committed and seal its answers; sign what is due, the log first; propose. A second
- * one writes checkpoints and images. In its directory a member finds `list`, which the operator has put there, and keeps the rest.
+ * One thread runs a loop: receive; execute what is committed, and attest its answers; attest what
+ * else is due; propose. A second thread writes checkpoints and snapshots. The operator puts the
+ * file `list` into the replica's directory, and the replica creates the rest.
  *
+ * Invariants. B1 The log is synced when the counter is asked to change its state [rule 4].
+ *             B2 A checkpoint is written only for a certified state, and after the log is synced
+ *                [rules 12, 19].
+ *             B3 Entries are executed one at a time, in the order of their indexes [rule 6].
+ *             B4 compacted index <= checkpoint's index <= executed index <= commit index.
+ *             B5 The second thread has one job at a time, and meanwhile no state is frozen or
+ *                thawed, and no entry is compacted.
+ *             B6 While an entry's procedure calls run, no slot touches the state.
  * Ownership.  Settings and application outlive the run. Slots keep no pointer to their inputs. */
 #ifndef KV_MEMBER_MEMBER_H
 #define KV_MEMBER_MEMBER_H
 
 #include "multicast/file/file.h"
+#include "multicast/bft/member/member_journal.h"
 #include "multicast/bft/sealed/sealed.h"
 #include "multicast/bft/sealed/sealed_packet.h"
 
@@ -47,14 +58,18 @@ struct member_figures {
 #undef X
 };
 
-/* Answers and states are a function of the calls alone, byte by byte. CORRUPT from any slot but `prepare`: the own state is damaged. */
+/* The application defines it: what its checkpoints are made of. */
+struct state;
+
+/* Answers and states depend on the calls alone, byte for byte. CORRUPT from any slot but `prepare`
+ * means that this replica's state is damaged. */
 struct member_application_ops {
-    /* Go on from the checkpoint in `directory`; append the certificate that was written with it, nothing if there is none. */
+    /* Load the checkpoint in `directory`, and append the certificate that was written with it. Without a checkpoint, append nothing. */
     enum status (*open)(void *state, const char *directory, struct kv_buffer *ret_certificate);
-    /* [rule 1] An entry begins. Its leader claims `clock`; the operator has signed that it is `earliest` at least. Microseconds since 1970. */
+    /* [rule 1] An entry begins. Its leader claims that the time is `clock`, and the operator has signed that it is at least `earliest`. Both are microseconds since 1970. */
     void (*begin)(void *state, uint64_t index, uint64_t clock, uint64_t earliest);
-    /* Set outcome, timestamp and body of *ret, valid until the next call. The call is signed by `client`, and may be anything.
-     * NO_ROOM: it has no result yet, and `collect` may have one later. */
+    /* Set the outcome, timestamp and body of *ret, which are valid until the next call. `client` has signed the call, but its content may be anything.
+     * NO_ROOM: the call has no result yet, and `collect` may have one later. */
     enum status (*execute)(void *state, seal_digest client, const struct sealed_call *call,
                            struct sealed_answer *ret);
     /* [rule 31] The entry has no more packets: run its procedure calls by the leader's plan, which
@@ -76,21 +91,21 @@ struct member_application_ops {
     /* [rule 40] Append the text of a receipt; false: the reply proves no value of this key. */
     bool (*vouch)(struct sealed_belief *belief, const struct sealed_vouch *asked,
                   struct kv_buffer *ret);
-    /* Keep the state of now while it goes on changing, until it is written or given up. */
+    /* Keep a view of the current state, until `thaw` says that it was written or abandoned. */
     struct sealed_state (*freeze)(void *state);
-    enum status (*thaw)(void *state, bool written);
-    /* The state becomes the one that was prepared, durably. Nothing is frozen. */
+    enum status (*thaw)(struct state *checkpoints, bool written);
+    /* Replace the state, durably, by the one that `prepare` has made. Nothing is frozen. */
     enum status (*adopt)(void *state);
 
     /* On the other thread, one at a time, beside begin and execute. */
 
     /* Make the frozen state durable. */
     enum status (*write)(void *state, kv_slice certificate);
-    /* Free what the thaw behind a write has left. */
-    void (*sweep)(void *state);
+    /* Free the layers that the last thaw has replaced. */
+    void (*sweep)(struct state *checkpoints);
     /* Write the last checkpoint into a file. */
     enum status (*dump)(void *state, const char *path, uint64_t *ret_bytes);
-    /* Make a checkpoint of such a file, beside the own one. CORRUPT: it has not this certificate and this state. */
+    /* Make a second checkpoint from another replica's dump. CORRUPT: the file does not hold this certificate and this state. */
     enum status (*prepare)(void *state, const char *path, kv_slice certificate,
                            struct sealed_state wanted);
 };
@@ -98,6 +113,8 @@ struct member_application_ops {
 struct member_application {
     const struct member_application_ops *ops;
     void *state;
+    struct state *checkpoints;      /* part of `state` */
+    struct member_journal *journal; /* for the driver and the application */
 };
 
 struct member_settings {
@@ -105,16 +122,20 @@ struct member_settings {
     const char *address;  /* HOST:PORT to listen at */
     const char *counter;  /* the socket of its kvcounter */
     const char *key_path; /* of a node (keys.h): links speak TLS only. NULL: plain */
-    int stop_fd;          /* readable when it is to end */
+    int stop_fd;          /* readable when the replica is to stop */
     void (*report)(const char *line, void *unused); /* for the operator's log */
     /* Called every 200 ms; may be NULL. Returns the address that serves the figures, or "". */
     const char *(*publish)(const struct member_figures *figures, void *context);
     void *context;
 };
 
-/* Serve until told to stop (OK). END: it has set a wrong state aside, or brought its counter up to date; run it again with a new application [rules 13, 15].
- * NETWORK: address or counter cannot be had. FOREIGN: the counter is not the one that the log knows [rule 16]. UNSAFE: the key file.
- * Else statuses of log.h. */
+/* Serve until told to stop, and return OK.
+ * END      The replica has set a wrong state aside, or brought its counter up to date, and has said
+ *          so in the journal. Run it again with a new application [rules 13, 15].
+ * NETWORK  It cannot listen, or cannot use its counter.
+ * FOREIGN  The counter is not the one that the log knows [rule 16].
+ * UNSAFE   The identity file is unusable.
+ * Other statuses are those of log.h. */
 KV_MUST_CHECK enum status member_run(const struct member_settings *settings,
                                      struct member_application application,
                                      struct file_error *error);

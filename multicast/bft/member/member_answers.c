@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member_answers: an entry is executed, its answers are sealed, and given with the seals of f others [rules 1, C1, C2]. */
+/* member_answers: executes an entry, attests its answers, and sends them with the attestations of f other replicas [rules 1, C1, C2]. */
 #include "multicast/bft/member/member_internal.h"
 
-/* Behind so many bytes of answers to a packet, and to an entry, further calls are not executed. Part of the protocol. */
+/* After this many bytes of answers to a packet, or to an entry, further calls are not executed. These limits are part of the protocol. */
 #define PACKET_ANSWER_BYTES (2 * 1024 * 1024)
 #define ENTRY_ANSWER_BYTES  (8 * 1024 * 1024)
 
-/* How long answers wait for seals: by then their clients have sent again. */
+/* How long answers wait for attestations. By then their clients have resent the requests. */
 #define KEEP_US 2000000
 
 static void release(struct member_batch *batch)
@@ -25,7 +25,7 @@ void member_drop_open(struct member *member)
     member->open.hold = SEALED_HOLD_NONE;
 }
 
-/* [rule 26] For its waiters the wait is over, with or without a reply. */
+/* [rule 26] The wait of the batch's clients is over, with or without a reply. */
 static void settle(struct member *member, struct member_batch *batch)
 {
     const struct member_waiter *waiters = (const void *)batch->waiters.data;
@@ -45,8 +45,8 @@ void member_expire_answers(struct member *member, kv_instant now)
     }
 }
 
-/* A seal that is false is forgotten. */
-static bool is_true(const struct member *member, struct member_batch *batch, uint32_t i)
+/* Verifies replica i's attestation once, and forgets it if it is invalid. */
+static bool is_verified(const struct member *member, struct member_batch *batch, uint32_t i)
 {
     if ((batch->checked >> i & 1) != 0 ||
         sealed_is_sealed(&member->trust, &member->list, &batch->seals[i], SEAL_ANSWERS)) {
@@ -95,9 +95,10 @@ static void maybe_reply(struct member *member, struct member_batch *batch)
             continue;
         }
         if (!SEAL_SAME(*mark, batch->mark)) {
-            member_accuse(member, (uint32_t)is_true(member, batch, i) << i,
-                          "answers that differ from this replica's");
-        } else if (quorum.count < needed && is_true(member, batch, i)) {
+            if (is_verified(member, batch, i)) {
+                member_accuse(member, 1U << i, "answers that differ from this replica's");
+            }
+        } else if (quorum.count < needed && is_verified(member, batch, i)) {
             quorum.seals[quorum.count++] = batch->seals[i];
         }
     }
@@ -116,7 +117,7 @@ void member_on_answers(struct member *member, const struct sealed_message *messa
     if (seal->member >= member->list.count ||
         seal->mark.index + SEALED_WINDOW_MAX - member->executed >= MEMBER_BATCHES ||
         (batch->seals[seal->member].mark.index == seal->mark.index &&
-         is_true(member, batch, seal->member))) {
+         is_verified(member, batch, seal->member))) {
         return;
     }
     batch->seals[seal->member] = *seal;
@@ -173,7 +174,7 @@ static struct member_request *find_request(struct member_request *request, kv_sl
     return request;
 }
 
-/* What is not well-formed, not admitted or not signed has no effect; a packet with calls that waits here was checked before. */
+/* A packet that is malformed, unauthorized or unsigned has no effect. The signature of a queued packet was verified when it arrived. */
 static void execute_packet(struct member *member, uint32_t position, kv_slice bytes)
 {
     struct member_open *open = &member->open;
@@ -195,9 +196,11 @@ static void execute_packet(struct member *member, uint32_t position, kv_slice by
     for (struct member_request *next; request != NULL; request = next) {
         const struct member_waiter waiter = {request->route, position, request->forwarded};
         next = find_request(TAILQ_NEXT(request, link), bytes);
-        kv_buffer_append(&open->waiters, &waiter, waiter.route != 0 ? sizeof waiter : 0);
-        if (slot.pending && waiter.route != 0) {
-            member_park(member, request, slot.client);
+        if (waiter.route != 0) {
+            kv_buffer_append(&open->waiters, &waiter, sizeof waiter);
+            if (slot.pending) {
+                member_park(member, request, slot.client);
+            }
         }
         member_drop_request(member, request);
     }
@@ -237,13 +240,14 @@ static void seal_answers(struct member *member, struct member_batch *batch)
     const uint32_t count = (uint32_t)(batch->slots.size / sizeof *slots);
     struct sealed_message message = {.kind = SEALED_ANSWERS};
     seal_digest leaves[SEALED_PACKETS_MAX] = {0};
+    KV_ASSERT(count <= SEALED_PACKETS_MAX);
     for (uint32_t i = 0; i < count; i++) {
         leaves[i] = sealed_leaf(member->trust.crypto, slots[i].client,
                                 kv_slice_of(batch->answers.data + slots[i].at, slots[i].size));
     }
     batch->depth = count <= 1 ? 0 : 32 - (uint32_t)__builtin_clz(count - 1);
-    kv_buffer_append(&batch->tree, leaves,
-                     sizeof *leaves << batch->depth); /* room for the branches */
+    /* The first copy of the leaves only makes room for the branches. */
+    kv_buffer_append(&batch->tree, leaves, sizeof *leaves << batch->depth);
     kv_buffer_append(&batch->tree, leaves, sizeof *leaves << batch->depth);
     seal_digest *tree = (void *)batch->tree.data;
     sealed_tree_grow(member->trust.crypto, tree, batch->depth);
@@ -276,7 +280,8 @@ void member_finish(struct member *member)
     }
     member_wake_parked(member);
     const struct sealed_status status = sealed_status(member->core);
-    struct member_batch *batch = &member->batches[++member->executed % MEMBER_BATCHES];
+    member->executed++;
+    struct member_batch *batch = &member->batches[member->executed % MEMBER_BATCHES];
     release(batch);
     if (!status.serves || status.commit - member->executed >= SEALED_WINDOW_MAX) {
         member_drop_open(member);
@@ -309,6 +314,8 @@ void member_execute(struct member *member, const struct sealed_entry *entry)
     const struct member_application application = member->application;
     struct coder coder;
     uint64_t clock;
+    KV_ASSERT(entry->block.index == member->executed + 1); /* B3 */
+    KV_ASSERT(member->open.hold == SEALED_HOLD_NONE);      /* B3 */
     if (!member_read_entry(member, entry->block.body, &coder, &clock, &member->open.plan)) {
         member->executed++;
         if (entry->ends_era) {

@@ -3,18 +3,18 @@
  *
  *   cut -> freeze -> CHECK -> certificate -> write -> thaw -> sweep ... retire -> prune
  *
- * A state is written only when it is certified. So the one checkpoint that a member has can always be given to others, and is right. */
+ * A state is written only when it is certified. So a replica's one checkpoint is correct, and can always be sent to others. */
 #include "multicast/bft/member/member_internal.h"
 
 #define STATE_DIRECTORY "state"
 
-/* Entries stay so long behind their checkpoint: who lags a little needs no image. */
+/* Entries are kept this long after their checkpoint, so that a replica that lags a little needs no snapshot. */
 #define RETIRE_US 3000000
 
-/* Entries of a turn: a member that catches up goes on listening. */
+/* Entries executed in one turn, so that a replica that catches up keeps receiving. */
 #define TURN_ENTRIES_MAX SEALED_WINDOW_MAX
 
-/* The highest tag of the records that stand in a segment, or just behind it. */
+/* The highest tag among the records in a segment of the log, or at the start of the next one. */
 struct segment {
     uint64_t number, tag;
 };
@@ -38,31 +38,40 @@ void member_append(struct member *member, kv_slice records)
         const enum status status = log_append(
             member->log, &(struct log_record){.kind = LOG_RECORD_ENTRY, .payload = item.bytes});
         if (status != STATUS_OK) {
-            (void)member_check(member, file_fail(member->error, status, "the log in %s: %s",
-                                                 member->settings->directory, status_text(status)));
+            member_note(member, file_fail(member->error, status, "the log in %s: %s",
+                                          member->settings->directory, status_text(status)));
         }
     }
 }
 
-/* [rule 13] Log and counter stay. */
+/* [rule 13] The log and the counter are kept. */
+static void set_state_aside(struct member *member)
+{
+    const struct file_path state = member_path(member, STATE_DIRECTORY);
+    const struct file_path aside = member_path(member, STATE_DIRECTORY ".wrong");
+    file_remove_tree(aside.text);
+    if (member_check(member, file_rename(NULL, state.text, aside.text, member->error))) {
+        member_journal_problem(member->application.journal, PROBLEM_DATA_SUSPECT,
+                               "the state is damaged or differs from the certified state; "
+                               "moved it to %s and rebuilding it",
+                               aside.text);
+        member_note(member, STATUS_END);
+    }
+}
+
 bool member_check_state(struct member *member, enum status status)
 {
     if (status == STATUS_OK || member->failure != STATUS_OK) {
         return member->failure == STATUS_OK;
     }
-    const struct file_path state = member_path(member, STATE_DIRECTORY),
-                           aside = member_path(member, STATE_DIRECTORY ".wrong");
-    if (status != STATUS_CORRUPT) {
-        return member_check(member, file_fail(member->error, status, "the checkpoint in %s: %s",
-                                              state.text, status_text(status)));
+    if (status == STATUS_CORRUPT) {
+        set_state_aside(member);
+    } else {
+        member_note(member,
+                    file_fail(member->error, status, "the checkpoint in %s: %s",
+                              member_path(member, STATE_DIRECTORY).text, status_text(status)));
     }
-    file_remove_tree(aside.text);
-    return member_check(member, file_rename(NULL, state.text, aside.text, member->error)) &&
-           member_check(
-               member, file_fail(member->error, STATUS_END,
-                                 "ALARM: the state is damaged or differs from the certified state; "
-                                 "moved it to %s and rebuilding it",
-                                 aside.text));
+    return false;
 }
 
 static bool open_state(struct member *member)
@@ -75,8 +84,8 @@ static bool open_state(struct member *member)
         sealed_code_certificate(&coder, &member->saved);
     }
     kv_buffer_close(&bytes);
-    return member_check_state(
-        member, status != STATUS_OK || coder_is_done(&coder) ? status : STATUS_VERSION);
+    const bool is_unreadable = status == STATUS_OK && !coder_is_done(&coder);
+    return member_check_state(member, is_unreadable ? STATUS_VERSION : status);
 }
 
 static enum status replay(struct member *member)
@@ -102,12 +111,16 @@ static enum status replay(struct member *member)
         return status;
     }
     const struct counter_request unfinished = sealed_unfinished(member->core);
-    return unfinished.kind == SEAL_NONE ? STATUS_OK
-           : member_sign(member, unfinished, &(struct seal){0})
-               ? file_fail(member->error, STATUS_END,
-                           "the trusted counter lacked the last request in the log, after a crash "
-                           "or a rollback of its file; repeated that request")
-               : member->failure;
+    if (unfinished.kind == SEAL_NONE) {
+        return STATUS_OK;
+    }
+    if (!member_sign(member, unfinished, &(struct seal){0})) {
+        return member->failure;
+    }
+    member_journal_say(member->application.journal,
+                       "the trusted counter lacked the last request in the log, after a crash "
+                       "or a rollback of its file; repeated that request");
+    return STATUS_END;
 }
 
 enum status member_recover(struct member *member, const struct counter_view *counter)
@@ -131,7 +144,7 @@ enum status member_recover(struct member *member, const struct counter_view *cou
     return replay(member);
 }
 
-/* ---- The other thread: what a job reads stays as it is until the job has ended ---- */
+/* ---- The second thread. What a job reads does not change until the job has ended. ---- */
 
 static void work(void *job)
 {
@@ -148,7 +161,7 @@ static void work(void *job)
         member->job_status = ops->write(state, kv_buffer_slice(&certificate));
         break;
     case MEMBER_JOB_SWEEP:
-        ops->sweep(state);
+        ops->sweep(member->application.checkpoints);
         break;
     case MEMBER_JOB_PRUNE:
         log_sweep_run(member->log);
@@ -168,12 +181,17 @@ static void work(void *job)
 
 static void drop(void *job)
 {
-    (void)job; /* it is the member itself */
+    (void)job; /* the job is the replica itself, which destroy() frees */
 }
 
 void member_start_job(struct member *member, enum member_job job)
 {
-    KV_ASSERT(member->job == MEMBER_JOB_NONE);
+    KV_ASSERT(member->job == MEMBER_JOB_NONE); /* B5 */
+    if (job == MEMBER_JOB_WRITE) {             /* B2 */
+        KV_ASSERT(member->saved.at.index == member->frozen);
+        KV_ASSERT(SEAL_SAME(member->saved.state, member->frozen_state));
+        KV_ASSERT(!log_has_unsynced(member->log));
+    }
     member->job = job;
     node_workers_add(member->writer,
                      &(struct node_work){.work = work, .drop = drop, .job = member});
@@ -182,14 +200,20 @@ void member_start_job(struct member *member, enum member_job job)
 
 static bool thaw(struct member *member, bool written)
 {
-    const bool frozen = member->frozen > 0;
+    const struct member_application *application = &member->application;
+    KV_ASSERT(member->job == MEMBER_JOB_NONE); /* B5 */
+    if (member->frozen == 0) {
+        return true;
+    }
     member->frozen = 0;
-    return !frozen || member_check_state(member, member->application.ops->thaw(
-                                                     member->application.state, written));
+    return member_check_state(member, application->ops->thaw(application->checkpoints, written));
 }
 
+/* Compact the entries that a durable checkpoint covers, in memory and in the log. */
 static void retire(struct member *member, const struct sealed_certificate *saved)
 {
+    KV_ASSERT(member->job == MEMBER_JOB_NONE); /* B5 */
+    KV_ASSERT(saved->at.index > member->retired);
     struct segment *all = (void *)member->segments.data;
     const size_t count = member->segments.size / sizeof *all;
     size_t gone = 0;
@@ -207,40 +231,51 @@ static void retire(struct member *member, const struct sealed_certificate *saved
     if (member->given.certificate.at.index < member->retired) {
         member_drop_image(&member->given);
     }
-    if (member->failure == STATUS_OK && first > log_segment_first(member->log) &&
-        member_check(member, log_give_up(member->log, first, member->error)) &&
-        log_sweep_begin(member->log, /* spares */ 1)) {
+    if (member->failure != STATUS_OK || first <= log_segment_first(member->log)) {
+        return;
+    }
+    member_note(member, log_give_up(member->log, first, member->error));
+    if (member->failure == STATUS_OK && log_sweep_begin(member->log, /* spares */ 1)) {
         member_start_job(member, MEMBER_JOB_PRUNE);
     }
 }
 
-/* [rule 19] A checkpoint of a new era must not be on the disk before the link that leads there: others may still need that. */
+/* [rule 19] A checkpoint of a new epoch must not reach the disk before the epoch certificate, which slower replicas may still need. */
 static bool sync_records(struct member *member)
 {
     return member_check(member, log_sync(member->log, member->error));
 }
 
+static void install_snapshot(struct member *member, const char *sender)
+{
+    if (!sync_records(member) || !thaw(member, /* written */ false)) {
+        return;
+    }
+    if (!member_check_state(member, member->application.ops->adopt(member->application.state))) {
+        return;
+    }
+    member->saved = member->taken.certificate;
+    member->executed = member->saved.at.index;
+    member->executed_list = member->saved.list;
+    member->cut = SEALED_CUT_NONE;
+    member_drop_open(member);
+    member_journal_say(member->application.journal,
+                       "installed the snapshot at index %" PRIu64 " from %s", member->executed,
+                       sender);
+    retire(member, &member->saved);
+}
+
 static void on_prepared(struct member *member)
 {
-    const char *place = member->list.members[member->giver].place;
+    const char *sender = member->list.members[member->giver].place;
     if (member->job_status == STATUS_CORRUPT) {
-        member_say(member,
-                   "ALARM: the snapshot from %s differs from the certified state; asking "
-                   "another replica",
-                   place);
+        member_journal_problem(member->application.journal, PROBLEM_REPLICAS_DIFFER,
+                               "the snapshot from %s differs from the certified state; asking "
+                               "another replica",
+                               sender);
     } else if (member_check_state(member, member->job_status) &&
-               sealed_may_adopt(member->core, &member->taken.certificate) && sync_records(member) &&
-               thaw(member, /* written */ false) &&
-               member_check_state(member,
-                                  member->application.ops->adopt(member->application.state))) {
-        member->saved = member->taken.certificate;
-        member->executed = member->saved.at.index;
-        member->executed_list = member->saved.list;
-        member->cut = SEALED_CUT_NONE;
-        member_drop_open(member);
-        member_say(member, "installed the snapshot at index %" PRIu64 " from %s", member->executed,
-                   place);
-        retire(member, &member->saved);
+               sealed_may_adopt(member->core, &member->taken.certificate)) {
+        install_snapshot(member, sender);
     }
     member_drop_image(&member->taken);
 }
@@ -259,12 +294,13 @@ static void on_job_done(struct member *member)
         }
         break;
     case MEMBER_JOB_PRUNE:
-        (void)member_check(member, log_sweep_end(member->log, member->error));
+        member_note(member, log_sweep_end(member->log, member->error));
         break;
     case MEMBER_JOB_DUMP:
         if (member->job_status == STATUS_NO_SPACE) {
-            member_say(member,
-                       "not enough disk space for the snapshot that another replica requested");
+            member_journal_say(
+                member->application.journal,
+                "not enough disk space for the snapshot that another replica requested");
         } else if (member_check_state(member, member->job_status)) {
             member->given.certificate = member->saved;
         }
@@ -277,17 +313,20 @@ static void on_job_done(struct member *member)
 
 static void maybe_write(struct member *member)
 {
-    const struct sealed_certificate *certificate =
-        member->frozen > 0 && member->job == MEMBER_JOB_NONE
-            ? sealed_certificate_at(member->core, member->frozen)
-            : NULL;
-    if (certificate != NULL && sync_records(member) &&
-        member_check_state(member, SEAL_SAME(certificate->state, member->frozen_state)
-                                       ? STATUS_OK
-                                       : STATUS_CORRUPT)) {
-        member->saved = *certificate;
-        member_start_job(member, MEMBER_JOB_WRITE);
+    if (member->frozen == 0 || member->job != MEMBER_JOB_NONE) {
+        return;
     }
+    const struct sealed_certificate *certificate =
+        sealed_certificate_at(member->core, member->frozen);
+    if (certificate == NULL || !sync_records(member)) {
+        return;
+    }
+    if (!SEAL_SAME(certificate->state, member->frozen_state)) {
+        set_state_aside(member);
+        return;
+    }
+    member->saved = *certificate;
+    member_start_job(member, MEMBER_JOB_WRITE);
 }
 
 void member_disk_turn(struct member *member)
@@ -299,7 +338,7 @@ void member_disk_turn(struct member *member)
     if (member->job != MEMBER_JOB_NONE || member->failure != STATUS_OK) {
         return;
     }
-    /* Who takes an image needs the entries behind it afterwards. */
+    /* A replica that is receiving our snapshot will need the entries after it. */
     const bool due = kv_instant_reached(member->retire_at, member->now) &&
                      kv_instant_reached(member->given.busy_until, member->now);
     if (member->saved.at.index > member->retired &&
@@ -315,7 +354,7 @@ void member_disk_turn(struct member *member)
     maybe_write(member);
 }
 
-/* False: others wait for a checkpoint of this very state, and the writer is busy. */
+/* False: execution has to wait, because others need a checkpoint of exactly this state and the second thread is busy. */
 static bool maybe_freeze(struct member *member)
 {
     const bool writes = member->job != MEMBER_JOB_NONE;

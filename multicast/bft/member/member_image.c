@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member_image: a checkpoint goes to who lacks the entries before it: IMAGE and PIECE [rule 12]. The taker asks for piece after piece.
- * The certificate bounds what a liar can make it write, and full pieces with a time for each how long a liar can hold it up. */
+/* member_image: sends a snapshot to a replica that lacks the entries before it: IMAGE and PIECE [rule 12].
+ *
+ * The receiver asks for one piece after the other. The certificate limits how much a Byzantine sender can make it write. Pieces must be full and each has a timeout, which limits how long such a sender can delay it. */
 #include "multicast/bft/member/member_internal.h"
 
-/* How long a member has for a piece (1 MiB at 2 Mbit/s), and before the first one is asked of the next member. */
+/* How long the sender has for a piece (1 MiB at 2 Mbit/s); and for the first piece, before the next replica is asked. */
 #define PIECE_US       5000000
 #define FIRST_PIECE_US 100000
 
@@ -33,7 +34,7 @@ static void give(struct member *member, uint64_t offset)
                                                        kv_buffer_slice(&certificate),
                                                        {bytes, size}}});
     } else {
-        member_drop_image(image); /* the next question has it made anew */
+        member_drop_image(image); /* the next request creates it again */
     }
     file_close(NULL, &handle);
     kv_buffer_close(&certificate);
@@ -52,9 +53,9 @@ void member_on_image(struct member *member, const struct sealed_message *message
         return;
     }
     image->busy_until = kv_instant_add(member->now, 2 * PIECE_US);
-    if (has.index > 0 &&
-        (asked->index == 0 ? has.term == member->saved.at.term && has.index >= least
-                           : asked->index == has.index)) {
+    const bool is_recent = has.term == member->saved.at.term && has.index >= least;
+    const bool is_wanted = asked->index == 0 ? is_recent : asked->index == has.index;
+    if (has.index > 0 && is_wanted) {
         if (asked->offset < image->total) {
             give(member, asked->offset);
         }
@@ -98,15 +99,19 @@ void member_on_piece(struct member *member, const struct sealed_message *message
     int handle = -1;
     if (giver == NULL || link_id(giver) != member->sender || piece->offset != image->offset ||
         piece->offset >= piece->total ||
-        piece->bytes.size != (left < SEALED_BYTES_WANTED ? left : SEALED_BYTES_WANTED) ||
-        !(image->offset == 0 ? begins_image(member, piece) : piece->total == image->total)) {
+        piece->bytes.size != (left < SEALED_BYTES_WANTED ? left : SEALED_BYTES_WANTED)) {
+        return;
+    }
+    const bool fits =
+        image->offset == 0 ? begins_image(member, piece) : piece->total == image->total;
+    if (!fits) {
         return;
     }
     if (member_check(member, file_open(NULL, image->path.text,
                                        image->offset == 0 ? FILE_CREATE : FILE_WRITE, &handle,
                                        member->error))) {
-        (void)member_check(member, file_write_all(NULL, handle, image->path.text, piece->bytes.data,
-                                                  piece->bytes.size, image->offset, member->error));
+        member_note(member, file_write_all(NULL, handle, image->path.text, piece->bytes.data,
+                                           piece->bytes.size, image->offset, member->error));
     }
     file_close(NULL, &handle);
     image->offset += piece->bytes.size;
@@ -130,9 +135,9 @@ void member_image_turn(struct member *member)
         member->image_asks = 0;
     } else if (kv_instant_reached(kv_instant_add(image->busy_until, arrives ? PIECE_US : 0),
                                   member->now)) {
-        /* Patience grows with each round: the members may be far away. */
-        const uint64_t patience_us =
-            (uint64_t)FIRST_PIECE_US * (1 + member->image_asks++ / (member->list.count + 1));
+        /* The timeout grows with each round, because the other replicas may be far away. */
+        const uint32_t round = member->image_asks++ / (member->list.count + 1);
+        const uint64_t patience_us = (uint64_t)FIRST_PIECE_US * (1 + round);
         member_drop_image(image);
         member->giver = (member->giver + 1) % (member->list.count + 1);
         ask(member, patience_us < PIECE_US ? patience_us : PIECE_US);

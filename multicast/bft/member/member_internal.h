@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member_internal: the state of the driver, and what its files share. The first failure is kept, and nothing is signed behind it. */
+/* member_internal: the state of the driver, and what its files share. The first failure is kept, and nothing is attested after it. */
 #ifndef KV_MEMBER_MEMBER_INTERNAL_H
 #define KV_MEMBER_MEMBER_INTERNAL_H
 
@@ -14,10 +14,10 @@
 #include "multicast/net/link.h"
 #include "multicast/workers/node_workers.h"
 
-/* Entries whose answers are kept for their seals: a window behind the executed one, and a window ahead. */
+/* Entries whose answers wait for attestations: a window before the executed entry, and one after. */
 #define MEMBER_BATCHES (2 * SEALED_WINDOW_MAX)
 
-/* Bytes of entries in memory beyond which none are kept for others; at twice as many no request is taken. */
+/* With more bytes of entries in memory, none are kept for slow replicas. With twice as many, no request is accepted. */
 #define MEMBER_LOG_BYTES (UINT64_C(256) * 1024 * 1024)
 
 /* [rule 26] When a packet was first forwarded (0: never), and member->rest_us at that moment. */
@@ -29,7 +29,7 @@ struct member_stopwatch {
 /* A signed packet that is not executed yet; or a parked one, some of whose calls are waiting. */
 struct member_request {
     TAILQ_ENTRY(member_request) link;
-    uint64_t route; /* of who waits for it; 0: nobody here */
+    uint64_t route; /* the link on which its client waits; 0: none */
     kv_instant came, pass_at;
     uint64_t proposed; /* in this term */
     struct member_stopwatch forwarded;
@@ -67,10 +67,10 @@ struct member_batch {
     uint32_t depth;
     struct kv_buffer tree, answers, slots, waiters;
     struct seal seals[SEALED_MEMBERS_MAX];
-    uint32_t checked; /* a bit for each of them: only those are checked that are needed */
+    uint32_t checked; /* a bit for each verified one; they are verified only when needed */
 };
 
-/* An image that is given or taken; index 0: none. */
+/* A snapshot that is being sent or received. Its certificate has index 0 if there is none. */
 struct member_image {
     struct file_path path;
     struct sealed_certificate certificate;
@@ -97,7 +97,7 @@ struct member {
     struct file_error *error;
     int counter;
     seal_key key;
-    struct sealed_list list; /* the core's, with the latest end that is known */
+    struct sealed_list list; /* the core's, with the latest known expiry */
     uint64_t term;
     uint32_t accused;
 
@@ -119,13 +119,13 @@ struct member {
     struct member_open open;
     enum sealed_cut cut; /* of the last executed entry, until it is dealt with */
     uint64_t executed;
-    struct sealed_list executed_list; /* in force behind that entry */
+    struct sealed_list executed_list; /* in force after that entry */
     struct member_batch batches[MEMBER_BATCHES];
 
     struct sealed_pace pace;
     kv_instant term_began;
     uint64_t rest_us; /* spent idle or syncing, in all */
-    uint64_t ticks;   /* that were seen last */
+    uint64_t ticks;   /* of the replicated clock, when it was last looked at */
     kv_instant vote_at;
 
     struct member_figures figures; /* its counters are kept up to date */
@@ -139,12 +139,12 @@ struct member {
     struct node_workers *writer;
     enum member_job job;
     enum status job_status;
-    uint64_t frozen; /* its index; 0: nothing is */
+    uint64_t frozen; /* the index of the frozen state; 0: none is */
     struct sealed_state frozen_state;
     struct sealed_certificate saved;    /* on the disk, or being written */
-    struct sealed_certificate retiring; /* the next one that the core is told of, and when */
+    struct sealed_certificate retiring; /* whose entries are compacted at retire_at */
     kv_instant retire_at;
-    uint64_t retired;
+    uint64_t retired; /* the index up to which entries are compacted */
     struct member_image given, taken;
     uint32_t giver, image_asks;
 };
@@ -159,10 +159,10 @@ static inline bool member_has_settings(const struct member *member)
 {
     return member_shared(member)->policy.serial > 0;
 }
-void member_say(struct member *member, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-/* Keep a status whose text is in member->error. True: all is well so far. */
-bool member_check(struct member *member, enum status status);
+/* Keep the first failure, whose text is in member->error. */
+void member_note(struct member *member, enum status status);
+/* The same. Returns whether there has been no failure so far. */
+KV_MUST_CHECK bool member_check(struct member *member, enum status status);
 struct file_path member_path(const struct member *member, const char *name);
 /* Step the core and carry out all that follows; true: something was signed. */
 bool member_step(struct member *member, struct sealed_event event);
@@ -181,7 +181,7 @@ void member_send(struct member *member, uint32_t to, const struct sealed_message
 void member_send_report(struct member *member, seal_digest nonce);
 enum status member_read_list(struct member *member, const char *name, struct sealed_list *ret,
                              struct file_error *error);
-/* False: nothing has come. */
+/* Handle the frames that have arrived. False: there were none. */
 bool member_receive(struct member *member);
 
 /* member_requests.c */
@@ -197,7 +197,7 @@ void member_pass_requests(struct member *member);
 void member_maybe_propose(struct member *member);
 
 /* member_answers.c */
-/* Execute the next entry, as far as that is possible; then go on with it while member->open has a hold. */
+/* Begin to execute the next entry. While member->open has a hold, member_finish continues it. */
 void member_execute(struct member *member, const struct sealed_entry *entry);
 void member_finish(struct member *member);
 void member_drop_open(struct member *member);
@@ -209,10 +209,11 @@ void member_expire_answers(struct member *member, kv_instant now);
 /* member_disk.c */
 enum status member_recover(struct member *member, const struct counter_view *counter);
 void member_append(struct member *member, kv_slice records);
+/* member_check for a status of the application. A CORRUPT state is set aside [rule 13]. */
 bool member_check_state(struct member *member, enum status status);
 void member_start_job(struct member *member, enum member_job job);
 void member_disk_turn(struct member *member);
-/* Execute what is committed; false: there is nothing that can be. */
+/* Execute committed entries. False: none could be executed. */
 bool member_deliver(struct member *member);
 
 /* member_watch.c */

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member_links: whom a member talks to, and what it tells the operator: LIST and ASK. Answers go back on the link of their question. */
+/* member_links: a replica's connections, and its answers to the operator's LIST and ASK. An answer goes back on the link of its request. */
 #include <errno.h>
 
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/member/member_internal.h"
 #include "multicast/file/file_stamp.h"
 
-/* Frames of a turn: their signatures take 20 ms at most. */
+/* Frames handled in one turn. Verifying their signatures takes at most 20 ms. */
 #define TURN_FRAMES_MAX 256
 
-/* [C3] The list of the era as the operator has signed it last. */
+/* [C3] The epoch's membership list, with the latest expiry that the operator has signed. */
 #define RENEWED_FILE "list.renewed"
 
 static bool endpoint_of(const char *address, struct names_endpoint *ret)
@@ -31,9 +31,12 @@ enum status member_secure(struct member *member, struct file_error *error)
     struct keys *keys = NULL;
     struct keys_error failure;
     seal_key key;
-    member->named = member->named || path == NULL;
-    if (path == NULL || (!file_has_changed(path, &member->key_stamp) &&
-                         member->figures.certificate_expiry_timestamp_seconds != 0)) {
+    if (path == NULL) {
+        member->named = true;
+        return STATUS_OK;
+    }
+    const bool is_loaded = member->figures.certificate_expiry_timestamp_seconds != 0;
+    if (!file_has_changed(path, &member->key_stamp) && is_loaded) {
         return STATUS_OK;
     }
     if (keys_load(path, &keys, &failure) != STATUS_OK) {
@@ -69,7 +72,9 @@ enum status member_listen(struct member *member)
     settings.report = member->settings->report;
     member->links = link_set_new(&settings);
     for (uint32_t i = 0; member->links != NULL && i < addresses.count; i++) {
-        listens = link_set_listen(member->links, &addresses.at[i]) >= 0 || listens;
+        if (link_set_listen(member->links, &addresses.at[i]) >= 0) {
+            listens = true;
+        }
     }
     if (!listens) {
         return file_fail(member->error, STATUS_NETWORK, "cannot listen on %s: %s",
@@ -88,13 +93,14 @@ enum status member_read_list(struct member *member, const char *name, struct sea
     *ret = (struct sealed_list){0};
     sealed_code_list(&coder, ret);
     kv_buffer_close(&bytes);
-    return status != STATUS_OK ||
-                   (coder_is_done(&coder) && sealed_list_is_signed(&member->trust, ret))
-               ? status
-               : file_fail(error, STATUS_CORRUPT,
-                           "%s is not a membership list of this service; replace this replica "
-                           "with 'kvctl service renew'",
-                           path.text);
+    if (status != STATUS_OK ||
+        (coder_is_done(&coder) && sealed_list_is_signed(&member->trust, ret))) {
+        return status;
+    }
+    return file_fail(error, STATUS_CORRUPT,
+                     "%s is not a membership list of this service; replace this replica "
+                     "with 'kvctl service renew'",
+                     path.text);
 }
 
 static bool lasts_longer(const struct member *member, const struct sealed_list *list)
@@ -117,10 +123,10 @@ static void enter_era(struct member *member, const struct sealed_status *status)
         if (member->peers[i] != NULL) {
             link_close(member->peers[i]);
         }
-        member->peers[i] =
-            !SEAL_SAME(peer->key, member->key) && endpoint_of(peer->address, &endpoint)
-                ? link_connect(member->links, &endpoint, i)
-                : NULL;
+        member->peers[i] = NULL;
+        if (!SEAL_SAME(peer->key, member->key) && endpoint_of(peer->address, &endpoint)) {
+            member->peers[i] = link_connect(member->links, &endpoint, i);
+        }
         member->accused &= ~(1U << i);
         member->heard[i] = (kv_instant){0};
     }
@@ -129,9 +135,9 @@ static void enter_era(struct member *member, const struct sealed_status *status)
         lasts_longer(member, &renewed)) {
         member->list = renewed;
     }
-    member_say(member, "configuration epoch %u: %s", member->list.era,
-               status->self == SEALED_NOBODY ? "this replica is a learner"
-                                             : "this replica is a voter");
+    member_journal_say(member->application.journal, "configuration epoch %u: %s", member->list.era,
+                       status->self == SEALED_NOBODY ? "this replica is a learner"
+                                                     : "this replica is a voter");
 }
 
 void member_follow_era(struct member *member)
@@ -142,12 +148,15 @@ void member_follow_era(struct member *member)
         enter_era(member, &status);
     }
     if (status.term != member->term && status.serves) {
-        member->figures.leader_changes_total += seal_era(member->term) == seal_era(status.term);
+        if (seal_era(member->term) == seal_era(status.term)) {
+            member->figures.leader_changes_total++;
+        }
         member->term = status.term;
         member->term_began = member->now;
         sealed_pace_on_term(&member->pace, member->now, member->list.faults);
-        member_say(member, "term %u: the leader is %s", (uint32_t)status.term,
-                   member->list.members[sealed_leader_of(&member->list, status.term)].place);
+        member_journal_say(
+            member->application.journal, "term %u: the leader is %s", (uint32_t)status.term,
+            member->list.members[sealed_leader_of(&member->list, status.term)].place);
         TAILQ_FOREACH(request, &member->requests, link)
         {
             request->pass_at = member->now;
@@ -157,7 +166,7 @@ void member_follow_era(struct member *member)
                   "the same index twice, or a state that differs from the certified state");
 }
 
-/* [rule 24] Users get replies; what else holds data is for replicas and the operator. */
+/* [rule 24] Users get only replies. Other frames with data go only to replicas and the operator. */
 static void send_on(const struct member *member, struct link *link, enum net_lane lane,
                     kv_slice frame)
 {
@@ -222,14 +231,14 @@ void member_on_list(struct member *member, const struct sealed_message *message)
         member->list = message->list;
         kv_buffer_clear(&member->frame);
         sealed_code_list(CODER_TO(&member->frame), &member->list);
-        (void)member_check(member, file_replace(NULL, member_path(member, RENEWED_FILE).text,
-                                                kv_buffer_slice(&member->frame), member->error));
+        member_note(member, file_replace(NULL, member_path(member, RENEWED_FILE).text,
+                                         kv_buffer_slice(&member->frame), member->error));
     } else if (member->next.era <= member->list.era &&
                sealed_list_follows(&member->trust, &member->list, &message->list)) {
         member->next = message->list;
         member->next_came = member->now;
-        member_send(member, SEALED_TO_ALL,
-                    message); /* the operator may die before he has told the leader */
+        /* The operator may fail before it has told the leader. */
+        member_send(member, SEALED_TO_ALL, message);
     }
 }
 

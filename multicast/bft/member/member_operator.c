@@ -4,7 +4,7 @@
 #include "multicast/bft/counter/counter_socket.h"
 #include "multicast/bft/member/member_internal.h"
 
-/* The operator writes it after the counter's share. */
+/* The operator writes this file after the counter's share. */
 #define DEALING_FILE "dealing"
 
 void member_on_policy(struct member *member, const struct sealed_message *message)
@@ -20,7 +20,7 @@ void member_on_policy(struct member *member, const struct sealed_message *messag
     }
 }
 
-/* False: it has none for its membership list. */
+/* False: this replica has no dealing for its current membership list. */
 static bool read_dealing(const struct member *member, struct sealed_dealing *ret)
 {
     struct kv_buffer bytes = {0};
@@ -35,15 +35,16 @@ void member_on_query(struct member *member, const struct sealed_message *message
 {
     const struct sealed_shared *shared = member_shared(member);
     struct sealed_dealing dealing;
-    struct sealed_message answer = {.kind = SEALED_STANDING,
-                                    .standing = {.nonce = message->nonce,
-                                                 .key = member->key,
-                                                 .version = SEALED_VERSION - !member->named,
-                                                 .hold = member->open.hold,
-                                                 .executed = member->executed,
-                                                 .suspended = shared->suspended,
-                                                 .dealt = read_dealing(member, &dealing),
-                                                 .policy = shared->policy}};
+    struct sealed_message answer = {
+        .kind = SEALED_STANDING,
+        .standing = {.nonce = message->nonce,
+                     .key = member->key,
+                     .version = member->named ? SEALED_VERSION : SEALED_VERSION - 1,
+                     .hold = member->open.hold,
+                     .executed = member->executed,
+                     .suspended = shared->suspended,
+                     .dealt = read_dealing(member, &dealing),
+                     .policy = shared->policy}};
     snprintf(answer.standing.monitor, sizeof answer.standing.monitor, "%s", member->monitor);
     if (sealed_status(member->core).serves) {
         const struct seal_mark mark =
@@ -54,7 +55,7 @@ void member_on_query(struct member *member, const struct sealed_message *message
     member_send(member, SEALED_TO_SENDER, &answer);
 }
 
-/* [rule 40] Also a commitment takes a valid reply, so that only clients can use up nonces. */
+/* [rule 40] Even a commitment requires a valid reply, so that only clients can use up nonces. */
 void member_on_vouch(struct member *member, const struct sealed_message *message)
 {
     const struct sealed_vouch *asked = &message->vouch;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* member_requests: packets of clients from their arrival to their entry [rules 1, 2, 7]. Any member takes them, and answers. */
+/* member_requests: clients' packets, from their arrival until they are in an entry [rules 1, 2, 7]. Any replica accepts and answers them. */
 
 #include "multicast/base/clock.h"
 #include "multicast/bft/member/member_internal.h"
 
-/* [rule 7] What a leader orders well within the patience of the others. More are dropped, and their clients send them again. */
+/* [rule 7] A leader orders this much well within its followers' timeout. Further packets are dropped, and their clients resend them. */
 #define REQUESTS_MAX      1024
 #define REQUEST_BYTES_MAX (16 * 1024 * 1024)
 
-/* A packet is passed on again after this time; to all, when it has waited twice as long. */
+/* A packet is forwarded again after this time. Once it has waited twice as long, it goes to all replicas. */
 #define PASS_US (SEALED_PATIENCE_US / 4)
 
 /* [rule 25] A packet that the leader is said to have too is forwarded after this time. By then a
@@ -19,7 +19,7 @@
 #define PARKED_US        3000000
 #define PARKED_BYTES_MAX (1024 * 1024)
 
-/* While an entry is under way the next one gathers packets, since each costs four syncs; on slow links not for longer than this. */
+/* An entry costs four syncs, so the next one collects packets while earlier ones are uncommitted: for this long for each of those. */
 #define GATHER_US 10000
 
 static kv_slice bytes_of(const struct member_request *request)
@@ -35,13 +35,14 @@ bool member_is_signed(const struct member *member, const struct sealed_packet *p
 
 void member_drop_request(struct member *member, struct member_request *request)
 {
+    KV_ASSERT(member->request_count > 0 && member->request_bytes >= request->size);
     TAILQ_REMOVE(&member->requests, request, link);
     member->request_count--;
     member->request_bytes -= request->size;
     kv_free(request);
 }
 
-/* A copy by another link is kept beside it: else a liar who is faster than the client would get its answer. */
+/* A copy that comes on another link counts as a different request. Otherwise a Byzantine replica that is faster than the client would get its answer. */
 static bool is_held(struct member *member, kv_slice packet, uint64_t route)
 {
     struct member_request *request;
@@ -49,7 +50,9 @@ static bool is_held(struct member *member, kv_slice packet, uint64_t route)
     {
         if ((route == 0 || request->route == 0 || route == request->route) &&
             kv_slice_equal(packet, bytes_of(request))) {
-            request->route = route != 0 ? route : request->route;
+            if (route != 0) {
+                request->route = route;
+            }
             return true;
         }
     }
@@ -65,7 +68,7 @@ static struct member_request *new_request(const struct member *member, kv_slice 
     return request;
 }
 
-/* False: it is there already, or there is no room. */
+/* False: the packet is queued already, or the queue is full. */
 static bool may_hold(struct member *member, kv_slice packet, uint64_t route)
 {
     return !is_held(member, packet, route) && member->request_count < REQUESTS_MAX &&
@@ -77,6 +80,7 @@ static void hold(struct member *member, kv_slice packet, uint64_t route, uint64_
 {
     struct member_request *request = new_request(member, packet, route);
     request->pass_at = kv_instant_add(member->now, pass_after_us);
+    KV_ASSERT(member->request_count < REQUESTS_MAX);
     TAILQ_INSERT_TAIL(&member->requests, request, link);
     member->request_count++;
     member->request_bytes += packet.size;
@@ -107,13 +111,13 @@ void member_on_request(struct member *member, const struct sealed_message *messa
         }
     } else if (!serves || !sealed_list_admits(&member->trust, &member->list, &packet.key) ||
                !member_is_signed(member, &packet)) {
-        member_send_report(member,
-                           (seal_digest){{0}}); /* its list tells the client what is wrong */
+        /* The membership list in the report tells the client what is wrong. */
+        member_send_report(member, (seal_digest){{0}});
+    } else if (!message->request.to_all) {
+        hold(member, bytes, route, /* pass_after_us */ 0);
     } else {
-        hold(member, bytes, route,
-             !message->request.to_all                    ? 0
-             : route != 0 && member_has_settings(member) ? COPY_PASS_US
-                                                         : PASS_US);
+        const bool is_copy = route != 0 && member_has_settings(member);
+        hold(member, bytes, route, is_copy ? COPY_PASS_US : PASS_US);
     }
 }
 
@@ -135,8 +139,10 @@ static uint32_t count_waiting(const struct member *member, const struct member_r
     for (struct coder coder = {.rest = packet.calls}; coder_has_more(&coder);) {
         struct sealed_call call;
         sealed_code_call(&coder, &call);
-        waiting += member->application.ops->collect(member->application.state, request->client,
-                                                    &(struct sealed_answer){.id = call.id});
+        struct sealed_answer answer = {.id = call.id};
+        if (member->application.ops->collect(member->application.state, request->client, &answer)) {
+            waiting++;
+        }
     }
     return waiting;
 }
@@ -197,11 +203,17 @@ kv_instant member_waiting_since(struct member *member)
         oldest->committed = true;
         oldest = TAILQ_NEXT(oldest, link);
     }
-    member->policy_came = held ? member->now : member->policy_came;
-    return kv_instant_min(
-        kv_instant_min(oldest != NULL ? oldest->came : KV_INSTANT_NEVER,
-                       has_policy(member) ? member->policy_came : KV_INSTANT_NEVER),
-        member->next.era > member->list.era ? member->next_came : KV_INSTANT_NEVER);
+    if (held) {
+        member->policy_came = member->now;
+    }
+    kv_instant since = oldest != NULL ? oldest->came : KV_INSTANT_NEVER;
+    if (has_policy(member)) {
+        since = kv_instant_min(since, member->policy_came);
+    }
+    if (member->next.era > member->list.era) {
+        since = kv_instant_min(since, member->next_came);
+    }
+    return since;
 }
 
 /* A vote of an earlier epoch, or a packet of a client that is no longer listed. No leader takes it,
@@ -210,10 +222,11 @@ static bool is_outdated(const struct member *member, const struct member_request
 {
     struct sealed_packet packet;
     sealed_code_packet(&(struct coder){.rest = bytes_of(request)}, &packet);
-    return packet.calls.size > 0
-               ? !sealed_list_admits(&member->trust, &member->list, &packet.key)
-               : seal_era(sealed_vote_mark(member->trust.crypto, packet.instance).term) !=
-                     member->list.era;
+    if (packet.calls.size > 0) {
+        return !sealed_list_admits(&member->trust, &member->list, &packet.key);
+    }
+    return seal_era(sealed_vote_mark(member->trust.crypto, packet.instance).term) !=
+           member->list.era;
 }
 
 void member_pass_requests(struct member *member)
@@ -228,7 +241,7 @@ void member_pass_requests(struct member *member)
         if (!status.serves || (due && is_outdated(member, request))) {
             member_drop_request(member, request);
         } else if (due) {
-            /* Only who has it from the client tells all, or members would hand it around for ever. */
+            /* Only the replica that the client has sent it to tells all, or it would circulate for ever. */
             const uint32_t to =
                 request->route != 0 && waited_us >= 2 * PASS_US ? SEALED_TO_ALL : leader;
             request->pass_at = kv_instant_add(member->now, PASS_US + waited_us);

@@ -25,13 +25,16 @@ void member_note_answered(struct member *member, struct member_stopwatch forward
     const struct sealed_sample sample = {waited_us, waited_us > rest_us ? waited_us - rest_us : 0,
                                          member_shared(member)->policy.delay_ms * UINT64_C(1000)};
     const bool was_slow = sealed_pace_is_slow(&member->pace);
-    member->figures.late_packets_total += sealed_pace_note_sample(&member->pace, now, sample);
+    if (sealed_pace_note_sample(&member->pace, now, sample)) {
+        member->figures.late_packets_total++;
+    }
     if (!was_slow && sealed_pace_is_slow(&member->pace)) {
-        member_say(member,
-                   "the leader %s keeps delaying commands, the last one by %" PRIu64
-                   " ms; asking for another leader",
-                   member->list.members[sealed_leader_of(&member->list, member->term)].place,
-                   waited_us / 1000);
+        member_journal_say(
+            member->application.journal,
+            "the leader %s keeps delaying commands, the last one by %" PRIu64
+            " ms; asking for another leader",
+            member->list.members[sealed_leader_of(&member->list, member->term)].place,
+            waited_us / 1000);
     }
 }
 
@@ -75,12 +78,19 @@ void member_maybe_vote(struct member *member)
 static const char *why_unready(const struct member *member, const struct sealed_status *status)
 {
     const struct member_figures *figures = &member->figures;
-    return !status->serves                                    ? "not a member of the current epoch"
-           : figures->peers_unreachable > member->list.faults ? "no quorum has answered for 3 s"
-           : !status->started                                 ? "the replicas are choosing a leader"
-           : figures->stalled != 0 ? "a crashing or missing procedure stops execution"
-           : figures->commit_index > member->executed + LAG_MAX ? "execution is far behind"
-                                                                : NULL;
+    if (!status->serves) {
+        return "not a member of the current epoch";
+    }
+    if (figures->peers_unreachable > member->list.faults) {
+        return "no quorum has answered for 3 s";
+    }
+    if (!status->started) {
+        return "the replicas are choosing a leader";
+    }
+    if (figures->stalled != 0) {
+        return "a crashing or missing procedure stops execution";
+    }
+    return figures->commit_index > member->executed + LAG_MAX ? "execution is far behind" : NULL;
 }
 
 static void publish(struct member *member)
@@ -92,9 +102,11 @@ static void publish(struct member *member)
     figures->leader = status.serves && sealed_leader_of(&member->list, status.term) == status.self;
     figures->peers_unreachable = 0;
     for (uint32_t i = 0; i < member->list.count; i++) {
-        figures->peers_unreachable +=
-            i != status.self &&
-            (member->heard[i].us == 0 || member->now.us - member->heard[i].us > SILENT_US);
+        const bool is_silent =
+            member->heard[i].us == 0 || member->now.us - member->heard[i].us > SILENT_US;
+        if (i != status.self && is_silent) {
+            figures->peers_unreachable++;
+        }
     }
     figures->commit_index = status.commit > status.certified ? status.commit : status.certified;
     figures->executed_index = member->executed;
@@ -103,6 +115,7 @@ static void publish(struct member *member)
     figures->queued_packets = member->request_count;
     figures->queued_bytes = member->request_bytes;
     figures->accused_replicas = (uint64_t)__builtin_popcount(member->accused);
+    figures->alarms_total = member->application.journal->alarms;
     figures->stalled = member->open.hold > SEALED_HOLD_RUNNING;
     figures->settings_serial = member_shared(member)->policy.serial;
     figures->ticks_total = member_shared(member)->clock.ticks;
@@ -120,7 +133,8 @@ void member_watch_turn(struct member *member)
     }
     member->watch_at = kv_instant_add(member->now, WATCH_US);
     if (member_secure(member, &error) != STATUS_OK) {
-        member_say(member, "keeping the previous certificate: %s", error.text);
+        member_journal_say(member->application.journal, "keeping the previous certificate: %s",
+                           error.text);
     }
     if (member->settings->publish != NULL) {
         publish(member);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sealed: the door of the core, and the order in which a member does what is due. */
+/* sealed: the core's entry point, and the order in which a replica does what is due. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
-/* Nobody sends to a member that only learns, so it asks more often: the service waits for it when its era begins. */
+/* Nobody sends entries to a learner, so it asks for them more often. The service waits for it when its epoch begins. */
 #define LEARNER_BEAT_US (SEALED_BEAT_US / 4)
 
 struct item_head {
@@ -48,14 +48,13 @@ void sealed_send_seal(struct sealed *sealed, uint32_t to, enum sealed_kind kind,
     }
 }
 
-bool sealed_ask(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark)
+void sealed_ask(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark)
 {
     KV_ASSERT(sealed->effects.request.kind == SEAL_NONE);
     sealed->effects.request = (struct counter_request){kind, mark};
     if (kind == SEAL_PROMISE ? mark.term > sealed->counter.promised : !seal_is_note(kind)) {
         sealed_write_request(sealed); /* [rule 15] it changes the counter's state */
     }
-    return true;
 }
 
 bool sealed_believes(const struct sealed *sealed, const struct seal *seal, enum seal_kind kind)
@@ -174,7 +173,9 @@ static void sealed_on_flush(struct sealed *sealed, kv_instant waiting_since)
         sealed->era.ended) {
         return;
     }
-    if (!(sealed_has_started(sealed) ? sealed_maybe_accept(sealed) : sealed_maybe_open(sealed))) {
+    const bool asked =
+        sealed_has_started(sealed) ? sealed_maybe_accept(sealed) : sealed_maybe_open(sealed);
+    if (!asked) {
         (void)sealed_maybe_suspect(sealed, waiting_since);
     }
 }

@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sealed: a replicated log whose members may lie. A pure core; the numbered rules are those of docs/protocol/sealed.md.
+/* sealed: a replicated log whose replicas may be Byzantine. A pure core; the numbered rules are
+ * those of docs/protocol/sealed.md.
  *
- * Model.      sealed_step(event) -> effects; one thread; time is an input. Messages only add to what a member knows; FLUSH does the
- *             next thing that follows from it. Whatever may have been lost is said again with each beat.
- * Driver.     Append the records. Send. If there is a request: sync, ask the counter, and let SIGNED be the very next event; then FLUSH
- *             again. Execute the entries up to the commit; at one that cuts tell STATE, and keep that state. When there is a certificate
- *             for it, sync, write both and tell SAVED. Sync before an image is adopted, too.
- * Errors.     None: what is not believed is dropped.
- * Ownership.  Inputs are borrowed until the call returns; effects, and what the questions return, until the next step. */
+ * Model.      sealed_step(event) -> effects; one thread; time is an input. A message only adds to
+ *             what a replica knows, and FLUSH takes the next action that follows. Messages that may
+ *             have been lost are repeated at each heartbeat.
+ * Driver.     Append the records, and send. If there is a request: sync, ask the counter, make
+ *             SIGNED the very next event, and FLUSH again. Execute the entries up to the commit.
+ *             After an entry with a `cut`, report STATE and keep that state. When it has a
+ *             certificate: sync, write both, and report SAVED. Also sync before installing a
+ *             snapshot.
+ * Errors.     None: a message that cannot be verified is dropped.
+ * Ownership.  Inputs are borrowed until the call returns; effects and query results until the next
+ *             step. */
 #ifndef KV_SEALED_SEALED_H
 #define KV_SEALED_SEALED_H
 
@@ -42,7 +47,7 @@ struct sealed_entry {
     seal_digest head;
     bool ends_era; /* a CONFIG that counts */
     enum sealed_cut cut;
-    struct sealed_quorum proof; /* none: that of a later entry speaks for it */
+    struct sealed_quorum proof; /* empty: a later entry's commit certificate covers it */
     bool written, needed;       /* the core's own */
 };
 
@@ -52,7 +57,8 @@ enum sealed_event_kind {
     SEALED_EVENT_PROPOSE, /* `body`; only if sealed_may_propose */
     SEALED_EVENT_SIGNED,  /* `seal`: the counter's answer */
     SEALED_EVENT_STATE,   /* `index`, `state` */
-    SEALED_EVENT_SAVED /* `certificate`: that checkpoint is on the own disk, written here or from an image that sealed_may_adopt */
+    /* `certificate`: its checkpoint is on disk. It was written here, or came from a snapshot that sealed_may_adopt has allowed. */
+    SEALED_EVENT_SAVED
 };
 
 struct sealed_event {
@@ -67,7 +73,7 @@ struct sealed_event {
     const struct sealed_certificate *certificate;
 };
 
-/* Beside the places of the list: all other members; whoever has sent the message of this step. */
+/* Addressees besides the replicas of the list: all other replicas; the sender of this step's message. */
 enum { SEALED_TO_ALL = SEALED_MEMBERS_MAX + 1, SEALED_TO_SENDER };
 
 /* Both buffers hold items. The tag of a send is its addressee. A record is needed until a SAVED has come whose index is not below its
@@ -84,14 +90,14 @@ struct sealed_effects {
 /* Take the first item off; false: there is none. */
 bool sealed_next_item(kv_slice *items, struct sealed_item *ret);
 
-/* A member that was given `list` when it was made, with what its counter says now [rule 15] and the checkpoint on its disk, or NULL. */
+/* `list` is the one that the replica was created with, `counter` its counter's current state [rule 15], and `saved` the certificate of its checkpoint, or NULL. */
 struct sealed *sealed_new(const struct sealed_settings *settings, const struct sealed_list *list,
                           const struct counter_view *counter,
                           const struct sealed_certificate *saved, kv_instant now);
 void sealed_destroy(struct sealed **sealed);
 
-/* Give it its records again, in their order, before the first step; *ret_tag as above. CORRUPT: it is none. FOREIGN: the counter has
- * been further than it says [rule 16]. */
+/* Replay the logged records in order, before the first step; *ret_tag is as above. CORRUPT: the record is malformed.
+ * FOREIGN: the counter is older than the record shows [rule 16]. */
 KV_MUST_CHECK enum status sealed_replay(struct sealed *sealed, kv_slice record, uint64_t *ret_tag);
 
 /* [rule 15] After the replay: the last logged request, if the counter's state lacks it; else one of
@@ -107,9 +113,9 @@ struct sealed_status {
     const struct sealed_list *list;
     uint32_t self; /* or SEALED_NOBODY: it only learns */
     uint64_t term, commit, certified;
-    uint64_t ahead;     /* entries that it has sealed beyond the commit */
+    uint64_t ahead;     /* entries that it has attested beyond the commit */
     uint64_t log_bytes; /* of committed entries that it holds */
-    uint32_t accused;   /* a bit for each member that has signed what no honest one does */
+    uint32_t accused;   /* a bit for each member that has signed a false statement */
     bool blank;         /* it has no state of this era */
     bool serves;        /* it is a member, and its counter is in this era */
     bool started;       /* its term has a leader that has started it */

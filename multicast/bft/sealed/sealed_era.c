@@ -49,7 +49,7 @@ void sealed_pass_link(struct sealed *sealed, const struct sealed_certificate *li
     }
 }
 
-/* Entries cost less than an image, so they are given their time. */
+/* Fetching entries costs less than a snapshot, so a replica tries that for a while first. */
 bool sealed_is_stalled(const struct sealed *sealed)
 {
     return sealed->era.blank ||
@@ -64,7 +64,7 @@ static void send_certificate(struct sealed *sealed, uint32_t to,
                 &(struct sealed_message){.kind = SEALED_CERTIFIED, .certificate = *certificate});
 }
 
-/* [rules 19, 20] A counter that has left an era signs no CHECK of it any more, so nobody leaves without the link. */
+/* [rules 19, 20] A counter that has left an era signs no CHECK of it any more, so no replica leaves without the epoch certificate. */
 void sealed_maybe_pass(struct sealed *sealed)
 {
     if (is_link(&sealed->era.certified) && (sealed->era.ended || sealed_is_stalled(sealed))) {
@@ -84,7 +84,9 @@ static void maybe_certify(struct sealed *sealed)
     for (uint32_t i = 0; era->certified.at.index > 0 && i < era->list.count; i++) {
         const struct seal_mark *said = &era->checks[i].mark,
                                *right = &era->certified.checks.seals[0].mark;
-        era->accused |= (uint32_t)(said->index == right->index && !SEAL_SAME(*said, *right)) << i;
+        if (said->index == right->index && !SEAL_SAME(*said, *right)) {
+            era->accused |= 1U << i;
+        }
     }
 }
 
@@ -107,9 +109,11 @@ void sealed_on_check(struct sealed *sealed, const struct sealed_message *message
 bool sealed_maybe_check(struct sealed *sealed)
 {
     const struct sealed_era *era = &sealed->era;
-    return era->own.at.index > era->checks[era->self].mark.index &&
-           sealed_ask(sealed, SEAL_CHECK,
-                      sealed_check_mark(sealed->settings.trust.crypto, &era->own));
+    if (era->own.at.index <= era->checks[era->self].mark.index) {
+        return false;
+    }
+    sealed_ask(sealed, SEAL_CHECK, sealed_check_mark(sealed->settings.trust.crypto, &era->own));
+    return true;
 }
 
 void sealed_take_state(struct sealed *sealed, uint64_t index, struct sealed_state state)
@@ -118,7 +122,7 @@ void sealed_take_state(struct sealed *sealed, uint64_t index, struct sealed_stat
     struct sealed_era *era = &sealed->era;
     KV_ASSERT(entry != NULL && entry->cut != SEALED_CUT_NONE);
     if (index <= era->begin.index) {
-        return; /* [rule 19] it is of an era before */
+        return; /* [rule 19] the state belongs to an earlier epoch */
     }
     era->own = (struct sealed_certificate){.at = {era->begin.term, index, entry->head},
                                            .state = state,
@@ -201,7 +205,8 @@ void sealed_repeat_era(struct sealed *sealed)
     if (era->self != SEALED_NOBODY && era->own.at.index > era->certified.at.index) {
         sealed_send_seal(sealed, SEALED_TO_ALL, SEALED_CHECK, &era->checks[era->self]);
     }
-    if (era->blank && link != NULL) { /* who has that state writes it only when it knows the link */
+    /* A replica that has the state we need writes it only once it knows the epoch certificate. */
+    if (era->blank && link != NULL) {
         send_certificate(sealed, SEALED_TO_ALL, link);
         send_certificate(sealed, era->list.count, link);
     }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sealed_fetch: who lacks something asks for it: FETCH and GIVE [rules 9, 20]. The giver keeps nothing about the asker. */
+/* sealed_fetch: a replica asks for the entries and certificates that it lacks: FETCH and GIVE [rules 9, 20]. The replica that answers keeps no state about it. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
 static void send_fetch(struct sealed *sealed, uint32_t to, struct seal_mark wanted)
 {
     const struct sealed_era *era = &sealed->era;
-    const uint64_t commit =
-        era->blank ? UINT64_MAX : sealed->commit.index; /* entries are of no use yet */
+    /* Without a state of its epoch, a replica has no use for entries. */
+    const uint64_t commit = era->blank ? UINT64_MAX : sealed->commit.index;
     sealed_send(sealed, to,
                 &(struct sealed_message){
                     .kind = SEALED_FETCH,
@@ -27,7 +27,7 @@ void sealed_fetch_missing(struct sealed *sealed, uint32_t from)
     }
 }
 
-/* The highest one in the asker's window and era, or the first behind enough bytes. Our own commit never rose by more than a window. */
+/* The highest commit certificate in the asker's window and epoch, or the first one after enough bytes. The window has one, because our commit never rose by more than a window. */
 static void find_proof(const struct sealed *sealed, const struct sealed_fetch *fetch,
                        struct sealed_quorum *ret)
 {
@@ -97,8 +97,8 @@ void sealed_on_give(struct sealed *sealed, const struct sealed_message *message)
                          sealed_quorum_of(&era->list))) {
         era->proof = *proof;
     }
-    if (sealed_take_blocks(sealed,
-                           &message->give.blocks)) { /* who has helped is asked again at once */
+    /* A replica that had something useful is asked again at once. */
+    if (sealed_take_blocks(sealed, &message->give.blocks)) {
         sealed_fetch_missing(sealed, SEALED_TO_SENDER);
         if (sealed->commit.index > commit) {
             sealed_fetch_next(sealed, SEALED_TO_SENDER);

@@ -6,10 +6,10 @@
 #include "multicast/base/assert.h"
 #include "multicast/bft/sealed/sealed.h"
 
-/* Links that are kept: by rule 21 nobody who is still a member is more than f eras behind. */
+/* Epoch certificates that are kept. By rule 21 no current replica lags by more than f epochs. */
 #define SEALED_LINKS_MAX 8
 
-/* Marks whose entries are wanted: the own last, the leader's, the proven one, and those of promises, heard and chosen. */
+/* Positions whose entries are needed: this replica's last, the leader's, that of the commit certificate, and those of the promises that were received or chosen. */
 #define SEALED_ROOTS_MAX (3 + SEALED_MEMBERS_MAX + SEALED_QUORUM_MAX)
 
 struct sealed_shelf {
@@ -17,22 +17,22 @@ struct sealed_shelf {
     size_t count, capacity;
 };
 
-/* What ends with a term. */
+/* State that is reset for each term. */
 struct sealed_term {
     kv_instant began;
     struct sealed_choice choice;
     struct seal opens[SEALED_MEMBERS_MAX];
 };
 
-/* What ends with an era. Arrays have the newest word of each member. */
+/* State that is reset for each epoch. The arrays hold each replica's newest statement. */
 struct sealed_era {
     struct sealed_list list;
     struct seal_mark begin;
     uint32_t self, accused;
     bool blank;
-    bool ended;                             /* the commit is its CONFIG */
+    bool ended;                             /* the epoch's CONFIG is committed */
     struct sealed_evidence led;             /* of the highest term that is known to have started */
-    struct sealed_quorum proof;             /* whose entries are not all here */
+    struct sealed_quorum proof;             /* a commit certificate whose entries may be missing */
     struct seal wishes[SEALED_MEMBERS_MAX]; /* SUSPECT or PROMISE */
     struct sealed_promise promises[SEALED_MEMBERS_MAX];
     struct seal checks[SEALED_MEMBERS_MAX];
@@ -50,7 +50,7 @@ struct sealed {
     struct counter_view counter;
     struct counter_request unfinished;    /* sealed_unfinished */
     struct sealed_evidence evidence;      /* for the counter's last */
-    struct sealed_evidence next_evidence; /* for what it is being asked */
+    struct sealed_evidence next_evidence; /* for the request that is under way */
     struct sealed_term term;
     struct sealed_era era;
     struct sealed_certificate links[SEALED_LINKS_MAX]; /* by the era that they end */
@@ -64,12 +64,12 @@ struct sealed {
     struct seal votes[][SEALED_MEMBERS_MAX]; /* by index, around the window */
 };
 
-/* How a mark stands to the commit. */
+/* How a position relates to the commit. */
 enum sealed_reach {
     SEALED_REACH_WHOLE, /* it is the commit, or all entries from there to it are here */
     SEALED_REACH_PAST, /* below it or on a branch beside it: nothing of it is still to be committed */
     SEALED_REACH_LACKING, /* an entry is missing */
-    SEALED_REACH_BEYOND   /* the window, or the end of the era */
+    SEALED_REACH_BEYOND   /* beyond the window or the end of the epoch */
 };
 
 /* sealed.c */
@@ -78,8 +78,8 @@ void sealed_send_seal(struct sealed *sealed, uint32_t to, enum sealed_kind kind,
                       const struct seal *seal);
 size_t sealed_item_begin(struct kv_buffer *items, uint64_t tag);
 void sealed_item_end(struct kv_buffer *items, size_t begun);
-/* Always true, as the result of whoever has found something to sign. */
-bool sealed_ask(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark);
+/* Ask the counter for an attestation. A step asks at most once, so each sealed_maybe_ function that may ask returns whether it has. */
+void sealed_ask(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark);
 bool sealed_believes(const struct sealed *sealed, const struct seal *seal, enum seal_kind kind);
 
 /* sealed_tree.c */
@@ -95,9 +95,9 @@ struct seal_mark sealed_descend(const struct sealed *sealed, struct seal_mark ma
 /* Whether `upper` has all of `lower` that is above the commit. */
 bool sealed_extends(const struct sealed *sealed, struct seal_mark upper, struct seal_mark lower);
 uint32_t sealed_missing(const struct sealed *sealed, struct seal_mark ret[SEALED_ROOTS_MAX]);
-/* Keep those that were missing; false: none was. */
+/* Keep the blocks that were missing. False: none of them was. */
 bool sealed_take_blocks(struct sealed *sealed, const struct sealed_blocks *blocks);
-/* Drop from the tree what is not above the commit, or else all that no root needs. */
+/* Drop the entries of the tree that are not above the commit; if `thorough`, also those that no position needs. */
 void sealed_sweep(struct sealed *sealed, bool thorough);
 void sealed_maybe_commit(struct sealed *sealed);
 void sealed_drop_log(struct sealed *sealed, uint64_t up_to);
@@ -111,7 +111,7 @@ void sealed_write_link(struct sealed *sealed, struct sealed_certificate *link);
 
 /* sealed_order.c */
 bool sealed_is_evidence(const struct sealed *sealed, const struct sealed_evidence *evidence);
-bool sealed_ask_with(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark,
+void sealed_ask_with(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark,
                      const struct sealed_evidence *evidence);
 void sealed_propose(struct sealed *sealed, kv_slice body);
 bool sealed_maybe_accept(struct sealed *sealed);
@@ -125,7 +125,7 @@ bool sealed_maybe_open(struct sealed *sealed);
 void sealed_signed_promise(struct sealed *sealed, const struct seal *seal);
 void sealed_repeat_term(struct sealed *sealed);
 
-/* sealed_start.c: where a term starts by these promises, false: they do not tell; and promises that do tell. */
+/* sealed_start.c: compute the start of a term from a set of promises, and choose a set from which that is possible. False: it is not possible yet. */
 bool sealed_start_of(const struct sealed *sealed, const struct sealed_choice *choice,
                      struct seal_mark *ret);
 bool sealed_choose(const struct sealed *sealed, struct sealed_choice *ret);

@@ -76,7 +76,9 @@ bool sealed_list_follows(const struct sealed_trust *trust, const struct sealed_l
         return false;
     }
     for (uint32_t i = 0; i < list->count; i++) {
-        changed += !SEAL_SAME(list->members[i].key, next->members[i].key);
+        if (!SEAL_SAME(list->members[i].key, next->members[i].key)) {
+            changed++;
+        }
     }
     return changed <= 1 && sealed_list_is_signed(trust, next);
 }

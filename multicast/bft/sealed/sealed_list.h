@@ -5,7 +5,7 @@
 
 #include "multicast/bft/counter/counter.h"
 
-/* Three liars are survived by seven members, four of which are a quorum. */
+/* Seven replicas tolerate three Byzantine ones, and four of them are a quorum. */
 #define SEALED_MEMBERS_MAX 7
 #define SEALED_QUORUM_MAX  4
 
@@ -21,7 +21,7 @@
 
 struct sealed_member {
     seal_key key;    /* of its counter */
-    uint32_t era;    /* with which it came */
+    uint32_t era;    /* in which it joined */
     uint64_t born_s; /* since 1970 */
     char place[SEALED_NAME_BYTES];
     char address[SEALED_ADDRESS_BYTES];
@@ -29,13 +29,13 @@ struct sealed_member {
 
 struct sealed_list {
     uint32_t era;           /* from 1 */
-    uint32_t faults, count; /* count is 2 * faults + 1; or 4, where one machine may lie */
-    /* Behind the members stands the one that left with the era before, or zeros: it may be the only one that has an image. */
+    uint32_t faults, count; /* count is 2 * faults + 1; or 4, where one machine may be Byzantine */
+    /* After the replicas comes the one that left with the previous epoch, or zeros. It may be the only one that has a snapshot. */
     struct sealed_member members[SEALED_MEMBERS_MAX + 1];
     uint32_t client_count; /* 0: anybody is served */
     seal_key clients[SEALED_CLIENTS_MAX];
-    uint64_t
-        ends_s; /* [C3] for clients; 0: never. Signed, but no part of the digest, so that it can be put off */
+    /* [C3] When clients stop trusting the list; 0: never. It is signed, but not part of the digest, so that it can be extended. */
+    uint64_t ends_s;
     seal_signature signature;
 };
 
@@ -45,13 +45,13 @@ struct sealed_quorum {
     struct seal seals[SEALED_QUORUM_MAX];
 };
 
-/* All that is believed without a proof. */
+/* The root of trust: everything else is verified against it. */
 struct sealed_trust {
     const struct seal_crypto *crypto;
     seal_key service;
 };
 
-/* Q; and how many it takes for one of them to be honest. */
+/* Q; and f+1, the number of replicas among which one is correct. */
 static inline uint32_t sealed_quorum_of(const struct sealed_list *list)
 {
     return list->count - list->faults;
@@ -66,7 +66,7 @@ static inline uint32_t sealed_leader_of(const struct sealed_list *list, uint64_t
     return (uint32_t)term % list->count;
 }
 
-/* Forms. Reading refuses numbers that keep no promise, and a key that stands twice. */
+/* Encodings. Decoding rejects a count that does not fit the faults, and a repeated key. */
 void sealed_code_list(struct coder *coder, struct sealed_list *list);
 void sealed_code_quorum(struct coder *coder, struct sealed_quorum *quorum);
 
@@ -89,11 +89,11 @@ bool sealed_list_admits(const struct sealed_trust *trust, const struct sealed_li
 /* [rule 24] Whether the replica with this counter key, which joins with `era`, may be sent data. */
 bool sealed_list_may_read(const struct sealed_list *list, const seal_key *key, uint32_t era);
 
-/* Whether the member that it names has signed it, in the era of the list. Where ACCEPT is asked for, LEAD and APPEND do, too [rule 5]. */
+/* Whether the replica that the attestation names has signed it, in the epoch of the list. LEAD and APPEND also count as ACCEPT [rule 5]. */
 bool sealed_is_sealed(const struct sealed_trust *trust, const struct sealed_list *list,
                       const struct seal *seal, enum seal_kind kind);
 
-/* Whether exactly `needed` members have so signed this mark. */
+/* Whether exactly `needed` members have attested this position. */
 bool sealed_is_quorum(const struct sealed_trust *trust, const struct sealed_list *list,
                       const struct sealed_quorum *quorum, enum seal_kind kind,
                       struct seal_mark mark, uint32_t needed);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sealed_order: a term that works: ENTRIES and ACCEPTED [rules 2 to 5, 11]. */
+/* sealed_order: normal operation within a term: ENTRIES and ACCEPTED [rules 2 to 5, 11]. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
-/* `lead` has been checked. A leader's ACCEPT would be no word of it: only APPEND is bound to the start. */
+/* `lead` has been verified. An ACCEPT of the leader does not count, because only APPEND is chained to the start. */
 static bool is_tip(const struct sealed *sealed, const struct seal *lead, const struct seal *tip)
 {
     const bool first = SEAL_SAME(tip->mark, lead->mark);
@@ -23,7 +23,7 @@ bool sealed_is_evidence(const struct sealed *sealed, const struct sealed_evidenc
                              lead->mark, sealed_witnesses_of(list)));
 }
 
-/* Two heads under one number prove to everybody that a counter is broken. */
+/* Two heads for one term and index prove to every replica that a counter is compromised. */
 static void accuse(struct sealed *sealed, const struct seal *one, const struct seal *other)
 {
     if ((sealed->era.accused >> one->member & 1) == 0) {
@@ -97,14 +97,14 @@ void sealed_on_entries(struct sealed *sealed, const struct sealed_message *messa
     (void)sealed_take_blocks(sealed, &message->entries.blocks);
 }
 
-/* [rule 4] The driver syncs before it asks. */
-bool sealed_ask_with(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark,
+/* [rule 4] The driver syncs these records before it asks the counter. */
+void sealed_ask_with(struct sealed *sealed, enum seal_kind kind, struct seal_mark mark,
                      const struct sealed_evidence *evidence)
 {
     sealed->next_evidence = *evidence;
     sealed_write_chain(sealed, evidence->tip.mark);
     sealed_write_evidence(sealed, &sealed->next_evidence);
-    return sealed_ask(sealed, kind, mark);
+    sealed_ask(sealed, kind, mark);
 }
 
 bool sealed_may_propose(const struct sealed *sealed)
@@ -128,10 +128,10 @@ void sealed_propose(struct sealed *sealed, kv_slice body)
     evidence.tip.mark = (struct seal_mark){
         last.term, block.index, seal_next_head(sealed->settings.trust.crypto, last.head, digest)};
     (void)sealed_plant(sealed, &block, evidence.tip.mark.head);
-    (void)sealed_ask_with(sealed, SEAL_APPEND, (struct seal_mark){last.term, 0, digest}, &evidence);
+    sealed_ask_with(sealed, SEAL_APPEND, (struct seal_mark){last.term, 0, digest}, &evidence);
 }
 
-/* [rules 3, 14] The leader's counter may lie, so the chain is looked at, too. */
+/* [rules 3, 14] The leader's counter may be Byzantine, so the chain of entries is checked too. */
 bool sealed_maybe_accept(struct sealed *sealed)
 {
     const struct sealed_evidence *led = &sealed->era.led;
@@ -141,9 +141,12 @@ bool sealed_maybe_accept(struct sealed *sealed)
         (again && tip.index <= last.index)) {
         return false;
     }
-    return sealed_reach(sealed, tip) == SEALED_REACH_WHOLE &&
-           sealed_extends(sealed, tip, again ? last : led->lead.mark) &&
-           sealed_ask_with(sealed, SEAL_ACCEPT, tip, led);
+    if (sealed_reach(sealed, tip) != SEALED_REACH_WHOLE ||
+        !sealed_extends(sealed, tip, again ? last : led->lead.mark)) {
+        return false;
+    }
+    sealed_ask_with(sealed, SEAL_ACCEPT, tip, led);
+    return true;
 }
 
 static void send_entries(struct sealed *sealed, const struct sealed_entry *entry)
@@ -164,7 +167,9 @@ void sealed_signed_last(struct sealed *sealed, const struct seal *seal)
         sealed_send_seal(sealed, SEALED_TO_ALL, SEALED_ACCEPTED, seal);
     } else {
         evidence->tip = *seal;
-        evidence->lead = seal->kind == SEAL_LEAD ? *seal : evidence->lead;
+        if (seal->kind == SEAL_LEAD) {
+            evidence->lead = *seal;
+        }
         sealed->era.led = *evidence;
         send_entries(sealed, sealed_find(sealed, seal->mark));
     }
@@ -182,6 +187,6 @@ void sealed_repeat_last(struct sealed *sealed)
     if (seal_era(last.mark.term) == sealed->era.list.era &&
         last.mark.index > sealed->commit.index) {
         sealed_send_seal(sealed, SEALED_TO_ALL, SEALED_ACCEPTED, &last);
-        count_vote(sealed, &last); /* a restart has forgotten it */
+        count_vote(sealed, &last); /* a restart forgets the votes */
     }
 }

@@ -29,8 +29,12 @@ static uint64_t usual_sync_us(const struct sealed_pace *pace)
     for (uint32_t i = 0; i < SEALED_PACE_SECONDS; i++) {
         const uint64_t took_us = pace->syncs[i].longest_us;
         const uint64_t lower_us = took_us < highest_us ? took_us : highest_us;
-        second_us = lower_us > second_us ? lower_us : second_us;
-        highest_us = took_us > highest_us ? took_us : highest_us;
+        if (lower_us > second_us) {
+            second_us = lower_us;
+        }
+        if (took_us > highest_us) {
+            highest_us = took_us;
+        }
     }
     return second_us;
 }
@@ -47,9 +51,14 @@ bool sealed_pace_note_sample(struct sealed_pace *pace, kv_instant now, struct se
     if (now.us - pace->late_at.us > SEALED_PACE_SECONDS * SECOND_US) {
         pace->history = 0;
     }
-    pace->history = pace->history << (now.us / SECOND_US != pace->second) | late;
+    if (now.us / SECOND_US != pace->second) {
+        pace->history <<= 1;
+    }
     pace->second = now.us / SECOND_US;
-    pace->late_at = late ? now : pace->late_at;
+    if (late) {
+        pace->history |= 1;
+        pace->late_at = now;
+    }
     return late;
 }
 
@@ -66,7 +75,9 @@ void sealed_pace_on_term(struct sealed_pace *pace, kv_instant now, uint32_t faul
     pace->history = 0;
     if (pace->slow_leaders > faults) {
         pace->slow_leaders = 0;
-        pace->doublings += pace->doublings < DOUBLINGS_MAX;
+        if (pace->doublings < DOUBLINGS_MAX) {
+            pace->doublings++;
+        }
         pace->relax_at = kv_instant_add(now, DAY_US);
     }
 }

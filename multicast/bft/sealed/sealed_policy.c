@@ -128,7 +128,9 @@ static void follow_readings(struct sealed_clock *clock, const struct sealed_list
     for (uint32_t i = 0; i < list->count; i++) {
         uint32_t reached = 0;
         for (uint32_t k = 0; k < list->count; k++) {
-            reached += clock->readings_us[k] >= clock->readings_us[i];
+            if (clock->readings_us[k] >= clock->readings_us[i]) {
+                reached++;
+            }
         }
         if (reached > list->faults && clock->readings_us[i] > clock->unix_us) {
             clock->unix_us = clock->readings_us[i];
@@ -148,7 +150,9 @@ bool sealed_clock_count(struct sealed_clock *clock, const struct sealed_list *li
         clock->readings_us[voter] = vote.unix_us;
         follow_readings(clock, list);
     }
-    clock->voters |= (uint32_t)(vote.ticks == clock->ticks) << voter;
+    if (vote.ticks == clock->ticks) {
+        clock->voters |= 1U << voter;
+    }
     if ((uint32_t)__builtin_popcount(clock->voters) < sealed_witnesses_of(list)) {
         return false;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sealed_records: what a member writes, and how it goes on from that. The own disk is believed; its checksums are the driver's. */
+/* sealed_records: the records that a replica logs, and how it recovers from them. They are trusted, because the driver has verified their checksums. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
 enum record_kind { RECORD_BLOCK, RECORD_PROOF, RECORD_EVIDENCE, RECORD_LINK, RECORD_REQUEST };
@@ -86,8 +86,8 @@ static bool is_further(const struct counter_view *a, const struct counter_view *
            (a->last.mark.term == b->last.mark.term && a->last.mark.index > b->last.mark.index);
 }
 
-/* [rules 8, 15] Evidence is written before the counter is asked, so only the counter knows which one has come true. A leader's
- * evidence lacks its own last seal. False: rule 16. */
+/* [rules 8, 15] Evidence is written before the counter is asked, so only the counter knows which evidence applies. A leader's
+ * evidence lacks its own last attestation. False: the counter is older than the record [rule 16]. */
 static bool replay_evidence(struct sealed *sealed, struct coder *coder)
 {
     struct seal last = sealed->counter.last;
@@ -101,7 +101,9 @@ static bool replay_evidence(struct sealed *sealed, struct coder *coder)
     if (last.kind != SEAL_ACCEPT && evidence.lead.mark.term == last.mark.term) {
         last.member = evidence.lead.member;
         evidence.tip = last;
-        evidence.lead = last.kind == SEAL_LEAD ? last : evidence.lead;
+        if (last.kind == SEAL_LEAD) {
+            evidence.lead = last;
+        }
     }
     if (SEAL_SAME(evidence.tip.mark, last.mark)) {
         sealed->evidence = evidence;
@@ -166,6 +168,6 @@ enum status sealed_replay(struct sealed *sealed, kv_slice record, uint64_t *ret_
         }
         break;
     }
-    kv_buffer_clear(&sealed->effects.records); /* they are those that are being read */
+    kv_buffer_clear(&sealed->effects.records); /* the log has these records already */
     return coder_is_done(&coder) ? STATUS_OK : STATUS_CORRUPT;
 }

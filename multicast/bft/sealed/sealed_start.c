@@ -1,24 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sealed_start: where a term starts [rules 9, 14].
  *
- * The start has to have all that was committed. Up to its own commit a member knows that; above it, only the promises of the highest
- * term tell, and of those only the ones that stand on the commit. */
+ * The start must include everything that was committed. A replica knows that up to its own commit.
+ * Above it, only the promises of the highest term count, and of those only the ones that extend the commit. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
 struct lasts {
     uint32_t count;
     struct seal_mark at[SEALED_QUORUM_MAX];
-    bool with_leader; /* of their term, among all of the promises */
+    bool with_leader; /* the leader of the highest term is among those that promised */
 };
 
-/* False: entries are lacking, or a promise has a past that is invented. */
+/* False: entries are missing, or a promise does not extend the start of its term. */
 static bool find_lasts(const struct sealed *sealed, const struct sealed_choice *choice,
                        struct lasts *ret)
 {
     uint64_t highest = sealed->era.begin.term;
     for (uint32_t i = 0; i < choice->count; i++) {
         const uint64_t term = choice->promises[i].seal.mark.term;
-        highest = term > highest ? term : highest;
+        if (term > highest) {
+            highest = term;
+        }
     }
     for (uint32_t i = 0; i < choice->count; i++) {
         const struct sealed_promise *promise = &choice->promises[i];
@@ -59,27 +61,33 @@ bool sealed_start_of(const struct sealed *sealed, const struct sealed_choice *ch
         return false;
     }
     for (uint32_t i = 0; i < lasts.count; i++) {
-        longest = lasts.at[i].index > longest.index ? lasts.at[i] : longest;
+        if (lasts.at[i].index > longest.index) {
+            longest = lasts.at[i];
+        }
         for (uint32_t k = 0; k < i; k++) {
             const struct seal_mark both = common(sealed, lasts.at[i], lasts.at[k]);
             forked = forked || (both.index < lasts.at[i].index && both.index < lasts.at[k].index);
-            shared = both.index > shared.index ? both : shared;
+            if (both.index > shared.index) {
+                shared = both;
+            }
         }
     }
-    /* [rule 14] A fork shows that their leader is the liar. The other three are honest, and two of them have what was committed. */
+    /* [rule 14] A fork shows that the leader of that term is the Byzantine replica. The other three are correct, and two of them have what was committed. */
     *ret = forked ? shared : longest;
     ret->term = sealed->counter.promised;
     return !(forked && lasts.with_leader);
 }
 
-/* Of at most 35 sets; that of the honest members does in the end. */
+/* Tries each set of Q promises, which are at most 35. That of the correct replicas works eventually. */
 bool sealed_choose(const struct sealed *sealed, struct sealed_choice *ret)
 {
     const struct sealed_era *era = &sealed->era;
     uint32_t promised = 0;
     struct seal_mark start;
     for (uint32_t i = 0; i < era->list.count; i++) {
-        promised |= (uint32_t)(era->promises[i].seal.promised == sealed->counter.promised) << i;
+        if (era->promises[i].seal.promised == sealed->counter.promised) {
+            promised |= 1U << i;
+        }
     }
     for (uint32_t set = promised; set != 0; set = (set - 1) & promised) {
         if ((uint32_t)__builtin_popcount(set) != sealed_quorum_of(&era->list)) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sealed_term: another leader: SUSPECT, PROMISE, NEW_TERM and OPEN [rules 7 to 11]. */
+/* sealed_term: a change of leader: SUSPECT, PROMISE, NEW_TERM and OPEN [rules 7 to 11]. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
-/* Patience doubles up to 16 s: enough for a window of large entries, and short enough to come back from a long outage. */
+/* The timeout doubles up to 16 s. That is enough for a window of large entries, and short enough to recover soon after a long outage. */
 #define DOUBLINGS_MAX 4
 
 static uint64_t wish_of(const struct seal *seal)
@@ -34,13 +34,16 @@ bool sealed_maybe_suspect(struct sealed *sealed, kv_instant waiting_since)
     const uint64_t patience_us = (uint64_t)SEALED_PATIENCE_US
                                  << (sealed->idle_terms > 0 ? sealed->idle_terms - 1 : 0);
     const bool accused = (sealed->era.accused >> sealed_leader(sealed) & 1) != 0;
-    return (accused || kv_instant_reached(kv_instant_add(since, patience_us), sealed->now)) &&
-           wish_of(&sealed->era.wishes[sealed->era.self]) < next &&
-           seal_era(next) == sealed->era.list.era &&
-           sealed_ask(sealed, SEAL_SUSPECT, (struct seal_mark){.term = next});
+    const bool timed_out = kv_instant_reached(kv_instant_add(since, patience_us), sealed->now);
+    const bool has_asked = wish_of(&sealed->era.wishes[sealed->era.self]) >= next;
+    if ((!accused && !timed_out) || has_asked || seal_era(next) != sealed->era.list.era) {
+        return false;
+    }
+    sealed_ask(sealed, SEAL_SUSPECT, (struct seal_mark){.term = next});
+    return true;
 }
 
-/* [rule 7] The highest term that an honest member wants, or has seen opened. */
+/* [rule 7] The highest term that a correct replica wants, or has seen opened. */
 static uint64_t wanted_term(const struct sealed_era *era)
 {
     uint64_t wanted =
@@ -49,9 +52,13 @@ static uint64_t wanted_term(const struct sealed_era *era)
         const uint64_t term = wish_of(&era->wishes[i]);
         uint32_t count = 0;
         for (uint32_t k = 0; term > wanted && k < era->list.count; k++) {
-            count += wish_of(&era->wishes[k]) >= term;
+            if (wish_of(&era->wishes[k]) >= term) {
+                count++;
+            }
         }
-        wanted = count >= sealed_witnesses_of(&era->list) ? term : wanted;
+        if (count >= sealed_witnesses_of(&era->list)) {
+            wanted = term;
+        }
     }
     return wanted;
 }
@@ -65,15 +72,20 @@ bool sealed_maybe_promise(struct sealed *sealed)
     }
     const uint64_t wanted = wanted_term(era);
     const uint64_t term = wanted > promised ? wanted : promised;
-    return (term > promised || era->promises[era->self].seal.promised < term) &&
-           sealed_ask(sealed, SEAL_PROMISE, (struct seal_mark){.term = term});
+    if (term == promised && era->promises[era->self].seal.promised >= term) {
+        return false;
+    }
+    sealed_ask(sealed, SEAL_PROMISE, (struct seal_mark){.term = term});
+    return true;
 }
 
 void sealed_signed_promise(struct sealed *sealed, const struct seal *seal)
 {
     sealed->counter.promised = seal->promised;
     sealed->term = (struct sealed_term){.began = sealed->now};
-    sealed->idle_terms += sealed->idle_terms <= DOUBLINGS_MAX;
+    if (sealed->idle_terms <= DOUBLINGS_MAX) {
+        sealed->idle_terms++;
+    }
     sealed->era.promises[seal->member] = (struct sealed_promise){*seal, sealed->evidence};
     sealed->era.wishes[seal->member] = *seal;
     sealed_repeat_term(sealed);
@@ -102,7 +114,7 @@ void sealed_on_promise(struct sealed *sealed, const struct sealed_message *messa
     }
 }
 
-/* [rule 9] The leader's seal keeps others from putting promises in its mouth whose entries nobody has. */
+/* [rule 9] The leader attests its choice, so that nobody else can name promises whose entries no replica has. */
 static bool is_choice(const struct sealed *sealed, const struct sealed_choice *choice)
 {
     const struct seal_mark mark = sealed_choice_mark(sealed->settings.trust.crypto, choice);
@@ -143,9 +155,12 @@ static bool maybe_lead(struct sealed *sealed, struct seal_mark start, uint32_t o
 {
     struct sealed_evidence evidence = {.lead = {.member = sealed->era.self, .mark = start},
                                        .tip.mark = start};
-    return sealed->counter.last.mark.term < start.term &&
-           sealed_gather(sealed->term.opens, start, opens, &evidence.opening) &&
-           sealed_ask_with(sealed, SEAL_LEAD, start, &evidence);
+    if (sealed->counter.last.mark.term >= start.term ||
+        !sealed_gather(sealed->term.opens, start, opens, &evidence.opening)) {
+        return false;
+    }
+    sealed_ask_with(sealed, SEAL_LEAD, start, &evidence);
+    return true;
 }
 
 /* [rules 9, 10, 19] */
@@ -158,12 +173,16 @@ bool sealed_maybe_open(struct sealed *sealed)
         return leads && maybe_lead(sealed, sealed->era.begin, /* opens */ 0);
     }
     if (!sealed_start_of(sealed, &term->choice, &start)) {
-        return leads && sealed_choose(sealed, &term->choice) &&
-               sealed_ask(sealed, SEAL_CHOICE,
-                          sealed_choice_mark(sealed->settings.trust.crypto, &term->choice));
+        if (!leads || !sealed_choose(sealed, &term->choice)) {
+            return false;
+        }
+        sealed_ask(sealed, SEAL_CHOICE,
+                   sealed_choice_mark(sealed->settings.trust.crypto, &term->choice));
+        return true;
     }
     if (!SEAL_SAME(start, term->opens[sealed->era.self].mark)) {
-        return sealed_ask(sealed, SEAL_OPEN, start);
+        sealed_ask(sealed, SEAL_OPEN, start);
+        return true;
     }
     return leads && maybe_lead(sealed, start, sealed_witnesses_of(&sealed->era.list));
 }
@@ -172,7 +191,7 @@ void sealed_repeat_term(struct sealed *sealed)
 {
     const struct sealed_era *era = &sealed->era;
     const bool started = sealed_has_started(sealed);
-    /* Also the wishes of others that have moved us: a liar may have told only us. */
+    /* Repeat the others' requests for this term too, because a Byzantine replica may have sent its request only to us. */
     for (uint32_t i = 0; i < era->list.count; i++) {
         const uint64_t wish = wish_of(&era->wishes[i]);
         if (i == era->self ? wish > sealed->counter.promised

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* sealed_tree: the entries of a member: a log up to the commit, a tree above it.
  *
- * 1. A new term cuts nothing off. A branch stays while a mark needs it, so a member can always show what its counter has sealed.
- * 2. An entry is taken only if it is the next missing one of a sealed mark in the window: that bounds what a liar can make us keep. */
+ * 1. A new term truncates nothing. A branch stays while a position needs it, so a replica can always show what its counter has attested.
+ * 2. An entry is taken only if it is the next missing one of an attested position in the window. That limits what a Byzantine replica can make us keep. */
 #include "multicast/bft/sealed/sealed_internal.h"
 
 static void shelve(struct sealed_shelf *shelf, struct sealed_entry *entry)
@@ -98,7 +98,7 @@ bool sealed_extends(const struct sealed *sealed, struct seal_mark upper, struct 
            sealed_same_place(sealed_descend(sealed, upper, lower.index), lower);
 }
 
-/* [rule 18] No honest member seals it, so nothing behind a CONFIG is ever proven. */
+/* [rule 18] No correct replica attests an entry after a CONFIG, so none is ever committed. */
 static bool is_behind_config(const struct sealed *sealed, struct seal_mark mark)
 {
     const struct sealed_entry *entry = sealed_find(sealed, mark);
@@ -154,7 +154,9 @@ uint32_t sealed_missing(const struct sealed *sealed, struct seal_mark ret[SEALED
             for (uint32_t k = 0; k < count; k++) {
                 wanted = wanted && !sealed_same_place(ret[k], ret[count]);
             }
-            count += wanted;
+            if (wanted) {
+                count++;
+            }
         }
     }
     return count;
@@ -182,7 +184,9 @@ bool sealed_take_blocks(struct sealed *sealed, const struct sealed_blocks *block
         sealed_sweep(sealed, /* thorough */ true);
     }
     for (uint32_t i = 0; i < blocks->count; i++) {
-        taken = take_block(sealed, &blocks->at[i]) || taken;
+        if (take_block(sealed, &blocks->at[i])) {
+            taken = true;
+        }
     }
     sealed_maybe_commit(sealed);
     return taken;
@@ -211,7 +215,7 @@ void sealed_sweep(struct sealed *sealed, bool thorough)
     sealed->tree.count = kept;
 }
 
-/* [rule 12] A new member believes only checkpoints of the era whose list it was given, so there is one from its first entry on. */
+/* [rule 12] A new replica can verify only checkpoints of the epoch whose list it was given, so each epoch has one at its first entry. */
 static enum sealed_cut cut_at(struct sealed *sealed, const struct sealed_entry *entry)
 {
     struct sealed_policy policy; /* [rule 23] */

@@ -4,7 +4,6 @@
  * No CLOSE is in the log. After an entry's other commands, every replica closes batches by itself
  * until no call is open. That happens on another thread, so that ordering goes on. */
 #include <dlfcn.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -32,19 +31,6 @@ _Static_assert((int)SEALED_MODE_ORDER == TURNS_ORDER &&
                    SEALED_MODULES_MAX == WIRE_MODULES_MAX,
                "the settings are passed on as they are");
 
-__attribute__((format(printf, 2, 3))) static void say(const struct sealed_store *store,
-                                                      const char *format, ...)
-{
-    char line[FILE_ERROR_BYTES];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(line, sizeof line, format, arguments);
-    va_end(arguments);
-    if (store->report != NULL) {
-        store->report(line, NULL);
-    }
-}
-
 /* ---- Plans ---- */
 
 /* [rule 31] Mode `verify` would let the leader choose results. Files come from the settings alone. */
@@ -54,8 +40,15 @@ static struct wire_plan plan_of(const struct sealed_policy *policy, kv_slice pro
     if (!wire_plan_decode(proposed, &plan) || plan.mode == TURNS_VERIFY) {
         plan = (struct wire_plan){.mode = TURNS_ORDER, .width = 1};
     }
-    plan.mode = policy->mode == SEALED_MODE_AUTO ? plan.mode : (enum turns_mode)policy->mode;
-    plan.width = plan.mode == TURNS_ORDER ? 1 : policy->threads != 0 ? policy->threads : plan.width;
+    if (policy->mode != SEALED_MODE_AUTO) {
+        plan.mode = (enum turns_mode)policy->mode;
+    }
+    if (plan.mode == TURNS_ORDER) {
+        plan.width = 1;
+    } else if (policy->threads != 0) {
+        plan.width = policy->threads;
+    }
+    KV_ASSERT(plan.mode != TURNS_VERIFY);
     plan.count = TURNS_CALLS_MAX;
     plan.spares_all = false;
     plan.module_count = policy->module_count;
@@ -65,10 +58,12 @@ static struct wire_plan plan_of(const struct sealed_policy *policy, kv_slice pro
 
 static void choose_next(struct sealed_batches *batches, const struct sealed_policy *policy)
 {
-    const unsigned modes = policy->mode != SEALED_MODE_AUTO
-                               ? TURNS_BIT(policy->mode)
-                               : TURNS_BIT(TURNS_ORDER) | TURNS_BIT(TURNS_TURNS) |
-                                     (batches->declares ? TURNS_BIT(TURNS_DECLARED) : 0);
+    unsigned modes = TURNS_BIT(TURNS_ORDER) | TURNS_BIT(TURNS_TURNS);
+    if (policy->mode != SEALED_MODE_AUTO) {
+        modes = TURNS_BIT(policy->mode);
+    } else if (batches->declares) {
+        modes |= TURNS_BIT(TURNS_DECLARED);
+    }
     const struct turns_setting chosen = turns_choose(&batches->choice, modes, turns_cores());
     batches->next = (struct wire_plan){.mode = chosen.mode, .width = chosen.width, .count = 1};
     memcpy(batches->next.steps, batches->steps, sizeof batches->steps);
@@ -96,13 +91,16 @@ static void learn(struct sealed_batches *batches, const struct sealed_policy *po
                   const struct calls_batch *batch)
 {
     const struct wire_plan *plan = &batch->plan;
-    const uint32_t threads = batch->redone               ? 1
-                             : plan->width < plan->count ? plan->width
-                                                         : plan->count;
+    const uint32_t usable = plan->width < plan->count ? plan->width : plan->count;
+    const uint32_t threads = batch->redone ? 1 : usable;
     struct sealed_counts *counts = &batches->counts;
     counts->calls += plan->count;
-    counts->parallel_batches += threads > 1;
-    counts->threads_max = threads > counts->threads_max ? threads : counts->threads_max;
+    if (threads > 1) {
+        counts->parallel_batches++;
+    }
+    if (threads > counts->threads_max) {
+        counts->threads_max = threads;
+    }
     /* If the settings fix the number of threads, that is what any proposed width costs. */
     const uint32_t width = policy->threads != 0 && plan->mode == batches->next.mode
                                ? batches->next.width
@@ -110,7 +108,9 @@ static void learn(struct sealed_batches *batches, const struct sealed_policy *po
     turns_choice_learn(&batches->choice, (struct turns_setting){plan->mode, width, plan->count},
                        batch->took_ns);
     for (uint32_t i = 0; i < WIRE_PLAN_STEPS; i++) {
-        batches->steps[i] = batch->steps[i] == 0 ? batches->steps[i] : batch->steps[i];
+        if (batch->steps[i] != 0) {
+            batches->steps[i] = batch->steps[i];
+        }
     }
     batches->declares = batch->calls[plan->count - 1].asked.names.size > 0;
 }
@@ -127,7 +127,8 @@ static bool run_batch(struct sealed_store *store, kv_slice tag, kv_slice plan)
         return false;
     }
     struct calls_batch *batch = store->effects.batches[0];
-    if (!store->mark.shared.suspended) { /* else it has no outcome, so its calls have FAILED */
+    /* [rule 34] A batch that has not run has no outcome, so the engine fails its calls. */
+    if (!store->mark.shared.suspended) {
         batch->timestamp.clock.value = store->mark.shared.clock.unix_us; /* [rule 29] */
         calls_run(batch, &store->batches.setting);
         learn(&store->batches, &store->mark.shared.policy, batch);
@@ -177,8 +178,11 @@ static void run_all(struct sealed_store *store)
         qsort(all, count, sizeof *all, compare_ages);
     }
     wire_plan_encode(&store->batches.plan, &plan);
-    for (size_t i = 0; i < count;) {
-        i += !run_batch(store, kv_slice_of(all[i].name, all[i].size), kv_buffer_slice(&plan));
+    for (size_t i = 0; i < count; i++) {
+        const kv_slice tag = kv_slice_of(all[i].name, all[i].size);
+        for (bool more = true; more;) {
+            more = run_batch(store, tag, kv_buffer_slice(&plan));
+        }
     }
     kv_buffer_close(&tags);
     kv_buffer_close(&plan);
@@ -240,7 +244,9 @@ static enum sealed_hold find_hold(struct sealed_store *store)
     struct calls_strikes *strikes = &store->batches.strikes;
     char skip[sizeof "skip-18446744073709551615"];
     snprintf(skip, sizeof skip, "skip-%" PRIu64, store->index);
-    shared->suspended = shared->suspended || access(path_of(store, skip).text, F_OK) == 0;
+    if (!shared->suspended) {
+        shared->suspended = access(path_of(store, skip).text, F_OK) == 0;
+    }
     if (shared->suspended) {
         return SEALED_HOLD_NONE;
     }
@@ -272,8 +278,11 @@ static bool is_held(struct sealed_store *store)
         batches->retry_us = kv_monotonic_us() + RETRY_US;
     }
     if (batches->hold != before && batches->hold != SEALED_HOLD_NONE) {
-        say(store, "ALARM: execution has stopped at entry %" PRIu64 ", because %s", store->index,
-            batches->hold == SEALED_HOLD_CRASHED
+        const bool crashed = batches->hold == SEALED_HOLD_CRASHED;
+        member_journal_problem(
+            store->journal, crashed ? PROBLEM_CALLS_STUCK : PROBLEM_PROCEDURE_MISSING,
+            "execution has stopped at entry %" PRIu64 ", because %s", store->index,
+            crashed
                 ? "its procedure calls have ended this replica twice; fix the procedure, and run "
                   "'kvctl service skip'"
                 : "a procedure file is missing, damaged or cannot be loaded; run 'kvctl service "
@@ -288,12 +297,13 @@ static bool has_ended(struct sealed_store *store, uint64_t wait_ns)
     struct sealed_batches *batches = &store->batches;
     const uint64_t until_ns = kv_time_ns(CLOCK_REALTIME) + wait_ns;
     const struct timespec until = {(time_t)(until_ns / 1000000000), (long)(until_ns % 1000000000)};
+    KV_ASSERT(batches->running);
     if (sem_timedwait(&batches->done, &until) != 0) {
         if (kv_monotonic_us() - batches->began_us > CALLS_SECONDS * KV_US_PER_S) {
-            say(store,
-                "ALARM: the procedure calls of entry %" PRIu64
-                " have run for %d s, so this replica exits",
-                store->index, CALLS_SECONDS);
+            member_journal_problem(store->journal, PROBLEM_CALLS_STUCK,
+                                   "the procedure calls of entry %" PRIu64
+                                   " have run for %d s, so this replica exits",
+                                   store->index, CALLS_SECONDS);
             _exit(CALLS_EXIT_ENDLESS);
         }
         return false;
@@ -309,7 +319,8 @@ enum sealed_hold sealed_store_finish(void *state, kv_slice plan, enum status *re
 {
     struct sealed_store *store = state;
     struct sealed_batches *batches = &store->batches;
-    const struct calls_table *table = kv_direct_calls(&store->machine); /* not while running */
+    const struct calls_table *table =
+        kv_direct_calls(&store->machine); /* not read while calls run */
     const struct sealed_policy *policy = &store->mark.shared.policy;
     uint64_t wait_ns = 0;
     if (!batches->running && (table->count > table->parked || batches->ticked)) {

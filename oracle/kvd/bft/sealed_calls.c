@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sealed_calls: what a call of a client does to a sealed store [rule 1 of docs/protocol/sealed.md].
+/* sealed_calls: what a client's call does to the store [rule 1 of docs/protocol/sealed.md].
  *
- * A liar may have put anything into the log. No command that would wait in a queue of the engine gets to it. */
+ * A Byzantine leader may have put anything into the log. A command that would wait in a queue of the engine is refused before it gets there. */
 #include <endian.h>
 #include <stdlib.h>
 
 #include "oracle/kvd/bft/sealed_store_internal.h"
 #include "partition/kv/kv_direct.h"
 
-/* With larger steps a lying leader could use up all timestamps. */
+/* With larger steps a Byzantine leader could use up all timestamps. */
 #define CLOCK_STEP_US_MAX 1000000
 
-/* All that is served is there at this feature level. */
+/* The feature level that has all commands which a BFT service supports. */
 #define LEVEL WIRE_LEVEL_ENDS
 
 void sealed_deliver(struct sealed_store *store, const struct sealed_call *call)
@@ -41,7 +41,7 @@ void sealed_deliver_own(struct sealed_store *store)
 
 void sealed_store_configure(void *state)
 {
-    struct sealed_store *store = state;
+    struct sealed_store *store = sealed_store_at_rest(state);
     if (store->mark.configured == 0) {
         store->mark.configured = ++store->mark.clock;
         kv_direct_enable_tags(&store->machine);
@@ -50,11 +50,10 @@ void sealed_store_configure(void *state)
 
 void sealed_store_begin(void *state, uint64_t index, uint64_t clock, uint64_t earliest)
 {
-    struct sealed_store *store = state;
+    struct sealed_store *store = sealed_store_at_rest(state);
     const uint64_t least = earliest > store->mark.clock ? earliest : store->mark.clock;
-    store->mark.clock = clock < least                       ? least
-                        : clock - least < CLOCK_STEP_US_MAX ? clock
-                                                            : least + CLOCK_STEP_US_MAX;
+    const uint64_t step_us = clock > least ? clock - least : 0;
+    store->mark.clock = least + (step_us < CLOCK_STEP_US_MAX ? step_us : CLOCK_STEP_US_MAX);
     store->index = index;
     if (engine_level(store->engine).number < LEVEL) {
         struct kv_buffer body = {0};
@@ -83,11 +82,12 @@ static struct bft_owner *find_session(struct sealed_store *store, kv_session_id 
                                       seal_digest client)
 {
     const uint64_t session = htobe64(id.registered.clock.value);
+    if (store->mark.owners.size == 0) {
+        return NULL;
+    }
     struct bft_owner *owner =
-        store->mark.owners.size == 0
-            ? NULL
-            : bsearch(&session, store->mark.owners.data, store->mark.owners.size / sizeof *owner,
-                      sizeof *owner, compare_sessions);
+        bsearch(&session, store->mark.owners.data, store->mark.owners.size / sizeof *owner,
+                sizeof *owner, compare_sessions);
     return owner != NULL && id.registered.group.value == 0 && SEAL_SAME(owner->client, client)
                ? owner
                : NULL;
@@ -100,7 +100,7 @@ static void close_session(struct sealed_store *store, struct bft_owner *owner)
             store->mark.owners.size - (size_t)((uint8_t *)owner - store->mark.owners.data));
 }
 
-/* The same one for a registration that comes again. */
+/* A registration that is repeated gets the same session. */
 static kv_timestamp open_session(struct sealed_store *store, uint64_t nonce, seal_digest client)
 {
     const struct bft_owner owner = {htobe64(++store->mark.clock), htobe64(nonce), client};
@@ -111,6 +111,7 @@ static kv_timestamp open_session(struct sealed_store *store, uint64_t nonce, sea
             return (kv_timestamp){.clock = {be64toh(all[i].session)}};
         }
     }
+    KV_ASSERT(count <= KV_SESSIONS_MAX);
     if (count == KV_SESSIONS_MAX) {
         close_session(store, all);
     }
@@ -134,8 +135,8 @@ static bool has_newer_form(const struct wire_command *command)
            (command->op == WIRE_OP_MGET && command->number != 0);
 }
 
-/* [rule 22] What a session was once refused it is always refused, or a liar could replay a command
- * that its client takes for never executed. So only sessions after the first settings get more. */
+/* [rule 22] A command that a session was once refused must always be refused. Otherwise a Byzantine
+ * replica could replay one that its client believes was never executed. So only sessions that were opened after the first settings get the newer commands. */
 static bool is_served(const struct sealed_store *store, const struct sealed_call *call)
 {
     const struct wire_command *command = &store->command;
@@ -183,12 +184,14 @@ static void execute_lease(struct sealed_store *store, const struct sealed_call *
     struct engine_reply record;
     const enum engine_admission admission =
         engine_look_up(store->engine, call->id, call->floor, &record);
-    const bool fresh = admission == ENGINE_ADMIT;
-    const enum wire_verdict said = admission == ENGINE_RECORDED ? WIRE_VERDICT_OK
-                                   : fresh                      ? sealed_execute_lease(store, call)
-                                   : admission == ENGINE_SESSION_UNKNOWN
-                                       ? WIRE_VERDICT_SESSION_UNKNOWN
-                                       : WIRE_VERDICT_REFUSED;
+    enum wire_verdict said = WIRE_VERDICT_REFUSED;
+    if (admission == ENGINE_RECORDED) {
+        said = WIRE_VERDICT_OK;
+    } else if (admission == ENGINE_ADMIT) {
+        said = sealed_execute_lease(store, call);
+    } else if (admission == ENGINE_SESSION_UNKNOWN) {
+        said = WIRE_VERDICT_SESSION_UNKNOWN;
+    }
     if (said == WIRE_VERDICT_DEFERRED) {
         ret->outcome = SEALED_NO_ROOM;
         return;
@@ -205,6 +208,7 @@ static void execute_procedure_call(struct sealed_store *store, struct sealed_cal
 {
     struct wire_command *command = &store->command;
     struct kv_buffer body = {0};
+    KV_ASSERT(store->mark.configured != 0); /* [rule 22] */
     if (engine_admit(store->engine, call.id, call.floor, &(struct engine_reply){0}) ==
         ENGINE_BUSY) {
         ret->outcome = SEALED_NO_ROOM;
@@ -220,6 +224,17 @@ static void execute_procedure_call(struct sealed_store *store, struct sealed_cal
     kv_buffer_close(&body);
 }
 
+static bool is_well_formed(struct sealed_store *store, const struct sealed_call *call)
+{
+    if (call->floor >= call->id.sequence) {
+        return false;
+    }
+    if (is_about_lease(&store->command)) {
+        return call->id.attempt < KV_ATTEMPT_MAX;
+    }
+    return engine_fits(store->engine, call->body, call->id, kv_group_set_of(SEALED_PARTITION));
+}
+
 static void execute_in_session(struct sealed_store *store, struct bft_owner *owner,
                                const struct sealed_call *call, struct sealed_answer *ret)
 {
@@ -229,10 +244,7 @@ static void execute_in_session(struct sealed_store *store, struct bft_owner *own
     } else if (store->command.op == WIRE_OP_SESSION_CLOSE) {
         close_session(store, owner);
         ret->body = verdict(store, WIRE_VERDICT_OK);
-    } else if (call->floor >= call->id.sequence ||
-               (lease ? call->id.attempt >= KV_ATTEMPT_MAX
-                      : !engine_fits(store->engine, call->body, call->id,
-                                     kv_group_set_of(SEALED_PARTITION)))) {
+    } else if (!is_well_formed(store, call)) {
         ret->body = verdict(store, WIRE_VERDICT_UNSUPPORTED);
     } else if (lease) {
         execute_lease(store, call, ret);
@@ -246,7 +258,7 @@ static void execute_in_session(struct sealed_store *store, struct bft_owner *own
 enum status sealed_store_execute(void *state, seal_digest client, const struct sealed_call *call,
                                  struct sealed_answer *ret)
 {
-    struct sealed_store *store = state;
+    struct sealed_store *store = sealed_store_at_rest(state);
     ret->outcome = SEALED_ANSWERED;
     ret->timestamp = (kv_timestamp){{store->mark.clock}, SEALED_PARTITION};
     if (wire_command_decode(call->body, &store->command) != STATUS_OK || !is_served(store, call)) {
@@ -264,7 +276,7 @@ enum status sealed_store_execute(void *state, seal_digest client, const struct s
 
 bool sealed_store_collect(void *state, seal_digest client, struct sealed_answer *ret)
 {
-    struct sealed_store *store = state;
+    struct sealed_store *store = sealed_store_at_rest(state);
     struct engine_reply record;
     if (find_session(store, ret->id.session, client) == NULL) {
         return false;

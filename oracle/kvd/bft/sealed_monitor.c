@@ -22,7 +22,6 @@ struct sealed_monitor {
     struct file_path path;
     uint64_t stamp, retry_us;
     char wanted[SEALED_ADDRESS_BYTES];
-    uint64_t earlier_alarms;
     struct monitor_http http;
 
     pthread_mutex_t lock;
@@ -35,7 +34,9 @@ static void write_metric(FILE *out, const char *name, const char *type, const ch
 {
     static const char micro[] = "sync_microseconds_total"; /* Prometheus wants base units */
     const bool scaled = strcmp(name, micro) == 0;
-    name = scaled ? "sync_seconds_total" : name;
+    if (scaled) {
+        name = "sync_seconds_total";
+    }
     fprintf(out, "# HELP kv_bft_%s %s\n# TYPE kv_bft_%s %s\nkv_bft_%s ", name, meaning, name, type,
             name);
     if (scaled) {
@@ -55,7 +56,10 @@ static void get(void *context, const char *path, struct monitor_reply *reply)
     const char *dead = published_us != 0 && kv_monotonic_us() - published_us > HANG_US
                            ? "the main loop has not run for 10 s"
                            : NULL;
-    const char *unready = dead != NULL ? dead : published_us == 0 ? "starting" : figures.unready;
+    const char *unready = published_us == 0 ? "starting" : figures.unready;
+    if (dead != NULL) {
+        unready = dead;
+    }
     if (strcmp(path, "/metrics") == 0) {
         reply->type = MONITOR_METRICS_TYPE;
         write_metric(reply->body, "ready", "gauge", "1 if /readyz succeeds.", unready == NULL);
@@ -124,17 +128,16 @@ const char *sealed_monitor_publish(const struct member_figures *figures, void *c
     struct sealed_monitor *monitor = context;
     pthread_mutex_lock(&monitor->lock);
     monitor->figures = *figures;
-    monitor->figures.alarms_total += monitor->earlier_alarms;
     monitor->published_us = kv_monotonic_us();
     pthread_mutex_unlock(&monitor->lock);
     follow_file(monitor);
     return monitor->http.daemon != NULL ? monitor->wanted : "";
 }
 
-void sealed_monitor_on_closed(struct sealed_monitor *monitor, bool alarm)
+void sealed_monitor_on_closed(struct sealed_monitor *monitor, uint64_t alarms_total)
 {
     pthread_mutex_lock(&monitor->lock);
-    monitor->earlier_alarms = monitor->figures.alarms_total += alarm;
+    monitor->figures.alarms_total = alarms_total;
     monitor->published_us = 0;
     pthread_mutex_unlock(&monitor->lock);
 }

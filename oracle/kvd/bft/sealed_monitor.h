@@ -13,14 +13,14 @@
 
 struct sealed_monitor;
 
-/* The settings outlive it. One monitor serves all lives of a replica. */
+/* The settings outlive the monitor, which serves all runs of the replica in this process. */
 struct sealed_monitor *sealed_monitor_new(const struct member_settings *settings);
 void sealed_monitor_destroy(struct sealed_monitor **monitor);
 
 /* The `publish` of member_settings. */
 const char *sealed_monitor_publish(const struct member_figures *figures, void *context);
 
-/* A life has ended, perhaps with an alarm. Until the next figures the replica counts as starting. */
-void sealed_monitor_on_closed(struct sealed_monitor *monitor, bool alarm);
+/* member_run has returned. Until the next figures the replica counts as starting. */
+void sealed_monitor_on_closed(struct sealed_monitor *monitor, uint64_t alarms_total);
 
 #endif

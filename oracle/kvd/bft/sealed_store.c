@@ -12,7 +12,7 @@
 #include "partition/bft/bft_fact.h"
 #include "partition/kv/kv_machine.h"
 
-/* Times that a process begins anew: if its state comes out wrong so often, the fault is the program's or the machine's. */
+/* How often one process runs the replica. If the state comes out wrong so often, the program or the machine is faulty. */
 #define LIVES_MAX 4
 
 static void count_row(void *context, const struct kv_map_row *row, bool comes)
@@ -32,7 +32,7 @@ static struct sealed_state state_of(struct sealed_store *store, struct kv_buffer
     return state;
 }
 
-/* Behind a load that has ended with `status`. Frees the mark. */
+/* Decode the mark of a checkpoint whose loading has ended with `status`, and free the buffer. */
 static enum status take_mark(struct sealed_store *store, enum status status, struct kv_buffer *mark,
                              struct kv_buffer *ret_certificate)
 {
@@ -59,14 +59,14 @@ static enum status on_open(void *state, const char *directory, struct kv_buffer 
 
 static enum status on_adopt(void *state)
 {
-    struct sealed_store *store = state;
+    struct sealed_store *store = sealed_store_at_rest(state);
     struct kv_buffer mark = {0};
     return take_mark(store, state_adopt(store->checkpoints, &mark), &mark, NULL);
 }
 
 static struct sealed_state on_freeze(void *state)
 {
-    struct sealed_store *store = state;
+    struct sealed_store *store = sealed_store_at_rest(state);
     struct kv_buffer mark = {0};
     const struct sealed_state frozen = state_of(store, &mark);
     state_freeze(store->checkpoints, kv_buffer_slice(&mark));
@@ -81,27 +81,19 @@ static enum status on_write(void *state, kv_slice certificate)
     return state_write(store->checkpoints);
 }
 
-static enum status on_thaw(void *state, bool written)
-{
-    return state_thaw(((struct sealed_store *)state)->checkpoints, written);
-}
-
-static void on_sweep(void *state)
-{
-    state_sweep(((struct sealed_store *)state)->checkpoints);
-}
-
 static enum status on_dump(void *state, const char *path, uint64_t *ret_bytes)
 {
     uint64_t checksum = 0;
     int handle = -1;
     enum status status =
         state_dump(((struct sealed_store *)state)->checkpoints, path, ret_bytes, &checksum);
-    status = status == STATUS_OK ? file_open(NULL, path, FILE_WRITE, &handle, NULL) : status;
-    status = status == STATUS_OK
-                 ? file_write_all(NULL, handle, path, &(uint64_t){htole64(checksum)},
-                                  sizeof checksum, *ret_bytes, NULL)
-                 : status;
+    if (status == STATUS_OK) {
+        status = file_open(NULL, path, FILE_WRITE, &handle, NULL);
+    }
+    if (status == STATUS_OK) {
+        status = file_write_all(NULL, handle, path, &(uint64_t){htole64(checksum)}, sizeof checksum,
+                                *ret_bytes, NULL);
+    }
     file_close(NULL, &handle);
     *ret_bytes += sizeof checksum;
     return status;
@@ -111,20 +103,23 @@ static enum status find_source(struct state_image_source *source)
 {
     int handle = -1;
     enum status status = file_open(NULL, source->path, FILE_READ, &handle, NULL);
-    status =
-        status == STATUS_OK ? file_size(NULL, handle, source->path, &source->bytes, NULL) : status;
-    status = status == STATUS_OK && source->bytes < sizeof source->digest ? STATUS_CORRUPT : status;
+    if (status == STATUS_OK) {
+        status = file_size(NULL, handle, source->path, &source->bytes, NULL);
+    }
+    if (status == STATUS_OK && source->bytes < sizeof source->digest) {
+        status = STATUS_CORRUPT;
+    }
     source->bytes -= sizeof source->digest;
-    status = status == STATUS_OK
-                 ? file_read(NULL, handle, source->path, &source->digest, sizeof source->digest,
-                             source->bytes, &(size_t){0}, NULL)
-                 : status;
+    if (status == STATUS_OK) {
+        status = file_read(NULL, handle, source->path, &source->digest, sizeof source->digest,
+                           source->bytes, &(size_t){0}, NULL);
+    }
     source->digest = le64toh(source->digest);
     file_close(NULL, &handle);
     return status;
 }
 
-/* [rule 12] The rows are summed up again: taking them all away has to leave nothing. */
+/* [rule 12] The digest is recomputed from the rows: subtracting all of them must leave zero. */
 static bool has_state(struct sealed_store *store, struct sealed_state wanted)
 {
     static const struct bft_sum nothing;
@@ -151,11 +146,13 @@ static enum status on_prepare(void *state, const char *path, kv_slice certificat
     struct kv_buffer found = {0};
     char next[FILE_PATH_BYTES + sizeof ".next"];
     enum status status = find_source(&source);
-    status = status == STATUS_OK ? state_prepare(store->checkpoints, &source) : status;
+    if (status == STATUS_OK) {
+        status = state_prepare(store->checkpoints, &source);
+    }
     if (status != STATUS_OK) {
         return status;
     }
-    const struct member_application trial = sealed_store_new();
+    const struct member_application trial = sealed_store_new(/* journal */ NULL);
     snprintf(next, sizeof next, "%s.next", store->directory.text);
     status = on_open(trial.state, next, &found);
     /* A failure of the own disk says nothing about the replica that sent the snapshot. */
@@ -190,7 +187,7 @@ static bool on_vouch(struct sealed_belief *belief, const struct sealed_vouch *as
     return proven;
 }
 
-struct member_application sealed_store_new(void)
+struct member_application sealed_store_new(struct member_journal *journal)
 {
     static const struct member_application_ops ops = {.open = on_open,
                                                       .begin = sealed_store_begin,
@@ -205,16 +202,17 @@ struct member_application sealed_store_new(void)
                                                       .count = sealed_store_count,
                                                       .vouch = on_vouch,
                                                       .freeze = on_freeze,
-                                                      .thaw = on_thaw,
+                                                      .thaw = state_thaw,
                                                       .adopt = on_adopt,
                                                       .write = on_write,
-                                                      .sweep = on_sweep,
+                                                      .sweep = state_sweep,
                                                       .dump = on_dump,
                                                       .prepare = on_prepare};
     struct sealed_store *store = kv_alloc_zero(1, sizeof *store);
     const struct machine machine = kv_machine_new(SEALED_PARTITION, 1);
     struct machine_store stores[MACHINE_STORES_MAX];
     sealed_batches_init(&store->batches);
+    store->journal = journal != NULL ? journal : &store->silent;
     store->machine = machine;
     store->engine = engine_new(SEALED_PARTITION, machine, 0);
     store->checkpoints = state_new(&(struct state_settings){.group = SEALED_PARTITION,
@@ -226,14 +224,14 @@ struct member_application sealed_store_new(void)
         store->tables[i] = (struct sealed_table){&store->mark.sum, (uint8_t)i, stores[i].store};
         store_observe(stores[i].store, count_row, &store->tables[i]);
     }
-    return (struct member_application){&ops, store};
+    return (struct member_application){&ops, store, store->checkpoints, store->journal};
 }
 
 void sealed_store_destroy(struct member_application application)
 {
     struct sealed_store *store = application.state;
     sealed_batches_close(store);
-    engine_destroy(&store->engine); /* its stores stand on what is closed next */
+    engine_destroy(&store->engine); /* first, because its stores read from the checkpoints */
     state_close(&store->checkpoints);
     engine_effects_close(&store->effects);
     bft_mark_close(&store->mark);
@@ -245,17 +243,17 @@ enum status sealed_store_run(const struct member_settings *settings)
 {
     struct sealed_monitor *monitor = sealed_monitor_new(settings);
     struct member_settings monitored = *settings;
+    struct member_journal journal = {.report = settings->report};
     enum status status = STATUS_END;
     monitored.publish = sealed_monitor_publish;
     monitored.context = monitor;
     for (uint32_t lives = 0; status == STATUS_END && lives < LIVES_MAX; lives++) {
-        const struct member_application application = sealed_store_new();
+        const struct member_application application = sealed_store_new(&journal);
         struct file_error error = {""};
-        ((struct sealed_store *)application.state)->report = settings->report;
         status = member_run(&monitored, application, &error);
-        sealed_monitor_on_closed(monitor, strncmp(error.text, "ALARM", strlen("ALARM")) == 0);
+        sealed_monitor_on_closed(monitor, journal.alarms);
         sealed_store_destroy(application);
-        if (status != STATUS_OK) {
+        if (status != STATUS_OK && status != STATUS_END) {
             settings->report(error.text, NULL);
         }
     }

@@ -5,6 +5,7 @@
 
 #include <semaphore.h>
 
+#include "multicast/base/assert.h"
 #include "multicast/turns/turns_choice.h"
 #include "oracle/kvd/bft/sealed_store.h"
 #include "oracle/kvd/replica/state.h"
@@ -33,7 +34,7 @@ struct sealed_batches {
     struct wire_plan next; /* that this replica would propose */
     struct sealed_counts {
         uint64_t calls, parallel_batches, threads_max;
-    } shown, counts; /* the second is the other thread's own, like the rest */
+    } shown, counts; /* `counts` and the fields below belong to the other thread */
     struct turns_choice choice;
     uint8_t steps[WIRE_PLAN_STEPS];
     bool declares; /* the last call has declared its rows */
@@ -45,7 +46,8 @@ struct sealed_store {
     struct engine_effects effects;
     struct state *checkpoints;
     struct file_path directory; /* of the checkpoints, in the replica's directory */
-    void (*report)(const char *line, void *unused); /* may be NULL */
+    struct member_journal *journal;
+    struct member_journal silent; /* in place of a NULL journal */
     uint32_t table_count;
     struct sealed_table {
         struct bft_sum *sum;
@@ -61,6 +63,14 @@ struct sealed_store {
     struct wire_command command;
     struct wire_answer answer;
 };
+
+/* The store of a slot that touches the replicated state. */
+static inline struct sealed_store *sealed_store_at_rest(void *state)
+{
+    struct sealed_store *store = state;
+    KV_ASSERT(!store->batches.running); /* B6 of member.h */
+    return store;
+}
 
 /* sealed_calls.c: slots of member.h. */
 void sealed_store_begin(void *state, uint64_t index, uint64_t clock, uint64_t earliest);

@@ -55,7 +55,7 @@ static void remove_keys_of_ended_leases(struct sealed_store *store)
     }
 }
 
-/* The last lease takes its place. */
+/* The last lease in the table moves into the gap. */
 static void end_lease(struct sealed_store *store, struct bft_lease *lease)
 {
     struct kv_buffer *leases = &store->mark.leases;
@@ -67,12 +67,13 @@ static void end_lease(struct sealed_store *store, struct bft_lease *lease)
 
 void sealed_store_tick(void *state)
 {
-    struct sealed_store *store = state;
+    struct sealed_store *store = sealed_store_at_rest(state);
     const uint64_t now_us = bft_time_us(&store->mark);
     const struct kv_bonds bonds = bonds_of(store);
     struct bft_lease *leases = (void *)store->mark.leases.data;
     struct kv_bond_place place = {0};
     struct kv_due due;
+    KV_ASSERT(store->mark.shared.policy.serial > 0); /* [rule 22] */
     for (uint32_t i = 0; i < SEALED_TICK_US / MACHINE_TIME_COUNTED_US_MAX; i++) {
         wire_command_begin(&store->command, WIRE_OP_TICK);
         store->command.number = MACHINE_TIME_COUNTED_US_MAX;
@@ -97,7 +98,7 @@ void sealed_store_tick(void *state)
 /* Procedures can ask for the time at any moment. */
 bool sealed_store_needs_time(void *state)
 {
-    const struct sealed_store *store = state;
+    const struct sealed_store *store = sealed_store_at_rest(state);
     return store->mark.shared.policy.module_count > 0 ||
            store_count(store->tables[ENDS].rows) > 0 ||
            kv_direct_calls(&store->machine)->parked > 0;
@@ -124,10 +125,15 @@ enum wire_verdict sealed_execute_lease(struct sealed_store *store, const struct 
     const struct wire_command *command = &store->command;
     const bool begins = command->op == WIRE_OP_SESSION_BEGIN;
     struct bft_lease *lease = find_lease(store, command->token);
-    if (begins ? store->mark.leases.size == BFT_LEASES_MAX * sizeof *lease : lease == NULL) {
-        return begins ? WIRE_VERDICT_DEFERRED : WIRE_VERDICT_LOCK_LOST;
+    KV_ASSERT(store->mark.configured != 0); /* [rule 22] */
+    KV_ASSERT(store->mark.leases.size <= BFT_LEASES_MAX * sizeof *lease);
+    if (begins && store->mark.leases.size == BFT_LEASES_MAX * sizeof *lease) {
+        return WIRE_VERDICT_DEFERRED;
     }
-    /* Without a body it changes nothing, but leaves the record that makes a replay harmless. */
+    if (!begins && lease == NULL) {
+        return WIRE_VERDICT_LOCK_LOST;
+    }
+    /* A call without a body changes nothing, but leaves the record that makes a replay harmless. */
     sealed_deliver(store, &(struct sealed_call){.id = call->id, .floor = call->floor});
     if (begins) {
         const uint64_t ttl_us = command->ttl_ms * UINT64_C(1000);

@@ -243,6 +243,13 @@ mutate(client/core/client_gather.c
   "gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(READ_ONCE)")
 
 # The BFT replica and its counter (docs/protocol/sealed.md).
+# The assertions of B1 and B2 would find the first and third at once, and hide whether the checks do.
+mutate(multicast/bft/member/member.c
+  "!log_has_unsynced(member->log)"
+  "@OLD@ || PLANTED(BFT_ATTEST_BEFORE_SYNC)")
+mutate(multicast/bft/member/member_disk.c
+  "!log_has_unsynced(member->log)"
+  "@OLD@ || PLANTED(BFT_CHECKPOINT_BEFORE_SYNC)")
 mutate(multicast/bft/member/member.c
   "const kv_instant began = now();"
   "if (PLANTED(BFT_ATTEST_BEFORE_SYNC)) { return member_sign(member, request, ret) && member_check(member, log_sync(member->log, member->error)); }
