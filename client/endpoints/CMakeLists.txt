@@ -5,7 +5,3 @@ kv_library(kv_endpoints
 
 # Whoever links it also links a client: kv_client, or a test's own.
 kv_library(kv_scout scout.c LIBS kv_base Threads::Threads)
-
-kv_test(unit endpoints
-  ${PROJECT_SOURCE_DIR}/tests/unit/endpoints/test_endpoints.c
-  LIBS kv_endpoints)

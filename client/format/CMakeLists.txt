@@ -4,4 +4,3 @@ kv_library(kv_format
   change.c encoding.c exit_code.c flight.c input.c json.c listing.c operation.c operation_answer.c
   operation_txn.c parse.c range_answer.c reserved.c shown.c txn.c txn_text.c
   LIBS kv_base kv_command PkgConfig::JANSSON PkgConfig::SODIUM)
-kv_fuzzer(txn_text ${PROJECT_SOURCE_DIR}/tests/fuzz/fuzz_txn_text.c LIBS kv_format)

@@ -40,17 +40,3 @@ target_include_directories(gate_doors PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 
 kv_program(kvgate main.c LIBS gate_doors)
 install(TARGETS kvgate RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-
-set(tests ${PROJECT_SOURCE_DIR}/tests)
-kv_test(unit gate_redis ${tests}/unit/gate/test_redis.c LIBS gate_redis)
-kv_fuzzer(redis ${tests}/fuzz/fuzz_redis.c LIBS gate_redis)
-kv_fuzzer(pages ${tests}/fuzz/fuzz_pages.c LIBS gate_pages)
-kv_fuzzer(http ${tests}/fuzz/fuzz_http.c LIBS gate_doors)
-if(KV_TESTS)
-  # Debian's Python, which has Debian's clients.
-  foreach(test redis promises same_as_redis faults http memory zeromq habits secure scripts rounds queues placed pages paging_default import export apps.Quick)
-    add_test(NAME system.gate_${test} COMMAND /usr/bin/python3 -B -W ignore -m unittest test_${test} WORKING_DIRECTORY ${tests}/gate)
-    set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
-  endforeach()
-  kv_label(direct system.gate_secure)
-endif()

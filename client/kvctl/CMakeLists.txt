@@ -38,23 +38,3 @@ add_subdirectory(service)
 
 kv_program(kvctl main.c LIBS kvctl_commands kv_scout kv_survey kv_client)
 install(TARGETS kvctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-
-kv_fuzzer(import ${PROJECT_SOURCE_DIR}/tests/fuzz/fuzz_import.c LIBS kvctl_commands kv_client)
-
-if(KV_TESTS)
-  set(KVCTL_TESTS ${PROJECT_SOURCE_DIR}/tests/unit/kvctl)
-  kv_library(kvctl_fake ${KVCTL_TESTS}/capture.c ${KVCTL_TESTS}/fake_client.c LIBS kvctl_commands)
-  kv_test(unit kvctl_encoding ${KVCTL_TESTS}/test_encoding.c LIBS kv_format)
-  kv_test(unit kvctl_options ${KVCTL_TESTS}/test_options.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-  kv_test(unit kvctl_many_options ${KVCTL_TESTS}/test_many_options.c
-    cli/command.c cli/guess.c cli/options.c cli/report.c LIBS kv_format)
-  target_compile_options(test_unit_kvctl_many_options PRIVATE -include ${KVCTL_TESTS}/many_options.h)
-  kv_test(unit kvctl_operation ${KVCTL_TESTS}/test_operation.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-  kv_test(unit kvctl_commands ${KVCTL_TESTS}/test_commands.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-  kv_test(unit kvctl_locks ${KVCTL_TESTS}/test_locks.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-  kv_test(unit kvctl_placement ${KVCTL_TESTS}/test_placement.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-  kv_test(unit kvctl_txn ${KVCTL_TESTS}/test_txn.c LIBS kv_format)
-  kv_test(unit kvctl_status ${KVCTL_TESTS}/test_status.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-  kv_test(unit kvctl_cluster ${KVCTL_TESTS}/test_cluster.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-  kv_test(unit kvctl_pipe ${KVCTL_TESTS}/test_pipe.c ${KVCTL_TESTS}/fake_rest.c LIBS kvctl_fake)
-endif()

@@ -1,4 +1,1 @@
 kv_library(kv_file file.c file_io_system.c file_reader.c file_room.c file_writer.c LIBS kv_base kv_failpoint)
-
-set(tests ${PROJECT_SOURCE_DIR}/tests/unit/file)
-kv_test(unit file ${tests}/test_file.c LIBS kv_support kv_file)

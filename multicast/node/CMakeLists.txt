@@ -10,23 +10,3 @@ kv_library(kv_node
   storage/node_records.c storage/node_recover.c storage/node_retention.c
   storage/node_space.c storage/node_staging.c storage/node_transfer.c storage/node_writer.c
   LIBS kv_node_config kv_node_tuner kv_node_witness kv_node_workers kv_order kv_log kv_net PkgConfig::XXHASH)
-
-kv_test(unit node_parts ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_parts.c LIBS kv_node)
-kv_test(unit node_identity ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_identity.c LIBS kv_node)
-kv_test(unit node_space ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_space.c LIBS kv_node)
-kv_test(unit node_staging ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_staging.c LIBS kv_node)
-kv_test(unit node_retention ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_retention.c LIBS kv_node)
-kv_test(unit node_kept ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_kept.c LIBS kv_node)
-kv_test(unit node_compare ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_compare.c LIBS kv_node)
-kv_test(unit node_crew ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_crew.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node)
-kv_test(unit node_memory ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_memory.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node Threads::Threads)
-kv_test(unit node_pace ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_pace.c LIBS kv_node)
-kv_test(unit node_reads ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_reads.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node)
-kv_test(unit node_watch ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_watch.c
-  ${PROJECT_SOURCE_DIR}/tests/unit/node/node_rig.c LIBS kv_node Threads::Threads)
-kv_test(unit node_witness ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_witness.c LIBS kv_node_witness)
-kv_test(unit node_outbox ${PROJECT_SOURCE_DIR}/tests/unit/node/test_node_outbox.c
-  LIBS kv_node -Wl,--wrap=net_server_send_peer,--wrap=net_server_waiting)

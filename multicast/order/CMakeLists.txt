@@ -4,8 +4,3 @@ kv_core(kv_order
   order_on_ack.c order_on_ask.c order_on_done.c order_on_fix.c order_on_soft.c order_save.c
   order_send.c order_sessions.c order_submit.c order_tail.c order_timer.c
   LIBS kv_raft)
-
-kv_test(unit order ${PROJECT_SOURCE_DIR}/tests/unit/order/test_order.c LIBS kv_order)
-kv_test(unit order_groups ${PROJECT_SOURCE_DIR}/tests/unit/order/test_order_groups.c LIBS kv_order)
-kv_test(unit order_sessions ${PROJECT_SOURCE_DIR}/tests/unit/order/test_order_sessions.c LIBS kv_order)
-kv_test(unit round_trip ${PROJECT_SOURCE_DIR}/tests/unit/order/test_round_trip.c LIBS kv_base)

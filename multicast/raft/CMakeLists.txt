@@ -3,11 +3,3 @@ kv_core(kv_raft raft.c raft_catch_up.c raft_config.c raft_effects.c raft_electio
   raft_on_admitted.c raft_on_roll_call.c raft_on_roll_reply.c
   raft_on_timeout_now.c raft_on_vote_reply.c raft_on_vote_request.c raft_read.c raft_readmit.c raft_replicate.c raft_roll_call.c
   raft_transfer.c raft_wanted.c LIBS kv_wire)
-
-set(tests ${PROJECT_SOURCE_DIR}/tests/unit/raft)
-kv_test(unit raft_log ${tests}/test_raft_log.c LIBS kv_raft)
-foreach(test election append replicate read config snapshot catch_up roll_call hostile random)
-  kv_test(unit raft_${test} ${tests}/test_raft_${test}.c LIBS kv_support kv_raft)
-endforeach()
-kv_test(protocol raft_traces ${PROJECT_SOURCE_DIR}/tests/protocol/test_raft_traces.c
-  LIBS kv_support kv_raft)

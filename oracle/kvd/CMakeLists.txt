@@ -13,13 +13,3 @@ kv_library(kvd_daemon kvd.c options.c join.c LIBS kvd_offline kv_sealed_store kv
 target_compile_definitions(kvd_daemon PRIVATE KVD_VERSION="${PROJECT_VERSION}")
 kv_program(kvd main.c LIBS kvd_daemon)
 install(TARGETS kvd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-
-if(KV_TESTS)
-  # A machine of somebody else's behind the same node: docs/examples.
-  set(examples ${PROJECT_SOURCE_DIR}/docs/examples)
-  kv_program(timeline ${examples}/timeline_main.c ${examples}/timeline.c LIBS kv_multicast kvd_replica)
-endif()
-set(tests ${PROJECT_SOURCE_DIR}/tests/unit/kvd)
-kv_test(unit kvd_check ${tests}/test_check.c LIBS kvd_offline)
-kv_test(unit kvd_state_image ${tests}/test_state_image.c LIBS kvd_replica)
-kv_test(unit kvd_application ${tests}/test_application.c LIBS kv_support kvd_replica)

@@ -14,10 +14,3 @@ function(kv_procedures name source)
   set_target_properties(procedures_${name} PROPERTIES
     PREFIX "" OUTPUT_NAME ${name} LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin/procedures)
 endfunction()
-
-if(KV_TESTS)
-  kv_procedures(examples ${PROJECT_SOURCE_DIR}/docs/examples/procedures.c)
-  kv_procedures(unruly ${PROJECT_SOURCE_DIR}/tests/system/unruly.c)
-  kv_procedures(clashing ${PROJECT_SOURCE_DIR}/tests/system/clashing.c)
-endif()
-kv_test(unit calls_closer ${PROJECT_SOURCE_DIR}/tests/unit/calls/test_closer.c LIBS kv_machine)

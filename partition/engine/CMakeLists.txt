@@ -1,11 +1,3 @@
 kv_core(kv_engine engine.c engine_effects.c engine_session.c engine_record.c engine_judge.c engine_deliver.c
   engine_execute.c engine_jobs.c engine_queue.c engine_run.c engine_scan.c engine_forecast.c engine_gate.c engine_cut.c engine_signal.c engine_timer.c engine_watch.c engine_save.c engine_load.c
   engine_batch.c engine_tag.c engine_verify.c engine_veto.c engine_errand.c engine_fence.c engine_lock.c engine_obstacle.c engine_release.c engine_check.c LIBS kv_command kv_store)
-
-set(engine_tests ${PROJECT_SOURCE_DIR}/tests/unit/engine)
-foreach(test exactly_once sessions model state)
-  kv_test(unit engine_${test} ${engine_tests}/test_${test}.c
-    ${engine_tests}/model.c LIBS kv_support kv_machine kv_engine)
-endforeach()
-kv_test(unit engine_workers ${engine_tests}/test_workers.c ${engine_tests}/mill_cluster.c LIBS kv_support kv_machine kv_engine kv_node_workers)
-kv_test(unit engine_timeline ${engine_tests}/test_timeline.c ${PROJECT_SOURCE_DIR}/docs/examples/timeline.c ${engine_tests}/mill_cluster.c LIBS kv_support kv_engine kv_node_workers)

@@ -6,12 +6,3 @@ if(LMDB_VERSION VERSION_LESS 0.9.24 OR LMDB_VERSION VERSION_GREATER_EQUAL 0.9.70
 endif()
 kv_library(kv_store_lmdb store_lmdb.c store_lmdb_file.c store_lmdb_head.c store_lmdb_record.c store_lmdb_view.c
   store_lmdb_walk.c store_lmdb_write.c store_trickle.c LIBS kv_store kv_file PkgConfig::LMDB PkgConfig::XXHASH Threads::Threads)
-
-set(store_tests ${PROJECT_SOURCE_DIR}/tests/unit/store)
-kv_test(unit store_map ${store_tests}/test_map.c LIBS kv_map)
-kv_test(unit store ${store_tests}/test_store.c LIBS kv_support kv_store)
-kv_test(unit store_lmdb ${store_tests}/test_store_lmdb.c LIBS kv_support kv_store_lmdb)
-kv_test(unit store_lmdb_crash ${store_tests}/test_store_lmdb_crash.c LIBS kv_support kv_store_lmdb)
-kv_test(unit store_lmdb_copy ${store_tests}/test_store_lmdb_copy.c LIBS kv_support kv_store_lmdb)
-kv_test(unit store_lmdb_damage ${store_tests}/test_store_lmdb_damage.c LIBS kv_support kv_store_lmdb)
-kv_test(unit store_trickle ${store_tests}/test_store_trickle.c LIBS kv_support kv_store_lmdb)

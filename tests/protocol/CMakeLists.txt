@@ -9,3 +9,5 @@ if(KV_TESTS)
   target_compile_definitions(test_protocol_multicast_latency PRIVATE KV_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   target_link_libraries(test_protocol_multicast_latency PRIVATE m)
 endif()
+
+kv_test(protocol raft_traces test_raft_traces.c LIBS kv_support kv_raft)

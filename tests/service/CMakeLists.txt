@@ -9,10 +9,6 @@ kv_test(unit sealed_pace test_sealed_pace.c LIBS kv_sealed)
 kv_test(unit sealed_restart test_sealed_restart.c LIBS kv_sealed kv_counter_sodium)
 kv_test(unit sealed_store test_sealed_store.c LIBS kv_sealed_store)
 
-kv_fuzzer(counter ../fuzz/fuzz_counter.c LIBS kv_support kv_counter_process)
-kv_fuzzer(sealed ../fuzz/fuzz_sealed.c LIBS kv_sealed kv_counter_sodium)
-kv_fuzzer(sealed_call ../fuzz/fuzz_sealed_call.c LIBS kv_sealed_store)
-
 kv_program(witness witness.c LIBS kv_sim kv_client)
 kv_program(kvd-liar kvd_liar.c LIBS kv_sealed_store -Wl,--wrap=link_send,--wrap=engine_read,--wrap=store_put
   -Wl,--wrap=member_maybe_propose,--wrap=member_maybe_vote,--wrap=sealed_vote_pack,--wrap=sealed_store_plan)

@@ -43,3 +43,19 @@ endforeach()
 kv_label(long system.failpoints_long system.elastic_bank)
 kv_label(direct system.addresses system.slow_links system.keys system.users)
 kv_label(check system.dev_store system.cli_exit_codes system.emptied_disk)
+
+# Examples of the documentation, and procedures, which the scripts run.
+if(KV_TESTS)
+  kv_program(bank ${PROJECT_SOURCE_DIR}/docs/examples/bank.c LIBS kv_multicast)
+  kv_program(multicast_log ${PROJECT_SOURCE_DIR}/docs/examples/multicast_log.c LIBS kv_multicast)
+  add_test(NAME system.multicast_log
+    COMMAND ${PROJECT_SOURCE_DIR}/tests/system/multicast_log.sh $<TARGET_FILE:multicast_log>)
+  set_tests_properties(system.multicast_log PROPERTIES LABELS system TIMEOUT 300)
+
+  # A machine of somebody else's behind the same node: docs/examples.
+  set(examples ${PROJECT_SOURCE_DIR}/docs/examples)
+  kv_program(timeline ${examples}/timeline_main.c ${examples}/timeline.c LIBS kv_multicast kvd_replica)
+  kv_procedures(examples ${PROJECT_SOURCE_DIR}/docs/examples/procedures.c)
+  kv_procedures(unruly unruly.c)
+  kv_procedures(clashing clashing.c)
+endif()

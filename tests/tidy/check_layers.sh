@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The includes of the source follow the dependency order in docs/architecture.md, that page describes
-# every source folder, and no such folder has more than 50 files.
+# every source folder, and no such folder has more than 50 files or declares a test.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . tests/tidy/files.sh
@@ -53,6 +53,10 @@ awk -v page="$page" '
         }
     }
     END { exit failed }' "$page" "${files[@]}" || status=1
+
+while read -r file; do
+    complain "$file declares a test; declare it under tests/"
+done < <(project_files CMakeLists.txt | grep -v '^tests/' | xargs grep -lE '(kv_(test|fuzzer|script)|add_test)\(')
 
 [ "$status" = 0 ] && echo "check_layers: ok"
 exit "$status"

@@ -1,0 +1,1 @@
+kv_test(unit api_answers test_api_answers.c LIBS kv_multicast)

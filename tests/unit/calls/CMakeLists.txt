@@ -1,0 +1,1 @@
+kv_test(unit calls_closer test_closer.c LIBS kv_machine)

@@ -1,0 +1,1 @@
+kv_test(unit endpoints test_endpoints.c LIBS kv_endpoints)

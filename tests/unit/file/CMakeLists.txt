@@ -1,0 +1,1 @@
+kv_test(unit file test_file.c LIBS kv_support kv_file)

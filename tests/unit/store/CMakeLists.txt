@@ -1,0 +1,7 @@
+kv_test(unit store_map test_map.c LIBS kv_map)
+kv_test(unit store test_store.c LIBS kv_support kv_store)
+kv_test(unit store_lmdb test_store_lmdb.c LIBS kv_support kv_store_lmdb)
+kv_test(unit store_lmdb_crash test_store_lmdb_crash.c LIBS kv_support kv_store_lmdb)
+kv_test(unit store_lmdb_copy test_store_lmdb_copy.c LIBS kv_support kv_store_lmdb)
+kv_test(unit store_lmdb_damage test_store_lmdb_damage.c LIBS kv_support kv_store_lmdb)
+kv_test(unit store_trickle test_store_trickle.c LIBS kv_support kv_store_lmdb)

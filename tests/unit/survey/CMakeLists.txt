@@ -1,0 +1,1 @@
+kv_test(unit latency test_latency.c LIBS kv_survey)

@@ -1,0 +1,8 @@
+kv_test(unit wire_reader test_reader.c LIBS kv_wire)
+kv_test(unit wire_entry_codec test_entry_codec.c LIBS kv_support kv_wire)
+kv_test(unit wire_frame test_frame.c LIBS kv_support kv_wire)
+kv_test(unit wire_messages test_messages.c LIBS kv_support kv_wire)
+if(KV_SANITIZE)
+  set_tests_properties(unit.wire_messages PROPERTIES TIMEOUT 1200)
+endif()
+kv_test(unit wire_message_limits test_message_limits.c LIBS kv_support kv_wire)
