@@ -29,13 +29,12 @@ static void prepare(kv_client *client, void *context)
 {
     const struct wire_directory *const *next = context;
     wire_command_begin_directory(&client->command, *next, &client->piece);
-    client->prepared = true;
-    client->reordered = false;
 }
 
 kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
 {
-    return kv_try(client, prepare, &next) ? kv_execute(client, &(kv_op){0}, NULL) : KV_CLOSED;
+    return kv_try(client, prepare, &next) ? kv_execute_command(client, (struct kv_sending){0}, NULL)
+                                          : KV_CLOSED;
 }
 
 uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
@@ -43,17 +42,10 @@ uint32_t kv_directory_added(const kv_client *client, uint32_t partitions)
     return partitions - client_founded(client->core);
 }
 
-static kv_status execute_command(kv_client *client)
-{
-    client->prepared = true;
-    client->reordered = false;
-    return kv_execute(client, &(kv_op){0}, NULL);
-}
-
 kv_status kv_directory_tags(kv_client *client)
 {
     wire_command_begin(&client->command, WIRE_OP_TAGS);
-    return execute_command(client);
+    return kv_execute_command(client, (struct kv_sending){0}, NULL);
 }
 
 kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
@@ -63,5 +55,5 @@ kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch)
     command->keys[command->key_count++] = tag;
     command->values[command->value_count++] = (kv_slice){0};
     command->token = batch;
-    return execute_command(client);
+    return kv_execute_command(client, (struct kv_sending){0}, NULL);
 }

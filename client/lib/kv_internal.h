@@ -110,10 +110,8 @@ struct kv_client {
     struct net_client *net;
     struct kv_keys keys;
     struct kv_discovery discovery;
-    struct kv_sealed *sealed;     /* NULL: its nodes do not lie */
-    bool refused;                 /* during this call: waiting is of no use, and `error` says why */
-    bool prepared;                /* the next submission is `command` as it is */
-    const struct client_aim *aim; /* of that submission */
+    struct kv_sealed *sealed; /* NULL: its nodes do not lie */
+    bool refused;             /* during this call: waiting is of no use, and `error` says why */
     uint32_t outstanding_max;
     struct client_effects effects;
     struct wire_frame_writer *writers[CLIENT_SLOTS_MAX]; /* NULL: never sent to */
@@ -166,12 +164,19 @@ static inline uint32_t kv_ranges_max(const kv_client *client)
 /* kv_read_op outside of kv_try. */
 kv_status kv_check_op(kv_client *client, const kv_op *op);
 
-/* The next submission is client->command as it is; `aim` may be NULL, and must last until then. */
-static inline void kv_prepare(kv_client *client, const struct client_aim *aim)
-{
-    client->prepared = true;
-    client->aim = aim;
-}
+/* How to send a command that the library has built. Zero is the default for every field. */
+struct kv_sending {
+    uint64_t deadline_us; /* these three are as in kv_op */
+    bool stale_ok;
+    kv_policy policy;
+    const struct client_aim *aim; /* borrowed during the call; NULL: its keys say where it goes */
+    bool counts;                  /* the result is the number of a page's rows */
+};
+
+/* kv_operation.c: as kv_submit and kv_execute, for client->command as it is. */
+kv_status kv_submit_command(kv_client *client, struct kv_sending sending, kv_done done,
+                            void *context);
+kv_status kv_execute_command(kv_client *client, struct kv_sending sending, kv_result **ret);
 
 /* Whether a caller's bytes may be read as a key, a prefix or a bound. */
 static inline bool kv_fits_key(kv_bytes bytes)

@@ -40,20 +40,27 @@ static void kv_call_remember_level(struct kv_call *call, const struct wire_comma
     call->level = call->of_view ? WIRE_LEVEL_RANGES : wire_command_level(command);
 }
 
-/* What the answer is to be told by. */
-static void kv_call_remember(kv_client *client, struct kv_call *call, const kv_op *op)
+/* What the answer is to be told by, as far as the command says it. */
+static void kv_call_remember_command(kv_client *client, struct kv_call *call, bool counts)
 {
     call->had_map = client->discovery.welcomes > 0;
-    call->of_procedure = op->code == KV_OP_CALL;
-    if (op->code == KV_OP_DELETE_RANGE) {
-        call->summary = KV_SUMMARY_DELETED;
-    } else if (wire_command_is_page(&client->command)) {
-        call->summary = op->code == KV_OP_COUNT ? KV_SUMMARY_COUNT : KV_SUMMARY_PAGE;
+    if (wire_command_is_page(&client->command)) {
+        call->summary = counts ? KV_SUMMARY_COUNT : KV_SUMMARY_PAGE;
     }
     if (client_level(client->core).number < WIRE_VERSION) {
         kv_call_remember_level(call, &client->command);
     }
     call->has_ranges = client->command.ranges.count > 0;
+}
+
+/* The same for a caller's operation. */
+static void kv_call_remember(kv_client *client, struct kv_call *call, const kv_op *op)
+{
+    kv_call_remember_command(client, call, op->code == KV_OP_COUNT);
+    call->of_procedure = op->code == KV_OP_CALL;
+    if (op->code == KV_OP_DELETE_RANGE) {
+        call->summary = KV_SUMMARY_DELETED;
+    }
     call->each = op->code == KV_OP_CREATE || op->code == KV_OP_DELETE || op->code == KV_OP_MOVE;
     if (client->reordered) {
         call->key_count = op->count; /* a single key is in order */
@@ -94,45 +101,38 @@ static bool kv_is_placement(kv_op_code code)
 }
 
 struct kv_submission {
-    const kv_op *op;
+    const kv_op *op;           /* of kv_submit */
+    struct kv_sending sending; /* of kv_submit_command */
     kv_done done;
     void *context;
     kv_status status;
 };
 
-static void kv_submit_work(kv_client *client, void *context)
+/* The event that submits client->command. Without a deadline it may take `wait_ms` longer. */
+static struct client_event kv_submit_event(kv_client *client, struct kv_call *call,
+                                           struct kv_sending sending, uint64_t wait_ms)
 {
-    struct kv_submission *submission = context;
-    const kv_op *op = submission->op;
-    client->refused = false;
-    const kv_status checked = client->prepared ? KV_OK : kv_read_op(client, op);
-    const struct client_aim *aim = client->aim;
-    client->prepared = false;
-    client->aim = NULL;
-    if (checked != KV_OK) {
-        submission->status = checked;
-        return;
-    }
     const kv_instant now = kv_now();
-    const uint64_t wait_ms = op->code == KV_OP_CALL ? (uint64_t)op->number : 0;
-    struct kv_call *call = kv_call_new(client, submission->done, submission->context);
-    kv_call_remember(client, call, op);
-    const struct client_event event = {
+    return (struct client_event){
         .kind = CLIENT_EVENT_SUBMIT,
         .now = now,
         .submit = {.command = &client->command,
-                   .deadline = op->deadline_us != 0
-                                   ? (kv_instant){op->deadline_us}
+                   .deadline = sending.deadline_us != 0
+                                   ? (kv_instant){sending.deadline_us}
                                    : kv_instant_add(now, (client->timeout_ms + wait_ms) * 1000),
-                   .stale_ok = op->stale_ok,
-                   .policy = (enum client_policy)op->policy,
-                   .target = {kv_is_placement(op->code) ? (uint16_t)0 : (uint16_t)op->partition},
-                   .least_loaded = op->least_loaded,
+                   .stale_ok = sending.stale_ok,
+                   .policy = (enum client_policy)sending.policy,
                    .map_is_old = kv_instant_reached(client->discovery.old_at, now),
-                   .aim = aim,
+                   .aim = sending.aim,
                    .context = call},
     };
-    const enum status status = client_step(client->core, &event, &client->effects);
+}
+
+static void kv_start(kv_client *client, const struct client_event *event,
+                     struct kv_submission *submission)
+{
+    struct kv_call *call = event->submit.context;
+    const enum status status = client_step(client->core, event, &client->effects);
     if (status != STATUS_OK) {
         kv_call_free(client, call);
         submission->status = kv_not_taken(client, status);
@@ -144,9 +144,51 @@ static void kv_submit_work(kv_client *client, void *context)
     kv_carry_out(client);
 }
 
+static void kv_submit_work(kv_client *client, void *context)
+{
+    struct kv_submission *submission = context;
+    const kv_op *op = submission->op;
+    client->refused = false;
+    const kv_status checked = kv_read_op(client, op);
+    if (checked != KV_OK) {
+        submission->status = checked;
+        return;
+    }
+    const struct kv_sending sending = {
+        .deadline_us = op->deadline_us, .stale_ok = op->stale_ok, .policy = op->policy};
+    const uint64_t wait_ms = op->code == KV_OP_CALL ? (uint64_t)op->number : 0;
+    struct kv_call *call = kv_call_new(client, submission->done, submission->context);
+    kv_call_remember(client, call, op);
+    struct client_event event = kv_submit_event(client, call, sending, wait_ms);
+    event.submit.target.value = kv_is_placement(op->code) ? (uint16_t)0 : (uint16_t)op->partition;
+    event.submit.least_loaded = op->least_loaded;
+    kv_start(client, &event, submission);
+}
+
+static void kv_submit_command_work(kv_client *client, void *context)
+{
+    struct kv_submission *submission = context;
+    client->refused = false;
+    struct kv_call *call = kv_call_new(client, submission->done, submission->context);
+    kv_call_remember_command(client, call, submission->sending.counts);
+    const struct client_event event =
+        kv_submit_event(client, call, submission->sending, /* wait_ms */ 0);
+    kv_start(client, &event, submission);
+}
+
+kv_status kv_submit_command(kv_client *client, struct kv_sending sending, kv_done done,
+                            void *context)
+{
+    struct kv_submission submission = {
+        .sending = sending, .done = done, .context = context, .status = KV_CLOSED};
+    (void)kv_try(client, kv_submit_command_work, &submission);
+    return submission.status;
+}
+
 kv_status kv_submit(kv_client *client, const kv_op *op, kv_done done, void *context)
 {
-    struct kv_submission submission = {op, done, context, KV_CLOSED};
+    struct kv_submission submission = {
+        .op = op, .done = done, .context = context, .status = KV_CLOSED};
     if (client == NULL || op == NULL) {
         return KV_INVALID;
     }
@@ -206,31 +248,51 @@ static void kv_on_done(void *context, kv_status status, kv_result *result)
     waiter->result_lost = waiter->wants_result && result != NULL && waiter->result == NULL;
 }
 
-kv_status kv_execute(kv_client *client, const kv_op *op, kv_result **ret)
+/* False: the client may not block now. */
+static bool kv_waiter_init(const kv_client *client, kv_result **ret, struct kv_waiter *waiter)
 {
-    struct kv_waiter waiter = {.wants_result = ret != NULL};
+    *waiter = (struct kv_waiter){.wants_result = ret != NULL};
     if (ret != NULL) {
         *ret = NULL;
     }
-    if (client == NULL || client->in_callback) {
-        return KV_INVALID;
-    }
-    const kv_status status = kv_submit(client, op, kv_on_done, &waiter);
-    if (status != KV_OK) {
-        return status;
-    }
+    return client != NULL && !client->in_callback;
+}
+
+/* Wait for the command that has just been submitted. */
+static kv_status kv_await(kv_client *client, struct kv_waiter *waiter, kv_result **ret)
+{
     const bool writes = !wire_op_is_read_only(client->command.op);
-    while (!waiter.done) { /* ends: the core completes everything at its deadline */
+    while (!waiter->done) { /* ends: the core completes everything at its deadline */
         (void)kv_client_run(client, -1);
     }
-    if (waiter.result_lost) {
+    if (waiter->result_lost) {
         kv_spend(client);
         return writes ? KV_IN_DOUBT : KV_CLOSED;
     }
     if (ret != NULL) {
-        *ret = waiter.result;
+        *ret = waiter->result;
     }
-    return waiter.status;
+    return waiter->status;
+}
+
+kv_status kv_execute(kv_client *client, const kv_op *op, kv_result **ret)
+{
+    struct kv_waiter waiter;
+    if (!kv_waiter_init(client, ret, &waiter)) {
+        return KV_INVALID;
+    }
+    const kv_status status = kv_submit(client, op, kv_on_done, &waiter);
+    return status != KV_OK ? status : kv_await(client, &waiter, ret);
+}
+
+kv_status kv_execute_command(kv_client *client, struct kv_sending sending, kv_result **ret)
+{
+    struct kv_waiter waiter;
+    if (!kv_waiter_init(client, ret, &waiter)) {
+        return KV_INVALID;
+    }
+    const kv_status status = kv_submit_command(client, sending, kv_on_done, &waiter);
+    return status != KV_OK ? status : kv_await(client, &waiter, ret);
 }
 
 kv_status kv_get(kv_client *client, kv_bytes key, kv_result **ret)

@@ -56,6 +56,7 @@ struct kv_snapshot {
 static void on_reply(void *context, kv_status status, kv_result *result)
 {
     struct reply *reply = context;
+    KV_ASSERT(reply->pending);
     *reply = (struct reply){.status = status, .result = kv_result_keep(result)};
     reply->status = result != NULL && reply->result == NULL ? KV_CLOSED : status;
 }
@@ -63,6 +64,7 @@ static void on_reply(void *context, kv_status status, kv_result *result)
 static void forget_replies(kv_snapshot *snapshot)
 {
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        KV_ASSERT(!snapshot->replies[g].pending); /* its callback would outlive the call */
         kv_result_free(snapshot->replies[g].result);
         snapshot->replies[g] = (struct reply){.status = KV_OK};
     }
@@ -83,13 +85,11 @@ static void ask(kv_snapshot *snapshot, uint32_t group, bool leader, uint64_t unt
     const struct client_aim aim = {.group = {(uint16_t)group},
                                    .node = leader ? KV_NODE_NONE : snapshot->views[group].node};
     struct reply *reply = &snapshot->replies[group];
+    KV_ASSERT(!reply->pending && reply->result == NULL); /* SN6: rounds do not overlap */
     client->command.view = (struct wire_view){snapshot->views[group].id, snapshot->opener, 0};
-    client->reordered = false;
-    kv_prepare(client, &aim);
+    const struct kv_sending sending = {.deadline_us = until_us, .aim = &aim, .stale_ok = !leader};
     reply->pending = true;
-    const kv_status status =
-        kv_submit(client, &(kv_op){.code = KV_OP_GET, .deadline_us = until_us, .stale_ok = !leader},
-                  on_reply, reply);
+    const kv_status status = kv_submit_command(client, sending, on_reply, reply);
     if (status != KV_OK) {
         *reply = (struct reply){.status = status};
     }
@@ -454,6 +454,7 @@ static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool beli
                 lookup->rows[i] = result->rows[row - 1];
             }
         }
+        KV_ASSERT(lookup->kept_count < sizeof lookup->kept / sizeof(kv_result *));
         lookup->kept[lookup->kept_count++] = result;
         snapshot->replies[g].result = NULL;
     }
@@ -500,9 +501,10 @@ static kv_status read_range(kv_snapshot *snapshot, const kv_op *op, kv_result **
     command->keys[0] = range.from;
     command->keys[1] = range.to;
     command->number |= WIRE_SCAN_VERSIONS;
-    kv_prepare(client, &aim);
+    const struct kv_sending sending = {
+        .deadline_us = op->deadline_us, .aim = &aim, .counts = op->code == KV_OP_COUNT};
     snapshot->touched_us = kv_now_us();
-    return kv_execute(client, &(kv_op){.code = op->code, .deadline_us = op->deadline_us}, ret);
+    return kv_execute_command(client, sending, ret);
 }
 
 /* A node that has left the cluster will never answer. One that refuses connections is not running,

@@ -117,10 +117,11 @@ static bool is_full(const kv_tx *tx)
     return tx->guards + tx->writes >= max || tx->key_count >= max;
 }
 
-/* The transaction is not full. */
 static struct tx_key *add(kv_tx *tx, kv_slice key)
 {
     const uint32_t at = place_of(tx, key);
+    KV_ASSERT(tx->key_count < KV_TXN_STEPS_MAX);
+    KV_ASSERT(at == tx->key_count || kv_slice_compare(key, name_of(tx->keys[at])) < 0);
     struct tx_key *added = kv_alloc_zero(1, sizeof *added + key.size);
     added->size = key.size;
     memcpy(added->bytes, key.data, key.size);
@@ -226,12 +227,28 @@ static kv_step range_step(kv_step_code code, const struct tx_range *kept)
     return step;
 }
 
-/* The result stays until the end of the call. */
+/* The place of a result that stays until the end of the call. */
+static kv_result **next_fetched(kv_tx *tx)
+{
+    KV_ASSERT(tx->fetched_count < sizeof tx->fetched / sizeof(kv_result *));
+    return &tx->fetched[tx->fetched_count++];
+}
+
 static kv_status fetch(kv_tx *tx, kv_op op, const kv_result **ret)
 {
-    kv_result **kept = &tx->fetched[tx->fetched_count++];
+    kv_result **kept = next_fetched(tx);
     op.deadline_us = tx->until_us;
     const kv_status status = kv_execute(tx->client, &op, kept);
+    *ret = *kept;
+    return status;
+}
+
+/* The same for client->command. */
+static kv_status fetch_command(kv_tx *tx, kv_policy policy, const kv_result **ret)
+{
+    kv_result **kept = next_fetched(tx);
+    const struct kv_sending sending = {.deadline_us = tx->until_us, .policy = policy};
+    const kv_status status = kv_execute_command(tx->client, sending, kept);
     *ret = *kept;
     return status;
 }
@@ -259,6 +276,7 @@ static kv_status run_guarded(kv_tx *tx, kv_op op, const kv_result **ret)
             *guard++ = range_step(KV_GUARD_RANGE, &tx->ranges[i]);
         }
     }
+    KV_ASSERT(guard == tx->steps + tx->guards); /* SN13: every read has its guard */
     op.code = KV_OP_TXN;
     op.guards = tx->steps;
     op.guard_count = (uint32_t)(guard - tx->steps);
@@ -296,9 +314,8 @@ static bool read_unordered(kv_tx *tx, uint32_t count, kv_status *ret)
             command->keys[command->key_count++] = name_of(tx->keys[i]);
         }
     }
-    client->reordered = false;
-    kv_prepare(client, NULL);
-    if (fetch(tx, (kv_op){.code = KV_OP_MGET, .policy = KV_POLICY_EXCHANGE}, &found) != KV_OK) {
+    KV_ASSERT(command->key_count == count + tx->guards); /* SN12: all earlier reads */
+    if (fetch_command(tx, KV_POLICY_EXCHANGE, &found) != KV_OK) {
         return false;
     }
     *ret = KV_OK;
@@ -493,8 +510,7 @@ static kv_status read_page(kv_tx *tx, struct page *page)
     forget_fetched(tx);
     (void)kv_read_op(tx->client, &op); /* its bounds have been checked */
     tx->client->command.number |= WIRE_SCAN_VERSIONS;
-    kv_prepare(tx->client, NULL);
-    kv_status status = fetch(tx, op, &stored);
+    kv_status status = fetch_command(tx, KV_POLICY_DEFAULT, &stored);
     if (status != KV_OK) {
         return status;
     }
@@ -580,6 +596,7 @@ static kv_status commit(kv_tx *tx)
                                  bytes_of(name_of(key)), bytes_of(kv_buffer_slice(&key->value)));
         }
     }
+    KV_ASSERT(step == tx->steps + tx->guards + tx->writes);
     const kv_op op = {
         .step_count = tx->writes, .no_wait = true, .ttl_ms = tx->ttl_ms, .session = tx->session};
     return tx->writes == 0 ? KV_OK : run_guarded(tx, op, &done);
@@ -588,6 +605,8 @@ static kv_status commit(kv_tx *tx)
 static void work(kv_client *client, void *context)
 {
     kv_tx *tx = context;
+    KV_ASSERT(tx->failure == KV_OK); /* SN12 */
+    KV_ASSERT(tx->fetched_count == 0 && tx->guards + tx->writes <= KV_TXN_STEPS_MAX);
     tx->until_us = kv_deadline_of(client, tx->op != NULL ? tx->op : &(kv_op){0});
     tx->status = tx->op != NULL ? execute(tx) : commit(tx);
 }

@@ -59,13 +59,6 @@ static kv_status begin(kv_client *client)
     return KV_OK;
 }
 
-static kv_status execute_prepared(kv_client *client, kv_result **ret)
-{
-    client->prepared = true;
-    client->reordered = false;
-    return kv_execute(client, &(kv_op){0}, ret);
-}
-
 static void await_obeyed(kv_client *client, int64_t version)
 {
     bool all = false;
@@ -125,8 +118,9 @@ static kv_status change_user(kv_client *client, struct change change, const char
     change.user.name = kv_slice_of_text(name);
     change.user.hash = kv_slice_of_text(hash);
     change.user.since_us = kv_unix_us(); /* the admin's clock, which also dates certificates */
-    status =
-        kv_try(client, prepare_change, &change) ? execute_prepared(client, &result) : KV_CLOSED;
+    status = kv_try(client, prepare_change, &change)
+                 ? kv_execute_command(client, (struct kv_sending){0}, &result)
+                 : KV_CLOSED;
     if (status == KV_OK) {
         await_obeyed(client, kv_result_number(result));
     } else if (status == KV_NOT_FOUND) {
@@ -198,7 +192,7 @@ kv_status kv_users_fetch(kv_client *client, struct wire_users *ret)
     kv_status status = begin(client);
     if (status == KV_OK) {
         wire_command_begin(&client->command, WIRE_OP_USERS);
-        status = execute_prepared(client, &fetched.result);
+        status = kv_execute_command(client, (struct kv_sending){0}, &fetched.result);
     }
     if (status == KV_OK) {
         status = !kv_try(client, load_fetched, &fetched) ? KV_CLOSED

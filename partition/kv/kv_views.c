@@ -93,10 +93,12 @@ static void pass_rows_on(const struct kv_views *views, struct kv_view *view, uin
     kv_map_seek(view->kept[store], (kv_slice){0}, &cursor);
     while (count > 0 && kv_map_next(&cursor, &row)) {
         uint32_t i = 0;
+        KV_ASSERT(wire_range_has(view->range, row.key)); /* VW1 */
         while (i < count && !wire_range_has(heirs[i]->range, row.key)) {
             i++;
         }
         if (i < count && !kv_map_get(heirs[i]->kept[store], row.key, &older)) {
+            KV_ASSERT(heirs[i]->bytes > 0); /* VW2: it has been reading this row */
             put_row(heirs[i]->kept[store], &row, row.tombstone);
         }
     }
@@ -243,6 +245,7 @@ struct kv_view *kv_views_find(struct kv_views *views, const struct wire_command 
 struct store_kept *kv_views_kept(struct kv_views *views, const struct kv_view *view, uint32_t store)
 {
     struct store_kept *stack = &views->stacks[store];
+    KV_ASSERT(views->observing); /* VW2: no change has escaped the maps */
     stack->count = 0;
     for (uint32_t i = index_of(views, view); i < views->count; i++) {
         const struct kv_view *newer = views->of[i];
@@ -255,6 +258,7 @@ struct store_kept *kv_views_kept(struct kv_views *views, const struct kv_view *v
 
 bool kv_view_is_unchanged(const struct kv_view *view, struct wire_range range)
 {
+    KV_ASSERT(view->bytes > 0 || kv_map_entries(view->kept[KV_VIEW_ROWS]) == 0);
     return view->bytes == 0 && wire_range_is_within(range, view->range);
 }
 
@@ -289,6 +293,8 @@ uint64_t kv_views_open(struct kv_views *views, const struct wire_command *comman
                              .used = ++views->uses};
     view->range.from = copy_bound(view->bounds, range.from);
     view->range.to = copy_bound(view->bounds + range.from.size, range.to);
+    KV_ASSERT(views->count < KV_VIEWS_MAX && view->id != 0);
+    KV_ASSERT(views->count == 0 || views->of[views->count - 1]->id != view->id);
     views->of[views->count++] = view;
     observe(views);
     return view->id;

@@ -109,6 +109,9 @@ mutate(partition/kv/kv_views.c
   "if ((comes || !PLANTED(OVERWRITE_OLD_ROW)) && kv_map_get(kept, row->key, &had)) {")
 
 mutate(partition/kv/kv_views.c
+  "KV_ASSERT(wire_range_has(view->range, row.key));"
+  "if (!PLANTED(NO_TOMBSTONE)) { @OLD@ }")
+mutate(partition/kv/kv_views.c
   "kv_map_bury(kept, row->key);"
   "kv_map_bury(kept, PLANTED(NO_TOMBSTONE) ? kv_slice_of_text(\"~\") : row->key);")
 
@@ -187,6 +190,12 @@ mutate(client/lib/kv_tx.c
   "bool overlaid = own != NULL &&"
   "bool overlaid = !PLANTED(NO_OWN_WRITES) && own != NULL &&")
 
+mutate(client/lib/kv_tx.c
+  "command->key_count == count + tx->guards"
+  "PLANTED(READS_NOT_RECHECKED) || @OLD@")
+mutate(client/lib/kv_tx.c
+  "guard == tx->steps + tx->guards"
+  "PLANTED(ABSENT_NOT_GUARDED) || @OLD@")
 mutate(client/lib/kv_tx.c
   "if (key->read) {"
   "if (key->read && (key->version_size > 0 || tx->op != NULL || !PLANTED(ABSENT_NOT_GUARDED))) {")
