@@ -25,13 +25,13 @@ mutate(client/gate/redis/batch/round.c
   "(@OLD@) || PLANTED(R34_MISSING_IS_CORRUPT)")
 
 mutate(client/gate/redis/batch/commit.c
-  "items->born && batch->staged && !locked"
+  "items->born && batch->commit.staged && !locked"
   "@OLD@ && !PLANTED(R35_RECORD_UNGUARDED)")
 mutate(client/gate/redis/batch/commit.c
   "redis_collection_litter(items);"
   "if (!PLANTED(R35_LEFTOVERS_UNNOTED)) { @OLD@ }")
 mutate(client/gate/redis/batch/commit.c
-  "batch->staged_count += batch->staged_row == NULL;"
+  "batch->commit.staged_count += batch->commit.staged_row == NULL;"
   "@OLD@ if (PLANTED(R35_RECORD_NOT_REWRITTEN) && !items->born) { steps++; }")
 
 mutate(client/gate/redis/server/sweeper.c

@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* batch: tasks that take effect together; what the files of this folder share.
  *
- * A bundle is the steps of direct tasks in one operation. A round reads, computes, and writes if nothing has changed. */
+ * A bundle is the steps of direct tasks in one operation. A round reads, computes, and writes if
+ * nothing has changed.
+ *
+ * Invariants. B1 A batch waits for at most one thing, which its phase names. Only the callback for
+ *                that thing continues it.
+ *             B2 The queue owns its batches. One that has ended is in no other call's use when the
+ *                next gate_queue_dispatch frees it. */
 #ifndef CLIENT_GATE_BATCH_BATCH_H
 #define CLIENT_GATE_BATCH_BATCH_H
 
@@ -34,15 +40,52 @@ struct gate_script {
     struct redis_call *writes; /* of all scripts so far: the view borrows their words */
 };
 
+/*   FILLING -> RUNNING -> ENDED
+ *               |   ^
+ *               v   |    gate_batch_await, gate_batch_continue
+ *      any of the other phases */
+enum gate_phase {
+    GATE_PHASE_FILLING,    /* tasks may join it, during one pass of gate_queue_dispatch */
+    GATE_PHASE_RUNNING,    /* its code is on the stack */
+    GATE_PHASE_BUNDLE,     /* it waits for a bundle's operation */
+    GATE_PHASE_LOCKING,    /* for the lock of its keys */
+    GATE_PHASE_READING,    /* for its keys, or for those that a script has just found */
+    GATE_PHASE_FETCHING,   /* for pages */
+    GATE_PHASE_SCRIPT,     /* for the next frame of its script */
+    GATE_PHASE_NO_ROOM,    /* for memory (R41) */
+    GATE_PHASE_STAGING,    /* for a TXN that writes new pages */
+    GATE_PHASE_COMMITTING, /* for the TXN that writes its keys */
+    GATE_PHASE_ENDED       /* it has no tasks any more */
+};
+
+enum gate_batch_kind {
+    GATE_BUNDLE,
+    GATE_BUNDLE_OF_STEPS, /* a bundle of reads that runs as a TXN, because its MGET was too large */
+    GATE_ROUND
+};
+
+/* The plan for writing what one try has computed. */
+struct gate_commit {
+    bool changes;           /* otherwise it only confirms the versions */
+    bool staged;            /* R35: its pages go first */
+    bool deletes_by_expiry; /* R39: a DELETE step has been refused under its lock */
+    bool reads_back;        /* it reads the new versions, or the keys if a guard fails */
+    uint32_t stats_row;     /* where those versions begin */
+    uint64_t staged_ms;
+    uint32_t staged_count;              /* of the view's entries */
+    const struct redis_row *staged_row; /* the next page; NULL: that of another entry */
+};
+
 struct gate_batch {
     struct gate_queue *queue;
-    struct gate_batch *next; /* of those that are being filled */
+    enum gate_phase phase;
+    enum gate_batch_kind kind;
+    struct gate_batch *next; /* of those that are being filled, or have ended */
     struct gate_tasks tasks;
     uint32_t task_count;
     uint32_t weight; /* a bundle's steps, a round's keys */
     size_t bytes;
-    bool open, direct, writes, browses, scripts;
-    bool by_steps; /* a bundle of reads runs as a TXN, because its MGET was too large */
+    bool writes, browses, scripts; /* one of its tasks does */
     /* A round's. */
     struct redis_view view;
     struct gate_key *keys; /* in the order of the view's entries */
@@ -64,14 +107,7 @@ struct gate_batch {
     struct redis_call *call;
     size_t reply_bytes;
     struct gate_script script;
-    /* Its commit. */
-    bool changes, staged;
-    bool deletes_by_expiry; /* R39: a DELETE step has been refused under its lock */
-    bool reads_back;        /* it reads the new versions, or the keys if a guard fails */
-    uint32_t stats_row;     /* where those versions begin */
-    uint64_t staged_ms;
-    uint32_t staged_count;              /* of the view's entries */
-    const struct redis_row *staged_row; /* the next page; NULL: that of another entry */
+    struct gate_commit commit;
 };
 
 struct gate_queue {
@@ -81,8 +117,9 @@ struct gate_queue {
     struct redis_cache *recent;
     struct gate_tasks waiting;
     struct gate_claim *claims;
-    uint32_t batch_count;
-    uint64_t pass; /* over `waiting` */
+    uint32_t batch_count;     /* that have not ended */
+    struct gate_batch *ended; /* B2 */
+    uint64_t pass;            /* over `waiting` */
     bool news;
     /* Scratch. */
     struct redis_view view;
@@ -92,7 +129,7 @@ struct gate_queue {
 
 void gate_bundle_begin(struct gate_batch *batch);
 
-/* ---- round.c, commit.c and script.c. The batch may have ended when one of these returns. ---- */
+/* ---- round.c, commit.c and script.c. These take a running batch; it may wait or end. ---- */
 
 void gate_round_begin(struct gate_batch *batch);
 
@@ -160,10 +197,15 @@ void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key);
 uint32_t gate_queue_steps_max(const struct gate_queue *queue);
 uint32_t gate_queue_keys_max(const struct gate_queue *queue);
 
-/* `done` gets the batch in any case, at once if the operation is not taken. */
-void gate_batch_submit(struct gate_batch *batch, const kv_op *op, kv_done done);
+/* [B1] A running batch begins to wait; the callback for that phase continues it. */
+void gate_batch_await(struct gate_batch *batch, enum gate_phase phase);
+void gate_batch_continue(struct gate_batch *batch, enum gate_phase phase);
 
-/* Each of these ends a batch. Its tasks have their replies; */
+/* Await an operation. `done` gets the batch in any case, at once if the operation is not taken. */
+void gate_batch_submit(struct gate_batch *batch, enum gate_phase phase, const kv_op *op,
+                       kv_done done);
+
+/* Each of these ends a running batch. Its tasks have their replies; */
 void gate_batch_finish(struct gate_batch *batch);
 
 /* they get the error of a status; */

@@ -9,6 +9,11 @@
 /* A read cannot be told not to wait for a lock without going through the log: it is given up after this time instead. */
 #define SHARED_READ_US 250000
 
+static bool is_mget(const struct gate_batch *batch)
+{
+    return !batch->writes && batch->kind == GATE_BUNDLE;
+}
+
 static bool is_shared_read(const struct gate_batch *batch)
 {
     return !batch->writes && batch->task_count > 1;
@@ -18,7 +23,7 @@ static bool is_shared_read(const struct gate_batch *batch)
 static bool has_other_way(const struct gate_batch *batch)
 {
     const struct gate_task *task = TAILQ_FIRST(&batch->tasks);
-    return (!task->alone && !batch->by_steps) ||
+    return (!task->alone && batch->kind == GATE_BUNDLE) ||
            task->key_count <= gate_queue_keys_max(batch->queue);
 }
 
@@ -87,7 +92,7 @@ static bool can_omit_values(const struct gate_batch *batch)
     while (call != NULL && !redis_keys_ignore_values(call)) {
         call = call->next;
     }
-    return call != NULL && batch->task_count == 1 && !batch->writes && !batch->by_steps;
+    return call != NULL && batch->task_count == 1 && is_mget(batch);
 }
 
 /* A round sends each key once, so it may succeed where many steps on few keys are too large. Its
@@ -102,7 +107,8 @@ static bool is_long_exec(const struct gate_batch *batch)
 static void on_done(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
-    const int64_t end_ms = batch->writes || batch->by_steps ? 0 : kv_result_number(result);
+    gate_batch_continue(batch, GATE_PHASE_BUNDLE);
+    const int64_t end_ms = is_mget(batch) ? kv_result_number(result) : 0;
     const bool too_large = !batch->writes && is_too_large(result);
     const bool overdue = end_ms != 0 && end_ms <= gate_unix_us() / 1000; /* R18 */
     const bool unusual =
@@ -114,7 +120,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
         TAILQ_FIRST(&batch->tasks)->direct = false;
         gate_batch_compute(batch);
     } else if ((status == KV_TOO_LARGE || too_large) && can_omit_values(batch)) {
-        batch->by_steps = true;
+        batch->kind = GATE_BUNDLE_OF_STEPS;
         gate_bundle_begin(batch);
     } else if (status != KV_OK) {
         gate_batch_fail(batch, status, batch->writes);
@@ -140,7 +146,7 @@ void gate_bundle_begin(struct gate_batch *batch)
                 .steps = queue->steps,
                 .step_count = count,
                 .no_wait = has_other_way(batch)};
-    if (!batch->writes && !batch->by_steps) {
+    if (is_mget(batch)) {
         for (uint32_t i = 0; i < count; i++) {
             queue->keys[i] = queue->steps[i].key;
         }
@@ -149,5 +155,5 @@ void gate_bundle_begin(struct gate_batch *batch)
                      .count = count,
                      .deadline_us = is_shared_read(batch) ? kv_now_us() + SHARED_READ_US : 0};
     }
-    gate_batch_submit(batch, &op, on_done);
+    gate_batch_submit(batch, GATE_PHASE_BUNDLE, &op, on_done);
 }

@@ -6,6 +6,7 @@
  * pages go first, in TXNs that change nothing anybody sees, and the old ones are left to the sweeper. */
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/pages/record.h"
+#include "multicast/base/assert.h"
 
 /* Of one TXN with pages, and of all staged pages. */
 #define TXN_BYTES_MAX    (3 * 1024 * 1024)
@@ -86,8 +87,9 @@ static void on_written(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
     struct gate_task *task;
-    if (!batch->deletes_by_expiry && may_have_met_placed_key(batch, status)) {
-        batch->deletes_by_expiry = true;
+    gate_batch_continue(batch, GATE_PHASE_COMMITTING);
+    if (!batch->commit.deletes_by_expiry && may_have_met_placed_key(batch, status)) {
+        batch->commit.deletes_by_expiry = true;
         send_write(batch);
         return;
     }
@@ -97,15 +99,16 @@ static void on_written(void *context, kv_status status, kv_result *result)
         return;
     }
     if (status != KV_OK && status != KV_LOCKED && status != KV_LOCK_LOST) {
-        gate_batch_fail(batch, status, batch->changes);
+        gate_batch_fail(batch, status, batch->commit.changes);
         return;
     }
     const bool held = status == KV_OK && kv_result_number(result) == 1;
-    if (batch->staged && (!held || batch->lock.clock != 0)) {
+    if (batch->commit.staged && (!held || batch->lock.clock != 0)) {
         end_staging(batch);
     }
-    gate_recent_note(batch, held && batch->reads_back ? result : NULL, batch->stats_row);
-    if (!held && status == KV_OK && batch->reads_back) {
+    gate_recent_note(batch, held && batch->commit.reads_back ? result : NULL,
+                     batch->commit.stats_row);
+    if (!held && status == KV_OK && batch->commit.reads_back) {
         gate_round_retry_on(batch, result);
         return;
     }
@@ -141,7 +144,7 @@ static kv_step *add_steps(const struct gate_batch *batch, const struct redis_ent
     const struct redis_view *view = &batch->view;
     const kv_bytes key = gate_bytes(entry->key);
     if (!redis_entry_exists(entry)) {
-        if (entry->changed && !batch->deletes_by_expiry) {
+        if (entry->changed && !batch->commit.deletes_by_expiry) {
             *step++ = (kv_step){.code = KV_STEP_DELETE, .key = key};
         } else if (entry->changed && entry->version.size > 0) {
             *step++ = kv_step_number(KV_STEP_END, key, LONG_AGO_MS);
@@ -175,13 +178,16 @@ static void send_write(struct gate_batch *batch)
     const struct redis_view *view = &batch->view;
     const bool locked = batch->lock.clock != 0;
     kv_step *guards = batch->queue->steps, *steps = guards;
+    KV_ASSERT(view->count == batch->key_count);                    /* R7: each key gets a guard */
+    KV_ASSERT(!locked || batch->locked_count == batch->key_count); /* R26 */
+    KV_ASSERT(batch->commit.staged_count == view->count);          /* R35: the pages are there */
     for (uint32_t i = 0; i < view->count; i++) {
         const struct redis_entry *entry = &view->entries[i];
         const struct redis_collection *items = paged_at(batch, i);
         *steps++ = kv_step_of(KV_GUARD_VERSION, gate_bytes(entry->key), gate_bytes(entry->version));
-        if (items != NULL && items->born && batch->staged && !locked) {
-            *steps++ =
-                record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, batch->staged_ms);
+        if (items != NULL && items->born && batch->commit.staged && !locked) {
+            *steps++ = record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING,
+                                   batch->commit.staged_ms);
         }
     }
     kv_step *end = steps;
@@ -190,7 +196,8 @@ static void send_write(struct gate_batch *batch)
         if (items != NULL && items->born && !locked) {
             *end++ = record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, items->home.epoch);
         }
-        if (items != NULL && !batch->staged) {
+        if (items != NULL && !batch->commit.staged) {
+            KV_ASSERT(!locked || items->home.written.count + items->home.dropped.count == 0);
             end = add_rows(&items->home.written, KV_STEP_PUT, end);
             end = add_rows(&items->home.dropped, KV_STEP_DELETE, end);
         } else if (items != NULL && items->home.dropped.count > 0) {
@@ -198,14 +205,14 @@ static void send_write(struct gate_batch *batch)
         }
         end = add_steps(batch, &view->entries[i], end);
     }
-    batch->stats_row = (uint32_t)(end - steps);
-    batch->reads_back =
+    batch->commit.stats_row = (uint32_t)(end - steps);
+    batch->commit.reads_back =
         !locked && view->count <= READ_BACK_KEYS_MAX &&
         end - guards + 3 * (ptrdiff_t)view->count <= gate_queue_steps_max(batch->queue);
-    for (uint32_t i = 0; i < view->count && (batch->reads_back || end == steps); i++) {
+    for (uint32_t i = 0; i < view->count && (batch->commit.reads_back || end == steps); i++) {
         *end++ = (kv_step){.code = KV_STEP_STAT, .key = gate_bytes(view->entries[i].key)};
     }
-    const kv_step *last = batch->reads_back ? gate_round_add_reads(batch, 0, end) : end;
+    const kv_step *last = batch->commit.reads_back ? gate_round_add_reads(batch, 0, end) : end;
     /* R19: one that waited for a lock would count with a time from before it. The next read does the waiting. */
     const kv_op op = {.code = KV_OP_TXN,
                       .guards = guards,
@@ -215,8 +222,8 @@ static void send_write(struct gate_batch *batch)
                       .otherwise = end,
                       .otherwise_count = (uint32_t)(last - end),
                       .token = batch->lock,
-                      .no_wait = !locked && batch->changes};
-    gate_batch_submit(batch, &op, on_written);
+                      .no_wait = !locked && batch->commit.changes};
+    gate_batch_submit(batch, GATE_PHASE_COMMITTING, &op, on_written);
 }
 
 /* ---- Staging ---- */
@@ -226,6 +233,7 @@ static void stage(struct gate_batch *batch);
 static void on_staged(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
+    gate_batch_continue(batch, GATE_PHASE_STAGING);
     if (status != KV_OK) {
         gate_batch_fail(batch, status, /* wrote */ false);
     } else if (kv_result_number(result) != 1) {
@@ -238,33 +246,35 @@ static void on_staged(void *context, kv_status status, kv_result *result)
 /* Each TXN also writes the record, so that a sweeper looks at its pages however late it arrives. */
 static void stage(struct gate_batch *batch)
 {
-    const bool begins = batch->staged_row == NULL;
-    for (; batch->staged_row == NULL && batch->staged_count < batch->view.count;
-         batch->staged_count++) {
-        const struct redis_collection *next = paged_at(batch, batch->staged_count);
+    const bool begins = batch->commit.staged_row == NULL;
+    for (; batch->commit.staged_row == NULL && batch->commit.staged_count < batch->view.count;
+         batch->commit.staged_count++) {
+        const struct redis_collection *next = paged_at(batch, batch->commit.staged_count);
         if (next != NULL && (next->born || next->home.written.count > 0)) {
-            batch->staged_row = next->home.written.first;
+            batch->commit.staged_row = next->home.written.first;
             break;
         }
     }
-    if (batch->staged_count == batch->view.count) {
+    if (batch->commit.staged_count == batch->view.count) {
         send_write(batch);
         return;
     }
-    const struct redis_collection *items = paged_at(batch, batch->staged_count);
+    const struct redis_collection *items = paged_at(batch, batch->commit.staged_count);
+    KV_ASSERT(batch->commit.staged && items != NULL);
     kv_step *guard = batch->queue->steps, *steps = guard + 1, *end = steps;
-    *guard = record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, batch->staged_ms);
+    *guard = record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, batch->commit.staged_ms);
     *end++ = items->born ? kv_step_of(KV_STEP_PUT, guard->key, guard->value)
                          : record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);
-    for (size_t bytes = 0; batch->staged_row != NULL && end < guard + KV_BATCH_KEYS_MAX &&
+    for (size_t bytes = 0; batch->commit.staged_row != NULL && end < guard + KV_BATCH_KEYS_MAX &&
                            bytes < TXN_BYTES_MAX - KV_VALUE_BYTES_MAX;
-         batch->staged_row = batch->staged_row->next) {
-        const struct redis_row *row = batch->staged_row;
+         batch->commit.staged_row = batch->commit.staged_row->next) {
+        const struct redis_row *row = batch->commit.staged_row;
+        KV_ASSERT(redis_is_own_key(row->name)); /* no client sees it */
         *end++ = kv_step_of(KV_STEP_PUT, gate_bytes(row->name), gate_bytes(row->bytes));
         bytes += row->name.size + row->bytes.size;
     }
-    batch->staged_count += batch->staged_row == NULL;
-    gate_batch_submit(batch,
+    batch->commit.staged_count += batch->commit.staged_row == NULL;
+    gate_batch_submit(batch, GATE_PHASE_STAGING,
                       &(kv_op){.code = KV_OP_TXN,
                                .guards = guard,
                                .guard_count = items->born && !begins,
@@ -278,7 +288,8 @@ void gate_commit_begin(struct gate_batch *batch)
     const struct redis_view *view = &batch->view;
     const bool guessed = gate_round_has_guesses(batch);
     size_t steps = view->count, rows = 0, bytes = 0, naming_bytes = 0;
-    batch->deletes_by_expiry = false;
+    KV_ASSERT(view->pager.wanted.size == 0 && view->pager.error == NULL); /* R34 */
+    batch->commit = (struct gate_commit){0};
     for (uint32_t i = 0; i < view->count; i++) {
         const struct redis_entry *entry = &view->entries[i];
         const struct redis_collection *items = paged_at(batch, i);
@@ -294,15 +305,15 @@ void gate_commit_begin(struct gate_batch *batch)
             bytes += items->home.written.bytes + items->home.dropped.bytes;
         }
     }
-    batch->changes = steps > view->count;
-    batch->staged = rows > 0 && (batch->lock.clock != 0 || bytes + naming_bytes > TXN_BYTES_MAX ||
-                                 steps + rows > gate_queue_steps_max(batch->queue));
-    batch->staged_ms = (uint64_t)gate_unix_us() / 1000;
-    batch->staged_count = batch->staged ? 0 : view->count;
-    batch->staged_row = NULL;
-    if (!batch->changes && !batch->scattered) {
+    batch->commit.changes = steps > view->count;
+    batch->commit.staged =
+        rows > 0 && (batch->lock.clock != 0 || bytes + naming_bytes > TXN_BYTES_MAX ||
+                     steps + rows > gate_queue_steps_max(batch->queue));
+    batch->commit.staged_ms = (uint64_t)gate_unix_us() / 1000;
+    batch->commit.staged_count = batch->commit.staged ? 0 : view->count;
+    if (!batch->commit.changes && !batch->scattered) {
         gate_batch_finish(batch);
-    } else if ((batch->staged || bytes > STAGED_BYTES_MAX) && guessed) {
+    } else if ((batch->commit.staged || bytes > STAGED_BYTES_MAX) && guessed) {
         gate_round_retry_guessed(batch); /* too much work for a guess */
     } else if (bytes > STAGED_BYTES_MAX) {
         gate_batch_split(batch, "ERR a write can have at most 256 MiB; nothing was changed");

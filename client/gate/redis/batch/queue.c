@@ -8,6 +8,7 @@
 #include <uthash.h>
 
 #include "client/gate/redis/batch/batch.h"
+#include "multicast/base/assert.h"
 
 /* Under way: a client takes 1024 operations, and the rest is for giving locks back. */
 #define BATCHES_MAX 768
@@ -58,6 +59,7 @@ static void fail_rounds_in_line(struct gate_queue *queue)
          seat = next) {
         next = TAILQ_NEXT(seat, in_line);
         if (batch_of(seat)->queue == queue) {
+            gate_batch_continue(batch_of(seat), GATE_PHASE_NO_ROOM);
             gate_batch_fail(batch_of(seat), KV_CLOSED, /* wrote */ false);
         }
     }
@@ -82,6 +84,16 @@ uint32_t gate_queue_keys_max(const struct gate_queue *queue)
                                                            : GATE_ROUND_SHARED_MAX;
 }
 
+static void free_ended_batches(struct gate_queue *queue)
+{
+    while (queue->ended != NULL) {
+        struct gate_batch *batch = queue->ended;
+        KV_ASSERT(batch->phase == GATE_PHASE_ENDED);
+        queue->ended = batch->next;
+        kv_free(batch);
+    }
+}
+
 void gate_queue_destroy(struct gate_queue **queue)
 {
     if (*queue == NULL) {
@@ -94,6 +106,7 @@ void gate_queue_destroy(struct gate_queue **queue)
     fail_rounds_in_line(*queue);
     (*queue)->news = true;
     gate_queue_dispatch(*queue);
+    KV_ASSERT((*queue)->batch_count == 0 && (*queue)->ended == NULL);
     redis_view_close(&(*queue)->view);
     redis_cache_destroy(&(*queue)->recent);
     kv_free(*queue);
@@ -214,22 +227,28 @@ void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
 
 static uint32_t weight_in(const struct gate_batch *batch, const struct gate_task *task)
 {
-    return batch->direct ? task->step_count : task->key_count;
+    return batch->kind == GATE_ROUND ? task->key_count : task->step_count;
 }
 
 /* A bundle that has written cannot start over for a missing page. */
 static bool suits(const struct gate_batch *batch, const struct gate_task *task)
 {
-    return !batch->direct || (task->direct && !((batch->browses || task->browses) &&
-                                                (batch->writes || task->writes)));
+    return batch->kind == GATE_ROUND || (task->direct && !((batch->browses || task->browses) &&
+                                                           (batch->writes || task->writes)));
+}
+
+static bool is_open(const struct gate_batch *batch)
+{
+    return batch != NULL && batch->phase == GATE_PHASE_FILLING &&
+           !TAILQ_FIRST(&batch->tasks)->alone;
 }
 
 static bool can_join(const struct gate_batch *batch, const struct gate_task *task)
 {
-    return batch != NULL && batch->open && !task->alone && suits(batch, task) &&
+    return is_open(batch) && !task->alone && suits(batch, task) &&
            batch->task_count < BATCH_TASKS_MAX && batch->bytes + task->bytes <= BATCH_BYTES_MAX &&
            batch->weight + weight_in(batch, task) <=
-               (batch->direct ? KV_BATCH_KEYS_MAX : GATE_ROUND_SHARED_MAX);
+               (batch->kind == GATE_ROUND ? GATE_ROUND_SHARED_MAX : KV_BATCH_KEYS_MAX);
 }
 
 /* NULL: the task has to wait. */
@@ -255,12 +274,16 @@ static struct gate_batch *batch_for(struct gate_queue *queue, struct pass *pass,
         return NULL;
     }
     batch = kv_alloc(sizeof *batch);
-    *batch = (struct gate_batch){
-        .queue = queue, .next = pass->first, .open = !task->alone, .direct = task->direct};
+    *batch = (struct gate_batch){.queue = queue,
+                                 .phase = GATE_PHASE_FILLING,
+                                 .kind = task->direct ? GATE_BUNDLE : GATE_ROUND,
+                                 .next = pass->first};
     TAILQ_INIT(&batch->tasks);
     queue->batch_count++;
     pass->first = batch;
-    *bundle = batch->direct && batch->open ? batch : *bundle;
+    if (task->direct && !task->alone) {
+        *bundle = batch;
+    }
     return batch;
 }
 
@@ -287,6 +310,7 @@ static void place(struct gate_queue *queue, struct pass *pass, struct gate_task 
 
 void gate_queue_dispatch(struct gate_queue *queue)
 {
+    free_ended_batches(queue);
     if (!queue->news) {
         return;
     }
@@ -308,8 +332,12 @@ void gate_queue_dispatch(struct gate_queue *queue)
     while (pass.first != NULL) {
         struct gate_batch *batch = pass.first;
         pass.first = batch->next;
-        batch->open = false;
-        (batch->direct ? gate_bundle_begin : gate_round_begin)(batch);
+        gate_batch_continue(batch, GATE_PHASE_FILLING);
+        if (batch->kind == GATE_ROUND) {
+            gate_round_begin(batch);
+        } else {
+            gate_bundle_begin(batch);
+        }
     }
 }
 
@@ -320,9 +348,28 @@ bool gate_queue_has_news(const struct gate_queue *queue)
 
 /* ---- Out of batches ---- */
 
-void gate_batch_submit(struct gate_batch *batch, const kv_op *op, kv_done done)
+void gate_batch_await(struct gate_batch *batch, enum gate_phase phase)
+{
+    KV_ASSERT(batch->phase == GATE_PHASE_RUNNING);
+    KV_ASSERT(phase > GATE_PHASE_RUNNING && phase < GATE_PHASE_ENDED);
+    KV_ASSERT((phase == GATE_PHASE_BUNDLE) == (batch->kind != GATE_ROUND));
+    /* Only a script's own read may keep it waiting for an answer. */
+    KV_ASSERT(batch->script.run.pool == NULL || phase == GATE_PHASE_SCRIPT ||
+              (phase == GATE_PHASE_READING && batch->script.asked != NULL));
+    batch->phase = phase;
+}
+
+void gate_batch_continue(struct gate_batch *batch, enum gate_phase phase)
+{
+    KV_ASSERT(batch->phase == phase);
+    batch->phase = GATE_PHASE_RUNNING;
+}
+
+void gate_batch_submit(struct gate_batch *batch, enum gate_phase phase, const kv_op *op,
+                       kv_done done)
 {
     kv_client *client = batch->queue->client;
+    gate_batch_await(batch, phase);
     const kv_status status = client == NULL ? KV_CLOSED : kv_submit(client, op, done, batch);
     if (status != KV_OK) {
         done(batch, status, NULL);
@@ -332,6 +379,7 @@ void gate_batch_submit(struct gate_batch *batch, const kv_op *op, kv_done done)
 void gate_batch_finish(struct gate_batch *batch)
 {
     struct gate_queue *queue = batch->queue;
+    KV_ASSERT(batch->phase == GATE_PHASE_RUNNING);
     for (struct gate_task *task = TAILQ_FIRST(&batch->tasks), *next; task != NULL; task = next) {
         next = TAILQ_NEXT(task, in_queue);
         give_claims(task, NULL);
@@ -345,7 +393,10 @@ void gate_batch_finish(struct gate_batch *batch)
     queue->batch_count--;
     queue->news = !TAILQ_EMPTY(&queue->waiting);
     gate_round_close(batch);
-    kv_free(batch);
+    TAILQ_INIT(&batch->tasks);
+    batch->phase = GATE_PHASE_ENDED;
+    batch->next = queue->ended;
+    queue->ended = batch;
 }
 
 /* In front of all that wait, which came later. */

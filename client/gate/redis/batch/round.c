@@ -38,6 +38,7 @@ static void compute(struct gate_batch *batch);
 static void on_locked(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
+    gate_batch_continue(batch, GATE_PHASE_LOCKING);
     if (status == KV_OK) {
         batch->lock = kv_result_token(result);
         batch->locked_count = batch->key_count;
@@ -60,7 +61,7 @@ static void send_lock(struct gate_batch *batch)
     }
     batch->lock = (kv_token){0};
     batch->locked_count = 0;
-    gate_batch_submit(batch,
+    gate_batch_submit(batch, GATE_PHASE_LOCKING,
                       &(kv_op){.code = KV_OP_LOCK,
                                .keys = queue->keys,
                                .count = batch->key_count,
@@ -138,6 +139,7 @@ static void on_fetched(void *context, kv_status status, kv_result *result)
 {
     struct gate_batch *batch = context;
     struct redis_pager *pager = &batch->view.pager;
+    gate_batch_continue(batch, GATE_PHASE_FETCHING);
     status = gate_fetch_take(&batch->fetch, pager, status, result);
     if (status == KV_NOT_FOUND) {
         on_page_missing(batch);
@@ -154,7 +156,7 @@ static void on_fetched(void *context, kv_status status, kv_result *result)
 static void send_fetch(struct gate_batch *batch)
 {
     const kv_op op = gate_fetch_next(&batch->fetch, &batch->view.pager, batch->queue->keys);
-    gate_batch_submit(batch, &op, on_fetched);
+    gate_batch_submit(batch, GATE_PHASE_FETCHING, &op, on_fetched);
 }
 
 /* ---- Computing ---- */
@@ -357,9 +359,8 @@ static bool has_read_found_keys(const struct gate_batch *batch)
            batch->keys[batch->key_count - 1].copy != NULL;
 }
 
-static void on_read(void *context, kv_status status, kv_result *result)
+static void continue_with_rows(struct gate_batch *batch, kv_status status, kv_result *result)
 {
-    struct gate_batch *batch = context;
     kv_result *read = status == KV_OK ? kv_result_keep(result) : NULL;
     if (status == KV_LOCKED || status == KV_LOCK_LOST) {
         batch->reads_in_order = false; /* this one waits */
@@ -382,6 +383,12 @@ static void on_read(void *context, kv_status status, kv_result *result)
         fill_view(batch);
         gate_script_go_on(batch);
     }
+}
+
+static void on_read(void *batch, kv_status status, kv_result *result)
+{
+    gate_batch_continue(batch, GATE_PHASE_READING);
+    continue_with_rows(batch, status, result);
 }
 
 /* Whether another client has changed a key that was declared or read. */
@@ -409,7 +416,7 @@ void gate_round_retry_on(struct gate_batch *batch, kv_result *rows)
     }
     batch->reads_in_order = false;
     begin_try(batch);
-    on_read(batch, KV_OK, rows);
+    continue_with_rows(batch, KV_OK, rows);
 }
 
 /* ---- Memory ---- */
@@ -443,11 +450,13 @@ bool gate_round_keeps_room(struct gate_batch *batch)
     {
         gate_task_forget(task);
     }
+    gate_batch_await(batch, GATE_PHASE_NO_ROOM);
     return false;
 }
 
 void gate_round_resume(struct gate_batch *batch)
 {
+    gate_batch_continue(batch, GATE_PHASE_NO_ROOM);
     send_read(batch, 0);
 }
 
@@ -486,7 +495,7 @@ static void send_read(struct gate_batch *batch, uint32_t first)
                       .step_count = (uint32_t)(end - steps),
                       .no_wait = locked ? !anew : batch->reads_in_order,
                       .token = anew ? batch->lock : (kv_token){0}};
-    gate_batch_submit(batch, &op, on_read);
+    gate_batch_submit(batch, GATE_PHASE_READING, &op, on_read);
 }
 
 /* ---- Keys ---- */

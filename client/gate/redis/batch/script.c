@@ -72,6 +72,12 @@ static bool detach_words(struct redis_view *view, const struct redis_call *call)
     return true;
 }
 
+static void send_answer(struct gate_batch *batch, kv_slice reply)
+{
+    gate_batch_await(batch, GATE_PHASE_SCRIPT);
+    script_run_answer(&batch->script.run, reply);
+}
+
 static void answer(struct gate_batch *batch)
 {
     struct gate_script *script = &batch->script;
@@ -80,7 +86,7 @@ static void answer(struct gate_batch *batch)
         kv_buffer_clear(&call->reply.bytes);
         redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
     }
-    script_run_answer(&script->run, kv_buffer_slice(&call->reply.bytes));
+    send_answer(batch, kv_buffer_slice(&call->reply.bytes));
     if (call->view == NULL || !redis_command_writes(call->command) ||
         detach_words(&batch->view, call)) {
         redis_call_destroy(&script->asked);
@@ -164,9 +170,8 @@ static void on_call(struct gate_batch *batch, uint16_t flags, kv_slice request)
         redis_read(&reader, &request) == REDIS_READ_REQUEST ? redis_call_new(&reader) : NULL;
     redis_reader_close(&reader);
     if (call == NULL) {
-        script_run_answer(&batch->script.run,
-                          kv_slice_of_text("-ERR the limits are 1 MiB per argument, and 4 MiB per "
-                                           "command\r\n"));
+        send_answer(batch, kv_slice_of_text("-ERR the limits are 1 MiB per argument, and 4 MiB per "
+                                            "command\r\n"));
         return;
     }
     call->reply.resp3 = (flags & SCRIPT_RESP3) != 0;
@@ -189,6 +194,7 @@ static void on_frame(struct script_run *run, struct script_frame frame, kv_slice
 {
     struct gate_batch *batch = batch_of(run);
     struct redis_call *call = batch->call;
+    gate_batch_continue(batch, GATE_PHASE_SCRIPT);
     if (frame.kind == SCRIPT_CALL) {
         on_call(batch, frame.flags, payload);
         return;
@@ -212,6 +218,7 @@ static void on_frame(struct script_run *run, struct script_frame frame, kv_slice
 static void on_failure(struct script_run *run, const char *error)
 {
     struct gate_batch *batch = batch_of(run);
+    gate_batch_continue(batch, GATE_PHASE_SCRIPT);
     if (batch->queue->client == NULL) {
         gate_batch_fail(batch, KV_CLOSED, /* wrote */ false);
         return;
@@ -271,6 +278,7 @@ bool gate_script_start(struct gate_batch *batch)
     script->database = call->database;
     script->run.on_frame = on_frame;
     script->run.on_failure = on_failure;
+    gate_batch_await(batch, GATE_PHASE_SCRIPT);
     script_run_start(queue->pool, &script->run,
                      (call->reply.resp3 ? SCRIPT_RESP3 : 0) | (loads ? SCRIPT_ONLY_COMPILE : 0),
                      kv_buffer_slice(&payload));

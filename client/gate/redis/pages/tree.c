@@ -11,6 +11,7 @@
 #include <xxhash.h>
 
 #include "client/gate/redis/pages/names.h"
+#include "multicast/base/assert.h"
 #include "multicast/wire/packer.h"
 
 /* Even with two children per node, more would need more items than a count can have. */
@@ -43,6 +44,11 @@ struct redis_node {
 /* Its address is the child of a slot whose page is wanted. */
 static struct redis_node absent;
 
+static bool is_loaded(const struct slot *slot)
+{
+    return slot->child != NULL && slot->child != &absent;
+}
+
 static struct redis_node *node_new(const struct redis_tree *tree, uint32_t height)
 {
     struct redis_node *node = redis_pager_resize(tree->home->pager, NULL, sizeof *node);
@@ -60,6 +66,7 @@ static void reserve(const struct redis_tree *tree, struct redis_node *node, size
 static void insert_slot(const struct redis_tree *tree, struct redis_node *node, size_t at,
                         struct slot slot)
 {
+    KV_ASSERT(at <= node->used);
     if (node->used == node->capacity) {
         reserve(tree, node, node->used + node->used / 4 + 4);
     }
@@ -71,6 +78,7 @@ static void insert_slot(const struct redis_tree *tree, struct redis_node *node, 
 
 static void remove_slots(struct redis_node *node, size_t at, size_t count)
 {
+    KV_ASSERT(at + count <= node->used);
     for (size_t i = at; i < at + count; i++) {
         node->count -= node->slots[i].count;
         node->weight -= node->slots[i].weight;
@@ -82,6 +90,8 @@ static void remove_slots(struct redis_node *node, size_t at, size_t count)
 /* The child has changed. */
 static void recount(struct redis_node *node, struct slot *slot)
 {
+    KV_ASSERT(slot->item.value.size == 0); /* T1 */
+    KV_ASSERT(slot->child->used > 0);      /* T3 */
     node->count += slot->child->count - slot->count;
     node->weight += slot->child->weight - slot->weight;
     slot->count = slot->child->count;
@@ -150,6 +160,7 @@ double redis_score_read(struct wire_reader *reader)
 static void encode(const struct redis_tree *tree, const struct redis_node *node,
                    struct kv_buffer *bytes)
 {
+    KV_ASSERT(node->used > 0); /* T3 */
     wire_pack_uint(bytes, node->height);
     wire_pack_uint(bytes, node->used);
     for (const struct slot *slot = node->slots; slot < node->slots + node->used; slot++) {
@@ -272,7 +283,7 @@ static void drop_page(const struct redis_tree *tree, struct slot *slot)
 
 static void drop_subtree(const struct redis_tree *tree, struct slot *slot, uint32_t height)
 {
-    const bool loaded = slot->child != NULL && slot->child != &absent;
+    const bool loaded = is_loaded(slot);
     drop_page(tree, slot);
     tree->home->littered = tree->home->littered || (height > 0 && !loaded);
     for (size_t i = 0; height > 0 && loaded && i < slot->child->used; i++) {
@@ -289,6 +300,7 @@ static bool write_children(struct redis_tree *tree, struct redis_node *node, str
         if (slot->item.value.size > 0) {
             continue;
         }
+        KV_ASSERT(is_loaded(slot)); /* T1: only a changed node lacks an id */
         if (!write_children(tree, slot->child, room)) {
             return false;
         }
@@ -538,6 +550,7 @@ void redis_tree_put(struct redis_tree *tree, size_t at, struct redis_item item)
 
 void redis_tree_fill(struct redis_tree *tree, const struct redis_item *items, size_t count)
 {
+    KV_ASSERT(tree->root == NULL);
     if (count == 0) {
         return;
     }
@@ -549,7 +562,6 @@ void redis_tree_fill(struct redis_tree *tree, const struct redis_item *items, si
     grow(tree);
 }
 
-/* The children that it removes only in part are loaded. */
 static void cut(struct redis_tree *tree, struct redis_node *node, size_t at, size_t count)
 {
     size_t first = 0;
@@ -566,6 +578,7 @@ static void cut(struct redis_tree *tree, struct redis_node *node, size_t at, siz
             drop_subtree(tree, slot, node->height - 1);
             remove_slots(node, i, 1);
         } else {
+            KV_ASSERT(is_loaded(slot)); /* T2: it must not leave now */
             cut(tree, slot->child, at, part);
             drop_page(tree, slot);
             recount(node, slot);
@@ -583,8 +596,8 @@ void redis_tree_remove(struct redis_tree *tree, size_t at, size_t count)
     (void)redis_tree_at(tree, at + count - 1);
     struct redis_node *root = tree->root;
     cut(tree, root, at, count);
-    while (root->height > 0 && root->used == 1 && root->slots[0].child != NULL &&
-           root->slots[0].child != &absent && !exceeds_page(root->slots[0].child)) {
+    while (root->height > 0 && root->used == 1 && is_loaded(&root->slots[0]) &&
+           !exceeds_page(root->slots[0].child)) {
         drop_page(tree, &root->slots[0]);
         root = root->slots[0].child;
     }

@@ -2,10 +2,12 @@
 /* tree: a counted B+tree whose root is in a collection's head and whose other nodes are pages.
  * [gate.md, R31, R33]
  *
- * 1. A page is never changed. A changed node is written under a new id, and its old page is dropped.
- * 2. Nodes are loaded when they are needed. Any function may leave (pager.h), but only before it has
- *    changed the tree.
- * 3. Nodes are split when they exceed a page, and removed when they are empty. They are not merged.
+ * Invariants. T1 A page is never changed. A changed node is written under a new id, and its old
+ *                page is dropped.
+ *             T2 Nodes are loaded when they are needed. Any function may leave (pager.h), but only
+ *                before it has changed the tree.
+ *             T3 Nodes are split when they exceed a page, and removed when they are empty. They are
+ *                not merged.
  *
  * Pure; one thread at a time. Items borrow their bytes until the pager is cleared. */
 #ifndef CLIENT_GATE_REDIS_TREE_H
