@@ -58,7 +58,7 @@ service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a hea
 	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh
 
 sim-sealed: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
-	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed $$kind $$(date +%s)000000 100000 || exit 1; done
+	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed --$$kind --seeds 100000 --jobs $(JOBS) || exit 1; done
 
 services: everything ## benchmark BFT services against a crash-tolerant one
 	@bench/scripts/services.sh $(BUILD)/bin

@@ -10,6 +10,8 @@ cmake_policy(SET CMP0053 NEW) # leaves @OLD@ alone
 
 # A line and its continuation are one line here, so that a passage is found however it is wrapped.
 function(unwrap text result)
+  # A blank line keeps the end of a directive or of a macro's definition from being joined.
+  string(REGEX REPLACE "(\n#|\\\\\n)([^\n]*[^\\\\\n])\n " "\\1\\2\n\n " text "${text}")
   string(REGEX REPLACE "\\(\n +" "(" text "${text}")
   string(REGEX REPLACE "([^\\\\])\n +" "\\1 " text "${text}")
   set(${result} "${text}" PARENT_SCOPE)

@@ -1,9 +1,13 @@
-kv_program(kvsim-sealed actor.c liar.c main.c shared.c world.c LIBS kv_sealed PkgConfig::XXHASH)
+kv_library(kv_sim_sealed actor.c liar.c shared.c world.c LIBS kv_sim_command kv_sealed PkgConfig::XXHASH)
+kv_program(kvsim-sealed main.c LIBS kv_sim_sealed)
+kv_plant(kv_planted_sealed planted.cmake LIBS kv_sim_sealed)
+kv_program(kvsim-sealed-planted main.c LIBS kv_planted_sealed kv_sim_sealed)
+target_compile_definitions(kvsim-sealed-planted PRIVATE HAS_PLANTED)
+
 foreach(kind process machine)
-  add_test(NAME sim.sealed.${kind} COMMAND kvsim-sealed ${kind} 1 400)
+  add_test(NAME sim.sealed.${kind} COMMAND kvsim-sealed --${kind} --seeds 400 --first 1)
   set_tests_properties(sim.sealed.${kind} PROPERTIES LABELS sim TIMEOUT 600)
 endforeach()
 
-add_test(NAME sim.sealed.mutants
-  COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/mutants.py ${CMAKE_C_COMPILER} ${CMAKE_CURRENT_BINARY_DIR}/mutants)
+add_test(NAME sim.sealed.mutants COMMAND kvsim-sealed-planted --all-planted --first 1)
 set_tests_properties(sim.sealed.mutants PROPERTIES LABELS "sim;long" TIMEOUT 3600)
