@@ -24,7 +24,7 @@ include(GNUInstallDirs)
 include(cmake/KvTargets.cmake)
 
 if(NOT KV_PROGRAMS)
-  foreach(directory multicast/base multicast/wire partition/command multicast/net multicast/bft/counter multicast/bft/sealed
+  foreach(directory multicast/base multicast/wire partition/command multicast/net multicast/bft/counter multicast/bft/core
       client/core client/lib)
     add_subdirectory(${directory})
   endforeach()

@@ -53,12 +53,12 @@ sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten t
 sim-cores: everything ## which planted bugs of the core simulator the node simulator finds; 15 minutes
 	@$(BUILD)/bin/kvsim-node-mutants --all-planted --first 1 --jobs $(JOBS) || test $$? = 1
 
-.PHONY: sim-sealed services service-pace
+.PHONY: sim-bft services service-pace
 service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
 	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh
 
-sim-sealed: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
-	@for kind in process machine; do $(BUILD)/bin/kvsim-sealed --$$kind --seeds 100000 --jobs $(JOBS) || exit 1; done
+sim-bft: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
+	@for kind in process machine; do $(BUILD)/bin/kvsim-bft --$$kind --seeds 100000 --jobs $(JOBS) || exit 1; done
 
 services: everything ## benchmark BFT services against a crash-tolerant one
 	@bench/scripts/services.sh $(BUILD)/bin

@@ -3,7 +3,7 @@
 set(sources kv_backup.c kv_client.c kv_cluster.c kv_command.c kv_directory.c kv_inspect.c kv_keys.c kv_links.c kv_lock.c kv_discovery.c kv_memory.c kv_operation.c kv_result.c kv_sealed.c kv_snapshot.c kv_status.c kv_stream.c kv_tx.c kv_users.c kv_watch.c)
 kv_library(kv_client ${sources} LIBS kv_service_card kv_client_core kv_command kv_net kv_wire kv_base PkgConfig::SODIUM)
 target_compile_options(kv_client PRIVATE -fvisibility=hidden)
-kv_library(kv_service_card service_card.c LIBS kv_sealed_wire kv_counter_sodium)
+kv_library(kv_service_card service_card.c LIBS kv_bft_wire kv_counter_sodium)
 
 set(symbols_file ${CMAKE_CURRENT_SOURCE_DIR}/libkv.symbols)
 file(STRINGS ${symbols_file} symbols)
@@ -24,7 +24,7 @@ set_target_properties(kv_shared PROPERTIES
   LINK_DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/libkv.map)
 
 # One object of all archives, in which only the listed symbols stay global.
-set(parts kv_client kv_service_card kv_sealed_wire kv_counter_sodium kv_counter kv_client_core kv_command kv_net kv_zmtp kv_wire kv_base)
+set(parts kv_client kv_service_card kv_bft_wire kv_counter_sodium kv_counter kv_client_core kv_command kv_net kv_zmtp kv_wire kv_base)
 set(archives "")
 foreach(part ${parts})
   list(APPEND archives $<TARGET_FILE:${part}>)

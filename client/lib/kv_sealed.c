@@ -5,7 +5,7 @@
 
 #include "client/lib/kv_internal.h"
 #include "multicast/bft/counter/counter_sodium.h"
-#include "multicast/bft/sealed/sealed_packet.h"
+#include "multicast/bft/core/bft_packet.h"
 
 /* Connections: those to the client file's addresses, and as many to addresses from membership lists. The oldest of the latter is reused. */
 #define SLOTS_MAX (2 * SERVICE_ADDRESSES_MAX)
@@ -24,7 +24,7 @@
 #define ALONE_US_MAX  1000000
 #define SPREAD_US_MAX 4000000
 
-/* [rule 25] A packet without an answer after so long is copied to the other members, which then see
+/* [rule 25] A packet without an answer after so long is copied to the other replicas, which then see
  * how slow the leader is. One copy in that time is enough for that. Large packets are slow anyway. */
 #define COPY_US        50000
 #define COPY_BYTES_MAX (2 * PACKET_BYTES_WANTED)
@@ -44,11 +44,11 @@ struct flight {
 };
 
 struct kv_sealed {
-    struct sealed_belief belief;
-    seal_secret secret;
+    struct bft_belief belief;
+    bft_secret secret;
     const char *unfit; /* what is wrong with the file of the secret */
-    struct sealed_packet packet;
-    seal_digest self;
+    struct bft_packet packet;
+    bft_digest self;
     bool greets;  /* the core waits for a WELCOME */
     bool refuses; /* the core is being told that an operation is unsupported */
     uint32_t call_count;
@@ -86,14 +86,14 @@ static uint32_t slot_of(kv_client *client, const char *address, size_t size)
 void kv_sealed_open(kv_client *client, void *card)
 {
     const struct service_card *given = card;
-    struct kv_sealed *sealed = client->sealed = kv_alloc_zero(1, sizeof *sealed);
-    const seal_secret random = seal_secret_new();
-    sealed->belief.trust = (struct sealed_trust){seal_sodium(), given->key};
-    sealed->unfit = service_client_secret(&sealed->secret);
-    sealed->packet.key = sealed->secret.key;
-    memcpy(&sealed->packet.instance, random.seed, sizeof random.seed);
-    sealed->self = sealed_packet_client(&sealed->belief.trust, &sealed->packet);
-    sealed->target = NO_SLOT;
+    struct kv_sealed *bft = client->sealed = kv_alloc_zero(1, sizeof *bft);
+    const bft_secret random = bft_secret_new();
+    bft->belief.trust = (struct bft_trust){bft_sodium(), given->key};
+    bft->unfit = service_client_secret(&bft->secret);
+    bft->packet.key = bft->secret.key;
+    memcpy(&bft->packet.instance, random.seed, sizeof random.seed);
+    bft->self = bft_packet_client(&bft->belief.trust, &bft->packet);
+    bft->target = NO_SLOT;
     for (const char *at = given->endpoints; *at != '\0'; at += *at == ',') {
         const size_t size = strcspn(at, ",");
         (void)slot_of(client, at, size);
@@ -101,16 +101,16 @@ void kv_sealed_open(kv_client *client, void *card)
     }
 }
 
-void kv_sealed_close(struct kv_sealed **sealed)
+void kv_sealed_close(struct kv_sealed **bft)
 {
-    if (*sealed != NULL) {
-        kv_buffer_close(&(*sealed)->calls);
-        kv_buffer_close(&(*sealed)->bytes);
-        kv_buffer_close(&(*sealed)->frame);
-        kv_buffer_close(&(*sealed)->kept);
-        explicit_bzero(&(*sealed)->secret, sizeof(seal_secret));
-        kv_free(*sealed);
-        *sealed = NULL;
+    if (*bft != NULL) {
+        kv_buffer_close(&(*bft)->calls);
+        kv_buffer_close(&(*bft)->bytes);
+        kv_buffer_close(&(*bft)->frame);
+        kv_buffer_close(&(*bft)->kept);
+        explicit_bzero(&(*bft)->secret, sizeof(bft_secret));
+        kv_free(*bft);
+        *bft = NULL;
     }
 }
 
@@ -128,17 +128,17 @@ static bool is_reached(const kv_client *client, uint32_t slot)
 /* To the target; or, if `to_all`, to everybody else, because the target has it or there is none. */
 static void transmit(kv_client *client, kv_slice packet, bool to_all)
 {
-    struct kv_sealed *sealed = client->sealed;
-    kv_buffer_clear(&sealed->frame);
-    sealed_encode(&(struct sealed_message){.kind = SEALED_REQUEST,
-                                           .request = {.to_all = to_all, .packet = packet}},
-                  &sealed->frame);
+    struct kv_sealed *bft = client->sealed;
+    kv_buffer_clear(&bft->frame);
+    bft_encode(
+        &(struct bft_message){.kind = BFT_REQUEST, .request = {.to_all = to_all, .packet = packet}},
+        &bft->frame);
     client->active = true;
     for (uint32_t slot = 0; slot < SLOTS_MAX && kv_keys_may_send(client); slot++) {
-        const bool is_target = slot == sealed->target;
+        const bool is_target = slot == bft->target;
         const bool is_wanted = to_all ? !is_target && is_reached(client, slot) : is_target;
         if (is_wanted &&
-            net_client_send(client->net, slot, kv_buffer_slice(&sealed->frame)) == STATUS_OK) {
+            net_client_send(client->net, slot, kv_buffer_slice(&bft->frame)) == STATUS_OK) {
             client->frames_out++;
         }
     }
@@ -146,44 +146,42 @@ static void transmit(kv_client *client, kv_slice packet, bool to_all)
 
 static void send_packet(kv_client *client)
 {
-    struct kv_sealed *sealed = client->sealed;
+    struct kv_sealed *bft = client->sealed;
     const uint64_t timeouts = client_counters(client->core).timeouts;
-    if (sealed->target != NO_SLOT &&
-        (timeouts > sealed->timeouts || !is_reached(client, sealed->target))) {
-        sealed->shunned_until_us[sealed->target] = kv_now_us() + SHUN_US;
-        sealed->target = NO_SLOT;
+    if (bft->target != NO_SLOT && (timeouts > bft->timeouts || !is_reached(client, bft->target))) {
+        bft->shunned_until_us[bft->target] = kv_now_us() + SHUN_US;
+        bft->target = NO_SLOT;
     }
-    const bool to_all = sealed->target == NO_SLOT;
-    sealed->timeouts = timeouts;
-    sealed->packet.calls = kv_buffer_slice(&sealed->calls);
-    sealed->packet.signature = sealed->belief.trust.crypto->sign(
-        &sealed->secret, sealed_packet_digest(&sealed->belief.trust, &sealed->packet));
-    kv_buffer_clear(&sealed->bytes);
-    sealed_code_packet(CODER_TO(&sealed->bytes), &sealed->packet);
-    kv_buffer_clear(&sealed->calls);
-    sealed->call_count = 0;
+    const bool to_all = bft->target == NO_SLOT;
+    bft->timeouts = timeouts;
+    bft->packet.calls = kv_buffer_slice(&bft->calls);
+    bft->packet.signature = bft->belief.trust.crypto->sign(
+        &bft->secret, bft_packet_digest(&bft->belief.trust, &bft->packet));
+    kv_buffer_clear(&bft->bytes);
+    bft_code_packet(CODER_TO(&bft->bytes), &bft->packet);
+    kv_buffer_clear(&bft->calls);
+    bft->call_count = 0;
     client->frames_finished++;
-    transmit(client, kv_buffer_slice(&sealed->bytes), to_all);
-    if (!to_all && sealed->bytes.size <= COPY_BYTES_MAX && sealed->kept.size < KEPT_BYTES_MAX) {
-        const struct kept kept = {kv_now_us() + COPY_US, sealed->first, sealed->bytes.size};
-        kv_buffer_append(&sealed->kept, &kept, sizeof kept);
-        kv_buffer_append(&sealed->kept, sealed->bytes.data, sealed->bytes.size);
+    transmit(client, kv_buffer_slice(&bft->bytes), to_all);
+    if (!to_all && bft->bytes.size <= COPY_BYTES_MAX && bft->kept.size < KEPT_BYTES_MAX) {
+        const struct kept kept = {kv_now_us() + COPY_US, bft->first, bft->bytes.size};
+        kv_buffer_append(&bft->kept, &kept, sizeof kept);
+        kv_buffer_append(&bft->kept, bft->bytes.data, bft->bytes.size);
     }
 }
 
-static struct flight *flight_of(struct kv_sealed *sealed, kv_message_id id)
+static struct flight *flight_of(struct kv_sealed *bft, kv_message_id id)
 {
-    return &sealed->flights[kv_session_is_none(id.session)][id.sequence % CLIENT_OUTSTANDING_MAX];
+    return &bft->flights[kv_session_is_none(id.session)][id.sequence % CLIENT_OUTSTANDING_MAX];
 }
 
 static void copy_slow_packets(kv_client *client)
 {
-    struct kv_sealed *sealed = client->sealed;
-    struct kv_buffer *all = &sealed->kept;
-    for (struct kept kept; sealed->kept_at < all->size;
-         sealed->kept_at += sizeof kept + kept.size) {
-        memcpy(&kept, all->data + sealed->kept_at, sizeof kept);
-        const struct flight *flight = flight_of(sealed, kept.id);
+    struct kv_sealed *bft = client->sealed;
+    struct kv_buffer *all = &bft->kept;
+    for (struct kept kept; bft->kept_at < all->size; bft->kept_at += sizeof kept + kept.size) {
+        memcpy(&kept, all->data + bft->kept_at, sizeof kept);
+        const struct flight *flight = flight_of(bft, kept.id);
         if (flight->first_us == 0 || !kv_message_id_equal(flight->id, kept.id)) {
             continue;
         }
@@ -191,25 +189,25 @@ static void copy_slow_packets(kv_client *client)
         if (now_us < kept.due_us) {
             break;
         }
-        if (now_us >= sealed->copy_us) {
-            sealed->copy_us = now_us + COPY_US;
-            transmit(client, kv_slice_of(all->data + sealed->kept_at + sizeof kept, kept.size),
+        if (now_us >= bft->copy_us) {
+            bft->copy_us = now_us + COPY_US;
+            transmit(client, kv_slice_of(all->data + bft->kept_at + sizeof kept, kept.size),
                      /* to_all */ true);
         }
     }
-    if (sealed->kept_at > all->size / 2) {
-        all->size -= sealed->kept_at;
-        memmove(all->data, all->data + sealed->kept_at, all->size);
-        sealed->kept_at = 0;
+    if (bft->kept_at > all->size / 2) {
+        all->size -= bft->kept_at;
+        memmove(all->data, all->data + bft->kept_at, all->size);
+        bft->kept_at = 0;
     }
 }
 
 kv_instant kv_sealed_deadline(const kv_client *client)
 {
-    const struct kv_sealed *sealed = client->sealed;
+    const struct kv_sealed *bft = client->sealed;
     struct kept kept = {.due_us = KV_INSTANT_NEVER.us};
-    if (sealed != NULL && sealed->kept_at < sealed->kept.size) {
-        memcpy(&kept, sealed->kept.data + sealed->kept_at, sizeof kept);
+    if (bft != NULL && bft->kept_at < bft->kept.size) {
+        memcpy(&kept, bft->kept.data + bft->kept_at, sizeof kept);
     }
     return (kv_instant){kept.due_us};
 }
@@ -217,52 +215,51 @@ kv_instant kv_sealed_deadline(const kv_client *client)
 /* False: it is too early for another copy. */
 static bool begin_sending(kv_client *client, kv_message_id id)
 {
-    struct kv_sealed *sealed = client->sealed;
-    struct flight *flight = flight_of(sealed, id);
+    struct kv_sealed *bft = client->sealed;
+    struct flight *flight = flight_of(bft, id);
     const uint64_t now_us = kv_now_us(), waited_us = now_us - flight->last_us;
     const bool alone = flight->first_us == flight->last_us;
     if (flight->first_us == 0 || !kv_message_id_equal(flight->id, id)) {
         *flight = (struct flight){id, now_us, now_us};
-    } else if (waited_us < 3 * sealed->answer_us &&
+    } else if (waited_us < 3 * bft->answer_us &&
                waited_us < (alone ? ALONE_US_MAX : SPREAD_US_MAX) &&
-               (sealed->target == NO_SLOT || is_reached(client, sealed->target))) {
-        sealed->timeouts++; /* so that send_packet does not blame the target for it */
+               (bft->target == NO_SLOT || is_reached(client, bft->target))) {
+        bft->timeouts++; /* so that send_packet does not blame the target for it */
         return false;
     }
     flight->last_us = now_us;
     return true;
 }
 
-static void note_answered(struct kv_sealed *sealed, kv_message_id id)
+static void note_answered(struct kv_sealed *bft, kv_message_id id)
 {
-    struct flight *flight = flight_of(sealed, id);
+    struct flight *flight = flight_of(bft, id);
     if (flight->first_us != 0 && kv_message_id_equal(flight->id, id)) {
         const uint64_t took_us = kv_now_us() - flight->first_us;
-        sealed->answer_us =
-            took_us > sealed->answer_us ? took_us : (7 * sealed->answer_us + took_us) / 8;
+        bft->answer_us = took_us > bft->answer_us ? took_us : (7 * bft->answer_us + took_us) / 8;
         flight->first_us = 0;
     }
 }
 
 void kv_sealed_send(kv_client *client, const struct wire_message *message)
 {
-    struct kv_sealed *sealed = client->sealed;
+    struct kv_sealed *bft = client->sealed;
     const struct wire_request *request = &message->as.request;
     client->active = true;
     if (message->kind != WIRE_MESSAGE_REQUEST) {
-        sealed->greets = true;
+        bft->greets = true;
         return;
     }
     if (!begin_sending(client, request->id)) {
         return;
     }
-    if (sealed->call_count == 0) {
-        sealed->first = request->id;
+    if (bft->call_count == 0) {
+        bft->first = request->id;
     }
-    sealed_code_call(CODER_TO(&sealed->calls),
-                     &(struct sealed_call){request->id, request->floor,
-                                           request->mode != WIRE_REQUEST_ORDERED, request->body});
-    if (++sealed->call_count == SEALED_CALLS_MAX || sealed->calls.size >= PACKET_BYTES_WANTED) {
+    bft_code_call(CODER_TO(&bft->calls),
+                  &(struct bft_call){request->id, request->floor,
+                                     request->mode != WIRE_REQUEST_ORDERED, request->body});
+    if (++bft->call_count == BFT_CALLS_MAX || bft->calls.size >= PACKET_BYTES_WANTED) {
         send_packet(client);
     }
 }
@@ -326,102 +323,102 @@ void kv_sealed_on_turn(kv_client *client)
 
 /* A Byzantine replica can have a packet executed twice and show only the second answer, or show one answer twice. So "not executed this time" must
  * not convince the core that a write was never executed. NO_ROOM is hidden from it, and SESSION_UNKNOWN seems to come from a node that it has not asked. */
-static void on_answer(kv_client *client, const struct sealed_answer *answer, uint64_t index)
+static void on_answer(kv_client *client, const struct bft_answer *answer, uint64_t index)
 {
-    struct kv_sealed *sealed = client->sealed;
+    struct kv_sealed *bft = client->sealed;
     struct wire_message message = {
         .kind = WIRE_MESSAGE_REPLY,
         .group = {1},
         .from = THE_NODE,
         .as.reply = {
             answer->id, WIRE_OUTCOME_ANSWERED, THE_NODE, answer->timestamp, {index}, answer->body}};
-    switch ((enum sealed_outcome)answer->outcome) {
-    case SEALED_ANSWERED:
-        if (wire_answer_decode(answer->body, &sealed->answer) == STATUS_OK &&
-            sealed->answer.verdict == WIRE_VERDICT_SESSION_UNKNOWN) {
+    switch ((enum bft_outcome)answer->outcome) {
+    case BFT_ANSWERED:
+        if (wire_answer_decode(answer->body, &bft->answer) == STATUS_OK &&
+            bft->answer.verdict == WIRE_VERDICT_SESSION_UNKNOWN) {
             message.from.value++;
         }
         break;
-    case SEALED_NO_ROOM:
+    case BFT_NO_ROOM:
         if (!kv_session_is_none(answer->id.session)) {
             return;
         }
         message.as.reply.outcome = WIRE_OUTCOME_BUSY;
         break;
-    case SEALED_UNSUPPORTED:
-        wire_answer_begin(&sealed->answer, WIRE_VERDICT_UNSUPPORTED);
-        kv_buffer_clear(&sealed->bytes);
-        wire_answer_encode(&sealed->answer, &sealed->bytes);
-        message.as.reply.body = kv_buffer_slice(&sealed->bytes);
+    case BFT_UNSUPPORTED:
+        wire_answer_begin(&bft->answer, WIRE_VERDICT_UNSUPPORTED);
+        kv_buffer_clear(&bft->bytes);
+        wire_answer_encode(&bft->answer, &bft->bytes);
+        message.as.reply.body = kv_buffer_slice(&bft->bytes);
         break;
     }
-    sealed->refuses = answer->outcome == SEALED_UNSUPPORTED;
+    bft->refuses = answer->outcome == BFT_UNSUPPORTED;
     tell_core(client, &message);
-    sealed->refuses = false;
+    bft->refuses = false;
 }
 
-static uint32_t slot_of_member(kv_client *client, const struct sealed_list *list, uint32_t i)
+static uint32_t slot_of_replica(kv_client *client, const struct bft_list *list, uint32_t i)
 {
-    return slot_of(client, list->members[i].address, strlen(list->members[i].address));
+    return slot_of(client, list->replicas[i].address, strlen(list->replicas[i].address));
 }
 
-static void meet_members(kv_client *client, const struct sealed_list *list)
+static void meet_replicas(kv_client *client, const struct bft_list *list)
 {
     for (uint32_t i = 0; i < list->count; i++) {
-        (void)slot_of_member(client, list, i);
+        (void)slot_of_replica(client, list, i);
     }
 }
 
-static const char *on_reply(kv_client *client, uint32_t slot, const struct sealed_reply *reply)
+static const char *on_reply(kv_client *client, uint32_t slot, const struct bft_reply *reply)
 {
-    struct kv_sealed *sealed = client->sealed;
-    const struct sealed_list *list = &sealed->belief.list;
-    const uint32_t era = list->era;
+    struct kv_sealed *bft = client->sealed;
+    const struct bft_list *list = &bft->belief.list;
+    const uint32_t epoch = list->epoch;
     /* Ids are never used for two requests, so answers to this client are answers to these very requests. */
-    const char *doubt = SEAL_SAME(reply->client, sealed->self)
-                            ? sealed_doubt(&sealed->belief, reply, (uint64_t)time(NULL))
+    const char *doubt = BFT_SAME(reply->client, bft->self)
+                            ? bft_doubt(&bft->belief, reply, (uint64_t)time(NULL))
                             : "the answer was meant for another client";
     if (doubt != NULL) {
         return doubt;
     }
-    if (list->era != era) {
-        meet_members(client, list);
+    if (list->epoch != epoch) {
+        meet_replicas(client, list);
     }
-    const uint32_t leader = slot_of_member(client, list, reply->leader % list->count);
+    const uint32_t leader = slot_of_replica(client, list, reply->leader % list->count);
     const uint64_t now_us = kv_now_us();
-    if (sealed->target == NO_SLOT || sealed->target == slot) {
-        if (is_reached(client, leader) && sealed->shunned_until_us[leader] < now_us) {
-            sealed->target = leader;
+    if (bft->target == NO_SLOT || bft->target == slot) {
+        if (is_reached(client, leader) && bft->shunned_until_us[leader] < now_us) {
+            bft->target = leader;
         } else {
-            sealed->target = sealed->shunned_until_us[slot] < now_us ? slot : NO_SLOT;
+            bft->target = bft->shunned_until_us[slot] < now_us ? slot : NO_SLOT;
         }
     }
-    sealed->doubt = NULL;
+    bft->doubt = NULL;
     for (struct coder coder = {.rest = reply->answers}; coder_has_more(&coder) && !client->spent;) {
-        struct sealed_answer answer;
-        sealed_code_answer(&coder, &answer);
-        note_answered(sealed, answer.id);
-        on_answer(client, &answer, reply->seals.seals[0].mark.index);
+        struct bft_answer answer;
+        bft_code_answer(&coder, &answer);
+        note_answered(bft, answer.id);
+        on_answer(client, &answer, reply->attestations.attestations[0].mark.index);
     }
     return NULL;
 }
 
 /* A replica has rejected a packet. Returns why, or NULL if another replica may accept it. */
-static const char *on_report(kv_client *client, uint32_t slot, const struct sealed_list *list)
+static const char *on_report(kv_client *client, uint32_t slot, const struct bft_list *list)
 {
-    struct kv_sealed *sealed = client->sealed;
-    if (sealed->target == slot) {
-        sealed->target = NO_SLOT;
+    struct kv_sealed *bft = client->sealed;
+    if (bft->target == slot) {
+        bft->target = NO_SLOT;
     }
-    if (!sealed_list_is_signed(&sealed->belief.trust, list)) {
+    if (!bft_list_is_signed(&bft->belief.trust, list)) {
         return "it belongs to a service with a different signing key; get a current .kvs file "
                "from its operator";
     }
-    if (list->era < sealed->belief.list.era) {
+    if (list->epoch < bft->belief.list.epoch) {
         return NULL;
     }
-    meet_members(client, list);
-    return sealed_list_admits(&sealed->belief.trust, list, &sealed->secret.key)
+    meet_replicas(client, list);
+    return bft_list_admits(&bft->belief.trust, list, &bft->secret.key)
                ? NULL
                : "it serves only the clients listed under 'clients:'; set KV_CLIENT_KEY to the "
                  "key file of one";
@@ -429,12 +426,12 @@ static const char *on_report(kv_client *client, uint32_t slot, const struct seal
 
 void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
 {
-    struct sealed_message message;
-    const bool read = sealed_decode(frame, &message);
+    struct bft_message message;
+    const bool read = bft_decode(frame, &message);
     const char *doubt = "it is not a replica of a BFT service";
-    if (read && message.kind == SEALED_REPLY) {
+    if (read && message.kind == BFT_REPLY) {
         doubt = on_reply(client, slot, &message.reply);
-    } else if (read && message.kind == SEALED_REPORT) {
+    } else if (read && message.kind == BFT_REPORT) {
         doubt = on_report(client, slot, &message.report.list);
     }
     client->frames_in++;
@@ -447,16 +444,16 @@ void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame)
 
 kv_status kv_sealed_explain(kv_client *client, kv_status status)
 {
-    const struct kv_sealed *sealed = client->sealed;
-    const char *endpoint = net_client_endpoint(client->net, sealed->doubted);
-    if (sealed->refuses && (status == KV_REFUSED || status == KV_UNSUPPORTED)) {
+    const struct kv_sealed *bft = client->sealed;
+    const char *endpoint = net_client_endpoint(client->net, bft->doubted);
+    if (bft->refuses && (status == KV_REFUSED || status == KV_UNSUPPORTED)) {
         kv_set_error(client, KV_SEALED_UNSUPPORTED);
         return KV_REFUSED;
     }
-    if (sealed->doubt == NULL || endpoint == NULL ||
+    if (bft->doubt == NULL || endpoint == NULL ||
         (status != KV_UNAVAILABLE && status != KV_IN_DOUBT)) {
         return status;
     }
-    kv_set_error(client, "%s answered, but %s", endpoint, sealed->doubt);
+    kv_set_error(client, "%s answered, but %s", endpoint, bft->doubt);
     return KV_UNVERIFIED;
 }

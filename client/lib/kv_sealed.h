@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_sealed: stands between the client core and a service whose replicas may be Byzantine [C1, C3 of docs/protocol/sealed.md].
+/* kv_sealed: stands between the client core and a service whose replicas may be Byzantine [C1, C3 of docs/protocol/bft.md].
  *
- * The core sees one honest node with one partition. What it sends in a turn is signed as one packet, and only answers that f+1 members
- * have sealed come back to it. So nothing that one member says settles anything.
+ * The core sees one correct node with one partition. What it sends in a turn is signed as one packet, and only answers that f+1 replicas
+ * have attested come back to it. So nothing that one replica says settles anything.
  * All but kv_sealed_close run under kv_try, in the client's thread. */
 #ifndef KV_LIB_KV_SEALED_H
 #define KV_LIB_KV_SEALED_H
@@ -18,15 +18,15 @@
 
 struct kv_sealed;
 
-/* Sets client->sealed; `card` is a struct service_card, borrowed. */
+/* Sets client->attested; `card` is a struct service_card, borrowed. */
 void kv_sealed_open(kv_client *client, void *card);
-void kv_sealed_close(struct kv_sealed **sealed);
+void kv_sealed_close(struct kv_sealed **bft);
 
 /* Take a HELLO or REQUEST of the core; send what was taken. */
 void kv_sealed_send(kv_client *client, const struct wire_message *message);
 void kv_sealed_flush(kv_client *client);
 
-/* Copy slow packets to the other members, after a turn's frames were read; and when that is due
+/* Copy slow packets to the other replicas, after a turn's frames were read; and when that is due
  * next. Both take any client. */
 void kv_sealed_on_turn(kv_client *client);
 kv_instant kv_sealed_deadline(const kv_client *client);

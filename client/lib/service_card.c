@@ -75,12 +75,12 @@ const char *service_card_read(const char *path, struct service_card *ret)
         snprintf(ret->identity, sizeof ret->identity, "%.*s%s.service/" KEYS_ADMIN_FILE,
                  (int)(basename(path) - path), path, ret->name);
     }
-    return !ret->sealed || seal_key_parse(value_of(text, "key:"), &ret->key)
+    return !ret->sealed || bft_public_key_parse(value_of(text, "key:"), &ret->key)
                ? NULL
                : "its 'key:' is not 64 hex digits";
 }
 
-const char *service_secret_read(const char *path, seal_secret *ret)
+const char *service_secret_read(const char *path, bft_secret *ret)
 {
     char text[TEXT_BYTES_MAX];
     struct stat about;
@@ -88,17 +88,17 @@ const char *service_secret_read(const char *path, seal_secret *ret)
     if (why == NULL && stat(path, &about) == 0 && (about.st_mode & S_IRWXO) != 0) {
         why = "other users can read it; run chmod 600 on it";
     }
-    if (why == NULL && !seal_secret_parse(value_of(text, "secret:"), ret)) {
+    if (why == NULL && !bft_secret_parse(value_of(text, "secret:"), ret)) {
         why = "it has no 'secret:' of 64 hex digits";
     }
     explicit_bzero(text, sizeof text);
     return why;
 }
 
-const char *service_client_secret(seal_secret *ret)
+const char *service_client_secret(bft_secret *ret)
 {
     const char *path = secure_getenv("KV_CLIENT_KEY");
-    *ret = seal_secret_new();
+    *ret = bft_secret_new();
     return path != NULL && path[0] != '\0' ? service_secret_read(path, ret) : NULL;
 }
 

@@ -7,18 +7,18 @@
 
 #include <limits.h>
 
-#include "multicast/bft/sealed/sealed_list.h"
+#include "multicast/bft/core/bft_list.h"
 
 /* Two for each place. */
 #define SERVICE_ADDRESSES_MAX 32
 
 struct service_card {
-    char name[SEALED_NAME_BYTES];
+    char name[BFT_NAME_BYTES];
     bool sealed; /* it has a key; else it is a cluster like any other */
-    seal_key key;
+    bft_public_key key;
     char identity
         [PATH_MAX]; /* with `security: keys`, the key file to take unless one is named; else "" */
-    char endpoints[SERVICE_ADDRESSES_MAX * SEALED_ADDRESS_BYTES]; /* HOST:PORT,... */
+    char endpoints[SERVICE_ADDRESSES_MAX * BFT_ADDRESS_BYTES]; /* HOST:PORT,... */
 };
 
 /* Whether a text that stands for endpoints names such a file. */
@@ -30,10 +30,10 @@ static inline bool service_is_card(const char *text)
 
 /* Read one, or a file with a secret key. NULL, or a fixed text that says what is wrong with it. */
 const char *service_card_read(const char *path, struct service_card *ret);
-const char *service_secret_read(const char *path, seal_secret *ret);
+const char *service_secret_read(const char *path, bft_secret *ret);
 
 /* The key with which this program signs: that in the file $KV_CLIENT_KEY, else a new one. As above. */
-const char *service_client_secret(seal_secret *ret);
+const char *service_client_secret(bft_secret *ret);
 
 /* The key file for links: `named`, $KV_IDENTITY, or the card's. NULL: links are plain. */
 const char *service_card_identity(const struct service_card *card, const char *named);

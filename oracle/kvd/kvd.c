@@ -27,7 +27,7 @@
 #include "oracle/kvd/offline/salvage.h"
 #include "oracle/kvd/monitor/monitor.h"
 #include "oracle/kvd/monitor/monitor_log.h"
-#include "oracle/kvd/bft/sealed_store.h"
+#include "oracle/kvd/bft/bft_store.h"
 #include "partition/store/store_lmdb.h"
 #include "partition/kv/kv_pause.h"
 
@@ -403,11 +403,11 @@ int kvd_main(int argc, char **argv)
     }
     if ((argc == 5 || argc == 6) && strcmp(argv[1], "member") == 0) {
         arm_failpoints();
-        return exit_status_of(sealed_store_run(&(struct member_settings){
+        return exit_status_of(bft_store_run(&(struct replica_settings){
             argv[2], argv[3], argv[4], argv[5], open_stop_signal(), report, NULL, NULL}));
     }
     if (argc == 4 && strcmp(argv[1], "member") == 0 && strcmp(argv[2], "--load") == 0) {
-        const char *why = sealed_store_try_module(argv[3]);
+        const char *why = bft_store_try_module(argv[3]);
         puts(why != NULL ? why : "ok");
         return why != NULL ? EXIT_BAD_DATA : EXIT_OK;
     }

@@ -18,34 +18,35 @@ void bft_encode_get(kv_slice key, struct kv_buffer *ret)
     kv_free(command);
 }
 
-const char *bft_fact_of(struct sealed_belief *belief, kv_slice key, kv_slice frame,
+const char *bft_fact_of(struct bft_belief *belief, kv_slice key, kv_slice frame,
                         struct bft_fact *ret)
 {
-    struct sealed_message message;
-    struct sealed_answer sealed;
+    struct bft_message message;
+    struct bft_answer attested;
     struct kv_buffer body = {0};
-    if (key.size == 0 || !sealed_decode(frame, &message) || message.kind != SEALED_REPLY) {
+    if (key.size == 0 || !bft_decode(frame, &message) || message.kind != BFT_REPLY) {
         return "the receipt is incomplete";
     }
-    const char *doubt = sealed_doubt(belief, &message.reply, /* now_s */ 0);
+    const char *doubt = bft_doubt(belief, &message.reply, /* now_s */ 0);
     if (doubt != NULL) {
         return doubt;
     }
-    sealed_code_answer(&(struct coder){.rest = message.reply.answers}, &sealed);
+    bft_code_answer(&(struct coder){.rest = message.reply.answers}, &attested);
     bft_encode_get(key, &body);
-    const seal_digest request =
-        belief->trust.crypto->hash(SEAL_OF_REQUEST, (kv_slice){0}, kv_buffer_slice(&body));
+    const bft_digest request =
+        belief->trust.crypto->hash(BFT_HASH_OF_REQUEST, (kv_slice){0}, kv_buffer_slice(&body));
     struct wire_answer *answer = kv_alloc(sizeof *answer);
     /* In a session a client could have got the recorded answer of another command under this one's digest. */
-    const bool holds = SEAL_SAME(request, sealed.request) &&
-                       kv_session_is_none(sealed.id.session) &&
-                       wire_answer_decode(sealed.body, answer) == STATUS_OK &&
+    const bool holds = BFT_SAME(request, attested.request) &&
+                       kv_session_is_none(attested.id.session) &&
+                       wire_answer_decode(attested.body, answer) == STATUS_OK &&
                        (answer->verdict == WIRE_VERDICT_NOT_FOUND ||
                         (answer->verdict == WIRE_VERDICT_OK && answer->row_count == 1));
     if (holds) {
         const bool present = answer->verdict == WIRE_VERDICT_OK;
         *ret = (struct bft_fact){key, present ? answer->rows[0].value : (kv_slice){0}, present,
-                                 belief->list.era, message.reply.seals.seals[0].mark.index};
+                                 belief->list.epoch,
+                                 message.reply.attestations.attestations[0].mark.index};
     }
     kv_free(answer);
     kv_buffer_close(&body);
@@ -59,14 +60,15 @@ static struct seal_text sha256_of(kv_slice bytes)
     return seal_text_of(sum);
 }
 
-void bft_fact_text(const seal_key *service, const struct bft_fact *fact, struct kv_buffer *ret)
+void bft_fact_text(const bft_public_key *service, const struct bft_fact *fact,
+                   struct kv_buffer *ret)
 {
     char text[FROST_MESSAGE_BYTES_MAX];
     const struct seal_text value =
         fact->present ? sha256_of(fact->value) : (struct seal_text){"absent"};
     snprintf(text, sizeof text,
              "kv-receipt-2\nservice: %s\nepoch: %u\nindex: %" PRIu64 "\nkey: %s\nvalue: %s\n",
-             seal_text_of(service->bytes).text, fact->era, fact->index, sha256_of(fact->key).text,
+             seal_text_of(service->bytes).text, fact->epoch, fact->index, sha256_of(fact->key).text,
              value.text);
     kv_buffer_append(ret, text, strlen(text));
 }

@@ -58,7 +58,7 @@ static kv_slice get_table(struct coder *coder, uint32_t number, struct bft_sum *
 /* A table's number is in the sum, but its name is not. So the numbers say which is which. */
 enum { TABLE_ROWS = 0, TABLE_BONDS = 2 };
 
-bool bft_image_open(kv_slice bytes, const struct sealed_state *wanted, struct bft_image *ret)
+bool bft_image_open(kv_slice bytes, const struct bft_state *wanted, struct bft_image *ret)
 {
     static const struct bft_sum nothing;
     struct coder coder = {.rest = bytes}, of_mark = {0};
@@ -81,7 +81,7 @@ bool bft_image_open(kv_slice bytes, const struct sealed_state *wanted, struct bf
     }
     const kv_slice whole_mark = of_mark.rest; /* the certificate is at its end */
     bft_code_mark(&of_mark, &mark);
-    const struct sealed_state found = bft_state_of(
+    const struct bft_state found = bft_state_of(
         kv_slice_of(whole_mark.data, whole_mark.size - of_mark.rest.size), head, &mark.sum);
     *ret = (struct bft_image){.time_us = bft_time_us(&mark),
                               .module_count = mark.shared.policy.module_count};
@@ -98,7 +98,7 @@ bool bft_image_open(kv_slice bytes, const struct sealed_state *wanted, struct bf
     (void)get_number(&coder, 8); /* a checksum, which proves nothing */
     bft_mark_close(&mark);
     return coder_is_done(&coder) && !of_mark.failed &&
-           (wanted == NULL || (SEAL_SAME(found, *wanted) && SEAL_SAME(mark.sum, nothing)));
+           (wanted == NULL || (BFT_SAME(found, *wanted) && BFT_SAME(mark.sum, nothing)));
 }
 
 /* The key's expiry binding; empty: it has none. Both tables ascend. */

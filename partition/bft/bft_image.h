@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_image: reads and verifies the snapshot of a BFT replica in memory, without an engine
- * [rule 35 of docs/protocol/sealed.md]. oracle/kvd/replica/state_image.h has the format.
+ * [rule 35 of docs/protocol/bft.md]. oracle/kvd/replica/state_image.h has the format.
  *
  * Errors.     The bytes may be anything. Ownership: all slices borrow from them. Any thread. */
 #ifndef KV_BFT_BFT_IMAGE_H
@@ -17,7 +17,7 @@ struct bft_image {
 
 /* False: it is no snapshot, or does not hold exactly this state. With `wanted` NULL, only its form
  * is checked, for bytes that are trusted. */
-bool bft_image_open(kv_slice bytes, const struct sealed_state *wanted, struct bft_image *ret);
+bool bft_image_open(kv_slice bytes, const struct bft_state *wanted, struct bft_image *ret);
 
 struct bft_key {
     kv_slice key, value;

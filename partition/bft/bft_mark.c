@@ -7,7 +7,7 @@
 
 #include "multicast/bft/counter/counter_sodium.h"
 
-/* What an image has beside keys and values, for each row; and once, for names and the certificate, at most. */
+/* What a snapshot has beside keys and values, for each row; and once, for names and the certificate, at most. */
 #define IMAGE_ROW_BYTES       16
 #define IMAGE_FIXED_BYTES_MAX (64 * 1024)
 
@@ -36,7 +36,7 @@ void bft_code_mark(struct coder *coder, struct bft_mark *mark)
     coder_raw(coder, mark->sum.lanes, sizeof mark->sum.lanes);
     coder_u64(coder, &mark->sum.bytes);
     if ((clock & HAS_SETTINGS) != 0) {
-        sealed_code_shared(coder, &mark->shared);
+        bft_code_shared(coder, &mark->shared);
         coder_u64(coder, &mark->configured);
         code_table(coder, &mark->leases, BFT_LEASES_MAX * sizeof(struct bft_lease));
     }
@@ -58,8 +58,8 @@ void bft_count_row(struct bft_sum *sum, uint32_t table, const struct kv_map_row 
                            htole64(row->version.group.value), htole64(row->key.size)}};
     uint16_t lanes[BFT_SUM_LANES];
     memcpy(front.key, row->key.data, row->key.size);
-    const seal_digest digest = seal_sodium()->hash(
-        SEAL_OF_ROW, kv_slice_of(&front, sizeof front.numbers + row->key.size), row->value);
+    const bft_digest digest = bft_sodium()->hash(
+        BFT_HASH_OF_ROW, kv_slice_of(&front, sizeof front.numbers + row->key.size), row->value);
     const uint64_t sign = comes ? 1 : UINT64_MAX;
     crypto_stream_chacha20((uint8_t *)lanes, sizeof lanes, nonce, digest.bytes);
     for (uint32_t i = 0; i < BFT_SUM_LANES; i++) {
@@ -69,8 +69,8 @@ void bft_count_row(struct bft_sum *sum, uint32_t table, const struct kv_map_row 
     sum->bytes += sign * (IMAGE_ROW_BYTES + row->key.size + row->value.size);
 }
 
-struct sealed_state bft_state_of(kv_slice mark, kv_slice head, const struct bft_sum *sum)
+struct bft_state bft_state_of(kv_slice mark, kv_slice head, const struct bft_sum *sum)
 {
-    return (struct sealed_state){seal_sodium()->hash(SEAL_OF_STATE, mark, head),
-                                 IMAGE_FIXED_BYTES_MAX + mark.size + head.size + sum->bytes};
+    return (struct bft_state){bft_sodium()->hash(BFT_HASH_OF_STATE, mark, head),
+                              IMAGE_FIXED_BYTES_MAX + mark.size + head.size + sum->bytes};
 }

@@ -5,13 +5,13 @@ find_file(KV_FROST_VECTORS frost-ed25519-vectors.json PATHS ${PROJECT_SOURCE_DIR
 if(KV_TESTS AND KV_FROST_VECTORS)
   set_property(TEST unit.frost APPEND PROPERTY ENVIRONMENT KV_FROST_VECTORS=${KV_FROST_VECTORS})
 endif()
-kv_test(unit sealed_pace test_sealed_pace.c LIBS kv_sealed)
-kv_test(unit sealed_restart test_sealed_restart.c LIBS kv_sealed kv_counter_sodium)
-kv_test(unit sealed_store test_sealed_store.c LIBS kv_sealed_store)
+kv_test(unit bft_pace test_bft_pace.c LIBS kv_bft)
+kv_test(unit bft_restart test_bft_restart.c LIBS kv_bft kv_counter_sodium)
+kv_test(unit bft_store test_bft_store.c LIBS kv_bft_store)
 
 kv_program(witness witness.c LIBS kv_sim kv_client)
-kv_program(kvd-liar kvd_liar.c LIBS kv_sealed_store -Wl,--wrap=link_send,--wrap=engine_read,--wrap=store_put
-  -Wl,--wrap=member_maybe_propose,--wrap=member_maybe_vote,--wrap=sealed_vote_pack,--wrap=sealed_store_plan)
+kv_program(kvd-liar kvd_liar.c LIBS kv_bft_store -Wl,--wrap=link_send,--wrap=engine_read,--wrap=store_put
+  -Wl,--wrap=replica_maybe_propose,--wrap=replica_maybe_vote,--wrap=bft_vote_pack,--wrap=bft_store_plan)
 
 # SCRIPT or SCRIPT.ARGUMENT. Services have TLS.
 set(quick clients features.process liars.machine liars.process life.crash life.process operator)

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kvd-liar: `kvd member` as an attacker would change it, for tests only. It is honest until a file in its working directory says:
  *
- *   lie-answers   reads find nothing, and its counter seals that      lie-logs     each other member gets other entries
- *   lie-replies   answers are changed behind their seals              lie-silence  nothing leaves
- *   lie-state     writes are stored with another value                lie-images   its first image is given under each new certificate
+ *   lie-answers   reads find nothing, and its counter attestations that      lie-logs     each other replica gets other entries
+ *   lie-replies   answers are changed behind their attestations              lie-silence  nothing leaves
+ *   lie-state     writes are stored with another value                lie-snapshots   its first snapshot is given under each new certificate
  *   lie-slow      as leader it delays each packet by 300 ms           lie-shares   its parts of threshold signatures are wrong
  *   lie-time      it votes for ticks at once, a year ahead            lie-plans    as leader it proposes the mode `verify` */
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#include "multicast/bft/member/member_internal.h"
+#include "multicast/bft/replica/replica_internal.h"
 #include "multicast/net/link.h"
-#include "oracle/kvd/bft/sealed_store_internal.h"
+#include "oracle/kvd/bft/bft_store_internal.h"
 
 bool __real_link_send(struct link *link, enum net_lane lane, kv_slice frame);
 bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame);
@@ -21,14 +21,14 @@ kv_slice __wrap_engine_read(struct engine *engine, kv_slice bytes);
 void __real_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
 void __wrap_store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp version);
 
-void __real_member_maybe_propose(struct member *member);
-void __wrap_member_maybe_propose(struct member *member);
-void __real_member_maybe_vote(struct member *member);
-void __wrap_member_maybe_vote(struct member *member);
-seal_digest __real_sealed_vote_pack(struct sealed_vote vote);
-seal_digest __wrap_sealed_vote_pack(struct sealed_vote vote);
-void __real_sealed_store_plan(void *state, struct kv_buffer *ret);
-void __wrap_sealed_store_plan(void *state, struct kv_buffer *ret);
+void __real_replica_maybe_propose(struct replica *replica);
+void __wrap_replica_maybe_propose(struct replica *replica);
+void __real_replica_maybe_vote(struct replica *replica);
+void __wrap_replica_maybe_vote(struct replica *replica);
+bft_digest __real_bft_vote_pack(struct bft_vote vote);
+bft_digest __wrap_bft_vote_pack(struct bft_vote vote);
+void __real_bft_store_plan(void *state, struct kv_buffer *ret);
+void __wrap_bft_store_plan(void *state, struct kv_buffer *ret);
 
 static bool lies(const char *how)
 {
@@ -36,41 +36,41 @@ static bool lies(const char *how)
 }
 
 /* Packets that have not waited long enough are hidden from the honest code. */
-void __wrap_member_maybe_propose(struct member *member)
+void __wrap_replica_maybe_propose(struct replica *replica)
 {
-    struct member_requests young = TAILQ_HEAD_INITIALIZER(young);
-    struct member_request *last;
-    while (lies("lie-slow") && (last = TAILQ_LAST(&member->requests, member_requests)) != NULL &&
-           member->now.us - last->came.us < 300000) {
-        TAILQ_REMOVE(&member->requests, last, link);
+    struct replica_requests young = TAILQ_HEAD_INITIALIZER(young);
+    struct replica_request *last;
+    while (lies("lie-slow") && (last = TAILQ_LAST(&replica->requests, replica_requests)) != NULL &&
+           replica->now.us - last->came.us < 300000) {
+        TAILQ_REMOVE(&replica->requests, last, link);
         TAILQ_INSERT_HEAD(&young, last, link);
     }
-    __real_member_maybe_propose(member);
-    TAILQ_CONCAT(&member->requests, &young, link);
+    __real_replica_maybe_propose(replica);
+    TAILQ_CONCAT(&replica->requests, &young, link);
 }
 
-void __wrap_member_maybe_vote(struct member *member)
+void __wrap_replica_maybe_vote(struct replica *replica)
 {
-    __real_member_maybe_vote(member);
-    if (member->vote_at.us != KV_INSTANT_NEVER.us && lies("lie-time")) {
-        member->vote_at = kv_instant_min(member->vote_at, kv_instant_add(member->now, 20000));
+    __real_replica_maybe_vote(replica);
+    if (replica->vote_at.us != KV_INSTANT_NEVER.us && lies("lie-time")) {
+        replica->vote_at = kv_instant_min(replica->vote_at, kv_instant_add(replica->now, 20000));
     }
 }
 
-seal_digest __wrap_sealed_vote_pack(struct sealed_vote vote)
+bft_digest __wrap_bft_vote_pack(struct bft_vote vote)
 {
     vote.unix_us += lies("lie-time") ? UINT64_C(365) * 86400 * 1000000 : 0;
-    return __real_sealed_vote_pack(vote);
+    return __real_bft_vote_pack(vote);
 }
 
-void __wrap_sealed_store_plan(void *state, struct kv_buffer *ret)
+void __wrap_bft_store_plan(void *state, struct kv_buffer *ret)
 {
     if (lies("lie-plans")) {
         wire_plan_encode(
             &(struct wire_plan){.mode = TURNS_VERIFY, .width = 8, .count = 1, .spares_all = true},
             ret);
     } else {
-        __real_sealed_store_plan(state, ret);
+        __real_bft_store_plan(state, ret);
     }
 }
 
@@ -106,26 +106,26 @@ bool __wrap_link_send(struct link *link, enum net_lane lane, kv_slice frame)
 {
     static struct kv_buffer first_image;
     struct kv_buffer copy = {0}, forged = {0};
-    struct sealed_message message;
+    struct bft_message message;
     uint32_t slot = 0;
     (void)link_is_made(link, &slot);
-    if (lies("lie-silence") || !sealed_decode(frame, &message) ||
-        (message.kind == SEALED_GIVE && lies("lie-logs"))) {
+    if (lies("lie-silence") || !bft_decode(frame, &message) ||
+        (message.kind == BFT_GIVE && lies("lie-logs"))) {
         return true;
     }
-    if (message.kind == SEALED_REPLY && lies("lie-replies")) {
+    if (message.kind == BFT_REPLY && lies("lie-replies")) {
         change(&message.reply.answers, 1, &copy);
-    } else if (message.kind == SEALED_ENTRIES && lies("lie-logs")) {
+    } else if (message.kind == BFT_ENTRIES && lies("lie-logs")) {
         change(&message.entries.blocks.at[0].body, slot % 2, &copy);
-    } else if (message.kind == SEALED_SHARE && lies("lie-shares")) {
+    } else if (message.kind == BFT_SHARE && lies("lie-shares")) {
         message.share.answer.part.bytes[0] ^= 1;
-    } else if (message.kind == SEALED_PIECE && lies("lie-images")) {
+    } else if (message.kind == BFT_PIECE && lies("lie-images")) {
         kv_buffer_append(&first_image, message.piece.bytes.data,
                          first_image.size == 0 ? message.piece.bytes.size : 0);
         message.piece.bytes = kv_buffer_slice(&first_image);
         message.piece.total = first_image.size;
     }
-    sealed_encode(&message, &forged);
+    bft_encode(&message, &forged);
     const bool sent = __real_link_send(link, lane, kv_buffer_slice(&forged));
     kv_buffer_close(&copy);
     kv_buffer_close(&forged);
@@ -144,12 +144,12 @@ static void report(const char *line, void *unused)
 int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
-    if (argc == 4) { /* member --load FILE */
-        const char *why = sealed_store_try_module(argv[3]);
+    if (argc == 4) { /* replica --load FILE */
+        const char *why = bft_store_try_module(argv[3]);
         puts(why != NULL ? why : "ok");
         return why != NULL;
     }
     return argc >= 5 &&
-           sealed_store_run(&(struct member_settings){argv[2], argv[3], argv[4], argv[5], -1,
-                                                      report, NULL, NULL}) != STATUS_OK;
+           bft_store_run(&(struct replica_settings){argv[2], argv[3], argv[4], argv[5], -1, report,
+                                                    NULL, NULL}) != STATUS_OK;
 }

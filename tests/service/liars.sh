@@ -24,7 +24,7 @@ fill() { ask mput 1 @large 2 @large 3 @large; grep -q "damaged or differs from t
 await 120 fill
 await 120 test -d "$liar/data/state"
 
-say "a seals wrong answers: it is found out, and replaced, also by a tend that dies"
+say "a attests wrong answers: it is found out, and replaced, also by a tend that dies"
 touch "$liar/lie-answers"
 await 120 service_is '.members[0] | .lag < 100 and .state == "lies"'
 history_grows

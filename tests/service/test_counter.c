@@ -12,41 +12,45 @@
 #include "tests/support/file_io_fault.h"
 
 #define PATH         "/d/state"
-#define TERM(number) (seal_first_term(1) + (number))
+#define TERM(number) (bft_first_term(1) + (number))
 
 static void only_what_the_rules_allow_is_signed(void **unused)
 {
     const struct {
-        enum seal_kind kind;
+        enum attestation_kind kind;
         uint64_t term, index;
         bool signs;
-    } steps[] = {{SEAL_CHECK, 0, 0, false},         {SEAL_LEAD, TERM(1), 0, false},
-                 {SEAL_PROMISE, TERM(1), 0, true},  {SEAL_PROMISE, TERM(0), 0, false},
-                 {SEAL_APPEND, TERM(1), 0, false},  {SEAL_LEAD, TERM(1), 5, true},
-                 {SEAL_LEAD, TERM(1), 6, false},    {SEAL_ACCEPT, TERM(1), 9, false},
-                 {SEAL_APPEND, TERM(1), 0, true},   {SEAL_PROMISE, TERM(2), 0, true},
-                 {SEAL_APPEND, TERM(1), 0, false},  {SEAL_APPEND, TERM(2), 0, false},
-                 {SEAL_ACCEPT, TERM(2), 3, true},   {SEAL_ACCEPT, TERM(2), 3, false},
-                 {SEAL_APPEND, TERM(2), 0, false},  {SEAL_LEAD, TERM(2), 4, false},
-                 {SEAL_ANSWERS, TERM(0), 1, true},  {SEAL_PROMISE, seal_first_term(2), 0, true},
-                 {SEAL_ANSWERS, TERM(0), 1, false}, {SEAL_ACCEPT, TERM(2), 4, false}};
-    const struct seal_crypto *crypto = seal_sodium();
-    struct counter counter = {.secret = seal_secret_new()};
+    } steps[] = {
+        {ATTESTATION_CHECK, 0, 0, false},         {ATTESTATION_LEAD, TERM(1), 0, false},
+        {ATTESTATION_PROMISE, TERM(1), 0, true},  {ATTESTATION_PROMISE, TERM(0), 0, false},
+        {ATTESTATION_APPEND, TERM(1), 0, false},  {ATTESTATION_LEAD, TERM(1), 5, true},
+        {ATTESTATION_LEAD, TERM(1), 6, false},    {ATTESTATION_ACCEPT, TERM(1), 9, false},
+        {ATTESTATION_APPEND, TERM(1), 0, true},   {ATTESTATION_PROMISE, TERM(2), 0, true},
+        {ATTESTATION_APPEND, TERM(1), 0, false},  {ATTESTATION_APPEND, TERM(2), 0, false},
+        {ATTESTATION_ACCEPT, TERM(2), 3, true},   {ATTESTATION_ACCEPT, TERM(2), 3, false},
+        {ATTESTATION_APPEND, TERM(2), 0, false},  {ATTESTATION_LEAD, TERM(2), 4, false},
+        {ATTESTATION_ANSWERS, TERM(0), 1, true},  {ATTESTATION_PROMISE, bft_first_term(2), 0, true},
+        {ATTESTATION_ANSWERS, TERM(0), 1, false}, {ATTESTATION_ACCEPT, TERM(2), 4, false}};
+    const struct bft_crypto *crypto = bft_sodium();
+    struct counter counter = {.secret = bft_secret_new()};
     (void)unused;
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
-        struct seal seal = {0};
+        struct attestation attestation = {0};
         assert_int_equal(
             counter_sign(&counter, crypto,
                          &(struct counter_request){
                              steps[i].kind, {.term = steps[i].term, .index = steps[i].index}},
-                         &seal),
+                         &attestation),
             steps[i].signs);
-        assert_int_equal(crypto->verify(&counter.secret.key,
-                                        seal_digest_of(crypto, &counter.view.service, &seal),
-                                        &seal.signature),
-                         steps[i].signs);
-        assert_false(crypto->verify(
-            &counter.secret.key, seal_digest_of(crypto, &(seal_key){{1}}, &seal), &seal.signature));
+        assert_int_equal(
+            crypto->verify(&counter.secret.key,
+                           attestation_digest_of(crypto, &counter.view.service, &attestation),
+                           &attestation.signature),
+            steps[i].signs);
+        assert_false(
+            crypto->verify(&counter.secret.key,
+                           attestation_digest_of(crypto, &(bft_public_key){{1}}, &attestation),
+                           &attestation.signature));
     }
 }
 
@@ -56,11 +60,11 @@ static struct file_io_fault *new_disk(uint64_t seed)
     struct file_io *io = file_io_fault_io(disk);
     assert_int_equal(file_make_directory(io, "/d", NULL), STATUS_OK);
     assert_int_equal(file_sync_name(io, "/d", NULL), STATUS_OK);
-    assert_int_equal(counter_file_make(io, PATH, (seal_key){{1}}, NULL), STATUS_OK);
+    assert_int_equal(counter_file_make(io, PATH, (bft_public_key){{1}}, NULL), STATUS_OK);
     return disk;
 }
 
-/* Promises one term after the other; returns the last one whose seal has left. */
+/* Promises one term after the other; returns the last one whose attestation has left. */
 static uint64_t promise_some(struct file_io_fault *disk)
 {
     struct counter_file file;
@@ -69,7 +73,7 @@ static uint64_t promise_some(struct file_io_fault *disk)
     for (uint64_t term = TERM(0); term < TERM(4) && status == STATUS_OK; term++) {
         struct kv_buffer question = {0}, answer = {0};
         counter_code_request(CODER_TO(&question),
-                             &(struct counter_request){SEAL_PROMISE, {.term = term}});
+                             &(struct counter_request){ATTESTATION_PROMISE, {.term = term}});
         status = counter_file_serve(&file, kv_buffer_slice(&question), &answer, NULL);
         promised = answer.size > 0 ? term : promised;
         kv_buffer_close(&question);
@@ -79,7 +83,7 @@ static uint64_t promise_some(struct file_io_fault *disk)
     return promised;
 }
 
-static void a_seal_that_has_left_is_known_behind_any_failure(void **unused)
+static void an_attestation_that_has_left_is_known_after_any_failure(void **unused)
 {
     (void)unused;
     for (uint64_t seed = 0; seed < 40; seed++) {
@@ -120,7 +124,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_what_the_rules_allow_is_signed),
-        cmocka_unit_test(a_seal_that_has_left_is_known_behind_any_failure),
+        cmocka_unit_test(an_attestation_that_has_left_is_known_after_any_failure),
         cmocka_unit_test(damage_never_brings_an_older_state_back)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

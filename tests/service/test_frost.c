@@ -15,7 +15,7 @@
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/file/file.h"
 
-static const seal_secret service = {.seed = {7}};
+static const bft_secret service = {.seed = {7}};
 static const kv_slice text = {(const uint8_t *)"test", 4};
 
 static void unhex(const json_t *string, void *ret, size_t size)
@@ -47,8 +47,8 @@ static void the_vectors_of_the_rfc_are_reproduced(void **unused)
     struct frost_nonces nonces[2];
     struct frost_round round = {.count = 2};
     frost_scalar coefficients[2], parts[2];
-    seal_key keys[2];
-    seal_signature signature;
+    bft_public_key keys[2];
+    bft_signature signature;
     (void)unused;
     if (path == NULL) {
         skip();
@@ -57,7 +57,7 @@ static void the_vectors_of_the_rfc_are_reproduced(void **unused)
     unhex(json_object_get(inputs, "group_secret_key"), &coefficients[0], 32);
     unhex(json_array_get(json_object_get(inputs, "share_polynomial_coefficients"), 0),
           &coefficients[1], 32);
-    const seal_key group = frost_public(coefficients[0]);
+    const bft_public_key group = frost_public(coefficients[0]);
     expect(inputs, "group_public_key", &group, 32);
     expect(inputs, "message", text.data, text.size);
     for (uint32_t i = 0; i < 2; i++) {
@@ -84,31 +84,31 @@ static void the_vectors_of_the_rfc_are_reproduced(void **unused)
     json_decref(root);
 }
 
-static struct frost_share share_of(uint32_t era, uint32_t signer, uint32_t threshold)
+static struct frost_share share_of(uint32_t epoch, uint32_t signer, uint32_t threshold)
 {
     frost_scalar coefficients[FROST_SIGNERS_MAX] = {0};
     for (uint32_t i = 0; i < threshold; i++) {
-        coefficients[i] = frost_coefficient(&service, (seal_digest){{(uint8_t)era}}, i);
+        coefficients[i] = frost_coefficient(&service, (bft_digest){{(uint8_t)epoch}}, i);
     }
-    return (struct frost_share){era, signer, threshold, frost_public(coefficients[0]),
+    return (struct frost_share){epoch, signer, threshold, frost_public(coefficients[0]),
                                 frost_evaluate(coefficients, threshold, signer)};
 }
 
-/* With shares of `era`, but the first signer's is of `first_era`. Returns which parts are wrong. */
-static uint32_t sign_with(uint32_t signers, uint32_t era, uint32_t first_era)
+/* With shares of `epoch`, but the first signer's is of `first_epoch`. Returns which parts are wrong. */
+static uint32_t sign_with(uint32_t signers, uint32_t epoch, uint32_t first_epoch)
 {
     const uint32_t threshold = (uint32_t)__builtin_popcount(signers);
-    const seal_key group = share_of(1, 1, 2).group;
+    const bft_public_key group = share_of(1, 1, 2).group;
     struct frost_share shares[FROST_SIGNERS_MAX];
     struct frost_nonces nonces[FROST_SIGNERS_MAX];
     frost_scalar parts[FROST_SIGNERS_MAX];
-    seal_key keys[FROST_SIGNERS_MAX];
+    bft_public_key keys[FROST_SIGNERS_MAX];
     struct frost_round round = {0};
-    seal_signature signature;
+    bft_signature signature;
     for (uint32_t i = 0; signers != 0; signers &= signers - 1, i = ++round.count) {
         const uint32_t signer = (uint32_t)__builtin_ctz(signers) + 1;
-        shares[i] = share_of(i == 0 ? first_era : era, signer, threshold);
-        keys[i] = frost_public(share_of(era, signer, threshold).secret);
+        shares[i] = share_of(i == 0 ? first_epoch : epoch, signer, threshold);
+        keys[i] = frost_public(share_of(epoch, signer, threshold).secret);
         round.at[i] = frost_commit(&shares[i], (uint8_t[64]){1, [32] = 2}, &nonces[i]);
     }
     for (uint32_t i = 0; i < round.count; i++) {
@@ -138,7 +138,7 @@ static void a_signer_refuses_a_bad_round(void **unused)
     const struct frost_commitment own = frost_commit(&share, (uint8_t[64]){1}, &nonces);
     const struct frost_commitment good = frost_commit(&other, (uint8_t[64]){2}, &others);
     struct frost_commitment twisted = good, foreign = good;
-    seal_key order_two;
+    bft_public_key order_two;
     frost_scalar part;
     (void)unused;
     memset(&order_two, 0xff, sizeof order_two);
@@ -191,6 +191,6 @@ int main(void)
         cmocka_unit_test(any_signers_of_one_dealing_sign_under_one_key),
         cmocka_unit_test(a_signer_refuses_a_bad_round),
         cmocka_unit_test(a_counter_uses_a_nonce_once_and_a_share_in_its_epoch_only)};
-    (void)seal_sodium();
+    (void)bft_sodium();
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -70,5 +70,5 @@ if(KV_TESTS)
 endif()
 
 add_subdirectory(multicast)
-add_subdirectory(sealed)
+add_subdirectory(bft)
 add_subdirectory(node)

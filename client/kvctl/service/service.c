@@ -110,7 +110,7 @@ bool service_open(struct service *service)
     return good;
 }
 
-bool service_write_secret(struct service *service, const char *path, const seal_secret *secret)
+bool service_write_secret(struct service *service, const char *path, const bft_secret *secret)
 {
     char text[SERVICE_TEXT_BYTES];
     struct file_error error;
@@ -166,13 +166,13 @@ bool service_find_card(struct service *service, struct service_card *ret,
     if (kv_endpoints_find(&given, &endpoints, &error) != STATUS_OK) {
         return service_fail(service, KVCTL_EXIT_USAGE, "%s", error.text);
     }
-    const bool sealed = service_is_card(endpoints.list) &&
+    const bool is_bft = service_is_card(endpoints.list) &&
                         service_card_read(endpoints.list, ret) == NULL && ret->sealed;
     if (ret_path != NULL) {
         snprintf(ret_path->text, sizeof ret_path->text, "%s", endpoints.list);
     }
     kv_endpoints_close(&endpoints);
-    if (!sealed) {
+    if (!is_bft) {
         return service_fail(service, KVCTL_EXIT_USAGE,
                             "only services of kind process or machine sign their answers; "
                             "give --cluster NAME.kvs");

@@ -16,7 +16,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/lib/service_card.h"
 #include "multicast/bft/counter/counter_sodium.h"
-#include "multicast/bft/sealed/sealed_message.h"
+#include "multicast/bft/core/bft_message.h"
 #include "multicast/file/file.h"
 
 #define SERVICE_PLACES_MAX (SERVICE_ADDRESSES_MAX / 2)
@@ -48,33 +48,33 @@ enum service_kind { SERVICE_CRASH, SERVICE_PROCESS, SERVICE_MACHINE };
 extern const char *const service_kind_names[];
 
 struct service_place {
-    char name[SEALED_NAME_BYTES];
-    char addresses[2][SEALED_ADDRESS_BYTES]; /* two, so that a successor can run beside it */
-    char monitors[2][SEALED_ADDRESS_BYTES];  /* for the member at each of those; may be "" */
-    char zone[SEALED_ADDRESS_BYTES];
+    char name[BFT_NAME_BYTES];
+    char addresses[2][BFT_ADDRESS_BYTES]; /* two, so that a successor can run beside it */
+    char monitors[2][BFT_ADDRESS_BYTES];  /* for the replica at each of those; may be "" */
+    char zone[BFT_ADDRESS_BYTES];
     char run[SERVICE_TEXT_BYTES], directory[SERVICE_TEXT_BYTES]; /* may be "" */
 };
 
 /* A replica, as it was last observed. */
 struct service_seat {
     const struct service_place *place; /* NULL: no longer in the file */
-    char name[SEALED_NAME_BYTES], address[SEALED_ADDRESS_BYTES];
-    uint32_t id; /* names its directory; a later member has a higher one */
+    char name[BFT_NAME_BYTES], address[BFT_ADDRESS_BYTES];
+    uint32_t id; /* names its directory; a later replica has a higher one */
     uint64_t born_s, term, lag;
     bool answers, serves, lies;
-    bool recovers;                   /* it answers, and will serve when it has caught up */
-    struct sealed_standing standing; /* as it has signed it; of version 0: it has not */
+    bool recovers;                /* it answers, and will serve when it has caught up */
+    struct bft_standing standing; /* as it has signed it; of version 0: it has not */
 };
 
 struct service_view {
     bool confirmed; /* the service has answered; else the seats are what was known before */
-    uint32_t era;   /* the highest id that has been a member */
+    uint32_t epoch; /* the highest id that has been a member */
     uint32_t count;
-    struct service_seat seats[SEALED_MEMBERS_MAX];
-    /* Of the Byzantine kinds: the entry that was confirmed; and what f+1 members state as of then. */
+    struct service_seat seats[BFT_REPLICAS_MAX];
+    /* Of the Byzantine kinds: the entry that was confirmed; and what f+1 replicas state as of then. */
     uint64_t index;
     bool agreed, suspended;
-    struct sealed_policy policy;
+    struct bft_policy policy;
     /* Of kind crash: a node is still handing over; all nodes that are not out. */
     bool changing;
     uint32_t kept_count;
@@ -89,29 +89,29 @@ struct service {
 
     /* The plan. */
     struct file_path file, home, card; /* absolute */
-    char name[SEALED_NAME_BYTES];
+    char name[BFT_NAME_BYTES];
     enum service_kind kind;
     uint32_t faults, count, partitions;
     uint64_t renew_ms, away_ms; /* 0: never */
     bool secure, units;
     struct file_path procedures;      /* or "" */
-    uint32_t delay_ms, mode, threads; /* as in struct sealed_policy */
+    uint32_t delay_ms, mode, threads; /* as in struct bft_policy */
     uint32_t client_count, place_count;
-    seal_key clients[SEALED_CLIENTS_MAX];
+    bft_public_key clients[BFT_CLIENTS_MAX];
     struct service_place places[SERVICE_PLACES_MAX]; /* those of the founders first */
-    char endpoints[SERVICE_ADDRESSES_MAX * SEALED_ADDRESS_BYTES];
+    char endpoints[SERVICE_ADDRESSES_MAX * BFT_ADDRESS_BYTES];
 
-    seal_secret secret;
+    bft_secret secret;
     int lock;
     struct seal_text programs; /* their digest, set by service_install */
-    struct sealed_list list;   /* of the view, for the Byzantine kinds */
+    struct bft_list list;      /* of the view, for the Byzantine kinds */
     uint64_t list_ends_s;      /* the earliest expiry that a replica has */
     struct service_view view;
 };
 
 /* What differs between the kinds. */
 struct service_way {
-    /* Make and start the first members; their places have the programs. */
+    /* Make and start the first replicas; their places have the programs. */
     bool (*found)(struct service *service);
     /* Fill the view; false: it is not confirmed. */
     bool (*look)(struct service *service);
@@ -122,7 +122,7 @@ struct service_way {
     /* Whether any replica answers; quick if none does. */
     bool (*runs)(struct service *service);
 };
-extern const struct service_way service_crash_way, service_sealed_way;
+extern const struct service_way service_crash_way, service_bft_way;
 
 /* service_file.c */
 bool service_read(struct service *service, const char *path);
@@ -144,7 +144,7 @@ bool service_lock(struct service *service);
 void service_unlock(struct service *service);
 /* Read the key of a service that is deployed, with the promise of the file. */
 bool service_open(struct service *service);
-bool service_write_secret(struct service *service, const char *path, const seal_secret *secret);
+bool service_write_secret(struct service *service, const char *path, const bft_secret *secret);
 kv_slice service_promise(const struct service *service, char ret[SERVICE_TEXT_BYTES]);
 /* When --timeout expires, counted from now. service_wait pauses briefly, and fails with the message "`name` `what`" after that deadline. */
 uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms);
@@ -174,9 +174,9 @@ bool service_install(struct service *service, const struct service_place *place)
 /* service_certificates.c [D7]. Without TLS these do nothing. */
 /* Create the CA unless there is one, and the admin's certificate. */
 bool service_make_authority(struct service *service);
-/* Add a new certificate for this node to a script. `member` is NULL for kind crash. */
+/* Add a new certificate for this node to a script. `replica` is NULL for kind crash. */
 bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node,
-                     const struct sealed_member *member);
+                     const struct bft_replica *replica);
 /* Reissue what expires soon: the admin's certificate; those of the replicas in the view. */
 bool service_refresh_admin(struct service *service);
 bool service_refresh_replicas(struct service *service);
@@ -189,7 +189,7 @@ bool service_await_policy(struct service *service);
 /* Put the file's settings in force, if all replicas support settings. */
 bool service_configure(struct service *service);
 /* Give these the next serial number, and order them. The view is then a later one. */
-bool service_order_policy(struct service *service, struct sealed_policy policy);
+bool service_order_policy(struct service *service, struct bft_policy policy);
 /* Give each replica what it lacks: its monitor address, procedure files, and share of the receipt key. */
 bool service_equip(struct service *service);
 /* Add the first two of those to the script that starts a replica. */
@@ -198,20 +198,20 @@ bool service_stock(struct service *service, struct kv_buffer *script,
 /* Whether the file's clients are in force. */
 bool service_has_clients(const struct service *service);
 
-/* service_threshold.c: add member i's share to a script; write NAME.pem. */
+/* service_threshold.c: add replica i's share to a script; write NAME.pem. */
 void service_deal(struct service *service, struct kv_buffer *script, uint32_t i);
 bool service_publish_receipt_key(struct service *service);
 
 /* service_change.c */
 bool service_deploy(struct service *service);
-/* Look until the view is confirmed and the member with this id serves; 0: all do. */
+/* Look until the view is confirmed and the replica with this id serves; 0: all do. */
 bool service_await(struct service *service, uint32_t id, uint64_t until_us);
-/* [rule 21] Retire former members, where that can be done. */
+/* [rule 21] Retire former replicas, where that can be done. */
 void service_tidy(struct service *service);
 /* The first spare place that is suitable and reachable. NULL is a failure. */
 const struct service_place *service_find_spare(struct service *service,
                                                const struct service_seat *seat);
-/* [D3] A new member at this place takes a seat of the view, which is confirmed. */
+/* [D3] A new replica at this place takes a seat of the view, which is confirmed. */
 bool service_change(struct service *service, uint32_t seat, const struct service_place *place);
 
 /* Commands. */

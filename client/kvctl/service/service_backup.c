@@ -73,7 +73,7 @@ const char *service_backup_open(const char *path, struct service_backup *ret)
     }
     file_close(NULL, &fd);
     struct coder coder = {.rest = ret->mapped};
-    seal_signature signature;
+    bft_signature signature;
     code_head(&coder, ret);
     const kv_slice image = coder_take(&coder, coder.rest.size - sizeof signature);
     coder_raw(&coder, &signature, sizeof signature);
@@ -81,8 +81,8 @@ const char *service_backup_open(const char *path, struct service_backup *ret)
         return "it is not a backup of a BFT service";
     }
     const kv_slice all = {ret->mapped.data, ret->mapped.size - sizeof signature};
-    const seal_digest digest = seal_sodium()->hash(SEAL_OF_BACKUP, all, (kv_slice){0});
-    if (!seal_sodium()->verify(&ret->key, digest, &signature) ||
+    const bft_digest digest = bft_sodium()->hash(BFT_HASH_OF_BACKUP, all, (kv_slice){0});
+    if (!bft_sodium()->verify(&ret->key, digest, &signature) ||
         !bft_image_open(image, NULL, &ret->image)) {
         return "it is damaged or incomplete: its signature does not match";
     }
@@ -96,31 +96,31 @@ struct fetch {
     uint64_t after;    /* an index that was confirmed when the backup began */
     uint64_t first_us; /* how long a replica has for its first piece */
     int fd;
-    struct sealed_certificate certificate;
+    struct bft_certificate certificate;
     uint64_t total;
     enum status status; /* of the temporary file */
     struct file_error error;
 };
 
 static bool take_first(const struct service *service, struct fetch *fetch,
-                       const struct sealed_piece *piece)
+                       const struct bft_piece *piece)
 {
     struct coder coder = {.rest = piece->certificate};
-    fetch->certificate = (struct sealed_certificate){0};
-    sealed_code_certificate(&coder, &fetch->certificate);
+    fetch->certificate = (struct bft_certificate){0};
+    bft_code_certificate(&coder, &fetch->certificate);
     fetch->total = piece->total;
     return coder_is_done(&coder) && piece->total <= fetch->certificate.state.bytes &&
-           sealed_certifies(&fetch->probe.belief.trust, &service->list, &fetch->certificate,
-                            fetch->after);
+           bft_certifies(&fetch->probe.belief.trust, &service->list, &fetch->certificate,
+                         fetch->after);
 }
 
 /* Only whole pieces count, so that a Byzantine replica cannot hold the backup up for ever. */
 static bool hear_piece(const struct service *service, struct fetch *fetch, const char *address,
                        uint64_t offset)
 {
-    const struct sealed_piece *piece = &fetch->probe.heard.piece;
-    const struct sealed_message ask = {
-        .kind = SEALED_IMAGE,
+    const struct bft_piece *piece = &fetch->probe.heard.piece;
+    const struct bft_message ask = {
+        .kind = BFT_IMAGE,
         .piece = {.index = offset == 0 ? 0 : fetch->certificate.at.index,
                   .offset = offset,
                   .total = fetch->after + 1}};
@@ -131,11 +131,10 @@ static bool hear_piece(const struct service *service, struct fetch *fetch, const
         service_probe_send_to(&fetch->probe, address, &ask);
         while (service_probe_hear(&fetch->probe, again_us)) {
             const uint64_t left = piece->total - offset;
-            if (fetch->probe.heard.kind == SEALED_PIECE &&
+            if (fetch->probe.heard.kind == BFT_PIECE &&
                 service_probe_is_from(&fetch->probe, address) && piece->offset == offset) {
                 return piece->total > offset &&
-                       piece->bytes.size ==
-                           (left < SEALED_BYTES_WANTED ? left : SEALED_BYTES_WANTED) &&
+                       piece->bytes.size == (left < BFT_BYTES_WANTED ? left : BFT_BYTES_WANTED) &&
                        (offset == 0 ? take_first(service, fetch, piece)
                                     : piece->total == fetch->total);
             }
@@ -188,7 +187,7 @@ static bool fetch_any(struct service *service, struct fetch *fetch, struct servi
                                 fetch->error.text);
         }
     } while (service_wait(service, until_us, service->name, "has given no verified snapshot") &&
-             service->way->look(service)); /* its members may have changed */
+             service->way->look(service)); /* its replicas may have changed */
     return false;
 }
 
@@ -223,9 +222,9 @@ static bool write_signed(struct service *service, struct service_backup *backup,
     struct kv_buffer head = {0};
     struct file_error error;
     code_head(CODER_TO(&head), backup);
-    const seal_signature signature = seal_sodium()->sign(
+    const bft_signature signature = bft_sodium()->sign(
         &service->secret,
-        seal_sodium()->hash(SEAL_OF_BACKUP, kv_buffer_slice(&head), backup->mapped));
+        bft_sodium()->hash(BFT_HASH_OF_BACKUP, kv_buffer_slice(&head), backup->mapped));
     file_writer_put(*writer, head.data, head.size);
     file_writer_put(*writer, backup->mapped.data, backup->mapped.size);
     file_writer_put(*writer, &signature, sizeof signature);
@@ -306,11 +305,11 @@ static bool open_by_card(struct service *service)
     snprintf(service->home.text, sizeof service->home.text, "%.*s%s.service",
              (int)(basename(path) - path), path, card.name);
     service->kind = SERVICE_PROCESS; /* a backup is the same for both Byzantine kinds */
-    service->way = &service_sealed_way;
+    service->way = &service_bft_way;
     service->secure = card.identity[0] != '\0';
     const struct file_path key = service_path(service, "service.key");
     const char *why = service_secret_read(key.text, &service->secret);
-    if (why == NULL && !SEAL_SAME(service->secret.key, card.key)) {
+    if (why == NULL && !BFT_SAME(service->secret.key, card.key)) {
         why = "it is the key of another service";
     }
     if (why != NULL) {

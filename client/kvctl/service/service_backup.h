@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_backup: backups of a BFT service [rules 35, 36 of docs/protocol/sealed.md].
+/* service_backup: backups of a BFT service [rules 35, 36 of docs/protocol/bft.md].
  *
  *   "KVSBKUP1"  name  service key  u64 creation, microseconds since 1970  u64 index
  *   snapshot (bft_image.h)  signature of all before, by the service key
  *
- * Ownership.  An open backup maps its file, and its image borrows from that. One thread. */
+ * Ownership.  An open backup maps its file, and its snapshot borrows from that. One thread. */
 #ifndef KV_SERVICE_SERVICE_BACKUP_H
 #define KV_SERVICE_SERVICE_BACKUP_H
 
@@ -13,8 +13,8 @@
 
 struct service_backup {
     kv_slice mapped;
-    char name[SEALED_NAME_BYTES];
-    seal_key key;
+    char name[BFT_NAME_BYTES];
+    bft_public_key key;
     uint64_t created_us, index;
     struct bft_image image;
 };

@@ -16,7 +16,7 @@
 #define REISSUE_DAYS     180
 #define WARN_DAYS        60
 
-_Static_assert(SEAL_URI_BYTES <= KEYS_URI_BYTES, "a replica's URI fits a certificate");
+_Static_assert(BFT_URI_BYTES <= KEYS_URI_BYTES, "a replica's URI fits a certificate");
 
 static struct file_path authority_of(const struct service *service)
 {
@@ -38,13 +38,13 @@ static bool issue(struct service *service, const char *path, const struct keys_w
     return true;
 }
 
-static struct keys_who who_of(uint32_t node, const struct sealed_member *member)
+static struct keys_who who_of(uint32_t node, const struct bft_replica *replica)
 {
     char name[KEYS_NAME_BYTES];
     snprintf(name, sizeof name, "%u", node);
     struct keys_who who = keys_who_new(KEYS_NODE, name, CERTIFICATE_DAYS);
-    if (member != NULL) {
-        seal_uri_format(member->era, &member->key, who.uri);
+    if (replica != NULL) {
+        bft_uri_format(replica->epoch, &replica->key, who.uri);
     }
     return who;
 }
@@ -71,9 +71,9 @@ bool service_make_authority(struct service *service)
 }
 
 bool service_certify(struct service *service, struct kv_buffer *script, uint32_t node,
-                     const struct sealed_member *member)
+                     const struct bft_replica *replica)
 {
-    const struct keys_who who = who_of(node, member);
+    const struct keys_who who = who_of(node, replica);
     const struct file_path path = copy_of(service, node);
     if (service->secure && !issue(service, path.text, &who)) {
         kv_buffer_close(script);
@@ -145,11 +145,11 @@ static uint32_t node_of(const struct service *service, uint32_t i)
 static bool refresh_seat(struct service *service, uint32_t i)
 {
     const struct service_seat seat = service->view.seats[i];
-    const bool sealed = service->kind != SERVICE_CRASH;
+    const bool is_bft = service->kind != SERVICE_CRASH;
     const struct keys_who who =
-        who_of(node_of(service, i), sealed ? &service->list.members[i] : NULL);
+        who_of(node_of(service, i), is_bft ? &service->list.replicas[i] : NULL);
     /* BFT replicas of release 0.2 read their certificate only at startup. */
-    const bool restarts = sealed && seat.standing.version == 0;
+    const bool restarts = is_bft && seat.standing.version == 0;
     char enter[sizeof "running_member 4294967295"];
     if (seat.place == NULL || !is_due(copy_of(service, node_of(service, i)).text, who.uri)) {
         return true;
@@ -178,8 +178,7 @@ static bool refresh_node(struct service *service, uint32_t node)
     const struct keys_who who = who_of(node, NULL);
     struct kv_buffer name = {0};
     char enter[SERVICE_TEXT_BYTES];
-    (void)file_load(NULL, service_path(service, "node-%u", node).text, SEALED_NAME_BYTES, &name,
-                    NULL);
+    (void)file_load(NULL, service_path(service, "node-%u", node).text, BFT_NAME_BYTES, &name, NULL);
     kv_buffer_append(&name, "", 1);
     const struct service_place *place = service_place_named(service, (const char *)name.data);
     kv_buffer_close(&name);

@@ -23,7 +23,7 @@ bool service_await(struct service *service, uint32_t id, uint64_t until_us)
             if (late == NULL || !seat->answers) {
                 late = seat;
             }
-            if (seat->standing.hold == SEALED_HOLD_CRASHED) {
+            if (seat->standing.hold == BFT_HOLD_CRASHED) {
                 return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "%s %s", seat->name,
                                     SERVICE_STALLED);
             }
@@ -35,7 +35,7 @@ bool service_await(struct service *service, uint32_t id, uint64_t until_us)
         if (confirmed && late == NULL) {
             return true;
         }
-        if (late != NULL && late->standing.hold == SEALED_HOLD_LACKING && !service_equip(service)) {
+        if (late != NULL && late->standing.hold == BFT_HOLD_LACKING && !service_equip(service)) {
             return false;
         }
         if (!service_wait(
@@ -64,7 +64,7 @@ static bool tidy_place(struct service *service, const struct service_place *plac
 {
     const struct service_seat *seat = seat_at(service, place);
     struct kv_buffer script = {0};
-    service_say(&script, "tidy %u \\", service->view.era);
+    service_say(&script, "tidy %u \\", service->view.epoch);
     for (uint32_t i = 0; i < service->view.kept_count; i++) {
         service_say(&script, "%u \\", service->view.kept[i]);
     }
@@ -174,7 +174,7 @@ static bool prepare_home(struct service *service)
 {
     const struct file_path key = service_path(service, "service.key");
 
-    service->secret = seal_secret_new();
+    service->secret = bft_secret_new();
     if (!service_write(service, "founding", kv_slice_of_text("\n")) ||
         (access(key.text, F_OK) != 0 &&
          !service_write_secret(service, key.text, &service->secret))) {
@@ -199,7 +199,7 @@ static bool check_restore(struct service *service, const struct service_backup *
         }
         return true;
     }
-    if (SEAL_SAME(backup->key, service->secret.key)) {
+    if (BFT_SAME(backup->key, service->secret.key)) {
         return service_fail(service, KVCTL_EXIT_CONDITION,
                             "a restored service needs new keys; move %s away", service->home.text);
     }
@@ -294,7 +294,7 @@ static bool resume(struct service *service)
         const enum kvctl_exit code = service->code;
         char first[sizeof service->error];
         memcpy(first, service->error, sizeof first);
-        /* A list must not expire because a member is down. */
+        /* A list must not expire because a replica is down. */
         if (service->view.confirmed && !service->way->keep(service)) {
             kvctl_note(service->options, "warning: %s", service->error);
         }
@@ -338,7 +338,7 @@ static bool open_backup(struct service *service, const char *path, struct servic
             "%s: %s; give the old service's client file with --cluster, to verify the backup",
             trusted, why);
     }
-    if (!SEAL_SAME(card.key, ret->key)) {
+    if (!BFT_SAME(card.key, ret->key)) {
         return service_fail(service, KVCTL_EXIT_CONDITION, "%s is not signed by the service of %s",
                             path, trusted);
     }
@@ -478,7 +478,7 @@ bool service_change(struct service *service, uint32_t seat, const struct service
         }
     }
     const uint32_t free_port = strcmp(old->address, place->addresses[0]) == 0 ? 1 : 0;
-    struct service_seat next = service_seat_at(place, free_port, service->view.era + 1);
+    struct service_seat next = service_seat_at(place, free_port, service->view.epoch + 1);
     service_tidy(service);
     if (!service_install(service, place) ||
         !write_card(service, service_path(service, SERVICE_OWN_CARD).text) ||

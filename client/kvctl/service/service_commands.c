@@ -131,7 +131,7 @@ static bool destroy(struct service *service)
 
 static bool keygen(struct service *service, const char *path)
 {
-    seal_secret secret = seal_secret_new();
+    bft_secret secret = bft_secret_new();
     if (access(path, F_OK) != 0 && !service_write_secret(service, path, &secret)) {
         return false;
     }

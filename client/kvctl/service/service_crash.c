@@ -70,7 +70,7 @@ static struct service_seat seat_of(const struct service *service, const char *ad
 {
     struct service_seat seat = {.id = id};
     snprintf(seat.name, sizeof seat.name, "node-%u", id);
-    snprintf(seat.address, sizeof seat.address, "%.*s", SEALED_ADDRESS_BYTES - 1, address);
+    snprintf(seat.address, sizeof seat.address, "%.*s", BFT_ADDRESS_BYTES - 1, address);
     const uint64_t born_s = service_written_s(service, seat.name);
     for (uint32_t i = 0; i < 2 * service->place_count; i++) {
         if (strcmp(service->places[i / 2].addresses[i % 2], address) == 0) {
@@ -129,14 +129,14 @@ static void fill_view(struct service *service, const struct cluster *cluster,
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         const enum wire_node_state state = wanted->nodes[id].state;
         if (state != WIRE_NODE_NONE) {
-            view->era = id;
+            view->epoch = id;
         }
         view->changing = view->changing || state == WIRE_NODE_LEAVING;
         if (state == WIRE_NODE_IN || state == WIRE_NODE_LEAVING) {
             view->kept[view->kept_count++] = id;
         }
         if (wire_config_find(&wanted->voters[0], (kv_node_id){id}) != NULL &&
-            view->count < SEALED_MEMBERS_MAX) {
+            view->count < BFT_REPLICAS_MAX) {
             view->seats[view->count] = seat_of(service, address_of(cluster, id), id);
             judge(&view->seats[view->count++], status, commits);
         }
@@ -174,7 +174,7 @@ static bool start(struct service *service, const struct service_seat *seat, cons
 {
     const char *programs = service->programs.text;
     struct kv_buffer script = {0};
-    char name[SEALED_NAME_BYTES];
+    char name[BFT_NAME_BYTES];
     snprintf(name, sizeof name, "node-%u", seat->id);
     if (!service_write(service, name, kv_slice_of_text(seat->name))) {
         return false;

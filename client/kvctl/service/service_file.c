@@ -61,12 +61,12 @@ static bool read_text(struct reader *reader, const yaml_node_t *node, char *ret,
     return true;
 }
 
-static bool read_name(struct reader *reader, const yaml_node_t *node, char ret[SEALED_NAME_BYTES])
+static bool read_name(struct reader *reader, const yaml_node_t *node, char ret[BFT_NAME_BYTES])
 {
     if (node == NULL) {
         return true;
     }
-    if (!read_text(reader, node, ret, SEALED_NAME_BYTES)) {
+    if (!read_text(reader, node, ret, BFT_NAME_BYTES)) {
         return false;
     }
     if (!isalnum((unsigned char)ret[0]) || ret[strspn(ret, LETTERS)] != '\0') {
@@ -121,7 +121,7 @@ static bool read_time(struct reader *reader, const yaml_node_t *node, uint64_t *
 static bool read_address(struct reader *reader, const yaml_node_t *node,
                          struct service_place *place)
 {
-    char text[SEALED_ADDRESS_BYTES - sizeof ":65535"], endpoint[NAMES_ENDPOINT_BYTES];
+    char text[BFT_ADDRESS_BYTES - sizeof ":65535"], endpoint[NAMES_ENDPOINT_BYTES];
     struct names_endpoint parsed;
     struct names_addresses numeric;
     if (node == NULL || !read_text(reader, node, text, sizeof text)) {
@@ -152,7 +152,7 @@ static bool read_address(struct reader *reader, const yaml_node_t *node,
     snprintf(place->zone, sizeof place->zone, "%.100s", local ? "this machine" : parsed.host);
     for (uint32_t i = 0; i < 2; i++, parsed.port++) {
         names_format(&parsed, endpoint);
-        snprintf(place->addresses[i], SEALED_ADDRESS_BYTES, "%.*s", SEALED_ADDRESS_BYTES - 1,
+        snprintf(place->addresses[i], BFT_ADDRESS_BYTES, "%.*s", BFT_ADDRESS_BYTES - 1,
                  endpoint + strlen("tcp://"));
         for (const struct service_place *other = reader->service->places; other < place; other++) {
             if (strcmp(other->addresses[0], place->addresses[i]) == 0 ||
@@ -169,7 +169,7 @@ static bool read_address(struct reader *reader, const yaml_node_t *node,
 static bool read_monitor(struct reader *reader, const yaml_node_t *node,
                          struct service_place *place)
 {
-    char text[SEALED_ADDRESS_BYTES - 1] = "", endpoint[NAMES_ENDPOINT_BYTES];
+    char text[BFT_ADDRESS_BYTES - 1] = "", endpoint[NAMES_ENDPOINT_BYTES];
     struct names_endpoint parsed;
     if (node == NULL) {
         return true;
@@ -187,7 +187,7 @@ static bool read_monitor(struct reader *reader, const yaml_node_t *node,
     }
     for (uint32_t i = 0; i < 2; i++, parsed.port++) {
         names_format(&parsed, endpoint);
-        snprintf(place->monitors[i], SEALED_ADDRESS_BYTES, "%.*s", SEALED_ADDRESS_BYTES - 1,
+        snprintf(place->monitors[i], BFT_ADDRESS_BYTES, "%.*s", BFT_ADDRESS_BYTES - 1,
                  endpoint + strlen("tcp://"));
         if (strcmp(place->monitors[i], place->addresses[0]) == 0 ||
             strcmp(place->monitors[i], place->addresses[1]) == 0) {
@@ -237,8 +237,8 @@ static bool read_place(struct reader *reader, const yaml_node_t *node)
 
 static bool read_client(struct reader *reader, const yaml_node_t *node)
 {
-    if (!seal_key_parse(kv_slice_of_text(config_yaml_text(node)),
-                        &reader->service->clients[reader->service->client_count++])) {
+    if (!bft_public_key_parse(kv_slice_of_text(config_yaml_text(node)),
+                              &reader->service->clients[reader->service->client_count++])) {
         return WRONG(reader, node, "'%s' is not a public key as 'kvctl service keygen' prints it",
                      config_yaml_text(node));
     }
@@ -307,18 +307,18 @@ static bool read_settings(struct reader *reader, const yaml_node_t *const *value
     static const char *const modes[] = {"order", "declared", "turns", "auto", NULL};
     struct service *service = reader->service;
     const yaml_node_t *delay = values[KEY_DELAY];
-    uint64_t delay_ms = SEALED_DELAY_MS_DEFAULT;
+    uint64_t delay_ms = BFT_DELAY_MS_DEFAULT;
     if (delay != NULL &&
-        (!kvctl_ttl_parse(config_yaml_text(delay), &delay_ms) || delay_ms > SEALED_DELAY_MS_MAX)) {
+        (!kvctl_ttl_parse(config_yaml_text(delay), &delay_ms) || delay_ms > BFT_DELAY_MS_MAX)) {
         return WRONG(reader, delay, "write a time from 1ms to 1s, not '%s'",
                      config_yaml_text(delay));
     }
     service->delay_ms = (uint32_t)delay_ms;
-    service->mode = SEALED_MODE_AUTO;
-    return read_list(reader, values[KEY_CLIENTS], SEALED_CLIENTS_MAX, read_client) &&
+    service->mode = BFT_MODE_AUTO;
+    return read_list(reader, values[KEY_CLIENTS], BFT_CLIENTS_MAX, read_client) &&
            read_word(reader, values[KEY_MODE], modes, "order, declared, turns or auto",
                      &service->mode) &&
-           read_number(reader, values[KEY_THREADS], 1, SEALED_THREADS_MAX, &service->threads);
+           read_number(reader, values[KEY_THREADS], 1, BFT_THREADS_MAX, &service->threads);
 }
 
 static bool read_service(struct reader *reader, const yaml_node_t *root)
@@ -338,7 +338,7 @@ static bool read_service(struct reader *reader, const yaml_node_t *root)
         return false;
     }
     service->kind = (enum service_kind)kind;
-    if (!read_number(reader, values[KEY_FAULTS], kind != SERVICE_CRASH, SEALED_MEMBERS_MAX / 2,
+    if (!read_number(reader, values[KEY_FAULTS], kind != SERVICE_CRASH, BFT_REPLICAS_MAX / 2,
                      &service->faults) ||
         !read_list(reader, values[KEY_PLACES],
                    kind == SERVICE_CRASH ? KV_ENDPOINTS_MAX / 2 : SERVICE_PLACES_MAX, read_place) ||
@@ -359,7 +359,7 @@ static bool read_service(struct reader *reader, const yaml_node_t *root)
                          keys[i]);
         }
     }
-    service->way = kind == SERVICE_CRASH ? &service_crash_way : &service_sealed_way;
+    service->way = kind == SERVICE_CRASH ? &service_crash_way : &service_bft_way;
     service->secure = values[KEY_SECURITY] != NULL ? secure != 0 : reader->afar;
     service->units = units != 0;
     return values[KEY_FAULTS] != NULL && check_promise(reader, values[KEY_FAULTS]);

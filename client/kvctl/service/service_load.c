@@ -52,7 +52,7 @@ static const char *write_all(struct bft_image image, kv_client **client, uint64_
     return status == KV_OK ? NULL : text_of(*client, status);
 }
 
-/* Whether the image's next key is this one, or, with an empty key, whether none is left. Keys with
+/* Whether the snapshot's next key is this one, or, with an empty key, whether none is left. Keys with
  * a TTL may have expired by now. */
 static bool is_next(struct bft_image *image, kv_bytes key, kv_bytes value)
 {

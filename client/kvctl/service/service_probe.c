@@ -8,12 +8,12 @@
 
 #define RESEND_US 200000
 
-bool service_probe_open(struct service *service, struct service_probe *probe, seal_key key,
+bool service_probe_open(struct service *service, struct service_probe *probe, bft_public_key key,
                         const char *identity)
 {
     struct keys *keys = NULL;
     struct keys_error error;
-    *probe = (struct service_probe){.belief.trust = {seal_sodium(), key}};
+    *probe = (struct service_probe){.belief.trust = {bft_sodium(), key}};
     if (net_client_open(NET_TRANSPORT_DIRECT, &probe->net) != STATUS_OK) {
         return service_fail(service, KVCTL_EXIT_UNAVAILABLE, "cannot create a socket: %m");
     }
@@ -65,10 +65,10 @@ bool service_probe_misses(const struct service_probe *probe, const char *address
     return slot == probe->count || net_client_why(probe->net, slot)[0] != '\0';
 }
 
-void service_probe_send(struct service_probe *probe, const struct sealed_message *message)
+void service_probe_send(struct service_probe *probe, const struct bft_message *message)
 {
     struct kv_buffer frame = {0};
-    sealed_encode(message, &frame);
+    bft_encode(message, &frame);
     for (uint32_t slot = 0; slot < probe->count; slot++) {
         (void)!net_client_send(probe->net, slot, kv_buffer_slice(&frame));
     }
@@ -76,11 +76,11 @@ void service_probe_send(struct service_probe *probe, const struct sealed_message
 }
 
 void service_probe_send_to(struct service_probe *probe, const char *address,
-                           const struct sealed_message *message)
+                           const struct bft_message *message)
 {
     const uint32_t slot = slot_of(probe, kv_slice_of_text(address));
     struct kv_buffer frame = {0};
-    sealed_encode(message, &frame);
+    bft_encode(message, &frame);
     if (slot < probe->count) {
         (void)!net_client_send(probe->net, slot, kv_buffer_slice(&frame));
     }
@@ -98,50 +98,50 @@ bool service_probe_hear(struct service_probe *probe, uint64_t until_us)
          now_us = kv_now_us()) {
         if (net_client_receive(probe->net, &probe->slot, &probe->frame) != STATUS_OK) {
             net_client_wait(probe->net, until_us - now_us);
-        } else if (sealed_decode(probe->frame, &probe->heard)) {
+        } else if (bft_decode(probe->frame, &probe->heard)) {
             return true;
         }
     }
     return false;
 }
 
-static bool is_answer(struct service_probe *probe, seal_digest self)
+static bool is_answer(struct service_probe *probe, bft_digest self)
 {
-    const struct sealed_reply *reply = &probe->heard.reply;
-    struct sealed_answer answer;
-    if (probe->heard.kind == SEALED_REPORT) {
+    const struct bft_reply *reply = &probe->heard.reply;
+    struct bft_answer answer;
+    if (probe->heard.kind == BFT_REPORT) {
         probe->doubt = "a replica rejected the request; check the service's key and this "
                        "client's key";
     }
-    if (probe->heard.kind != SEALED_REPLY || !SEAL_SAME(self, reply->client)) {
+    if (probe->heard.kind != BFT_REPLY || !BFT_SAME(self, reply->client)) {
         return false;
     }
-    probe->doubt = sealed_doubt(&probe->belief, reply, probe->now_s);
-    sealed_code_answer(&(struct coder){.rest = reply->answers}, &answer);
+    probe->doubt = bft_doubt(&probe->belief, reply, probe->now_s);
+    bft_code_answer(&(struct coder){.rest = reply->answers}, &answer);
     return probe->doubt == NULL && answer.body.size > 0;
 }
 
-bool service_probe_get(struct service_probe *probe, const seal_secret *secret, kv_slice key,
+bool service_probe_get(struct service_probe *probe, const bft_secret *secret, kv_slice key,
                        uint64_t until_us)
 {
-    const struct sealed_trust *trust = &probe->belief.trust;
+    const struct bft_trust *trust = &probe->belief.trust;
     struct kv_buffer body = {0}, calls = {0}, bytes = {0};
     bool answered = false;
     bft_encode_get(key, &body);
-    sealed_code_call(CODER_TO(&calls),
-                     &(struct sealed_call){.reads = true, .body = kv_buffer_slice(&body)});
-    struct sealed_packet packet = {.key = secret->key, .calls = kv_buffer_slice(&calls)};
+    bft_code_call(CODER_TO(&calls),
+                  &(struct bft_call){.reads = true, .body = kv_buffer_slice(&body)});
+    struct bft_packet packet = {.key = secret->key, .calls = kv_buffer_slice(&calls)};
     randombytes_buf(&packet.instance, sizeof packet.instance);
-    packet.signature = trust->crypto->sign(secret, sealed_packet_digest(trust, &packet));
-    sealed_code_packet(CODER_TO(&bytes), &packet);
+    packet.signature = trust->crypto->sign(secret, bft_packet_digest(trust, &packet));
+    bft_code_packet(CODER_TO(&bytes), &packet);
     while (!answered && kv_now_us() < until_us && !kvctl_interrupted()) {
         const uint64_t again_us = kv_now_us() + RESEND_US;
-        service_probe_send(probe,
-                           &(struct sealed_message){
-                               .kind = SEALED_REQUEST,
-                               .request = {.to_all = true, .packet = kv_buffer_slice(&bytes)}});
+        service_probe_send(
+            probe,
+            &(struct bft_message){.kind = BFT_REQUEST,
+                                  .request = {.to_all = true, .packet = kv_buffer_slice(&bytes)}});
         while (!answered && service_probe_hear(probe, again_us)) {
-            answered = is_answer(probe, sealed_packet_client(trust, &packet));
+            answered = is_answer(probe, bft_packet_client(trust, &packet));
         }
     }
     kv_buffer_close(&body);

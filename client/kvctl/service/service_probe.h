@@ -7,21 +7,21 @@
 
 #include "client/kvctl/service/service.h"
 #include "multicast/net/net.h"
-#include "multicast/bft/sealed/sealed_packet.h"
+#include "multicast/bft/core/bft_packet.h"
 
 struct service_probe {
     struct net_client *net;
     uint32_t count; /* of slots */
-    struct sealed_belief belief;
+    struct bft_belief belief;
     uint64_t now_s;    /* at which lists must not have ended; 0: they may have */
     const char *doubt; /* of the last answer that was not believed, or NULL */
-    struct sealed_message heard;
+    struct bft_message heard;
     kv_slice frame; /* of `heard` */
     uint32_t slot;  /* from which `heard` came */
 };
 
 /* `identity`: a key file, or NULL. Close the probe even after a failure. */
-bool service_probe_open(struct service *service, struct service_probe *probe, seal_key key,
+bool service_probe_open(struct service *service, struct service_probe *probe, bft_public_key key,
                         const char *identity);
 void service_probe_close(struct service_probe *probe);
 
@@ -32,21 +32,21 @@ void service_probe_add(struct service_probe *probe, const char *addresses);
 bool service_probe_misses(const struct service_probe *probe, const char *address);
 
 /* Send to all addresses. */
-void service_probe_send(struct service_probe *probe, const struct sealed_message *message);
+void service_probe_send(struct service_probe *probe, const struct bft_message *message);
 
 /* Send to one address; and whether the last message came from there. */
 void service_probe_send_to(struct service_probe *probe, const char *address,
-                           const struct sealed_message *message);
+                           const struct bft_message *message);
 bool service_probe_is_from(const struct service_probe *probe, const char *address);
 
 /* Wait for the next message. False: none came before `until_us` of kv_now_us. */
 bool service_probe_hear(struct service_probe *probe, uint64_t until_us);
 
 /* Read a key; true: the confirmed REPLY is what was heard last. */
-bool service_probe_get(struct service_probe *probe, const seal_secret *secret, kv_slice key,
+bool service_probe_get(struct service_probe *probe, const bft_secret *secret, kv_slice key,
                        uint64_t until_us);
 
-/* service_sealed.c: a probe as the operator, to all known addresses; on failure it is closed.
+/* service_bft.c: a probe as the operator, to all known addresses; on failure it is closed.
  * And a confirmed read with it. */
 bool service_probe_as_operator(struct service *service, struct service_probe *probe);
 bool service_probe_confirm(struct service *service, struct service_probe *probe);

@@ -79,11 +79,11 @@ void service_print_fact(const struct kvctl_options *options, const struct bft_fa
             stdout,
             json_pack("{so so si sI}", "key", kvctl_bytes_json(options->encoding, key), "value",
                       fact->present ? kvctl_bytes_json(options->encoding, value) : json_null(),
-                      "era", fact->era, "index", (json_int_t)fact->index));
+                      "era", fact->epoch, "index", (json_int_t)fact->index));
         return;
     }
     kvctl_show_encoded(options->encoding, key, &text);
-    printf("confirmed at index %" PRIu64 " of era %u\nkey: %.*s\n%s", fact->index, fact->era,
+    printf("confirmed at index %" PRIu64 " of era %u\nkey: %.*s\n%s", fact->index, fact->epoch,
            (int)text.size, text.data, fact->present ? "value: " : "no value");
     kv_buffer_clear(&text);
     kvctl_show_encoded(options->encoding, value, &text);
@@ -93,9 +93,10 @@ void service_print_fact(const struct kvctl_options *options, const struct bft_fa
 }
 
 /* Print the fact that a valid receipt states, and return NULL; or return why it is invalid. */
-static const char *check(const struct kvctl_options *options, seal_key service, kv_slice bytes)
+static const char *check(const struct kvctl_options *options, bft_public_key service,
+                         kv_slice bytes)
 {
-    struct sealed_belief belief = {.trust = {seal_sodium(), service}};
+    struct bft_belief belief = {.trust = {bft_sodium(), service}};
     struct coder coder = {.rest = bytes};
     struct bft_fact fact;
     kv_slice key;

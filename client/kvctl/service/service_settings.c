@@ -18,11 +18,11 @@
 
 /* The settings that the file asks for. */
 struct wanted {
-    struct sealed_policy policy;
-    char names[SEALED_MODULES_MAX][NAME_MAX + 1];
+    struct bft_policy policy;
+    char names[BFT_MODULES_MAX][NAME_MAX + 1];
 };
 
-static struct file_path module_path(const struct service *service, seal_digest digest)
+static struct file_path module_path(const struct service *service, bft_digest digest)
 {
     return service_path(service, "procedures/%s.so", seal_text_of(digest.bytes).text);
 }
@@ -33,7 +33,7 @@ static int is_module(const struct dirent *entry)
     return entry->d_name[0] != '.' && ending != NULL && strcmp(ending, ".so") == 0;
 }
 
-static bool keep_module(struct service *service, const char *name, seal_digest *ret)
+static bool keep_module(struct service *service, const char *name, bft_digest *ret)
 {
     struct kv_buffer bytes = {0};
     struct file_path from;
@@ -42,7 +42,7 @@ static bool keep_module(struct service *service, const char *name, seal_digest *
     if (status == STATUS_OK) {
         status = file_load(NULL, from.text, MODULE_BYTES_MAX, &bytes, &error);
     }
-    *ret = seal_sodium()->hash(SEAL_OF_MODULE, (kv_slice){0}, kv_buffer_slice(&bytes));
+    *ret = bft_sodium()->hash(BFT_HASH_OF_MODULE, (kv_slice){0}, kv_buffer_slice(&bytes));
     const struct file_path to = module_path(service, *ret);
     if (status == STATUS_OK && stat(to.text, &(struct stat){0}) != 0) {
         (void)mkdir(service_path(service, "procedures").text, S_IRWXU); /* a failure shows below */
@@ -64,12 +64,12 @@ static bool read_wanted(struct service *service, struct wanted *ret)
         return service_fail(service, KVCTL_EXIT_USAGE, "procedures: %s: %m", directory);
     }
     bool good = true;
-    if (directory[0] != '\0' && (count == 0 || count > SEALED_MODULES_MAX)) {
+    if (directory[0] != '\0' && (count == 0 || count > BFT_MODULES_MAX)) {
         good = service_fail(service, KVCTL_EXIT_USAGE,
                             "procedures: %s must hold 1 to %d files named *.so", directory,
-                            SEALED_MODULES_MAX);
+                            BFT_MODULES_MAX);
     }
-    ret->policy = (struct sealed_policy){
+    ret->policy = (struct bft_policy){
         .delay_ms = service->delay_ms, .mode = service->mode, .threads = service->threads};
     for (int i = 0; i < count; i++) {
         if (good) {
@@ -84,7 +84,7 @@ static bool read_wanted(struct service *service, struct wanted *ret)
 }
 
 /* A failure frees the script. */
-static bool put_module(struct service *service, struct kv_buffer *script, seal_digest digest)
+static bool put_module(struct service *service, struct kv_buffer *script, bft_digest digest)
 {
     if (!service_put_file(service, script, "given", module_path(service, digest).text)) {
         return false;
@@ -115,7 +115,7 @@ static bool send_modules(struct service *service, const struct wanted *wanted)
     return true;
 }
 
-bool service_order_policy(struct service *service, struct sealed_policy policy)
+bool service_order_policy(struct service *service, struct bft_policy policy)
 {
     const uint64_t until_us = service_deadline(service, SERVICE_START_MS);
     const struct service_view *view = &service->view;
@@ -123,21 +123,20 @@ bool service_order_policy(struct service *service, struct sealed_policy policy)
     bool ordered = false;
     policy.serial = view->policy.serial + 1;
     policy.issued_us = kv_unix_us();
-    sealed_policy_sign(seal_sodium(), &service->secret, &policy);
+    bft_policy_sign(bft_sodium(), &service->secret, &policy);
     if (!service_probe_as_operator(service, &probe)) {
         return false;
     }
     do {
         const bool confirmed = service_probe_confirm(service, &probe); /* so its links are up */
-        service_probe_send(&probe,
-                           &(struct sealed_message){.kind = SEALED_POLICY, .policy = policy});
+        service_probe_send(&probe, &(struct bft_message){.kind = BFT_POLICY, .policy = policy});
         ordered = confirmed && service_probe_confirm(service, &probe) &&
                   service->way->look(service) && view->agreed &&
                   view->policy.serial >= policy.serial;
     } while (!ordered &&
              service_wait(service, until_us, service->name, "has not confirmed its new settings"));
     service_probe_close(&probe);
-    if (ordered && !sealed_policy_is_like(&view->policy, &policy)) {
+    if (ordered && !bft_policy_is_like(&view->policy, &policy)) {
         return service_fail(service, KVCTL_EXIT_CONDITION,
                             "another change of the settings came first; run the command again");
     }
@@ -148,7 +147,7 @@ bool service_order_policy(struct service *service, struct sealed_policy policy)
 static const struct service_seat *find_outdated(const struct service_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->seats[i].standing.version < SEALED_VERSION) {
+        if (view->seats[i].standing.version < BFT_VERSION) {
             return &view->seats[i];
         }
     }
@@ -158,10 +157,10 @@ static const struct service_seat *find_outdated(const struct service_view *view)
 /* Whether some replica states settings that the operator has signed. */
 static bool may_have_settings(const struct service *service)
 {
-    const struct sealed_trust trust = {seal_sodium(), service->secret.key};
+    const struct bft_trust trust = {bft_sodium(), service->secret.key};
     bool may = false;
     for (uint32_t i = 0; i < service->view.count; i++) {
-        may = may || sealed_policy_is_signed(&trust, &service->view.seats[i].standing.policy);
+        may = may || bft_policy_is_signed(&trust, &service->view.seats[i].standing.policy);
     }
     return may;
 }
@@ -185,7 +184,7 @@ bool service_await_policy(struct service *service)
 static bool has_old_replica(const struct service_view *view)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->seats[i].answers && view->seats[i].standing.version < SEALED_VERSION) {
+        if (view->seats[i].answers && view->seats[i].standing.version < BFT_VERSION) {
             return true;
         }
     }
@@ -219,8 +218,8 @@ static bool await_versions(struct service *service)
 
 bool service_configure(struct service *service)
 {
-    static const struct sealed_policy plain = {.delay_ms = SEALED_DELAY_MS_DEFAULT,
-                                               .mode = SEALED_MODE_AUTO};
+    static const struct bft_policy plain = {.delay_ms = BFT_DELAY_MS_DEFAULT,
+                                            .mode = BFT_MODE_AUTO};
     const struct service_view *view = &service->view;
     struct wanted wanted;
     if (!read_wanted(service, &wanted) || !await_versions(service)) {
@@ -228,7 +227,7 @@ bool service_configure(struct service *service)
     }
     const struct service_seat *outdated = find_outdated(view);
     if (view->policy.serial == 0 && outdated != NULL) {
-        if (!sealed_policy_is_like(&wanted.policy, &plain)) {
+        if (!bft_policy_is_like(&wanted.policy, &plain)) {
             return service_fail(
                 service, KVCTL_EXIT_CONDITION,
                 "'procedures', 'mode', 'threads' and 'delay' were not applied, because %s is "
@@ -238,7 +237,7 @@ bool service_configure(struct service *service)
         return true;
     }
     if (view->policy.serial > 0 && !view->suspended &&
-        sealed_policy_is_like(&wanted.policy, &view->policy)) {
+        bft_policy_is_like(&wanted.policy, &view->policy)) {
         return true;
     }
     return send_modules(service, &wanted) && service_order_policy(service, wanted.policy);
@@ -258,7 +257,7 @@ static void put_monitor(struct kv_buffer *script, const struct service_seat *sea
 bool service_stock(struct service *service, struct kv_buffer *script,
                    const struct service_seat *seat)
 {
-    const struct sealed_policy *policy = &service->view.policy;
+    const struct bft_policy *policy = &service->view.policy;
     bool good = true;
     put_monitor(script, seat);
     for (uint32_t i = 0; good && i < policy->module_count; i++) {
@@ -282,7 +281,7 @@ static const char *lack_of(const struct service *service, const struct service_s
         return "does not serve HTTP as 'monitor' says; see its kvd.log, or renew it if it is of "
                "version 0.2";
     }
-    if (seat->standing.hold == SEALED_HOLD_LACKING) {
+    if (seat->standing.hold == BFT_HOLD_LACKING) {
         return "cannot load a procedure file; see its kvd.log";
     }
     return lacks_share(service, seat) ? "has not taken its share of the receipt key" : NULL;
@@ -291,14 +290,14 @@ static const char *lack_of(const struct service *service, const struct service_s
 static bool equip(struct service *service, uint32_t i)
 {
     const struct service_seat *seat = &service->view.seats[i];
-    const struct sealed_policy *policy = &seat->standing.policy;
-    const struct sealed_trust trust = {seal_sodium(), service->secret.key};
+    const struct bft_policy *policy = &seat->standing.policy;
+    const struct bft_trust trust = {bft_sodium(), service->secret.key};
     struct kv_buffer script = {0};
     service_say(&script, "running_member %u", seat->id);
     put_monitor(&script, seat);
     /* Send the files that the replica's own settings name, because it may lag, or the whole service may have stopped. */
     const bool lacks =
-        seat->standing.hold == SEALED_HOLD_LACKING && sealed_policy_is_signed(&trust, policy);
+        seat->standing.hold == BFT_HOLD_LACKING && bft_policy_is_signed(&trust, policy);
     for (uint32_t k = 0; lacks && k < policy->module_count; k++) {
         if (!put_module(service, &script, policy->modules[k])) {
             return false;
@@ -345,8 +344,8 @@ static uint32_t find_stalled(const struct service_view *view, uint64_t *ret_inde
     for (uint32_t i = 0; i < view->count; i++) {
         uint32_t alike = 0;
         for (uint32_t k = 0; k < view->count; k++) {
-            const struct sealed_standing *other = &view->seats[k].standing;
-            if (other->hold == SEALED_HOLD_CRASHED &&
+            const struct bft_standing *other = &view->seats[k].standing;
+            if (other->hold == BFT_HOLD_CRASHED &&
                 other->executed == view->seats[i].standing.executed) {
                 alike++;
             }

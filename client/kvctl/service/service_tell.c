@@ -126,21 +126,21 @@ static const char *state_of(const struct service_seat *seat)
 
 static void print_json(const struct service *service, uint64_t tended_s)
 {
-    json_t *members = json_array();
+    json_t *replicas = json_array();
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_seat *seat = &service->view.seats[i];
-        json_array_append_new(members, json_pack("{ss ss ss si sI sI sI}", "place", seat->name,
-                                                 "address", seat->address, "state", state_of(seat),
-                                                 "id", seat->id, "term", (json_int_t)seat->term,
-                                                 "lag", (json_int_t)seat->lag, "age_s",
-                                                 (json_int_t)since(seat->born_s)));
+        json_array_append_new(replicas, json_pack("{ss ss ss si sI sI sI}", "place", seat->name,
+                                                  "address", seat->address, "state", state_of(seat),
+                                                  "id", seat->id, "term", (json_int_t)seat->term,
+                                                  "lag", (json_int_t)seat->lag, "age_s",
+                                                  (json_int_t)since(seat->born_s)));
     }
     kvctl_print_json(
         stdout, json_pack("{ss ss si sb so so}", "service", service->name, "kind",
-                          service_kind_names[service->kind], "era", service->view.era, "answers",
+                          service_kind_names[service->kind], "era", service->view.epoch, "answers",
                           service->view.confirmed, "tended_s_ago",
                           tended_s == 0 ? json_null() : json_integer((json_int_t)since(tended_s)),
-                          "members", members));
+                          "members", replicas));
 }
 
 static void print_table(const struct service *service, uint64_t tended_s)
@@ -148,7 +148,7 @@ static void print_table(const struct service *service, uint64_t tended_s)
     static const char *const heads[] = {"PLACE", "ADDRESS", "STATE", "ID", "TERM", "LAG", "AGE"};
     struct kvctl_table table = {.columns = sizeof heads / sizeof *heads};
     printf("%s, kind %s, era %u; ", service->name, service_kind_names[service->kind],
-           service->view.era);
+           service->view.epoch);
     printf(tended_s == 0 ? "never tended from here\n" : "last tended %s ago\n",
            span_of(since(tended_s)).text);
     for (uint32_t i = 0; i < table.columns; i++) {
@@ -189,9 +189,9 @@ bool service_status(struct service *service)
     }
     for (uint32_t i = 0; i < service->view.count; i++) {
         const struct service_seat *seat = &service->view.seats[i];
-        if (seat->standing.hold > SEALED_HOLD_RUNNING) {
+        if (seat->standing.hold > BFT_HOLD_RUNNING) {
             return service_fail(service, KVCTL_EXIT_UNHEALTHY, "%s %s", seat->name,
-                                seat->standing.hold == SEALED_HOLD_CRASHED
+                                seat->standing.hold == BFT_HOLD_CRASHED
                                     ? SERVICE_STALLED
                                     : "lacks a procedure file; 'kvctl service deploy' copies it");
         }

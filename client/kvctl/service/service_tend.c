@@ -19,8 +19,8 @@ struct memory {
         uint32_t id;
         uint64_t served_us;
         uint32_t tries; /* to replace it */
-    } seats[SEALED_MEMBERS_MAX];
-    uint32_t tidied; /* in this era */
+    } seats[BFT_REPLICAS_MAX];
+    uint32_t tidied; /* in this epoch */
     uint64_t tidy_us, rotate_us;
     uint32_t rest;
     char said[SERVICE_TEXT_BYTES];
@@ -57,7 +57,7 @@ static bool replace(struct service *service, uint32_t i, const char *why)
 static bool mend(struct service *service, struct memory *memory)
 {
     const struct service_view *view = &service->view;
-    uint32_t oldest = 0, failed = SEALED_NOBODY, least = UINT32_MAX;
+    uint32_t oldest = 0, failed = BFT_NOBODY, least = UINT32_MAX;
     for (uint32_t i = 0; i < view->count; i++) {
         const bool lies = view->seats[i].lies;
         const bool away = !view->seats[i].serves && service->away_ms > 0 &&
@@ -71,7 +71,7 @@ static bool mend(struct service *service, struct memory *memory)
             oldest = i;
         }
     }
-    if (failed != SEALED_NOBODY) {
+    if (failed != BFT_NOBODY) {
         memory->seats[failed].tries++;
         return replace(service, failed,
                        view->seats[failed].lies ? "has signed a false statement"
@@ -82,7 +82,7 @@ static bool mend(struct service *service, struct memory *memory)
         service_serving(service) < view->count || view->changing || seat->place == NULL) {
         return true;
     }
-    if (service->kind == SERVICE_CRASH && view->era >= SERVICE_RENEWED_ID_MAX) {
+    if (service->kind == SERVICE_CRASH && view->epoch >= SERVICE_RENEWED_ID_MAX) {
         return service_fail(service, KVCTL_EXIT_LIMIT,
                             "scheduled renewals have stopped: the remaining node ids are kept for "
                             "failures");
@@ -125,9 +125,9 @@ static bool tend_once(struct service *service, struct memory *memory)
         return false;
     }
     if (service_serving(service) == view->count && !view->changing &&
-        (memory->tidied != view->era || kv_now_us() > memory->tidy_us)) {
+        (memory->tidied != view->epoch || kv_now_us() > memory->tidy_us)) {
         service_tidy(service);
-        memory->tidied = view->era;
+        memory->tidied = view->epoch;
         memory->tidy_us = kv_now_us() + TIDY_US;
     }
     if (memory->rest > 0) {

@@ -13,9 +13,9 @@
 
 void service_deal(struct service *service, struct kv_buffer *script, uint32_t i)
 {
-    const struct sealed_list *list = &service->list;
-    const uint32_t threshold = sealed_witnesses_of(list);
-    struct sealed_dealing dealing = {.list = sealed_list_digest(seal_sodium(), list)};
+    const struct bft_list *list = &service->list;
+    const uint32_t threshold = bft_witnesses_of(list);
+    struct bft_dealing dealing = {.list = bft_list_digest(bft_sodium(), list)};
     frost_scalar coefficients[FROST_SIGNERS_MAX] = {0};
     struct kv_buffer bytes = {0};
     for (uint32_t k = 0; k < threshold; k++) {
@@ -26,13 +26,13 @@ void service_deal(struct service *service, struct kv_buffer *script, uint32_t i)
         dealing.keys[k] = frost_public(frost_evaluate(coefficients, threshold, k + 1));
     }
     dealing.signature =
-        seal_sodium()->sign(&service->secret, sealed_dealing_digest(seal_sodium(), &dealing));
-    struct frost_share share = {list->era, i + 1, threshold, dealing.group,
+        bft_sodium()->sign(&service->secret, bft_dealing_digest(bft_sodium(), &dealing));
+    struct frost_share share = {list->epoch, i + 1, threshold, dealing.group,
                                 frost_evaluate(coefficients, threshold, i + 1)};
     frost_code_share(CODER_TO(&bytes), &share);
     service_put(script, "given", kv_buffer_slice(&bytes));
-    service_say(script, "rm -f counter/state.share-*\nhand counter/state.share-%u", list->era);
-    service_put(script, "given", SEAL_BYTES(dealing));
+    service_say(script, "rm -f counter/state.share-*\nhand counter/state.share-%u", list->epoch);
+    service_put(script, "given", BFT_BYTES(dealing));
     service_say(script, "hand data/dealing");
     kv_buffer_close(&bytes);
 }
@@ -50,9 +50,9 @@ bool service_publish_receipt_key(struct service *service)
     /* [RFC 8410] A SubjectPublicKeyInfo of Ed25519. */
     const struct {
         uint8_t front[12];
-        seal_key key;
+        bft_public_key key;
     } der = {{0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00},
-             frost_public(frost_coefficient(&service->secret, (seal_digest){{0}}, 0))};
+             frost_public(frost_coefficient(&service->secret, (bft_digest){{0}}, 0))};
     const struct file_path path = receipt_key_path(service);
     struct kv_buffer text = {0}, found = {0};
     struct file_error error;
@@ -79,43 +79,43 @@ bool service_publish_receipt_key(struct service *service)
 
 struct signing {
     struct service_probe probe;
-    struct sealed_message ask;
+    struct bft_message ask;
     struct kv_buffer key, reply, text;
     struct bft_fact fact; /* borrows from those */
-    struct sealed_dealing dealing;
-    struct frost_answer answers[SEALED_MEMBERS_MAX];
-    uint32_t excluded; /* a bit for each member */
+    struct bft_dealing dealing;
+    struct frost_answer answers[BFT_REPLICAS_MAX];
+    uint32_t excluded; /* a bit for each replica */
     uint64_t round_us;
-    seal_signature signature;
+    bft_signature signature;
 };
 
-static bool is_usable(const struct signing *signing, const struct sealed_share *share, uint32_t i)
+static bool is_usable(const struct signing *signing, const struct bft_share *share, uint32_t i)
 {
-    const struct sealed_belief *belief = &signing->probe.belief;
+    const struct bft_belief *belief = &signing->probe.belief;
     return share->answer.commitment.signer == i + 1 &&
            frost_is_commitment(&share->answer.commitment) &&
-           sealed_dealing_is_for(&belief->trust, &share->dealing, &belief->list);
+           bft_dealing_is_for(&belief->trust, &share->dealing, &belief->list);
 }
 
-/* Ask these members until f+1 have answered, and return those. An answer counts only for the member
+/* Ask these replicas until f+1 have answered, and return those. An answer counts only for the replica
  * at whose address it came. */
 static uint32_t run_round(struct signing *signing, uint32_t asked)
 {
     struct service_probe *probe = &signing->probe;
-    const struct sealed_list *list = &probe->belief.list;
-    const struct sealed_share *share = &probe->heard.share;
+    const struct bft_list *list = &probe->belief.list;
+    const struct bft_share *share = &probe->heard.share;
     const uint64_t until_us = kv_now_us() + signing->round_us;
     uint32_t answered = 0;
     randombytes_buf(&signing->ask.vouch.nonce, sizeof signing->ask.vouch.nonce);
     for (uint32_t left = asked; left != 0; left &= left - 1) {
-        service_probe_send_to(probe, list->members[__builtin_ctz(left)].address, &signing->ask);
+        service_probe_send_to(probe, list->replicas[__builtin_ctz(left)].address, &signing->ask);
     }
-    while (asked != 0 && (uint32_t)__builtin_popcount(answered) < sealed_witnesses_of(list) &&
+    while (asked != 0 && (uint32_t)__builtin_popcount(answered) < bft_witnesses_of(list) &&
            service_probe_hear(probe, until_us)) {
         for (uint32_t i = 0; i < list->count; i++) {
-            if ((asked >> i & 1) == 0 || !service_probe_is_from(probe, list->members[i].address) ||
-                probe->heard.kind != SEALED_SHARE ||
-                !SEAL_SAME(share->nonce, signing->ask.vouch.nonce)) {
+            if ((asked >> i & 1) == 0 || !service_probe_is_from(probe, list->replicas[i].address) ||
+                probe->heard.kind != BFT_SHARE ||
+                !BFT_SAME(share->nonce, signing->ask.vouch.nonce)) {
                 continue;
             }
             asked &= ~(1U << i);
@@ -133,13 +133,13 @@ enum attempt { ATTEMPT_SIGNED, ATTEMPT_EXCLUDED, ATTEMPT_TOO_FEW };
 
 static enum attempt attempt(struct signing *signing)
 {
-    const struct sealed_list *list = &signing->probe.belief.list;
+    const struct bft_list *list = &signing->probe.belief.list;
     struct frost_round *round = &signing->ask.vouch.round;
-    seal_key keys[FROST_SIGNERS_MAX];
+    bft_public_key keys[FROST_SIGNERS_MAX];
     frost_scalar parts[FROST_SIGNERS_MAX];
     round->count = 0;
     const uint32_t signers = run_round(signing, ((1U << list->count) - 1) & ~signing->excluded);
-    if ((uint32_t)__builtin_popcount(signers) < sealed_witnesses_of(list)) {
+    if ((uint32_t)__builtin_popcount(signers) < bft_witnesses_of(list)) {
         return ATTEMPT_TOO_FEW;
     }
     for (uint32_t left = signers; left != 0; left &= left - 1) {
@@ -168,18 +168,18 @@ static bool sign_reply(struct signing *signing)
     kv_buffer_clear(&signing->reply);
     kv_buffer_clear(&signing->text);
     kv_buffer_append(&signing->reply, probe->frame.data, probe->frame.size);
-    signing->ask = (struct sealed_message){.kind = SEALED_VOUCH,
-                                           .vouch = {.key = kv_buffer_slice(&signing->key),
-                                                     .reply = kv_buffer_slice(&signing->reply)}};
+    signing->ask = (struct bft_message){.kind = BFT_VOUCH,
+                                        .vouch = {.key = kv_buffer_slice(&signing->key),
+                                                  .reply = kv_buffer_slice(&signing->reply)}};
     if (bft_fact_of(&probe->belief, signing->ask.vouch.key, signing->ask.vouch.reply,
                     &signing->fact) != NULL) {
         return false;
     }
     bft_fact_text(&probe->belief.trust.service, &signing->fact, &signing->text);
     for (uint32_t i = 0; i < probe->belief.list.count; i++) {
-        service_probe_add(probe, probe->belief.list.members[i].address);
+        service_probe_add(probe, probe->belief.list.replicas[i].address);
     }
-    for (signing->excluded = 0; result == ATTEMPT_EXCLUDED;) { /* each turn excludes a member */
+    for (signing->excluded = 0; result == ATTEMPT_EXCLUDED;) { /* each turn excludes a replica */
         result = attempt(signing);
     }
     return result == ATTEMPT_SIGNED;
@@ -217,7 +217,7 @@ bool service_sign_receipt(struct service *service, const char *word, const char 
         }
     }
     good = good && write_file(service, prefix, "txt", kv_buffer_slice(&signing.text)) &&
-           write_file(service, prefix, "sig", SEAL_BYTES(signing.signature));
+           write_file(service, prefix, "sig", BFT_BYTES(signing.signature));
     if (good) {
         service_print_fact(service->options, &signing.fact);
     }

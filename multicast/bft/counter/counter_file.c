@@ -9,8 +9,8 @@
 #define MAGIC        UINT64_C(0x31544e554f43564b) /* "KVCOUNT1" */
 
 struct sector {
-    uint8_t state[SECTOR_BYTES - sizeof(seal_digest)];
-    seal_digest sum;
+    uint8_t state[SECTOR_BYTES - sizeof(bft_digest)];
+    bft_digest sum;
 };
 
 static void code_state(struct coder *coder, struct counter_file *file)
@@ -23,9 +23,9 @@ static void code_state(struct coder *coder, struct counter_file *file)
     counter_code_view(coder, &file->counter.view);
 }
 
-static seal_digest sum_of(const struct sector *sector)
+static bft_digest sum_of(const struct sector *sector)
 {
-    return seal_sodium()->hash(SEAL_OF_FILE, SEAL_BYTES(sector->state), (kv_slice){0});
+    return bft_sodium()->hash(BFT_HASH_OF_FILE, BFT_BYTES(sector->state), (kv_slice){0});
 }
 
 static void next_sectors(struct counter_file *file, struct sector ret[COPIES])
@@ -49,14 +49,14 @@ static enum status save(struct counter_file *file, struct file_error *error)
     return status == STATUS_OK ? file_sync(file->io, file->handle, file->path, error) : status;
 }
 
-enum status counter_file_make(struct file_io *io, const char *path, seal_key service,
+enum status counter_file_make(struct file_io *io, const char *path, bft_public_key service,
                               struct file_error *error)
 {
-    const seal_secret secret = seal_secret_new();
+    const bft_secret secret = bft_secret_new();
     struct counter_file file = {.counter = {secret, {.service = service, .key = secret.key}}};
     struct sector sectors[COPIES];
     next_sectors(&file, sectors);
-    return file_replace(io, path, SEAL_BYTES(sectors), error);
+    return file_replace(io, path, BFT_BYTES(sectors), error);
 }
 
 enum status counter_file_read(struct file_io *io, const char *path, struct counter_file *ret,
@@ -67,11 +67,11 @@ enum status counter_file_read(struct file_io *io, const char *path, struct count
     *ret = (struct counter_file){.io = io, .path = path, .handle = -1};
     for (size_t i = 0; status == STATUS_OK && i < bytes.size / SECTOR_BYTES; i++) {
         const struct sector *sector = (const struct sector *)bytes.data + i;
-        const seal_digest sum = sum_of(sector);
-        struct coder coder = {.rest = SEAL_BYTES(sector->state)};
+        const bft_digest sum = sum_of(sector);
+        struct coder coder = {.rest = BFT_BYTES(sector->state)};
         struct counter_file found = *ret;
         code_state(&coder, &found);
-        if (!coder.failed && SEAL_SAME(sum, sector->sum) && found.writes > ret->writes) {
+        if (!coder.failed && BFT_SAME(sum, sector->sum) && found.writes > ret->writes) {
             *ret = found;
         }
     }
@@ -107,15 +107,15 @@ enum status counter_file_serve(struct counter_file *file, kv_slice request, stru
 {
     struct coder coder = {.rest = request};
     struct counter_request asked;
-    struct seal seal = {0};
+    struct attestation attestation = {0};
     counter_code_request(&coder, &asked);
     const bool changed = coder_is_done(&coder) &&
-                         counter_sign(&file->counter, seal_sodium(), &asked, &seal) &&
-                         !seal_is_note(seal.kind);
+                         counter_sign(&file->counter, bft_sodium(), &asked, &attestation) &&
+                         !attestation_is_note(attestation.kind);
     const enum status status = changed ? save(file, error) : STATUS_OK;
     if (status == STATUS_OK) {
         counter_code_view(CODER_TO(ret), &file->counter.view);
-        seal_code(CODER_TO(ret), &seal);
+        attestation_code(CODER_TO(ret), &attestation);
     }
     return status;
 }

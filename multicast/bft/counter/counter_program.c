@@ -28,7 +28,7 @@ static const char usage[] =
     "'kvctl service' runs both for you (docs/services.md).\n"
     "exit status: 2 usage; 65 FILE is missing, damaged or foreign; 69 in use; 74 disk failure\n";
 
-static enum status init(const char *path, seal_key service, struct file_error *error)
+static enum status init(const char *path, bft_public_key service, struct file_error *error)
 {
     struct counter_file file;
     enum status status = counter_file_read(NULL, path, &file, error);
@@ -41,7 +41,7 @@ static enum status init(const char *path, seal_key service, struct file_error *e
     if (status != STATUS_OK) {
         return status;
     }
-    if (!SEAL_SAME(service, file.counter.view.service)) {
+    if (!BFT_SAME(service, file.counter.view.service)) {
         return file_fail(error, STATUS_FOREIGN,
                          "%s belongs to a service with a different signing key", path);
     }
@@ -62,7 +62,7 @@ static enum status answer_one(struct counter_file *file, struct counter_shares *
     } else {
         status = counter_file_serve(file, question, ret, error);
     }
-    counter_shares_follow(shares, seal_era(file->counter.view.promised), kv_monotonic_us());
+    counter_shares_follow(shares, bft_epoch_of(file->counter.view.promised), kv_monotonic_us());
     return status;
 }
 
@@ -107,7 +107,7 @@ static enum status run(const char *path, const char *socket_path, struct file_er
 int counter_program_main(int argc, char **argv)
 {
     struct file_error error;
-    seal_key service;
+    bft_public_key service;
     enum status status;
     (void)prctl(PR_SET_DUMPABLE, 0); /* the key is for no core file and no debugger */
     if (failpoint_arm(getenv("KV_FAILPOINTS"), (char[FAILPOINT_ERROR_BYTES]){0}) != STATUS_OK) {
@@ -115,7 +115,7 @@ int counter_program_main(int argc, char **argv)
         return EXIT_USAGE;
     }
     if (argc == 4 && strcmp(argv[1], "init") == 0 &&
-        seal_key_parse(kv_slice_of_text(argv[3]), &service)) {
+        bft_public_key_parse(kv_slice_of_text(argv[3]), &service)) {
         status = init(argv[2], service, &error);
     } else if (argc == 4 && strcmp(argv[1], "run") == 0) {
         status = run(argv[2], argv[3], &error);

@@ -8,42 +8,43 @@
 #include "multicast/file/file.h"
 
 /* A replica that is still a member has never missed more epochs than this [rule 19]. */
-#define ERAS_ERASED 16
+#define EPOCHS_ERASED 16
 
-static struct file_path path_of(const struct counter_shares *shares, uint32_t era)
+static struct file_path path_of(const struct counter_shares *shares, uint32_t epoch)
 {
     struct file_path path;
-    snprintf(path.text, sizeof path.text, "%s.share-%u", shares->path, era);
+    snprintf(path.text, sizeof path.text, "%s.share-%u", shares->path, epoch);
     return path;
 }
 
-void counter_shares_follow(struct counter_shares *shares, uint32_t era, uint64_t now_us)
+void counter_shares_follow(struct counter_shares *shares, uint32_t epoch, uint64_t now_us)
 {
     for (uint32_t i = 0; i < COUNTER_NONCES_MAX; i++) {
         struct counter_nonce *slot = &shares->slots[i];
-        if (slot->until_us != 0 && (era != shares->era || slot->until_us <= now_us)) {
+        if (slot->until_us != 0 && (epoch != shares->epoch || slot->until_us <= now_us)) {
             explicit_bzero(slot, sizeof *slot);
         }
     }
-    for (uint32_t back = 1; era != shares->era && back < era && back <= ERAS_ERASED; back++) {
-        if (file_unlink(NULL, path_of(shares, era - back).text, NULL) == STATUS_OK) {
+    for (uint32_t back = 1; epoch != shares->epoch && back < epoch && back <= EPOCHS_ERASED;
+         back++) {
+        if (file_unlink(NULL, path_of(shares, epoch - back).text, NULL) == STATUS_OK) {
             (void)file_sync_name(NULL, shares->path, NULL);
         }
     }
-    shares->era = era;
+    shares->epoch = epoch;
 }
 
 static bool load(const struct counter_shares *shares, struct frost_share *ret)
 {
     struct kv_buffer bytes = {0};
-    (void)file_load(NULL, path_of(shares, shares->era).text, sizeof *ret, &bytes, NULL);
+    (void)file_load(NULL, path_of(shares, shares->epoch).text, sizeof *ret, &bytes, NULL);
     struct coder coder = {.rest = kv_buffer_slice(&bytes)};
     frost_code_share(&coder, ret);
     if (bytes.size > 0) {
         explicit_bzero(bytes.data, bytes.size);
     }
     kv_buffer_close(&bytes);
-    return coder_is_done(&coder) && ret->era == shares->era;
+    return coder_is_done(&coder) && ret->epoch == shares->epoch;
 }
 
 static struct frost_answer commit(struct counter_shares *shares, const struct frost_share *share,
@@ -64,7 +65,7 @@ static struct frost_answer sign(struct counter_shares *shares, const struct fros
     struct frost_answer answer = {0};
     for (uint32_t i = 0; i < COUNTER_NONCES_MAX * round->count; i++) {
         struct counter_nonce *slot = &shares->slots[i / round->count];
-        if (slot->until_us > now_us && SEAL_SAME(slot->commitment, round->at[i % round->count])) {
+        if (slot->until_us > now_us && BFT_SAME(slot->commitment, round->at[i % round->count])) {
             if (frost_sign(share, &slot->nonces, round, message, &answer.part)) {
                 answer.commitment = slot->commitment;
             }

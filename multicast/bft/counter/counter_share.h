@@ -18,7 +18,7 @@
 
 struct counter_shares {
     const char *path; /* STATE */
-    uint32_t era, next;
+    uint32_t epoch, next;
     struct counter_nonce {
         uint64_t until_us; /* 0: the slot is free */
         struct frost_commitment commitment;
@@ -28,7 +28,7 @@ struct counter_shares {
 
 /* Call it after each request, and before answering. It erases nonces that have expired, and, if
  * the counter has entered another epoch, all nonces and the shares of earlier epochs. */
-void counter_shares_follow(struct counter_shares *shares, uint32_t era, uint64_t now_us);
+void counter_shares_follow(struct counter_shares *shares, uint32_t epoch, uint64_t now_us);
 
 /* Commit, if the round is empty; else sign. `now_us` is monotonic. */
 struct frost_answer counter_shares_answer(struct counter_shares *shares,

@@ -66,14 +66,14 @@ static struct coder exchange(int fd, struct kv_buffer *question,
 }
 
 bool counter_socket_ask(int fd, struct counter_request request, struct counter_view *ret_view,
-                        struct seal *ret)
+                        struct attestation *ret)
 {
     struct kv_buffer question = {0};
     uint8_t answer[COUNTER_RECORD_BYTES_MAX];
     counter_code_request(CODER_TO(&question), &request);
     struct coder coder = exchange(fd, &question, answer);
     counter_code_view(&coder, ret_view);
-    seal_code(&coder, ret);
+    attestation_code(&coder, ret);
     return coder_is_done(&coder);
 }
 

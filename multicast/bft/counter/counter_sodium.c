@@ -10,14 +10,14 @@
 
 #define URI_SCHEME "kv-replica:"
 
-_Static_assert(sizeof(seal_secret) == crypto_sign_SECRETKEYBYTES,
+_Static_assert(sizeof(bft_secret) == crypto_sign_SECRETKEYBYTES,
                "libsodium's form: seed, then key");
 
-static seal_digest hash(enum seal_purpose purpose, kv_slice a, kv_slice b)
+static bft_digest hash(enum bft_purpose purpose, kv_slice a, kv_slice b)
 {
     const uint8_t first = (uint8_t)purpose;
     crypto_generichash_state state;
-    seal_digest digest;
+    bft_digest digest;
     crypto_generichash_init(&state, NULL, 0, sizeof digest);
     crypto_generichash_update(&state, &first, 1);
     crypto_generichash_update(&state, a.data, a.size);
@@ -26,33 +26,33 @@ static seal_digest hash(enum seal_purpose purpose, kv_slice a, kv_slice b)
     return digest;
 }
 
-static seal_signature sign(const seal_secret *secret, seal_digest digest)
+static bft_signature sign(const bft_secret *secret, bft_digest digest)
 {
-    seal_signature signature;
+    bft_signature signature;
     crypto_sign_detached(signature.bytes, NULL, digest.bytes, sizeof digest,
                          (const uint8_t *)secret);
     return signature;
 }
 
-static bool verify(const seal_key *key, seal_digest digest, const seal_signature *signature)
+static bool verify(const bft_public_key *key, bft_digest digest, const bft_signature *signature)
 {
     return crypto_sign_verify_detached(signature->bytes, digest.bytes, sizeof digest, key->bytes) ==
            0;
 }
 
-const struct seal_crypto *seal_sodium(void)
+const struct bft_crypto *bft_sodium(void)
 {
-    static const struct seal_crypto crypto = {hash, sign, verify};
+    static const struct bft_crypto crypto = {hash, sign, verify};
     const int started = sodium_init();
     KV_ASSERT(started >= 0); /* only its own mutex can fail it */
     return &crypto;
 }
 
-seal_secret seal_secret_new(void)
+bft_secret bft_secret_new(void)
 {
-    seal_secret secret;
-    seal_key key;
-    (void)seal_sodium();
+    bft_secret secret;
+    bft_public_key key;
+    (void)bft_sodium();
     crypto_sign_keypair(key.bytes, (uint8_t *)&secret);
     return secret;
 }
@@ -60,35 +60,35 @@ seal_secret seal_secret_new(void)
 struct seal_text seal_text_of(const uint8_t bytes[32])
 {
     struct seal_text text;
-    sodium_bin2hex(text.text, sizeof text.text, bytes, sizeof(seal_key));
+    sodium_bin2hex(text.text, sizeof text.text, bytes, sizeof(bft_public_key));
     return text;
 }
 
-bool seal_key_parse(kv_slice text, seal_key *ret)
+bool bft_public_key_parse(kv_slice text, bft_public_key *ret)
 {
     return text.size == 2 * sizeof *ret &&
            sodium_hex2bin(ret->bytes, sizeof *ret, (const char *)text.data, text.size, NULL, NULL,
                           NULL) == 0;
 }
 
-bool seal_secret_parse(kv_slice text, seal_secret *ret)
+bool bft_secret_parse(kv_slice text, bft_secret *ret)
 {
-    seal_key seed, key;
-    return seal_key_parse(text, &seed) &&
+    bft_public_key seed, key;
+    return bft_public_key_parse(text, &seed) &&
            crypto_sign_seed_keypair(key.bytes, (uint8_t *)ret, seed.bytes) == 0;
 }
 
-void seal_uri_format(uint32_t era, const seal_key *key, char ret[SEAL_URI_BYTES])
+void bft_uri_format(uint32_t epoch, const bft_public_key *key, char ret[BFT_URI_BYTES])
 {
-    snprintf(ret, SEAL_URI_BYTES, URI_SCHEME "%u:%s", era, seal_text_of(key->bytes).text);
+    snprintf(ret, BFT_URI_BYTES, URI_SCHEME "%u:%s", epoch, seal_text_of(key->bytes).text);
 }
 
-bool seal_uri_parse(const char *uri, uint32_t *ret_era, seal_key *ret_key)
+bool bft_uri_parse(const char *uri, uint32_t *ret_epoch, bft_public_key *ret_key)
 {
     char *end = NULL;
     if (strncmp(uri, URI_SCHEME, strlen(URI_SCHEME)) != 0) {
         return false;
     }
-    *ret_era = (uint32_t)strtoul(uri + strlen(URI_SCHEME), &end, 10);
-    return *end == ':' && seal_key_parse(kv_slice_of_text(end + 1), ret_key);
+    *ret_epoch = (uint32_t)strtoul(uri + strlen(URI_SCHEME), &end, 10);
+    return *end == ':' && bft_public_key_parse(kv_slice_of_text(end + 1), ret_key);
 }

@@ -8,7 +8,7 @@
 
 #define CONTEXT "FROST-ED25519-SHA512-v1"
 
-static const seal_key identity = {{1}};
+static const bft_public_key identity = {{1}};
 
 struct wide {
     uint8_t bytes[crypto_hash_sha512_BYTES];
@@ -61,22 +61,22 @@ static frost_scalar times(frost_scalar a, frost_scalar b)
 }
 
 /* *sum += scalar * point. False: the point is invalid, or the product is the identity. */
-static bool add_multiple(seal_key *sum, frost_scalar scalar, seal_key point)
+static bool add_multiple(bft_public_key *sum, frost_scalar scalar, bft_public_key point)
 {
-    seal_key product;
+    bft_public_key product;
     return crypto_scalarmult_ed25519_noclamp(product.bytes, scalar.bytes, point.bytes) == 0 &&
            crypto_core_ed25519_add(sum->bytes, sum->bytes, product.bytes) == 0;
 }
 
-frost_scalar frost_coefficient(const seal_secret *secret, seal_digest dealing, uint32_t number)
+frost_scalar frost_coefficient(const bft_secret *secret, bft_digest dealing, uint32_t number)
 {
     const struct {
-        seal_digest dealing;
+        bft_digest dealing;
         uint8_t number;
-    } which = {number == 0 ? (seal_digest){{0}} : dealing, (uint8_t)number};
-    const seal_digest seed =
-        seal_sodium()->hash(SEAL_OF_COEFFICIENT, SEAL_BYTES(secret->seed), SEAL_BYTES(which));
-    return reduce(hash("", SEAL_BYTES(seed), (kv_slice){0}));
+    } which = {number == 0 ? (bft_digest){{0}} : dealing, (uint8_t)number};
+    const bft_digest seed =
+        bft_sodium()->hash(BFT_HASH_OF_COEFFICIENT, BFT_BYTES(secret->seed), BFT_BYTES(which));
+    return reduce(hash("", BFT_BYTES(seed), (kv_slice){0}));
 }
 
 frost_scalar frost_evaluate(const frost_scalar *coefficients, uint32_t count, uint32_t signer)
@@ -88,9 +88,9 @@ frost_scalar frost_evaluate(const frost_scalar *coefficients, uint32_t count, ui
     return value;
 }
 
-seal_key frost_public(frost_scalar secret)
+bft_public_key frost_public(frost_scalar secret)
 {
-    seal_key key;
+    bft_public_key key;
     return crypto_scalarmult_ed25519_base_noclamp(key.bytes, secret.bytes) == 0 ? key : identity;
 }
 
@@ -98,7 +98,7 @@ seal_key frost_public(frost_scalar secret)
 struct frost_commitment frost_commit(const struct frost_share *share, const uint8_t random[64],
                                      struct frost_nonces *ret)
 {
-    const kv_slice secret = SEAL_BYTES(share->secret);
+    const kv_slice secret = BFT_BYTES(share->secret);
     ret->hiding = reduce(hash(CONTEXT "nonce", kv_slice_of(random, 32), secret));
     ret->binding = reduce(hash(CONTEXT "nonce", kv_slice_of(random + 32, 32), secret));
     return (struct frost_commitment){share->signer, frost_public(ret->hiding),
@@ -107,11 +107,11 @@ struct frost_commitment frost_commit(const struct frost_share *share, const uint
 
 /* libsodium 1.0.18 accepts points with a component of order 2 (CVE-2025-69277), so this also checks
  * that (L - 1) * point + point is the identity. */
-static bool has_prime_order(seal_key point)
+static bool has_prime_order(bft_public_key point)
 {
-    seal_key sum = point;
+    bft_public_key sum = point;
     return crypto_core_ed25519_is_valid_point(point.bytes) == 1 &&
-           add_multiple(&sum, minus(small(0), small(1)), point) && SEAL_SAME(sum, identity);
+           add_multiple(&sum, minus(small(0), small(1)), point) && BFT_SAME(sum, identity);
 }
 
 bool frost_is_commitment(const struct frost_commitment *commitment)
@@ -122,18 +122,18 @@ bool frost_is_commitment(const struct frost_commitment *commitment)
 /* What signers and the combiner all derive from a round and its message. */
 struct derived {
     frost_scalar factors[FROST_SIGNERS_MAX];
-    seal_key shares[FROST_SIGNERS_MAX]; /* of the group commitment */
-    seal_key commitment;
+    bft_public_key shares[FROST_SIGNERS_MAX]; /* of the group commitment */
+    bft_public_key commitment;
     frost_scalar challenge;
 };
 
 /* [4.3 to 4.6] */
-static bool derive(seal_key group, const struct frost_round *round, kv_slice message,
+static bool derive(bft_public_key group, const struct frost_round *round, kv_slice message,
                    struct derived *ret)
 {
     struct {
         frost_scalar signer;
-        seal_key hiding, binding;
+        bft_public_key hiding, binding;
     } list[FROST_SIGNERS_MAX];
     for (uint32_t i = 0; i < round->count; i++) {
         if (round->at[i].signer <= (i == 0 ? 0 : round->at[i - 1].signer) ||
@@ -145,14 +145,13 @@ static bool derive(seal_key group, const struct frost_round *round, kv_slice mes
         list[i].binding = round->at[i].binding;
     }
     const struct {
-        seal_key group;
+        bft_public_key group;
         struct wide message, list;
     } prefix = {group, hash(CONTEXT "msg", message, (kv_slice){0}),
                 hash(CONTEXT "com", kv_slice_of(list, round->count * sizeof *list), (kv_slice){0})};
     ret->commitment = identity;
     for (uint32_t i = 0; i < round->count; i++) {
-        ret->factors[i] =
-            reduce(hash(CONTEXT "rho", SEAL_BYTES(prefix), SEAL_BYTES(list[i].signer)));
+        ret->factors[i] = reduce(hash(CONTEXT "rho", BFT_BYTES(prefix), BFT_BYTES(list[i].signer)));
         ret->shares[i] = list[i].hiding;
         if (!add_multiple(&ret->shares[i], ret->factors[i], list[i].binding) ||
             crypto_core_ed25519_add(ret->commitment.bytes, ret->commitment.bytes,
@@ -160,8 +159,8 @@ static bool derive(seal_key group, const struct frost_round *round, kv_slice mes
             return false;
         }
     }
-    const seal_key front[] = {ret->commitment, group};
-    ret->challenge = reduce(hash("", SEAL_BYTES(front), message));
+    const bft_public_key front[] = {ret->commitment, group};
+    ret->challenge = reduce(hash("", BFT_BYTES(front), message));
     return true;
 }
 
@@ -189,7 +188,7 @@ bool frost_sign(const struct frost_share *share, const struct frost_nonces *nonc
                                           frost_public(nonces->binding)};
     struct derived derived;
     uint32_t own = 0;
-    while (own < round->count && !SEAL_SAME(round->at[own], mine)) {
+    while (own < round->count && !BFT_SAME(round->at[own], mine)) {
         own++;
     }
     if (own == round->count || round->count != share->threshold ||
@@ -202,8 +201,9 @@ bool frost_sign(const struct frost_share *share, const struct frost_nonces *nonc
 }
 
 /* [5.3, 5.4] */
-uint32_t frost_combine(seal_key group, const seal_key *keys, const struct frost_round *round,
-                       kv_slice message, const frost_scalar *parts, seal_signature *ret)
+uint32_t frost_combine(bft_public_key group, const bft_public_key *keys,
+                       const struct frost_round *round, kv_slice message, const frost_scalar *parts,
+                       bft_signature *ret)
 {
     struct derived derived;
     frost_scalar sum = small(0);
@@ -213,11 +213,11 @@ uint32_t frost_combine(seal_key group, const seal_key *keys, const struct frost_
     }
     for (uint32_t i = 0; i < round->count; i++) {
         const frost_scalar canonical = plus(parts[i], small(0));
-        const seal_key shown = frost_public(canonical);
+        const bft_public_key shown = frost_public(canonical);
         const bool right =
-            SEAL_SAME(canonical, parts[i]) &&
+            BFT_SAME(canonical, parts[i]) &&
             add_multiple(&derived.shares[i], weight_of(round, &derived, i), keys[i]) &&
-            SEAL_SAME(shown, derived.shares[i]);
+            BFT_SAME(shown, derived.shares[i]);
         wrong |= (uint32_t)!right << i;
         sum = plus(sum, canonical);
     }

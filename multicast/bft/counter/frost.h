@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* frost: threshold signatures that verify as plain Ed25519: FROST(Ed25519, SHA-512) of RFC 9591,
- * with a trusted dealer [rules 37 to 40 of docs/protocol/sealed.md].
+ * with a trusted dealer [rules 37 to 40 of docs/protocol/bft.md].
  *
- * Signers are numbered from 1. Points are seal_keys. Scalars are little endian.
+ * Signers are numbered from 1. Points are bft_public_keys. Scalars are little endian.
  * Ownership.  All types are values; the caller erases those that are secret. Any thread. */
 #ifndef KV_COUNTER_FROST_H
 #define KV_COUNTER_FROST_H
@@ -21,8 +21,8 @@ typedef struct {
 
 /* What one signer holds, in one configuration epoch. Secret. */
 struct frost_share {
-    uint32_t era, signer, threshold;
-    seal_key group;
+    uint32_t epoch, signer, threshold;
+    bft_public_key group;
     frost_scalar secret;
 };
 
@@ -33,7 +33,7 @@ struct frost_nonces {
 
 struct frost_commitment {
     uint32_t signer;
-    seal_key hiding, binding;
+    bft_public_key hiding, binding;
 };
 
 /* The signers of one signature, in ascending order. */
@@ -50,13 +50,13 @@ struct frost_answer {
 
 /* Coefficient `number` of a dealing's polynomial, derived one-way from the service key. Number 0 is
  * the group's secret, and the same in every dealing. */
-frost_scalar frost_coefficient(const seal_secret *secret, seal_digest dealing, uint32_t number);
+frost_scalar frost_coefficient(const bft_secret *secret, bft_digest dealing, uint32_t number);
 
 /* A signer's secret: the polynomial at its number. */
 frost_scalar frost_evaluate(const frost_scalar *coefficients, uint32_t count, uint32_t signer);
 
 /* The public key of a secret. */
-seal_key frost_public(frost_scalar secret);
+bft_public_key frost_public(frost_scalar secret);
 
 /* Round one, from 64 fresh random bytes. */
 struct frost_commitment frost_commit(const struct frost_share *share, const uint8_t random[64],
@@ -72,8 +72,9 @@ bool frost_sign(const struct frost_share *share, const struct frost_nonces *nonc
 
 /* Combine the parts of round->count signers, each of which is checked with that signer's public
  * key. Returns a bit for each position in the round whose part is wrong; *ret is set if it is 0. */
-uint32_t frost_combine(seal_key group, const seal_key *keys, const struct frost_round *round,
-                       kv_slice message, const frost_scalar *parts, seal_signature *ret);
+uint32_t frost_combine(bft_public_key group, const bft_public_key *keys,
+                       const struct frost_round *round, kv_slice message, const frost_scalar *parts,
+                       bft_signature *ret);
 
 /* Encodings; inline, because pure cores use them. */
 static inline void frost_code_commitment(struct coder *coder, struct frost_commitment *commitment)
@@ -99,7 +100,7 @@ static inline void frost_code_answer(struct coder *coder, struct frost_answer *a
 
 static inline void frost_code_share(struct coder *coder, struct frost_share *share)
 {
-    coder_u32(coder, &share->era, UINT32_MAX);
+    coder_u32(coder, &share->epoch, UINT32_MAX);
     coder_u32(coder, &share->signer, UINT8_MAX);
     coder_u32(coder, &share->threshold, FROST_SIGNERS_MAX);
     coder_raw(coder, &share->group, sizeof share->group);

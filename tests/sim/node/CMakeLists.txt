@@ -51,7 +51,7 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   kv_label(check sim.node_few)
   kv_script(sim node_same_trace same_trace.sh)
   set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_node_workers kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline
-    kvd_daemon kv_client kv_survey kv_member kv_sealed_store kv_counter_program)
+    kvd_daemon kv_client kv_survey kv_bft_replica kv_bft_store kv_counter_program)
   list(TRANSFORM simulated REPLACE ".+" "$<TARGET_FILE:\\0>")
   kv_script(sim node_imports imports.sh ARGS ${simulated} ${KV_LMDB_ARCHIVE})
 endif()

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft: the profile in which each host runs the real BFT replica and its trusted counter.
  *
- * All replicas are correct here; Byzantine ones are the subject of kvsim-sealed. The rules are those
- * of docs/protocol/sealed.md. Besides the history of the clients, we check that
+ * All replicas are correct here; Byzantine ones are the subject of kvsim-bft. The rules are those
+ * of docs/protocol/bft.md. Besides the history of the clients, we check that
  *   1. replicas execute the same entry at each index [rule 5];
  *   2. a restarted replica has the entries and the evidence for what its counter has attested
  *      [rules 4, 8];
@@ -12,7 +12,7 @@
 #ifndef KV_SIM_NODE_BFT_H
 #define KV_SIM_NODE_BFT_H
 
-#include "multicast/bft/sealed/sealed_list.h"
+#include "multicast/bft/core/bft_list.h"
 #include "tests/sim/node/world.h"
 
 /* The client file, on the machines of the operator and of the clients. */
@@ -22,17 +22,17 @@
 
 void bft_hosts_begin(void);
 
-/* Create the counter of a spare host, which joins with `era`. Returns its entry for a list. */
-struct sealed_member bft_host_prepare(struct host *host, seal_key service, uint32_t era);
+/* Create the counter of a spare host, which joins with `epoch`. Returns its entry for a list. */
+struct bft_replica bft_host_prepare(struct host *host, bft_public_key service, uint32_t epoch);
 
 /* Give a prepared host its first list, and let the service manager run its programs. */
-void bft_host_enable(struct host *host, struct sealed_list list);
+void bft_host_enable(struct host *host, struct bft_list list);
 
 /* For the service manager: start the replica. Its counter follows by itself. */
 void bft_host_start(struct host *host);
 
 /* The hash by which the settings name the file of procedures.h. */
-seal_digest bft_module_digest(void);
+bft_digest bft_module_digest(void);
 
 /* Faults: the counter is killed; or both programs are, and the counter's file is put back by one or
  * two changes. If the replica then refuses to start, the operator finds the current file again. */

@@ -8,8 +8,8 @@
 #include "multicast/bft/counter/counter_file.h"
 #include "multicast/bft/counter/counter_program.h"
 #include "multicast/bft/counter/counter_sodium.h"
-#include "multicast/bft/member/member_internal.h"
-#include "multicast/bft/sealed/sealed_internal.h"
+#include "multicast/bft/replica/replica_internal.h"
+#include "multicast/bft/core/bft_internal.h"
 #include "multicast/net/keys.h"
 #include "oracle/kvd/kvd.h"
 #include "tests/sim/node/bft.h"
@@ -25,7 +25,7 @@
 #define COPIES 2
 
 static struct bft_host {
-    uint32_t first_era;              /* of the list that it was given */
+    uint32_t first_epoch;            /* of the list that it was given */
     struct os_process *counter;      /* NULL: it does not run */
     uint64_t counter_start_at;       /* not before */
     uint64_t counter_disk_errors;    /* before the counter's start */
@@ -57,7 +57,7 @@ OS_WRAP(randombytes_buf, void, (void *const ret, const size_t size), (ret, size)
 OS_WRAP(crypto_sign_keypair, int, (unsigned char *ret_key, unsigned char *ret_secret),
         (ret_key, ret_secret))
 {
-    seal_secret secret;
+    bft_secret secret;
     randombytes_buf(&secret, sizeof secret);
     memcpy(ret_key, &secret.key, sizeof secret.key);
     memcpy(ret_secret, &secret, sizeof secret);
@@ -65,11 +65,11 @@ OS_WRAP(crypto_sign_keypair, int, (unsigned char *ret_key, unsigned char *ret_se
 }
 
 /* Nobody forges here, and Ed25519 would take most of a run's time. */
-static seal_signature signature_of(const uint8_t *key, const uint8_t *text, size_t size)
+static bft_signature signature_of(const uint8_t *key, const uint8_t *text, size_t size)
 {
     const XXH128_hash_t hash =
-        XXH3_128bits_withSeed(text, size, XXH3_64bits(key, sizeof(seal_key)));
-    seal_signature signature = {{0}};
+        XXH3_128bits_withSeed(text, size, XXH3_64bits(key, sizeof(bft_public_key)));
+    bft_signature signature = {{0}};
     memcpy(signature.bytes, &hash, sizeof hash);
     return signature;
 }
@@ -79,7 +79,7 @@ OS_WRAP(crypto_sign_detached, int,
          unsigned long long size, const unsigned char *secret),
         (ret, ret_size, text, size, secret))
 {
-    const seal_signature signature = signature_of(secret + offsetof(seal_secret, key), text, size);
+    const bft_signature signature = signature_of(secret + offsetof(bft_secret, key), text, size);
     if (ret_size != NULL) {
         *ret_size = sizeof signature;
     }
@@ -92,21 +92,20 @@ OS_WRAP(crypto_sign_verify_detached, int,
          const unsigned char *key),
         (shown, text, size, key))
 {
-    const seal_signature signature = signature_of(key, text, size);
+    const bft_signature signature = signature_of(key, text, size);
     return memcmp(shown, &signature, sizeof signature) == 0 ? 0 : -1;
 }
 
 /* ---- Inside of the replica ---- */
 
 /* A run would never reach the product's intervals. */
-OS_WRAP(sealed_new, struct sealed *,
-        (const struct sealed_settings *settings, const struct sealed_list *list,
-         const struct counter_view *counter, const struct sealed_certificate *saved,
-         kv_instant now),
+OS_WRAP(bft_new, struct bft *,
+        (const struct bft_settings *settings, const struct bft_list *list,
+         const struct counter_view *counter, const struct bft_certificate *saved, kv_instant now),
         (settings, list, counter, saved, now))
 {
-    const struct sealed_settings small = {settings->trust, window, cut_entries};
-    return __real_sealed_new(&small, list, counter, saved, now);
+    const struct bft_settings small = {settings->trust, window, cut_entries};
+    return __real_bft_new(&small, list, counter, saved, now);
 }
 
 OS_WRAP(log_open, enum status,
@@ -120,8 +119,8 @@ OS_WRAP(log_open, enum status,
     return __real_log_open(&small, ret, error);
 }
 
-OS_WRAP(member_execute, void, (struct member * member, const struct sealed_entry *entry),
-        (member, entry))
+OS_WRAP(replica_execute, void, (struct replica * replica, const struct bft_entry *entry),
+        (replica, entry))
 {
     const uint64_t index = entry->block.index;
     if (heads.size / sizeof entry->head == index - 1) {
@@ -133,45 +132,45 @@ OS_WRAP(member_execute, void, (struct member * member, const struct sealed_entry
         os_fail("agreement", "%s executes another entry %" PRIu64 " than its peers", os.self->name,
                 index);
     }
-    __real_member_execute(member, entry);
+    __real_replica_execute(replica, entry);
 }
 
 static bool is_behind(const struct counter_view *view, const struct counter_view *other)
 {
-    const struct seal_mark *last = &view->last.mark;
-    const struct seal_mark *other_last = &other->last.mark;
+    const struct bft_position *last = &view->last.mark;
+    const struct bft_position *other_last = &other->last.mark;
     return view->promised < other->promised || last->term < other_last->term ||
            (last->term == other_last->term && last->index < other_last->index);
 }
 
-static void check_recovered(const struct bft_host *bft, const struct sealed *core)
+static void check_recovered(const struct bft_host *bft, const struct bft *core)
 {
-    const struct seal_mark last = core->counter.last.mark;
-    const uint32_t era = core->era.list.era;
+    const struct bft_position last = core->counter.last.mark;
+    const uint32_t epoch = core->epoch.list.epoch;
     if (is_behind(&core->counter, &bft->released)) {
         os_fail("counter", "%s serves with a counter that has forgotten an attestation",
                 os.self->name);
     }
-    if (seal_era(last.term) == era && sealed_reach(core, last) == SEALED_REACH_LACKING) {
+    if (bft_epoch_of(last.term) == epoch && bft_reach(core, last) == BFT_REACH_LACKING) {
         os_fail("durable", "%s has attested entry %" PRIu64 ", which its log lacks", os.self->name,
                 last.index);
     }
-    if (!SEAL_SAME(core->evidence.tip.mark, last)) {
+    if (!BFT_SAME(core->evidence.tip.mark, last)) {
         os_fail("durable", "%s has no evidence for its attestation of entry %" PRIu64,
                 os.self->name, last.index);
     }
-    if (era > bft->first_era && sealed_link_of(core, era - 1) == NULL) {
-        os_fail("durable", "%s is in epoch %u without the epoch certificate", os.self->name, era);
+    if (epoch > bft->first_epoch && bft_link_of(core, epoch - 1) == NULL) {
+        os_fail("durable", "%s is in epoch %u without the epoch certificate", os.self->name, epoch);
     }
 }
 
-OS_WRAP(member_recover, enum status, (struct member * member, const struct counter_view *counter),
-        (member, counter))
+OS_WRAP(replica_recover, enum status,
+        (struct replica * replica, const struct counter_view *counter), (replica, counter))
 {
     struct bft_host *bft = bft_host_of(hosts_own());
-    const enum status status = __real_member_recover(member, counter);
+    const enum status status = __real_replica_recover(replica, counter);
     if (status == STATUS_OK) {
-        check_recovered(bft, member->core);
+        check_recovered(bft, replica->core);
         if (bft->current.size > 0) {
             os_count(COUNT_BFT_ROLLBACK_REPAIRED);
         }
@@ -332,7 +331,7 @@ static int manage_counters(void *unused)
 
 void bft_hosts_begin(void)
 {
-    window = os_one_in(2) ? SEALED_WINDOW_MAX : (uint32_t)os_between(2, 8);
+    window = os_one_in(2) ? BFT_WINDOW_MAX : (uint32_t)os_between(2, 8);
     cut_entries = (uint32_t)os_spread(8, 256);
     os_say("a window of %u entries, checkpoints after %u", window, cut_entries);
     hosts_begin();
@@ -350,26 +349,27 @@ static const struct disk_file *module_file(void)
     return disk_find(world.hosts[0].machine->disk, PROCEDURES_DIRECTORY "/" PROCEDURES_FILE ".so");
 }
 
-seal_digest bft_module_digest(void)
+bft_digest bft_module_digest(void)
 {
     const struct disk_file *file = module_file();
-    return seal_sodium()->hash(SEAL_OF_MODULE, (kv_slice){0}, kv_slice_of(file->data, file->size));
+    return bft_sodium()->hash(BFT_HASH_OF_MODULE, (kv_slice){0},
+                              kv_slice_of(file->data, file->size));
 }
 
-static void certify(const struct host *host, const struct sealed_member *member)
+static void certify(const struct host *host, const struct bft_replica *replica)
 {
     struct keys_who who;
     world_certify(host->machine, host->node, NULL);
     memcpy(&who, disk_find(host->machine->disk, WORLD_KEY)->data, sizeof who);
-    seal_uri_format(member->era, &member->key, who.uri);
-    disk_put_bytes(host->machine->disk, WORLD_KEY, SEAL_BYTES(who));
+    bft_uri_format(replica->epoch, &replica->key, who.uri);
+    disk_put_bytes(host->machine->disk, WORLD_KEY, BFT_BYTES(who));
 }
 
-struct sealed_member bft_host_prepare(struct host *host, seal_key service, uint32_t era)
+struct bft_replica bft_host_prepare(struct host *host, bft_public_key service, uint32_t epoch)
 {
     static const struct disk_file directory = {.is_directory = true};
     struct disk *disk = host->machine->disk;
-    struct sealed_member member = {.era = era, .born_s = (uint64_t)time(NULL)};
+    struct bft_replica replica = {.epoch = epoch, .born_s = (uint64_t)time(NULL)};
     host->node = (uint16_t)host->machine->number;
     disk_put(disk, COUNTER_DIRECTORY, &directory);
     disk_put(disk, WORLD_DATA, &directory);
@@ -380,24 +380,25 @@ struct sealed_member bft_host_prepare(struct host *host, seal_key service, uint3
         host->machine, "kvcounter", counter_program_main,
         world_format("kvcounter init " COUNTER_FILE " %s", seal_text_of(service.bytes).text).of);
     if (os_join(init) != EX_OK ||
-        !seal_key_parse(kv_slice_of(init->output.data, init->output.size - 1), &member.key)) {
+        !bft_public_key_parse(kv_slice_of(init->output.data, init->output.size - 1),
+                              &replica.key)) {
         hosts_fail_exit(init);
     }
-    (void)snprintf(member.place, sizeof member.place, "host%u", (unsigned)host->node);
-    (void)snprintf(member.address, sizeof member.address, "%.32s", host_address(host).of);
+    (void)snprintf(replica.place, sizeof replica.place, "host%u", (unsigned)host->node);
+    (void)snprintf(replica.address, sizeof replica.address, "%.32s", host_address(host).of);
     if (world.secure) {
-        certify(host, &member);
+        certify(host, &replica);
     }
-    return member;
+    return replica;
 }
 
-void bft_host_enable(struct host *host, struct sealed_list list)
+void bft_host_enable(struct host *host, struct bft_list list)
 {
     struct kv_buffer bytes = {0};
-    sealed_code_list(CODER_TO(&bytes), &list);
+    bft_code_list(CODER_TO(&bytes), &list);
     disk_put_bytes(host->machine->disk, WORLD_DATA "/list", kv_buffer_slice(&bytes));
     kv_buffer_close(&bytes);
-    bft_host_of(host)->first_era = list.era;
+    bft_host_of(host)->first_epoch = list.epoch;
     host_enable(host);
 }
 

@@ -18,15 +18,15 @@
 #define RAGE_US_MAX (15 * OS_SECOND)
 #define CALM_US_MAX (120 * OS_SECOND)
 
-static seal_secret secret;
+static bft_secret secret;
 static struct service_probe probe;
-static struct sealed_list list;     /* the newest that the operator has submitted */
-static struct sealed_policy policy; /* the same */
+static struct bft_list list;     /* the newest that the operator has submitted */
+static struct bft_policy policy; /* the same */
 static uint32_t hosts_used;
 
 /* What each host has said when it was last asked. Zeros: nothing. */
 static struct sighting {
-    uint32_t era;
+    uint32_t epoch;
     uint64_t executed, serial;
     bool ready, serves;
 } sightings[WORLD_HOSTS];
@@ -34,10 +34,10 @@ static struct sighting {
 /* The highest executed index that was ever reported; and the one that a step waits for. */
 static uint64_t highest_index, awaited_index;
 
-static struct host *host_of(const struct sealed_member *member)
+static struct host *host_of(const struct bft_replica *replica)
 {
     struct host *host = world.hosts;
-    while (strcmp(host_address(host).of, member->address) != 0) {
+    while (strcmp(host_address(host).of, replica->address) != 0) {
         host++;
     }
     return host;
@@ -47,21 +47,21 @@ static struct host *host_of(const struct sealed_member *member)
 static void look(void)
 {
     const uint64_t until_us = kv_now_us() + LOOK_US;
-    const struct sealed_report *report = &probe.heard.report;
-    seal_digest nonce;
+    const struct bft_report *report = &probe.heard.report;
+    bft_digest nonce;
     randombytes_buf(&nonce, sizeof nonce);
     memset(sightings, 0, sizeof sightings);
-    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_QUERY, .nonce = nonce});
-    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_ASK, .nonce = nonce});
+    service_probe_send(&probe, &(struct bft_message){.kind = BFT_QUERY, .nonce = nonce});
+    service_probe_send(&probe, &(struct bft_message){.kind = BFT_ASK, .nonce = nonce});
     while (service_probe_hear(&probe, until_us)) {
         struct sighting *sighting = &sightings[probe.slot];
-        if (probe.heard.kind == SEALED_STANDING) {
+        if (probe.heard.kind == BFT_STANDING) {
             sighting->serial = probe.heard.standing.policy.serial;
-        } else if (probe.heard.kind == SEALED_REPORT) {
-            sighting->era = report->list.era;
+        } else if (probe.heard.kind == BFT_REPORT) {
+            sighting->epoch = report->list.epoch;
             sighting->executed = report->executed;
             sighting->ready = report->ready;
-            sighting->serves = report->seal.kind == SEAL_REPORT;
+            sighting->serves = report->attestation.kind == ATTESTATION_REPORT;
             highest_index = report->executed > highest_index ? report->executed : highest_index;
         }
     }
@@ -84,7 +84,7 @@ static void insist(bool (*attempt)(void), const char *what)
 
 static bool try_settings(void)
 {
-    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_POLICY, .policy = policy});
+    service_probe_send(&probe, &(struct bft_message){.kind = BFT_POLICY, .policy = policy});
     look();
     for (uint32_t i = 0; i < hosts_used; i++) {
         if (sightings[i].serial == policy.serial) {
@@ -105,8 +105,9 @@ static bool do_all_serve(void)
 {
     look();
     for (uint32_t i = 0; i < list.count; i++) {
-        const struct sighting *sighting = &sightings[host_of(&list.members[i]) - world.hosts];
-        if (sighting->era != list.era || !sighting->serves || sighting->executed < awaited_index) {
+        const struct sighting *sighting = &sightings[host_of(&list.replicas[i]) - world.hosts];
+        if (sighting->epoch != list.epoch || !sighting->serves ||
+            sighting->executed < awaited_index) {
             return false;
         }
     }
@@ -115,7 +116,7 @@ static bool do_all_serve(void)
 
 static bool try_list(void)
 {
-    service_probe_send(&probe, &(struct sealed_message){.kind = SEALED_LIST, .list = list});
+    service_probe_send(&probe, &(struct bft_message){.kind = BFT_LIST, .list = list});
     return do_all_serve();
 }
 
@@ -123,40 +124,39 @@ static bool try_list(void)
 
 static void change_settings(void)
 {
-    policy =
-        (struct sealed_policy){.serial = policy.serial + 1,
-                               .issued_us = kv_unix_us(),
-                               .delay_ms = SEALED_DELAY_MS_DEFAULT,
-                               .mode = (uint32_t)os_between(SEALED_MODE_ORDER, SEALED_MODE_AUTO),
-                               .threads = (uint32_t)os_between(0, 2)};
+    policy = (struct bft_policy){.serial = policy.serial + 1,
+                                 .issued_us = kv_unix_us(),
+                                 .delay_ms = BFT_DELAY_MS_DEFAULT,
+                                 .mode = (uint32_t)os_between(BFT_MODE_ORDER, BFT_MODE_AUTO),
+                                 .threads = (uint32_t)os_between(0, 2)};
     if (world.procedures) {
         policy.modules[policy.module_count++] = bft_module_digest();
     }
-    sealed_policy_sign(seal_sodium(), &secret, &policy);
+    bft_policy_sign(bft_sodium(), &secret, &policy);
     insist(try_settings, "the settings are in force");
 }
 
-/* `outgoing` is zeros if the members stay. */
-static void begin_epoch(struct sealed_member outgoing)
+/* `outgoing` is zeros if the replicas stay. */
+static void begin_epoch(struct bft_replica outgoing)
 {
-    list.era++;
-    list.members[list.count] = outgoing;
-    sealed_list_sign(seal_sodium(), &secret, &list);
+    list.epoch++;
+    list.replicas[list.count] = outgoing;
+    bft_list_sign(bft_sodium(), &secret, &list);
     insist(try_list, "all replicas are in the next epoch");
     os_count(COUNT_BFT_EPOCHS);
 }
 
-static void keep_members(void)
+static void keep_replicas(void)
 {
-    begin_epoch((struct sealed_member){0});
+    begin_epoch((struct bft_replica){0});
 }
 
 static void replace_replica(void)
 {
-    struct sealed_member *seat = &list.members[os_between(0, list.count - 1)];
-    const struct sealed_member outgoing = *seat;
+    struct bft_replica *seat = &list.replicas[os_between(0, list.count - 1)];
+    const struct bft_replica outgoing = *seat;
     struct host *host = &world.hosts[hosts_used++];
-    const struct sealed_member incoming = bft_host_prepare(host, secret.key, list.era + 1);
+    const struct bft_replica incoming = bft_host_prepare(host, secret.key, list.epoch + 1);
     os_say("replaces %s by %s", outgoing.place, incoming.place);
     bft_host_enable(host, list);
     awaited_index = highest_index;
@@ -196,13 +196,14 @@ static void hand_out_card(void)
 
 static void deploy(void)
 {
-    secret = seal_secret_new();
-    list = (struct sealed_list){.era = 1, .faults = (world.nodes - 1) / 2, .count = world.nodes};
+    secret = bft_secret_new();
+    list = (struct bft_list){.epoch = 1, .faults = (world.nodes - 1) / 2, .count = world.nodes};
     KV_ASSERT(list.count + TASKS_MAX <= WORLD_HOSTS);
     for (hosts_used = 0; hosts_used < list.count; hosts_used++) {
-        list.members[hosts_used] = bft_host_prepare(&world.hosts[hosts_used], secret.key, list.era);
+        list.replicas[hosts_used] =
+            bft_host_prepare(&world.hosts[hosts_used], secret.key, list.epoch);
     }
-    sealed_list_sign(seal_sodium(), &secret, &list);
+    bft_list_sign(bft_sodium(), &secret, &list);
     for (uint32_t i = 0; i < list.count; i++) {
         bft_host_enable(&world.hosts[i], list);
     }
@@ -211,7 +212,7 @@ static void deploy(void)
 
 int bft_operator_run(void)
 {
-    static void (*const tasks[])(void) = {replace_replica, replace_replica, keep_members,
+    static void (*const tasks[])(void) = {replace_replica, replace_replica, keep_replicas,
                                           change_settings};
     bft_hosts_begin();
     deploy();

@@ -251,25 +251,25 @@ mutate(client/core/client_gather.c
   "gather->round == ROUND_VALUES && !client_is_alone(operation)"
   "gather->round == ROUND_VALUES && !client_is_alone(operation) && !PLANTED(READ_ONCE)")
 
-# The BFT replica and its counter (docs/protocol/sealed.md).
+# The BFT replica and its counter (docs/protocol/bft.md).
 # The assertions of B1 and B2 would find the first and third at once, and hide whether the checks do.
-mutate(multicast/bft/member/member.c
-  "!log_has_unsynced(member->log)"
+mutate(multicast/bft/replica/replica.c
+  "!log_has_unsynced(replica->log)"
   "@OLD@ || PLANTED(BFT_ATTEST_BEFORE_SYNC)")
-mutate(multicast/bft/member/member_disk.c
-  "!log_has_unsynced(member->log)"
+mutate(multicast/bft/replica/replica_disk.c
+  "!log_has_unsynced(replica->log)"
   "@OLD@ || PLANTED(BFT_CHECKPOINT_BEFORE_SYNC)")
-mutate(multicast/bft/member/member.c
+mutate(multicast/bft/replica/replica.c
   "const kv_instant began = now();"
-  "if (PLANTED(BFT_ATTEST_BEFORE_SYNC)) { return member_sign(member, request, ret) && member_check(member, log_sync(member->log, member->error)); }
+  "if (PLANTED(BFT_ATTEST_BEFORE_SYNC)) { return replica_sign(replica, request, ret) && replica_check(replica, log_sync(replica->log, replica->error)); }
    @OLD@")
-mutate(multicast/bft/member/member_disk.c
-  "const struct counter_request unfinished = sealed_unfinished(member->core);"
+mutate(multicast/bft/replica/replica_disk.c
+  "const struct counter_request unfinished = bft_unfinished(replica->core);"
   "if (PLANTED(BFT_REQUEST_NOT_REPEATED)) { return STATUS_OK; } @OLD@")
-mutate(multicast/bft/member/member_disk.c
-  "return member_check(member, log_sync(member->log, member->error));"
+mutate(multicast/bft/replica/replica_disk.c
+  "return replica_check(replica, log_sync(replica->log, replica->error));"
   "if (PLANTED(BFT_CHECKPOINT_BEFORE_SYNC)) { return true; } @OLD@")
-mutate(multicast/bft/member/member_disk.c
+mutate(multicast/bft/replica/replica_disk.c
   "all[gone].tag <= saved->at.index"
   "(@OLD@ || PLANTED(BFT_PRUNE_AHEAD))")
 mutate(multicast/bft/counter/counter_file.c

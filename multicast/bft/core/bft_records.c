@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* bft_records: the records that a replica logs, and how it recovers from them. They are trusted, because the driver has verified their checksums. */
+#include "multicast/bft/core/bft_internal.h"
+
+enum record_kind { RECORD_BLOCK, RECORD_PROOF, RECORD_EVIDENCE, RECORD_LINK, RECORD_REQUEST };
+
+static size_t begin_record(struct kv_buffer *records, uint32_t kind, uint64_t tag)
+{
+    const size_t begun = bft_item_begin(records, tag);
+    coder_u32(CODER_TO(records), &kind, RECORD_REQUEST);
+    coder_u64(CODER_TO(records), &tag);
+    return begun;
+}
+
+void bft_write_chain(struct bft *bft, struct bft_position mark)
+{
+    struct kv_buffer *records = &bft->effects.records;
+    for (struct bft_entry *entry = bft_find(bft, mark); entry != NULL;
+         entry = bft_parent(bft, entry)) {
+        if (!entry->written) {
+            const size_t begun = begin_record(records, RECORD_BLOCK, entry->block.index);
+            bft_code_block(CODER_TO(records), &entry->block);
+            bft_item_end(records, begun);
+            entry->written = true;
+        }
+    }
+}
+
+void bft_write_proof(struct bft *bft)
+{
+    struct kv_buffer *records = &bft->effects.records;
+    const size_t begun =
+        begin_record(records, RECORD_PROOF, bft->epoch.proof.attestations[0].mark.index);
+    bft_code_quorum(CODER_TO(records), &bft->epoch.proof);
+    bft_item_end(records, begun);
+}
+
+void bft_write_evidence(struct bft *bft, struct bft_evidence *evidence)
+{
+    struct kv_buffer *records = &bft->effects.records;
+    const size_t begun = begin_record(records, RECORD_EVIDENCE, 0);
+    counter_code_view(CODER_TO(records), &bft->counter);
+    bft_code_evidence(CODER_TO(records), evidence);
+    bft_item_end(records, begun);
+}
+
+void bft_write_link(struct bft *bft, struct bft_certificate *link)
+{
+    struct kv_buffer *records = &bft->effects.records;
+    const size_t begun = begin_record(records, RECORD_LINK, link->at.index);
+    bft_code_certificate(CODER_TO(records), link);
+    bft_item_end(records, begun);
+}
+
+void bft_write_request(struct bft *bft)
+{
+    struct kv_buffer *records = &bft->effects.records;
+    const size_t begun = begin_record(records, RECORD_REQUEST, 0);
+    counter_code_view(CODER_TO(records), &bft->counter);
+    counter_code_request(CODER_TO(records), &bft->effects.request);
+    bft_item_end(records, begun);
+}
+
+static void replay_block(struct bft *bft, struct coder *coder)
+{
+    struct bft_block block;
+    bft_code_block(coder, &block);
+    if (coder_is_done(coder) && bft_in_window(bft, block.index)) {
+        bft_plant(bft, &block, bft_head_of(bft, &block))->written = true;
+    }
+}
+
+static void replay_proof(struct bft *bft, struct coder *coder)
+{
+    struct bft_quorum proof = {0};
+    bft_code_quorum(coder, &proof);
+    if (coder_is_done(coder) && bft_in_window(bft, proof.attestations[0].mark.index)) {
+        bft->epoch.proof = proof;
+        bft_maybe_commit(bft);
+    }
+}
+
+static bool is_further(const struct counter_view *a, const struct counter_view *b)
+{
+    return !BFT_SAME(a->key, b->key) || a->promised > b->promised ||
+           a->last.mark.term > b->last.mark.term ||
+           (a->last.mark.term == b->last.mark.term && a->last.mark.index > b->last.mark.index);
+}
+
+/* [rules 8, 15] Evidence is written before the counter is asked, so only the counter knows which evidence applies. A leader's
+ * evidence lacks its own last attestation. False: the counter is older than the record [rule 16]. */
+static bool replay_evidence(struct bft *bft, struct coder *coder)
+{
+    struct attestation last = bft->counter.last;
+    struct bft_evidence evidence = {0};
+    struct counter_view then;
+    counter_code_view(coder, &then);
+    bft_code_evidence(coder, &evidence);
+    if (!coder_is_done(coder)) {
+        return true;
+    }
+    if (last.kind != ATTESTATION_ACCEPT && evidence.lead.mark.term == last.mark.term) {
+        last.replica = evidence.lead.replica;
+        evidence.tip = last;
+        if (last.kind == ATTESTATION_LEAD) {
+            evidence.lead = last;
+        }
+    }
+    if (BFT_SAME(evidence.tip.mark, last.mark)) {
+        bft->evidence = evidence;
+        if (bft_epoch_of(last.mark.term) == bft->epoch.list.epoch) {
+            bft->epoch.led = evidence;
+        }
+    }
+    return !is_further(&then, &bft->counter);
+}
+
+/* [rules 15, 16] A counter that is still in the state before a logged request has either never
+ * received it, or has been rolled back by one step. False: it is older than that. */
+static bool replay_request(struct bft *bft, struct coder *coder)
+{
+    struct counter_view before;
+    struct counter_request request;
+    counter_code_view(coder, &before);
+    counter_code_request(coder, &request);
+    bft->unfinished = is_further(&bft->counter, &before) ? (struct counter_request){0} : request;
+    return !coder_is_done(coder) || !is_further(&before, &bft->counter);
+}
+
+struct counter_request bft_unfinished(const struct bft *bft)
+{
+    return bft->unfinished;
+}
+
+static void replay_link(struct bft *bft, struct coder *coder)
+{
+    struct bft_certificate link = {0};
+    bft_code_certificate(coder, &link);
+    if (coder_is_done(coder)) {
+        bft_pass_link(bft, &link);
+    }
+}
+
+enum status bft_replay(struct bft *bft, kv_slice record, uint64_t *ret_tag)
+{
+    struct coder coder = {.rest = record};
+    uint32_t kind;
+    coder_u32(&coder, &kind, RECORD_REQUEST);
+    coder_u64(&coder, ret_tag);
+    switch ((enum record_kind)kind) {
+    case RECORD_BLOCK:
+        replay_block(bft, &coder);
+        break;
+    case RECORD_PROOF:
+        replay_proof(bft, &coder);
+        break;
+    case RECORD_EVIDENCE:
+        if (!replay_evidence(bft, &coder)) {
+            return STATUS_FOREIGN;
+        }
+        break;
+    case RECORD_LINK:
+        replay_link(bft, &coder);
+        break;
+    case RECORD_REQUEST:
+        if (!replay_request(bft, &coder)) {
+            return STATUS_FOREIGN;
+        }
+        break;
+    }
+    kv_buffer_clear(&bft->effects.records); /* the log has these records already */
+    return coder_is_done(&coder) ? STATUS_OK : STATUS_CORRUPT;
+}

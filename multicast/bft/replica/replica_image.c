@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replica_image: sends a snapshot to a replica that lacks the entries before it: IMAGE and PIECE [rule 12].
+ *
+ * The receiver asks for one piece after the other. The certificate limits how much a Byzantine sender can make it write. Pieces must be full and each has a timeout, which limits how long such a sender can delay it. */
+#include "multicast/bft/replica/replica_internal.h"
+
+/* How long the sender has for a piece (1 MiB at 2 Mbit/s); and for the first piece, before the next replica is asked. */
+#define PIECE_US       5000000
+#define FIRST_PIECE_US 100000
+
+void replica_drop_image(struct replica_image *image)
+{
+    (void)file_unlink(NULL, image->path.text, NULL);
+    image->certificate.at = (struct bft_position){0};
+    image->total = image->offset = 0;
+}
+
+static void give(struct replica *replica, uint64_t offset)
+{
+    struct replica_image *image = &replica->given;
+    uint8_t *bytes = kv_alloc(BFT_BYTES_WANTED);
+    struct kv_buffer certificate = {0};
+    size_t size = 0;
+    int handle = -1;
+    bft_code_certificate(CODER_TO(&certificate), &image->certificate);
+    if (file_open(NULL, image->path.text, FILE_READ, &handle, NULL) == STATUS_OK &&
+        file_read(NULL, handle, image->path.text, bytes, BFT_BYTES_WANTED, offset, &size, NULL) ==
+            STATUS_OK) {
+        replica_send(replica, BFT_TO_SENDER,
+                     &(struct bft_message){.kind = BFT_PIECE,
+                                           .piece = {image->certificate.at.index,
+                                                     offset,
+                                                     image->total,
+                                                     kv_buffer_slice(&certificate),
+                                                     {bytes, size}}});
+    } else {
+        replica_drop_image(image); /* the next request creates it again */
+    }
+    file_close(NULL, &handle);
+    kv_buffer_close(&certificate);
+    kv_free(bytes);
+}
+
+void replica_on_image(struct replica *replica, const struct bft_message *message)
+{
+    const struct bft_piece *asked = &message->piece;
+    struct replica_image *image = &replica->given;
+    const struct bft_position has = image->certificate.at;
+    /* A new replica has only the procedure files of the current settings. */
+    const uint64_t least =
+        asked->total > replica->configured_at ? asked->total : replica->configured_at;
+    if (!replica_may_copy(replica, link_find(replica->links, replica->sender))) {
+        return;
+    }
+    image->busy_until = kv_instant_add(replica->now, 2 * PIECE_US);
+    const bool is_recent = has.term == replica->saved.at.term && has.index >= least;
+    const bool is_wanted = asked->index == 0 ? is_recent : asked->index == has.index;
+    if (has.index > 0 && is_wanted) {
+        if (asked->offset < image->total) {
+            give(replica, asked->offset);
+        }
+    } else if (asked->index == 0 && replica->saved.at.index > 0 &&
+               replica->saved.at.index >= least && replica->job == REPLICA_JOB_NONE) {
+        replica_drop_image(image);
+        replica_start_job(replica, REPLICA_JOB_DUMP);
+    }
+}
+
+static void ask(struct replica *replica, uint64_t patience_us)
+{
+    struct replica_image *image = &replica->taken;
+    image->busy_until = kv_instant_add(replica->now, patience_us);
+    replica_send(replica, replica->giver,
+                 &(struct bft_message){
+                     .kind = BFT_IMAGE,
+                     .piece = {.index = image->certificate.at.index, .offset = image->offset}});
+}
+
+static bool begins_image(struct replica *replica, const struct bft_piece *piece)
+{
+    struct coder coder = {.rest = piece->certificate};
+    struct bft_certificate certificate = {0};
+    bft_code_certificate(&coder, &certificate);
+    if (!coder_is_done(&coder) || !bft_status(replica->core).wants_image ||
+        piece->total > certificate.state.bytes || !bft_may_adopt(replica->core, &certificate)) {
+        return false;
+    }
+    replica->taken.certificate = certificate;
+    replica->taken.total = piece->total;
+    return true;
+}
+
+void replica_on_piece(struct replica *replica, const struct bft_message *message)
+{
+    const struct bft_piece *piece = &message->piece;
+    const struct link *giver = replica->peers[replica->giver];
+    struct replica_image *image = &replica->taken;
+    const uint64_t left = piece->total - piece->offset;
+    int handle = -1;
+    if (giver == NULL || link_id(giver) != replica->sender || piece->offset != image->offset ||
+        piece->offset >= piece->total ||
+        piece->bytes.size != (left < BFT_BYTES_WANTED ? left : BFT_BYTES_WANTED)) {
+        return;
+    }
+    const bool fits =
+        image->offset == 0 ? begins_image(replica, piece) : piece->total == image->total;
+    if (!fits) {
+        return;
+    }
+    if (replica_check(replica, file_open(NULL, image->path.text,
+                                         image->offset == 0 ? FILE_CREATE : FILE_WRITE, &handle,
+                                         replica->error))) {
+        replica_note(replica, file_write_all(NULL, handle, image->path.text, piece->bytes.data,
+                                             piece->bytes.size, image->offset, replica->error));
+    }
+    file_close(NULL, &handle);
+    image->offset += piece->bytes.size;
+    if (image->offset < image->total) {
+        ask(replica, PIECE_US);
+    }
+}
+
+void replica_image_turn(struct replica *replica)
+{
+    struct replica_image *image = &replica->taken;
+    const struct link *giver = replica->peers[replica->giver];
+    if (image->total > 0 && image->offset == image->total) {
+        if (replica->job == REPLICA_JOB_NONE && replica->failure == STATUS_OK) {
+            replica_start_job(replica, REPLICA_JOB_PREPARE);
+        }
+        return;
+    }
+    const bool arrives = giver != NULL && link_is_arriving(giver);
+    if (!bft_status(replica->core).wants_image) {
+        replica->image_asks = 0;
+    } else if (kv_instant_reached(kv_instant_add(image->busy_until, arrives ? PIECE_US : 0),
+                                  replica->now)) {
+        /* The timeout grows with each round, because the other replicas may be far away. */
+        const uint32_t round = replica->image_asks++ / (replica->list.count + 1);
+        const uint64_t patience_us = (uint64_t)FIRST_PIECE_US * (1 + round);
+        replica_drop_image(image);
+        replica->giver = (replica->giver + 1) % (replica->list.count + 1);
+        ask(replica, patience_us < PIECE_US ? patience_us : PIECE_US);
+    }
+}

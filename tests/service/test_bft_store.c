@@ -1,0 +1,391 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a liar can put into the log or into a snapshot does no harm to a BFT store [rules 1, 12]. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "multicast/bft/counter/counter_sodium.h"
+#include "multicast/bft/replica/replica_internal.h"
+#include "oracle/kvd/bft/bft_store_internal.h"
+#include "partition/bft/bft_image.h"
+
+static const bft_digest ann = {{1}}, bob = {{2}};
+static struct wire_command command;
+static struct wire_answer answer;
+
+static void encode(enum wire_op op, struct kv_buffer *ret)
+{
+    wire_command_begin(&command, op);
+    command.keys[0] = kv_slice_of_text("key");
+    command.key_count = op != WIRE_OP_SESSION_OPEN;
+    command.number = op == WIRE_OP_INCR;
+    wire_command_encode(&command, ret);
+}
+
+/* Its verdict is in `answer`. */
+static kv_timestamp call(struct replica_application store, bft_digest client, enum wire_op op,
+                         kv_timestamp session, uint64_t sequence)
+{
+    struct kv_buffer body = {0};
+    struct bft_answer said = {0};
+    encode(op, &body);
+    assert_int_equal(store.ops->execute(store.state, client,
+                                        &(struct bft_call){.id = {{session}, sequence, 0},
+                                                           .body = kv_buffer_slice(&body)},
+                                        &said),
+                     STATUS_OK);
+    assert_int_equal(wire_answer_decode(said.body, &answer), STATUS_OK);
+    kv_buffer_close(&body);
+    return said.timestamp;
+}
+
+static void a_session_is_its_owners_and_runs_each_command_once(void **unused)
+{
+    const struct replica_application store = bft_store_new(NULL);
+    (void)unused;
+    store.ops->begin(store.state, 1, UINT64_MAX, 1);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    assert_in_range(session.clock.value, 1, 1000100); /* whatever the leader's clock claims */
+    assert_int_equal(call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7).clock.value,
+                     session.clock.value);
+    assert_int_not_equal(call(store, bob, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7).clock.value,
+                         session.clock.value);
+    call(store, bob, WIRE_OP_DELETE, session, 1);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_SESSION_UNKNOWN);
+    for (uint64_t index = 2; index < 4; index++) {
+        store.ops->begin(store.state, index, 0, 1);
+        call(store, ann, WIRE_OP_INCR, session, 1);
+        assert_int_equal(answer.number, 1);
+    }
+    bft_store_destroy(store);
+}
+
+/* Whether a registration that names one key and is signed with another one has an effect, when a leader has ordered it. */
+static bool registers(const bft_secret *admitted, const bft_secret *named, const bft_secret *signer)
+{
+    static struct replica replica;
+    struct kv_buffer body = {0}, calls = {0}, bytes = {0}, entry = {0};
+    replica = (struct replica){
+        .application = bft_store_new(NULL),
+        .trust.crypto = bft_sodium(),
+        .executed_list = {.epoch = 1, .count = 3, .client_count = 1, .clients = {admitted->key}}};
+    replica.core = bft_new(&(struct bft_settings){replica.trust, 1, 1}, &replica.executed_list,
+                           &(struct counter_view){0}, NULL, replica.now);
+    encode(WIRE_OP_SESSION_OPEN, &body);
+    bft_code_call(CODER_TO(&calls), &(struct bft_call){.body = kv_buffer_slice(&body)});
+    struct bft_packet packet = {.key = named->key, .calls = kv_buffer_slice(&calls)};
+    packet.signature = bft_sodium()->sign(signer, bft_packet_digest(&replica.trust, &packet));
+    bft_code_packet(CODER_TO(&bytes), &packet);
+    kv_buffer_append(&entry, (uint8_t[1 + sizeof(uint64_t)]){BFT_ENTRY_PACKETS},
+                     1 + sizeof(uint64_t));
+    coder_slice(CODER_TO(&entry), &(kv_slice){bytes.data, bytes.size}, UINT32_MAX);
+    for (size_t size = 0; size <= entry.size; size++) { /* also cut off anywhere */
+        replica_execute(&replica, &(struct bft_entry){.block = {.index = replica.executed + 1,
+                                                                .body = {entry.data, size}}});
+    }
+    const bool registered = ((struct bft_store *)replica.application.state)->mark.owners.size > 0;
+    bft_store_destroy(replica.application);
+    bft_destroy(&replica.core);
+    kv_buffer_close(&body);
+    kv_buffer_close(&calls);
+    kv_buffer_close(&bytes);
+    kv_buffer_close(&entry);
+    return registered;
+}
+
+static void only_what_an_admitted_client_has_signed_has_an_effect(void **unused)
+{
+    const bft_secret client = bft_secret_new(), liar = bft_secret_new();
+    (void)unused;
+    assert_true(registers(&client, &client, &client));
+    assert_false(registers(&client, &client, &liar));
+    assert_false(registers(&client, &liar, &liar));
+}
+
+static enum status offer(struct replica_application giver, struct replica_application taker,
+                         const struct bft_state *wanted, struct bft_state *ret)
+{
+    const kv_slice certificate = kv_slice_of_text("certificate");
+    uint64_t bytes;
+    *ret = giver.ops->freeze(giver.state);
+    assert_int_equal(giver.ops->write(giver.state, certificate), STATUS_OK);
+    assert_int_equal(giver.ops->thaw(giver.checkpoints, true), STATUS_OK);
+    giver.ops->sweep(giver.checkpoints);
+    assert_int_equal(giver.ops->dump(giver.state, "image", &bytes), STATUS_OK);
+    assert_true(bytes <= ret->bytes);
+    struct kv_buffer image = {0};
+    assert_int_equal(file_load(NULL, "image", bytes, &image, NULL), STATUS_OK);
+    const bool is_backup = bft_image_open(kv_buffer_slice(&image), wanted, &(struct bft_image){0});
+    for (size_t size = 0; size < image.size; size++) { /* also cut off anywhere */
+        assert_false(bft_image_open(kv_slice_of(image.data, size), wanted, &(struct bft_image){0}));
+    }
+    kv_buffer_close(&image);
+    assert_int_equal(
+        taker.ops->prepare(taker.state, "image", kv_slice_of_text("another one"), *wanted),
+        STATUS_CORRUPT);
+    const enum status status = taker.ops->prepare(taker.state, "image", certificate, *wanted);
+    assert_int_equal(is_backup, status == STATUS_OK); /* a client judges as a replica does */
+    return status;
+}
+
+static void an_image_counts_only_with_the_certified_rows(void **unused)
+{
+    char directory[] = "/tmp/kv-bft-XXXXXX";
+    const struct replica_application giver = bft_store_new(NULL), taker = bft_store_new(NULL);
+    struct store *rows = ((struct bft_store *)giver.state)->tables[0].rows;
+    struct bft_state first = {0}, second = {0};
+    (void)unused;
+    assert_true(mkdtemp(directory) != NULL && chdir(directory) == 0);
+    assert_int_equal(giver.ops->open(giver.state, "giver", NULL), STATUS_OK);
+    assert_int_equal(taker.ops->open(taker.state, "taker", NULL), STATUS_OK);
+    const kv_timestamp session = call(giver, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    for (uint64_t i = 1; i <= 4; i++) {
+        call(giver, ann, i == 2 ? WIRE_OP_DELETE : WIRE_OP_INCR, session, i);
+    }
+    assert_int_equal(offer(giver, taker, &first, &first), STATUS_OK);
+    assert_int_equal(taker.ops->adopt(taker.state), STATUS_OK);
+    call(taker, ann, WIRE_OP_INCR, session, 5);
+    assert_int_equal(answer.number, 3);
+
+    call(giver, ann, WIRE_OP_INCR, session, 5);
+    assert_int_equal(offer(giver, taker, &first, &second), STATUS_CORRUPT);
+
+    /* A row that only the sum can tell from the right one, as if its 64-bit hash were the same. */
+    store_observe(rows, NULL, NULL);
+    store_put(rows, command.keys[0], kv_slice_of_text("9"), session);
+    assert_int_equal(offer(giver, taker, &second, &second), STATUS_CORRUPT);
+    bft_store_destroy(giver);
+    bft_store_destroy(taker);
+    file_remove_tree(directory);
+}
+
+static void configure(struct replica_application store)
+{
+    store.ops->shared(store.state)->policy.serial++;
+    store.ops->configure(store.state);
+}
+
+static void tick(struct replica_application store, uint32_t count)
+{
+    for (; count > 0; count--) {
+        store.ops->shared(store.state)->clock.ticks++;
+        store.ops->tick(store.state);
+        assert_int_equal(store.ops->finish(store.state, (kv_slice){0}, &(enum status){0}),
+                         BFT_HOLD_NONE);
+    }
+}
+
+/* Executes `command` for ann. If it is answered, its verdict is in `answer`. */
+static struct bft_answer submit(struct replica_application store, kv_timestamp session,
+                                uint64_t sequence)
+{
+    struct kv_buffer body = {0};
+    struct bft_answer said = {.id = {{session}, sequence, 0}};
+    wire_command_encode(&command, &body);
+    assert_int_equal(store.ops->execute(
+                         store.state, ann,
+                         &(struct bft_call){.id = said.id, .body = kv_buffer_slice(&body)}, &said),
+                     STATUS_OK);
+    assert_true(said.outcome != BFT_ANSWERED ||
+                wire_answer_decode(said.body, &answer) == STATUS_OK);
+    kv_buffer_close(&body);
+    return said;
+}
+
+static void begin_put(uint32_t ttl_ms, kv_timestamp lease)
+{
+    wire_command_begin(&command, WIRE_OP_PUT);
+    command.keys[command.key_count++] = command.values[command.value_count++] =
+        kv_slice_of_text("key");
+    command.ttl_ms = ttl_ms;
+    command.session = lease;
+}
+
+static bool has_key(struct replica_application store)
+{
+    return store_count(((struct bft_store *)store.state)->tables[0].rows) > 0;
+}
+
+static void a_key_expires_never_early_and_what_was_refused_stays_so(void **unused)
+{
+    const struct replica_application store = bft_store_new(NULL);
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    const kv_timestamp before = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    begin_put(1, (kv_timestamp){0});
+    assert_int_equal(submit(store, before, 1).outcome, BFT_UNSUPPORTED);
+    configure(store);
+    assert_int_equal(submit(store, before, 1).outcome, BFT_UNSUPPORTED);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 8);
+    for (uint32_t ttl_ms = 1; ttl_ms < 1000; ttl_ms += 133) {
+        uint32_t ticks = 0;
+        begin_put(ttl_ms, (kv_timestamp){0});
+        assert_int_equal(submit(store, session, ttl_ms).outcome, BFT_ANSWERED);
+        for (; has_key(store); ticks++) {
+            assert_true(store.ops->needs_time(store.state) && ticks < 5);
+            tick(store, 1);
+        }
+        /* The first tick may come at once. */
+        assert_in_range((ticks - 1) * BFT_TICK_US, ttl_ms * 1000, ttl_ms * 1000 + BFT_TICK_US - 1);
+        assert_false(store.ops->needs_time(store.state));
+    }
+    bft_store_destroy(store);
+}
+
+static void a_replayed_renewal_does_not_extend_a_lease(void **unused)
+{
+    const struct replica_application store = bft_store_new(NULL);
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    configure(store);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    wire_command_begin(&command, WIRE_OP_SESSION_BEGIN);
+    command.ttl_ms = 1;
+    const kv_timestamp lease = submit(store, session, 1).timestamp;
+    assert_int_equal(submit(store, session, 1).timestamp.clock.value, lease.clock.value);
+    begin_put(0, lease);
+    (void)submit(store, session, 2);
+    tick(store, 25); /* the shortest lease, but for the first tick */
+    wire_command_begin(&command, WIRE_OP_KEEPALIVE);
+    command.token = lease;
+    for (uint32_t i = 0; i <= 25; i++) {
+        (void)submit(store, session, 3);
+        assert_true(answer.verdict == WIRE_VERDICT_OK && has_key(store));
+        tick(store, 1);
+    }
+    assert_false(has_key(store));
+    (void)submit(store, session, 4);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_LOCK_LOST);
+    begin_put(0, lease);
+    (void)submit(store, session, 5);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_SESSION_ENDED);
+    bft_store_destroy(store);
+}
+
+static void a_missing_procedure_file_decides_no_answer(void **unused)
+{
+    const struct replica_application store = bft_store_new(NULL);
+    struct bft_shared *shared = store.ops->shared(store.state);
+    enum status status = STATUS_OK;
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    shared->policy.module_count = 1;
+    configure(store);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    wire_command_begin_call(&command, kv_slice_of_text("{t}"),
+                            (struct wire_call){.procedure = kv_slice_of_text("p")}, 0);
+    struct bft_answer said = submit(store, session, 1);
+    assert_int_equal(store.ops->finish(store.state, (kv_slice){0}, &status), BFT_HOLD_LACKING);
+    assert_true(store.ops->collect(store.state, ann, &said));
+    shared->suspended = true;
+    while (store.ops->finish(store.state, (kv_slice){0}, &status) !=
+           BFT_HOLD_NONE) { /* it looks again soon */
+    }
+    assert_false(store.ops->collect(store.state, bob, &said));
+    assert_int_equal(said.outcome, BFT_NO_ROOM);
+    assert_false(store.ops->collect(store.state, ann, &said));
+    assert_int_equal(wire_answer_decode(said.body, &answer), STATUS_OK);
+    assert_int_equal(answer.verdict, WIRE_VERDICT_FAILED);
+    bft_store_destroy(store);
+}
+
+/* Release 0.2 cannot decode these, so any other outcome would differ from that of its replicas. */
+static void snapshots_and_ranges_are_refused(void **unused)
+{
+    enum { VIEW, PAGE, VIEWED, STAMPED, VERSIONS, RANGE, TRIMMED, FORMS };
+    const struct replica_application store = bft_store_new(NULL);
+    (void)unused;
+    store.ops->begin(store.state, 1, 1, 1);
+    configure(store);
+    const kv_timestamp session = call(store, ann, WIRE_OP_SESSION_OPEN, (kv_timestamp){0}, 7);
+    for (uint32_t form = 0; form < FORMS; form++) {
+        static const enum wire_op ops[FORMS] = {WIRE_OP_VIEW, WIRE_OP_SCAN, WIRE_OP_MGET,
+                                                WIRE_OP_MGET, WIRE_OP_MGET, WIRE_OP_TXN,
+                                                WIRE_OP_MPUT};
+        static const int64_t numbers[FORMS] = {[PAGE] = WIRE_SCAN_VERSIONS,
+                                               [STAMPED] = WIRE_MGET_STAMPED,
+                                               [VERSIONS] = WIRE_MGET_VERSIONS};
+        wire_command_begin(&command, ops[form]);
+        command.keys[0] = command.values[0] = kv_slice_of_text("a");
+        command.keys[1] = kv_slice_of_text("b");
+        command.key_count = form <= PAGE ? 2 : form != RANGE;
+        command.number = numbers[form];
+        command.limit = form == PAGE;
+        command.view.id = form == VIEWED;
+        command.ranges.count = form == RANGE;
+        command.ranges.of[0].use = WIRE_RANGE_DELETE_THEN;
+        command.ranges.of[0].range = wire_command_range(&command);
+        command.value_count = command.owner_count = form == TRIMMED;
+        command.owners[0] = 1;
+        command.trimmed_for.value = form == TRIMMED;
+        assert_int_equal(submit(store, session, form + 1).outcome, BFT_UNSUPPORTED);
+    }
+    for (uint32_t count = KV_BATCH_KEYS_MAX; count <= KV_BATCH_KEYS_MAX + 1; count++) {
+        wire_command_begin(&command, WIRE_OP_MGET);
+        while (command.key_count < count) {
+            command.keys[command.key_count++] = kv_slice_of_text("a");
+        }
+        assert_int_equal(submit(store, session, count).outcome,
+                         count > KV_BATCH_KEYS_MAX ? BFT_UNSUPPORTED : BFT_ANSWERED);
+    }
+    bft_store_destroy(store);
+}
+
+/* Whether a follower in epoch 1 still waits for a packet after it was due to be forwarded. */
+static bool waits_for(struct bft_packet packet)
+{
+    static struct replica replica;
+    struct kv_buffer bytes = {0};
+    replica =
+        (struct replica){.application = bft_store_new(NULL),
+                         .trust.crypto = bft_sodium(),
+                         .list = {.epoch = 1,
+                                  .count = 3,
+                                  .faults = 1,
+                                  .replicas = {{.key = {{1}}}, {.key = {{2}}}, {.key = {{3}}}},
+                                  .client_count = 1,
+                                  .clients = {{{4}}}}};
+    replica.core = bft_new(&(struct bft_settings){replica.trust, 1, 1}, &replica.list,
+                           &(struct counter_view){.key = {{3}}, .promised = bft_first_term(1)},
+                           NULL, replica.now);
+    TAILQ_INIT(&replica.requests);
+    bft_code_packet(CODER_TO(&bytes), &packet);
+    replica_hold(&replica, kv_buffer_slice(&bytes), /* route */ 0, /* pass_after_us */ 0);
+    replica_pass_requests(&replica);
+    const bool waits = replica_waiting_since(&replica).us != KV_INSTANT_NEVER.us;
+    kv_free(TAILQ_FIRST(&replica.requests));
+    bft_store_destroy(replica.application);
+    bft_destroy(&replica.core);
+    kv_buffer_close(&replica.frame);
+    kv_buffer_close(&bytes);
+    return waits;
+}
+
+static void no_leader_is_blamed_for_a_packet_that_only_another_epoch_admits(void **unused)
+{
+    const kv_slice calls = kv_slice_of_text("calls");
+    (void)unused;
+    for (uint64_t epoch = 0; epoch <= 1; epoch++) {
+        const bft_digest vote = bft_vote_pack((struct bft_vote){.epoch = epoch});
+        assert_int_equal(waits_for((struct bft_packet){.key = {{3}}, .instance = vote}), epoch);
+    }
+    assert_true(waits_for((struct bft_packet){.key = {{4}}, .calls = calls}));
+    assert_false(waits_for((struct bft_packet){.key = {{5}}, .calls = calls}));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_session_is_its_owners_and_runs_each_command_once),
+        cmocka_unit_test(only_what_an_admitted_client_has_signed_has_an_effect),
+        cmocka_unit_test(a_key_expires_never_early_and_what_was_refused_stays_so),
+        cmocka_unit_test(a_replayed_renewal_does_not_extend_a_lease),
+        cmocka_unit_test(a_missing_procedure_file_decides_no_answer),
+        cmocka_unit_test(snapshots_and_ranges_are_refused),
+        cmocka_unit_test(no_leader_is_blamed_for_a_packet_that_only_another_epoch_admits),
+        cmocka_unit_test(an_image_counts_only_with_the_certified_rows)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

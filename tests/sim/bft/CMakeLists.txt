@@ -1,0 +1,13 @@
+kv_library(kv_sim_bft actor.c liar.c shared.c world.c LIBS kv_sim_command kv_bft PkgConfig::XXHASH)
+kv_program(kvsim-bft main.c LIBS kv_sim_bft)
+kv_plant(kv_planted_bft planted.cmake LIBS kv_sim_bft)
+kv_program(kvsim-bft-planted main.c LIBS kv_planted_bft kv_sim_bft)
+target_compile_definitions(kvsim-bft-planted PRIVATE HAS_PLANTED)
+
+foreach(kind process machine)
+  add_test(NAME sim.bft_core.${kind} COMMAND kvsim-bft --${kind} --seeds 400 --first 1)
+  set_tests_properties(sim.bft_core.${kind} PROPERTIES LABELS sim TIMEOUT 600)
+endforeach()
+
+add_test(NAME sim.bft_core.mutants COMMAND kvsim-bft-planted --all-planted --first 1)
+set_tests_properties(sim.bft_core.mutants PROPERTIES LABELS "sim;long" TIMEOUT 3600)
