@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* etcd as a driver: Put and Range of its gRPC interface, over libnghttp2.
  *
- * 1. One connection, with a stream for each command in flight, as etcd's own client has. It goes to the leader if that is among the
- *    endpoints: another member would add a hop.
+ * 1. One connection, with a stream for each command in flight, as etcd's own client has. It goes to
+ *    the leader if that is among the endpoints: another member would add a hop.
  * 2. Reads are linearizable, as by default.
- * 3. A connection that fails, or is silent for the timeout, ends its commands IN_DOUBT; the next command connects anew. */
+ * 3. A connection that fails, or is silent for the timeout, ends its commands IN_DOUBT; the next
+ *    command connects anew. */
 #include <endian.h>
 #include <errno.h>
 #include <netdb.h>

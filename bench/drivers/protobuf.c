@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* protobuf: a field is a varint of its number and type, then a varint, which for bytes is their length. */
+/* protobuf: a field is a varint of its number and type, then a varint, which for bytes is their
+ * length. */
 #include "bench/drivers/protobuf.h"
 
 enum { TYPE_VARINT = 0, TYPE_BYTES = 2, TYPE_BITS = 3 };

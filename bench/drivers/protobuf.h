@@ -14,8 +14,8 @@ struct bench_protobuf_field {
     kv_slice bytes;  /* of a string or a message; borrowed */
 };
 
-/* Take fields off the front up to the next one of this number. False, and *ret is zero as a field that is left out: there is none, or the
- * bytes are no message. */
+/* Take fields off the front up to the next one of this number. False, and *ret is zero as a field
+ * that is left out: there is none, or the bytes are no message. */
 bool bench_protobuf_next(kv_slice *message, uint32_t field, struct bench_protobuf_field *ret);
 
 /* The first one, or zero. */

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kvbare: the hops and syncs of one client's put or get, and nothing else: what this machine allows.
+/* kvbare: the hops and syncs of one client's put or get, and nothing else: what this machine
+ * allows.
  *
- * Four processes on the loopback. The leader passes a request on to two followers and answers when one of them has; for a put each of
- * the three first syncs one block of a file that was written before, as the log does. Prints one JSON object. */
+ * Four processes on the loopback. The leader passes a request on to two followers and answers when
+ * one of them has; for a put each of the three first syncs one block of a file that was written
+ * before, as the log does. Prints one JSON object. */
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_store: closed loops of calls on a cluster, on one tag for each mode, beside transactions on the same rows. */
+/* calls_store: closed loops of calls on a cluster, on one tag for each mode, beside transactions on
+ * the same rows. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_work: the procedure of kvcalls. It moves money between its rows, and takes its time while it holds them; the clock decides nothing else. */
+/* calls_work: the procedure of kvcalls. It moves money between its rows, and takes its time while
+ * it holds them; the clock decides nothing else. */
 #include <sys/prctl.h>
 #include <time.h>
 

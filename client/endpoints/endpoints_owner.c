@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* endpoints_owner: a copy of a local cluster's directory has the name, id and addresses of the original, so no answer tells them apart.
- * The command lines of the processes on this machine do. */
+/* endpoints_owner: a copy of a local cluster's directory has the name, id and addresses of the
+ * original, so no answer tells them apart. The command lines of the processes on this machine
+ * do. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -143,7 +144,8 @@ bool kv_endpoints_are_taken(const char *directory, const struct node_config *con
     return shared != NULL;
 }
 
-/* A mere cluster file is for reaching nodes that live elsewhere; one with the nodes' directories beside it is for those. */
+/* A mere cluster file is for reaching nodes that live elsewhere; one with the nodes' directories
+ * beside it is for those. */
 static bool is_copy(const char *file, struct kv_endpoints_error *error)
 {
     struct node_config *config = kv_alloc(sizeof *config);

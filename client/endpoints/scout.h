@@ -4,8 +4,8 @@
  * A client learns of new nodes only while it runs. The scout is a client that always runs, on a
  * thread of its own that takes no signals. Other clients are offered the addresses it has learned.
  *
- * Threads: any, except that kv_scout_destroy comes last. Inputs are borrowed until the call returns,
- * unless said otherwise. */
+ * Threads: any, except that kv_scout_destroy comes last. Inputs are borrowed until the call
+ * returns, unless said otherwise. */
 #ifndef CLIENT_ENDPOINTS_SCOUT_H
 #define CLIENT_ENDPOINTS_SCOUT_H
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* commands: the whole table of commands, and what is made from it: dispatch, help, completion.
  *
- * Arguments are borrowed; returned rows are static. A failure that is returned has been reported. */
+ * Arguments are borrowed; returned rows are static. A failure that is returned has been
+ * reported. */
 #ifndef CLIENT_KVCTL_COMMANDS_H
 #define CLIENT_KVCTL_COMMANDS_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* completion: scripts for zsh and fish, from the tables of commands and options. Each command is offered the options that it knows. */
+/* completion: scripts for zsh and fish, from the tables of commands and options. Each command is
+ * offered the options that it knows. */
 #include <string.h>
 
 #include "client/kvctl/commands.h"

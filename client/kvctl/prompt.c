@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* prompt: kvctl without a command, at a terminal. Each line runs as a kvctl of its own, so it does exactly what it does in a shell, and an
- * interrupt ends only that. */
+/* prompt: kvctl without a command, at a terminal. Each line runs as a kvctl of its own, so it does
+ * exactly what it does in a shell, and an interrupt ends only that. */
 #include <errno.h>
 #include <histedit.h>
 #include <limits.h>
@@ -256,7 +256,8 @@ static size_t typed_size(const char *word)
     return size;
 }
 
-/* Cut off a comment. False: the line has an operator of the shell, which would be taken for a key. */
+/* Cut off a comment. False: the line has an operator of the shell, which would be taken for a
+ * key. */
 static bool read_as_shell(char *line)
 {
     static const char *const operators[] = {">",   ">>",   "|",  "<", "<<", "<<<", "2>",

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_directory: the directory of a cluster, for the programs of this tree; no part of libkv's interface. The calls block, for the client's
- * timeout at most, and a failure sets kv_client_error. */
+/* kv_directory: the directory of a cluster, for the programs of this tree; no part of libkv's
+ * interface. The calls block, for the client's timeout at most, and a failure sets
+ * kv_client_error. */
 #ifndef CLIENT_LIB_KV_DIRECTORY_H
 #define CLIENT_LIB_KV_DIRECTORY_H
 
@@ -16,9 +17,11 @@ kv_status kv_directory_set(kv_client *client, const struct wire_directory *next)
 /* Partitions that have been added since the store began, of so many. */
 uint32_t kv_directory_added(const kv_client *client, uint32_t partitions);
 
-/* Have tags count. KV_EXISTS: a key is not at the home of its tag. KV_LOCKED: one is locked, or was in use. */
+/* Have tags count. KV_EXISTS: a key is not at the home of its tag. KV_LOCKED: one is locked, or was
+ * in use. */
 kv_status kv_directory_tags(kv_client *client);
-/* Have the calls of a batch fail. Members may differ afterwards, unless all of them have set it aside. */
+/* Have the calls of a batch fail. Members may differ afterwards, unless all of them have set it
+ * aside. */
 kv_status kv_directory_skip(kv_client *client, kv_slice tag, kv_timestamp batch);
 
 #endif

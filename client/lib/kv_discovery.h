@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_discovery: keeps a client's copy of the cluster map current, so that the client outlives the nodes
- * it started with. For the programs of this tree; not part of libkv's interface.
+/* kv_discovery: keeps a client's copy of the cluster map current, so that the client outlives the
+ * nodes it started with. For the programs of this tree; not part of libkv's interface.
  *
  * 1. While the client runs, it asks one node for the map twice a second, busy or idle.
- * 2. If no node answers for a second, it searches: it greets every address that it knows of at once.
+ * 2. If no node answers for a second, it searches: it greets every address that it knows of at
+ *    once.
  *    These are the nodes of its map, the endpoints it was opened with, those that the cluster file
  *    lists now, and those that were offered to it.
  * 3. A greeting names no node, so a new node at an old address answers it. It does name the cluster

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_inspect: questions to the monitors of nodes (oracle/kvd/monitor/monitor.h), for the programs of this tree; no part of libkv's interface. */
+/* kv_inspect: questions to the monitors of nodes (oracle/kvd/monitor/monitor.h), for the programs
+ * of this tree; no part of libkv's interface. */
 #ifndef CLIENT_LIB_KV_INSPECT_H
 #define CLIENT_LIB_KV_INSPECT_H
 
@@ -8,8 +9,9 @@
 /* Borrows the answer until it returns, and must not use the client. */
 typedef void (*kv_inspect_cb)(void *context, uint32_t node, kv_bytes answer);
 
-/* Ask all nodes that have answered `status` and can be asked, or only `node` (0: all), once, and block for timeout_ms at most. The question
- * has at most WIRE_QUESTION_BYTES_MAX. KV_OK also if some stay silent; KV_REFUSED: this user is no admin; KV_CLOSED. */
+/* Ask all nodes that have answered `status` and can be asked, or only `node` (0: all), once, and
+ * block for timeout_ms at most. The question has at most WIRE_QUESTION_BYTES_MAX. KV_OK also if
+ * some stay silent; KV_REFUSED: this user is no admin; KV_CLOSED. */
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context);
 

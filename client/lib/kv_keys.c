@@ -36,7 +36,8 @@ static bool find_place(const struct kv_keys *keys, size_t i, struct place *ret)
     return snprintf(ret->key, PATH_MAX, "%.*s/" KEYS_ADMIN_FILE, directory, ret->file) < PATH_MAX;
 }
 
-/* As kvctl writes it; the library has no reader of YAML, and any other form only costs the way of 2. */
+/* As kvctl writes it; the library has no reader of YAML, and any other form only costs the way of
+ * 2. */
 static bool says_closed(const char *path, const char *endpoint)
 {
     static const char closed_line[] = "security: keys";

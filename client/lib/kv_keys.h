@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_keys: a client's key: where it is found, and what follows when it is refused.
  *
- * 1. A key that is named, or that belongs to a cluster file which says that these endpoints are closed, is used from the first byte.
- * 2. Else the client begins without. A closed node tells its cluster's id and authority, and the key is chosen by them: so programs go on
- *    while their cluster is being closed, and the key of another cluster does no harm.
- * 3. The file is read again when it changes; one of another authority is taken only once a node is no longer trusted.
+ * 1. A key that is named, or that belongs to a cluster file which says that these endpoints are
+ *    closed, is used from the first byte.
+ * 2. Else the client begins without. A closed node tells its cluster's id and authority, and the
+ *    key is chosen by them: so programs go on while their cluster is being closed, and the key of
+ *    another cluster does no harm.
+ * 3. The file is read again when it changes; one of another authority is taken only once a node is
+ *    no longer trusted.
  *    A client that has had a key never speaks without one. */
 #ifndef KV_LIB_KV_KEYS_H
 #define KV_LIB_KV_KEYS_H

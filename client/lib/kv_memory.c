@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_memory: a client without memory closes itself, and leaves its caller's program running.
  *
- * 1. The core and the codecs take memory from kv_alloc, and have no error paths for it. So all work that may allocate runs in kv_try,
- *    which is left by longjmp when there is none. What was allocated hangs on the client by then, and goes with it.
- * 2. The step that was left is half done. So the client is spent: its core never steps again, and nothing is sent any more.
+ * 1. The core and the codecs take memory from kv_alloc, and have no error paths for it. So all work
+ *    that may allocate runs in kv_try, which is left by longjmp when there is none. What was
+ *    allocated hangs on the client by then, and goes with it.
+ * 2. The step that was left is half done. So the client is spent: its core never steps again, and
+ *    nothing is sent any more.
  * 3. The next turn completes what was in flight, from the library's own list of calls.
  * 4. No jump passes a frame of the caller: callbacks run without a rescue. */
 #include <setjmp.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_sealed: see the header. A packet goes to one replica, preferably the leader. After a timeout it goes to all [rule 7]. */
+/* kv_sealed: see the header. A packet goes to one replica, preferably the leader. After a timeout
+ * it goes to all [rule 7]. */
 #include <stdio.h>
 #include <time.h>
 
@@ -7,11 +8,13 @@
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/core/bft_packet.h"
 
-/* Connections: those to the client file's addresses, and as many to addresses from membership lists. The oldest of the latter is reused. */
+/* Connections: those to the client file's addresses, and as many to addresses from membership
+ * lists. The oldest of the latter is reused. */
 #define SLOTS_MAX (2 * SERVICE_ADDRESSES_MAX)
 #define NO_SLOT   SLOTS_MAX
 
-/* How long a replica that left a packet unanswered is avoided. A Byzantine one costs one timeout in each such period. */
+/* How long a replica that left a packet unanswered is avoided. A Byzantine one costs one timeout in
+ * each such period. */
 #define SHUN_US 3000000
 
 /* A packet is sent once it has this many bytes, so it always has room for the largest command. */
@@ -19,13 +22,15 @@
 
 #define THE_NODE            ((kv_node_id){1})
 
-/* Each copy of a request is ordered, so copies make a busy service busier. A copy therefore waits for three times the recent
- * response time. The first limit applies while only one replica has the request, because that one may be slow on purpose; the second once all have it. */
+/* Each copy of a request is ordered, so copies make a busy service busier. A copy therefore waits
+ * for three times the recent response time. The first limit applies while only one replica has the
+ * request, because that one may be slow on purpose; the second once all have it. */
 #define ALONE_US_MAX  1000000
 #define SPREAD_US_MAX 4000000
 
-/* [rule 25] A packet without an answer after so long is copied to the other replicas, which then see
- * how slow the leader is. One copy in that time is enough for that. Large packets are slow anyway. */
+/* [rule 25] A packet without an answer after so long is copied to the other replicas, which then
+ * see how slow the leader is. One copy in that time is enough for that. Large packets are slow
+ * anyway. */
 #define COPY_US        50000
 #define COPY_BYTES_MAX (2 * PACKET_BYTES_WANTED)
 #define KEPT_BYTES_MAX (1024 * 1024)
@@ -321,8 +326,10 @@ void kv_sealed_on_turn(kv_client *client)
     }
 }
 
-/* A Byzantine replica can have a packet executed twice and show only the second answer, or show one answer twice. So "not executed this time" must
- * not convince the core that a write was never executed. NO_ROOM is hidden from it, and SESSION_UNKNOWN seems to come from a node that it has not asked. */
+/* A Byzantine replica can have a packet executed twice and show only the second answer, or show one
+ * answer twice. So "not executed this time" must not convince the core that a write was never
+ * executed. NO_ROOM is hidden from it, and SESSION_UNKNOWN seems to come from a node that it has
+ * not asked. */
 static void on_answer(kv_client *client, const struct bft_answer *answer, uint64_t index)
 {
     struct kv_sealed *bft = client->sealed;
@@ -374,7 +381,8 @@ static const char *on_reply(kv_client *client, uint32_t slot, const struct bft_r
     struct kv_sealed *bft = client->sealed;
     const struct bft_list *list = &bft->belief.list;
     const uint32_t epoch = list->epoch;
-    /* Ids are never used for two requests, so answers to this client are answers to these very requests. */
+    /* Ids are never used for two requests, so answers to this client are answers to these very
+     * requests. */
     const char *doubt = BFT_SAME(reply->client, bft->self)
                             ? bft_doubt(&bft->belief, reply, (uint64_t)time(NULL))
                             : "the answer was meant for another client";

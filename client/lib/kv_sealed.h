@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_sealed: stands between the client core and a service whose replicas may be Byzantine [C1, C3 of docs/protocol/bft.md].
+/* kv_sealed: stands between the client core and a service whose replicas may be Byzantine [C1, C3
+ * of docs/protocol/bft.md].
  *
- * The core sees one correct node with one partition. What it sends in a turn is signed as one packet, and only answers that f+1 replicas
- * have attested come back to it. So nothing that one replica says settles anything.
+ * The core sees one correct node with one partition. What it sends in a turn is signed as one
+ * packet, and only answers that f+1 replicas have attested come back to it. So nothing that one
+ * replica says settles anything.
  * All but kv_sealed_close run under kv_try, in the client's thread. */
 #ifndef KV_LIB_KV_SEALED_H
 #define KV_LIB_KV_SEALED_H
@@ -36,8 +38,8 @@ void kv_sealed_on_frame(kv_client *client, uint32_t slot, kv_slice frame);
 /* The slot that requests go to. */
 uint32_t kv_sealed_slot(const kv_client *client);
 
-/* The status of an operation, with its reason as the error: KV_REFUSED if it is not served here; KV_UNVERIFIED if it got no answer, but
- * something came that was not believed. */
+/* The status of an operation, with its reason as the error: KV_REFUSED if it is not served here;
+ * KV_UNVERIFIED if it got no answer, but something came that was not believed. */
 kv_status kv_sealed_explain(kv_client *client, kv_status status);
 
 #endif

@@ -461,7 +461,8 @@ static struct wire_range through(const struct page *page, kv_slice key,
 }
 
 /* Fill tx->rows from the stored rows and the own keys within `covered`. Returns the last key that
- * it has passed if the limit has stopped it, else nothing; *digest covers the stored rows so far. */
+ * it has passed if the limit has stopped it, else nothing; *digest covers the stored rows so
+ * far. */
 static kv_slice merge(kv_tx *tx, struct page *page, const kv_result *stored,
                       struct wire_range covered, struct wire_digest *digest)
 {

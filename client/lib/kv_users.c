@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_users: users, logins and the audit. Passwords are hashed and checked here: none ever reaches a node. */
+/* kv_users: users, logins and the audit. Passwords are hashed and checked here: none ever reaches a
+ * node. */
 #include "client/lib/kv_users.h"
 
 #include <sodium.h>
@@ -10,7 +11,8 @@
 #include "client/lib/kv_internal.h"
 #include "multicast/base/clock.h"
 
-/* How often, and how long each time, the nodes are asked whether they obey a change: a second in all. */
+/* How often, and how long each time, the nodes are asked whether they obey a change: a second in
+ * all. */
 #define OBEY_LOOKS   20
 #define OBEY_LOOK_MS 50
 

@@ -5,8 +5,8 @@
 
 #include "client/lib/kv.h"
 
-/* Whether the last KV_CHANGE_DELETED of kv_watch_next was an expiry: the ttl, expiry time or session
- * of the key ran out. Always false before feature level 9. */
+/* Whether the last KV_CHANGE_DELETED of kv_watch_next was an expiry: the ttl, expiry time or
+ * session of the key ran out. Always false before feature level 9. */
 bool kv_watch_was_expiry(const kv_watch *watch);
 
 #endif

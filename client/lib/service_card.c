@@ -13,7 +13,8 @@
 /* Twice the longest card. */
 #define TEXT_BYTES_MAX 8192
 
-/* All that counts is ASCII without spaces. Leaving out the rest also reads UTF-16, byte order marks and any line end. */
+/* All that counts is ASCII without spaces. Leaving out the rest also reads UTF-16, byte order marks
+ * and any line end. */
 static const char *read_text(const char *path, char ret[TEXT_BYTES_MAX])
 {
     FILE *file = fopen(path, "re");

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_card: NAME.kvs, all that a client knows of a service (docs/services.md): lines of "word: value".
+/* service_card: NAME.kvs, all that a client knows of a service (docs/services.md): lines of "word:
+ * value".
  *
  * Values; for any thread. It allocates nothing, since it runs in other people's programs. */
 #ifndef KV_LIB_SERVICE_CARD_H
@@ -32,7 +33,8 @@ static inline bool service_is_card(const char *text)
 const char *service_card_read(const char *path, struct service_card *ret);
 const char *service_secret_read(const char *path, bft_secret *ret);
 
-/* The key with which this program signs: that in the file $KV_CLIENT_KEY, else a new one. As above. */
+/* The key with which this program signs: that in the file $KV_CLIENT_KEY, else a new one. As
+ * above. */
 const char *service_client_secret(bft_secret *ret);
 
 /* The key file for links: `named`, $KV_IDENTITY, or the card's. NULL: links are plain. */

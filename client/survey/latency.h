@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* latency: histograms of times, as nodes count them and surveys add them up. No I/O; nothing fails. */
+/* latency: histograms of times, as nodes count them and surveys add them up. No I/O; nothing
+ * fails. */
 #ifndef CLIENT_SURVEY_LATENCY_H
 #define CLIENT_SURVEY_LATENCY_H
 
@@ -7,7 +8,8 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* Upper bounds, from an execution in memory to a client's patience; the last bucket has none. Nodes of all versions must agree on them. */
+/* Upper bounds, from an execution in memory to a client's patience; the last bucket has none. Nodes
+ * of all versions must agree on them. */
 #define LATENCY_BUCKETS 19
 static const uint64_t latency_bounds_us[LATENCY_BUCKETS] = {
     10,    25,    50,     100,    250,    500,     1000,    2500,     5000,      10000,
@@ -44,7 +46,8 @@ json_t *latency_json(const struct latency *latency);
 /* Add the counts that such an array has gained since `before`, which may be NULL. */
 void latency_add_gain(struct latency *latency, const json_t *now, const json_t *before);
 
-/* The time that this share (above 0, up to 1) is within, interpolated in its bucket; 0 if nothing was counted. */
+/* The time that this share (above 0, up to 1) is within, interpolated in its bucket; 0 if nothing
+ * was counted. */
 double latency_quantile_ms(const struct latency *latency, double share);
 
 #endif

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* survey: what all nodes say of themselves at one moment, and the tables that the status page and `kvctl top` make of it.
+/* survey: what all nodes say of themselves at one moment, and the tables that the status page and
+ * `kvctl top` make of it.
  *
- * Nodes may be down, or of a version without a monitor: what they do not say is null in the tables. No answer is trusted to have its form.
+ * Nodes may be down, or of a version without a monitor: what they do not say is null in the tables.
+ * No answer is trusted to have its form.
  *
  * Threads.   That of the client.
  * Ownership. Inputs are borrowed unless said otherwise; JSON that is returned is the caller's. */
@@ -21,26 +23,28 @@ struct survey {
     kv_cluster_status *status;
     uint64_t timeout_ms; /* of each question */
     uint64_t asked_us;   /* Unix time of the last one */
-    json_t *answers
-        [KV_NODES_MAX +
-         1]; /* to it, by node: objects, with the Unix time of their arrival as "heard_us"; NULL: none */
+    /* To it, by node: objects, with the Unix time of their arrival as "heard_us"; NULL: none. */
+    json_t *answers[KV_NODES_MAX + 1];
 };
 
 /* Find the nodes. Statuses of kv_cluster_status_get; close it in any case. */
 kv_status survey_open(struct survey *survey, kv_client *client, uint64_t timeout_ms);
 void survey_close(struct survey *survey);
 
-/* Ask all nodes, or one, a question of oracle/kvd/monitor/monitor.h, which is freed. Statuses of kv_inspect. */
+/* Ask all nodes, or one, a question of oracle/kvd/monitor/monitor.h, which is freed. Statuses of
+ * kv_inspect. */
 kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, json_t *question);
 
-/* Take a new survey in the place of *last, and make the view of the time between the two. *ret is set for KV_OK only.
+/* Take a new survey in the place of *last, and make the view of the time between the two. *ret is
+ * set for KV_OK only.
  *
  *   cluster, level, time_ms, rate, p50_ms, p99_ms, lag
  *   open       whether no node has keys
  *   verdict    a few words; they begin with "serving", "not healthy" or "unavailable"
  *   problems   sentences: what makes `kvctl status` fail, and nodes that do not answer
  *   advice     sentences that leave its exit code at 0
- *   tables     nodes, groups, commands, locks, slow: arrays of objects whose fields are the columns; _ms and _bytes name units */
+ *   tables     nodes, groups, commands, locks, slow: arrays of objects whose fields are the
+ *              columns; _ms and _bytes name units */
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret);
 
 /* The last `most` slow commands in the answers to "report", oldest first. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* survey_view: two surveys become tables. Page and terminal only draw them, so they cannot disagree. */
+/* survey_view: two surveys become tables. Page and terminal only draw them, so they cannot
+ * disagree. */
 #include <stdlib.h>
 #include <string.h>
 

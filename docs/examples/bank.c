@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bank: a replicated service with ordinary mutexes and conditions, whose messages run on several threads.
+/* bank: a replicated service with ordinary mutexes and conditions, whose messages run on several
+ * threads.
  *
  *     bank serve CLUSTER_FILE NODE DIRECTORY
  *     bank ask ENDPOINTS        reads lines, and prints an answer for each:
  *         pay FROM TO MONEY       "paid", "poor", or "busy" if it would have waited in a circle
  *         owe FROM TO MONEY       the same, but it waits until FROM has enough
- *         show                    the sum, how many have paid, how many wait, and a digest of all statements */
+ *         show                    the sum, how many have paid, how many wait, and a digest of all
+ *                                 statements */
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>

@@ -41,7 +41,8 @@ static void take(kv_call *call)
     kv_call_remove(call, row);
 }
 
-/* "WHO N": N times in an hour, also all at once. The row says until when WHO has spent his share. */
+/* "WHO N": N times in an hour, also all at once. The row says until when WHO has spent his
+ * share. */
 static void limit(kv_call *call)
 {
     const int64_t hour = INT64_C(3600000000);

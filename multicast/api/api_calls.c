@@ -53,7 +53,8 @@ struct api_calls {
     multicast_service service;
     multicast_run run;
     struct api_calls_owner owner;
-    /* In the order of delivery: those that have begun, those that are closed, those that are open. */
+    /* In the order of delivery: those that have begun, those that are closed, those that are
+     * open. */
     multicast_call *all, *first_closed, *first_open;
     uint64_t closed, finished; /* batches */
     TAILQ_HEAD(, read) reads;

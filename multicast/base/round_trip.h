@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* round_trip: how long an exchange takes, smoothed, and the first retry that follows from it (multicast rule 43). Pure; zero is a new one. */
+/* round_trip: how long an exchange takes, smoothed, and the first retry that follows from it
+ * (multicast rule 43). Pure; zero is a new one. */
 #ifndef MULTICAST_BASE_ROUND_TRIP_H
 #define MULTICAST_BASE_ROUND_TRIP_H
 
@@ -19,7 +20,8 @@ static inline uint64_t kv_round_trip_retry_us(struct kv_round_trip trip, uint64_
     return us > least_us ? us : least_us;
 }
 
-/* An exchange has taken this long. One that met an election or a lock counts no more than the retry that it caused. */
+/* An exchange has taken this long. One that met an election or a lock counts no more than the retry
+ * that it caused. */
 static inline void kv_round_trip_note(struct kv_round_trip *trip, uint64_t us, uint64_t least_us)
 {
     const uint64_t most_us = kv_round_trip_retry_us(*trip, least_us);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* config_yaml: loads a libyaml document and walks its nodes, for cluster files and service files. All
- * results are borrowed from the document. The callers word their own errors. */
+/* config_yaml: loads a libyaml document and walks its nodes, for cluster files and service files.
+ * All results are borrowed from the document. The callers word their own errors. */
 #ifndef KV_CONFIG_YAML_H
 #define KV_CONFIG_YAML_H
 

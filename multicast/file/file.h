@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* file: what the program does with files, in one place: open, read, write, sync, replace atomically; and what it means when that fails.
+/* file: what the program does with files, in one place: open, read, write, sync, replace
+ * atomically; and what it means when that fails.
  *
- * Each function is one call of file_io (the operating system, or a test's double) with a status and a text for a person. Each passes a
- * failpoint, "file.open" and so on, so that a test can fail any call of any program. file_writer.h is for what is written front to back.
+ * Each function is one call of file_io (the operating system, or a test's double) with a status and
+ * a text for a person. Each passes a failpoint, "file.open" and so on, so that a test can fail any
+ * call of any program. file_writer.h is for what is written front to back.
  *
- * Rules. F1 a call that was interrupted before it did anything is repeated; nothing else is. After a failed sync nobody knows what the
- *           disk has [Rebello et al., Can Applications Recover from fsync Failures?, ATC 2020].
- *        F2 a file that is replaced has its old content or the new one, whole, whatever the power does.
- * Ownership. Paths and data are borrowed. `error` may be NULL everywhere; it is written when a call fails.
+ * Rules. F1 a call that was interrupted before it did anything is repeated; nothing else is. After
+ *           a failed sync nobody knows what the disk has [Rebello et al., Can Applications Recover
+ *           from fsync Failures?, ATC 2020].
+ *        F2 a file that is replaced has its old content or the new one, whole, whatever the power
+ *           does.
+ * Ownership. Paths and data are borrowed. `error` may be NULL everywhere; it is written when a call
+ *            fails.
  * Threads.   Any; a handle: one at a time. */
 #ifndef KV_FILE_FILE_H
 #define KV_FILE_FILE_H
@@ -31,8 +36,9 @@ struct file_path {
     char text[FILE_PATH_BYTES];
 };
 
-/* What an errno of a call on a file means: NO_SPACE when somebody can make room (the disk, a quota or a limit of the process is full), IO
- * for all others: a failed disk, one that was made read-only, missing rights. 0: OK. */
+/* What an errno of a call on a file means: NO_SPACE when somebody can make room (the disk, a quota
+ * or a limit of the process is full), IO for all others: a failed disk, one that was made
+ * read-only, missing rights. 0: OK. */
 enum status file_status(int code);
 
 /* Write the text and return the status. */
@@ -95,18 +101,20 @@ enum status file_unlink(struct file_io *io, const char *path, struct file_error 
 /* One that is there is fine. */
 enum status file_make_directory(struct file_io *io, const char *path, struct file_error *error);
 
-/* Remove a directory with everything in it, or a file, as far as that can be done: of the operating system, and not durably. */
+/* Remove a directory with everything in it, or a file, as far as that can be done: of the operating
+ * system, and not durably. */
 void file_remove_tree(const char *path);
 
 /* Whether a directory has no entry but lost+found, as a new file system: 1, 0, or -errno. */
 int file_is_empty(const char *directory);
 
-/* What this process can still write below a directory, quotas of btrfs included: 0, or -errno. Takes some microseconds; with such quotas
- * up to some milliseconds. */
+/* What this process can still write below a directory, quotas of btrfs included: 0, or -errno.
+ * Takes some microseconds; with such quotas up to some milliseconds. */
 int file_free_bytes(const char *path, uint64_t *ret);
 
-/* Files that are made in this directory from now on are written over in place, also by a file system that would copy what changes
- * (btrfs): then what they have can be written on a full disk. Only advice; checksums are the writer's business. */
+/* Files that are made in this directory from now on are written over in place, also by a file
+ * system that would copy what changes (btrfs): then what they have can be written on a full disk.
+ * Only advice; checksums are the writer's business. */
 void file_write_in_place(const char *directory);
 
 /* Make the names in a directory durable; or the name of an entry. */
@@ -115,7 +123,8 @@ enum status file_sync_name(struct file_io *io, const char *path, struct file_err
 
 /* ---- Small files as a whole ---- */
 
-/* The file has these bytes from now on, durably, or what it had before (F2); PATH.new is used for it. */
+/* The file has these bytes from now on, durably, or what it had before (F2); PATH.new is used for
+ * it. */
 enum status file_replace(struct file_io *io, const char *path, kv_slice bytes,
                          struct file_error *error);
 

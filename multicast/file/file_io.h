@@ -2,9 +2,9 @@
 /* file_io: the file operations that the log relies on, as a table, so that tests can fail any of
  * them and cut the power.
  *
- * There are two implementations: file_io_system() and tests/support/file_io_fault.c (in memory). All
- * operations block, are called by one thread, and return 0 or a positive result, or -errno. Nothing
- * here retries: EINTR and short transfers are passed on, and file.c decides. Paths are
+ * There are two implementations: file_io_system() and tests/support/file_io_fault.c (in memory).
+ * All operations block, are called by one thread, and return 0 or a positive result, or -errno.
+ * Nothing here retries: EINTR and short transfers are passed on, and file.c decides. Paths are
  * complete; a handle is any number >= 0. */
 #ifndef KV_FILE_FILE_IO_H
 #define KV_FILE_FILE_IO_H
@@ -19,7 +19,8 @@ enum file_mode {
     FILE_READ,   /* must exist */
     FILE_WRITE,  /* must exist; for reading too */
     FILE_CREATE, /* made, or emptied when it exists; for reading too */
-    FILE_STREAM, /* must exist, is no file: a pipe waits for its reader, and takes bytes as they come */
+    /* Must exist, is no file: a pipe waits for its reader, and takes bytes as they come. */
+    FILE_STREAM,
 };
 
 struct file_io {
@@ -35,7 +36,8 @@ struct file_io {
     /* Bytes read; 0 at the end of the file. */
     int64_t (*pread)(struct file_io *io, int handle, void *data, size_t size, uint64_t offset);
 
-    /* Bytes written, maybe fewer than asked for. What has no offsets takes them behind the last ones. */
+    /* Bytes written, maybe fewer than asked for. What has no offsets takes them behind the last
+     * ones. */
     int64_t (*pwrite)(struct file_io *io, int handle, const void *data, size_t size,
                       uint64_t offset);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* file_reader: a file that is read front to back, or a part of one.
  *
- * The first failure sticks: whoever reads a format asks for numbers and names, gets zeros behind a failure, and looks once at the end.
+ * The first failure sticks: whoever reads a format asks for numbers and names, gets zeros behind a
+ * failure, and looks once at the end.
  *
  * Threads. One at a time. */
 #ifndef KV_FILE_FILE_READER_H

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* file_room: how much can still be written below a directory.
  *
- * The file system knows, but for btrfs: its quotas are not in what it says of itself, and what it says of them is half a minute old. So where
- * there are quotas, the room is taken for a moment, in a file without a name. */
+ * The file system knows, but for btrfs: its quotas are not in what it says of itself, and what it
+ * says of them is half a minute old. So where there are quotas, the room is taken for a moment, in
+ * a file without a name. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/btrfs.h>

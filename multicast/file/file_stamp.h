@@ -8,7 +8,8 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* Whether the file is another one than *stamp says, which then says so. 0 stands for no file, as a NULL path does. */
+/* Whether the file is another one than *stamp says, which then says so. 0 stands for no file, as a
+ * NULL path does. */
 static inline bool file_has_changed(const char *path, uint64_t *stamp)
 {
     struct stat file;

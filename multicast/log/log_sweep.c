@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* log_sweep: the files of segments that were given up go, or become spares: one by one, each durably, so that what is left has no gap
- * and no spare is written to under its old name. */
+/* log_sweep: the files of segments that were given up go, or become spares: one by one, each
+ * durably, so that what is left has no gap and no spare is written to under its old name. */
 #include "multicast/base/assert.h"
 #include "multicast/log/log_internal.h"
 

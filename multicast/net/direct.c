@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* direct: servers and clients of net.h on links. A route is the id of an accepted link, so an answer
- * reaches the connection that asked, or nobody. */
+/* direct: servers and clients of net.h on links. A route is the id of an accepted link, so an
+ * answer reaches the connection that asked, or nobody. */
 #include <errno.h>
 #include <string.h>
 
@@ -110,7 +110,8 @@ static const char *direct_why(const void *self, uint32_t slot)
     return direct_link_in(self, slot) == NULL ? "" : link_why(direct_link_in(self, slot));
 }
 
-/* One link for each peer is trusted, so those who claim to be one cannot take memory without end. */
+/* One link for each peer is trusted, so those who claim to be one cannot take memory without
+ * end. */
 static void direct_admit(void *self, const struct net_route *route, uint32_t slot)
 {
     struct direct *direct = self;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* keys: who somebody is, and the file that proves it (docs/security.md).
  *
- * A key file is PEM: a private key, its certificate, and those of the trusted authorities, in any order. The subject
- * of a certificate is O=<cluster>, OU=node or user, CN=<id or name>.
+ * A key file is PEM: a private key, its certificate, and those of the trusted authorities, in any
+ * order. The subject of a certificate is O=<cluster>, OU=node or user, CN=<id or name>.
  *
  * Threads.    One at a time for keys and all links that use them.
- * Ownership.  Keys are counted: each load or keep is ended by a drop. What they return is valid as long as they are. */
+ * Ownership.  Keys are counted: each load or keep is ended by a drop. What they return is valid as
+ *             long as they are. */
 #ifndef KV_NET_KEYS_H
 #define KV_NET_KEYS_H
 
@@ -72,11 +73,13 @@ int64_t keys_order_pem(struct kv_buffer *certificates, kv_slice key);
 /* Warnings begin so long before a certificate expires. */
 #define KEYS_WARN_DAYS 30
 
-/* Where this person keeps the key to the cluster with this id, in ~/.config/kv; false: there is no home. */
+/* Where this person keeps the key to the cluster with this id, in ~/.config/kv; false: there is no
+ * home. */
 bool keys_path_of_id(uint64_t id, char *ret, size_t size);
 
-/* keys_make.c: write a key file with mode 0600, whole or not at all; its key is new. An authority never replaces a file (STATUS_EXISTS).
- * Of `who`, kind, name, URI and the times count; a certificate ends no later than its authority. */
+/* keys_make.c: write a key file with mode 0600, whole or not at all; its key is new. An authority
+ * never replaces a file (STATUS_EXISTS). Of `who`, kind, name, URI and the times count; a
+ * certificate ends no later than its authority. */
 KV_MUST_CHECK enum status keys_make_authority(const char *path, const char *cluster,
                                               struct keys_error *error);
 KV_MUST_CHECK enum status keys_make(const char *path, const char *authority_path,

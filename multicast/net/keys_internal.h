@@ -10,8 +10,8 @@
 /* Certificates of a file: one's own, and the chains of an old and a new authority, with repeats. */
 #define KEYS_CERTIFICATES_MAX 16
 
-/* Our serial numbers: a mark, the microsecond of making (big-endian), random bytes. The times of X.509 are too coarse to tell
- * which of two commands came first. */
+/* Our serial numbers: a mark, the microsecond of making (big-endian), random bytes. The times of
+ * X.509 are too coarse to tell which of two commands came first. */
 #define KEYS_SERIAL_MARK "kv01"
 enum { KEYS_SERIAL_TIME_AT = 4, KEYS_SERIAL_BYTES = 20 };
 

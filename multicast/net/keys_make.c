@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keys_make: a small authority. Keys are ECDSA on P-256, which every TLS library and browser takes. */
+/* keys_make: a small authority. Keys are ECDSA on P-256, which every TLS library and browser
+ * takes. */
 #include <endian.h>
 #include <gnutls/crypto.h>
 #include <inttypes.h>

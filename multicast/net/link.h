@@ -7,8 +7,8 @@
  * Errors.     No failure of a connection is a failure of a call: link_why tells of it.
  * Threads.    One thread at a time per set.
  * Ownership.  The set owns its links. One that we made is valid until link_close; an accepted one
- *             until the next call, so keep its id. A received frame is valid until the next receive,
- *             even if its link dies. */
+ *             until the next call, so keep its id. A received frame is valid until the next
+ *             receive, even if its link dies. */
 #ifndef KV_NET_LINK_H
 #define KV_NET_LINK_H
 
@@ -87,7 +87,8 @@ bool link_is_behind(struct link *link);
 bool link_is_arriving(const struct link *link);
 const char *link_why(const struct link *link);
 
-/* As net_server_secure, net_server_would_lose, net_server_who (takes NULL), net_server_dismiss, net_server_refuse and net_server_refused. */
+/* As net_server_secure, net_server_would_lose, net_server_who (takes NULL), net_server_dismiss,
+ * net_server_refuse and net_server_refused. */
 void link_set_secure(struct link_set *set, struct keys *keys, bool closed);
 kv_node_id link_set_would_lose(const struct link_set *set, const struct keys *keys);
 const struct keys_who *link_who(const struct link *link);
@@ -95,7 +96,8 @@ void link_dismiss(struct link *link, const char *why, kv_slice frame);
 void link_report_refusal(const struct link *link, const char *why, const char *consequence);
 uint64_t link_set_refused(const struct link_set *set);
 
-/* End the connection of a link that we made, for a reason that will not pass by itself; and whether that is why it is not open. */
+/* End the connection of a link that we made, for a reason that will not pass by itself; and whether
+ * that is why it is not open. */
 void link_distrust(struct link *link, const char *why);
 bool link_is_distrusted(const struct link *link);
 

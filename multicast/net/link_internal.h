@@ -15,7 +15,8 @@
 /* Bytes of one read: a link's share before the next one has its turn. */
 #define LINK_READ_BYTES ((size_t)128 * 1024)
 
-/* A link on which no byte has moved for so long is not slow but stuck: TCP has tried twice by then. */
+/* A link on which no byte has moved for so long is not slow but stuck: TCP has tried twice by
+ * then. */
 #define LINK_STALL_US KV_US_PER_S
 
 /* Strangers that are told of in one minute: a scan from many addresses must not fill the log. */
@@ -26,7 +27,8 @@
  *   PAUSE   -> NAME     [begin_round]     its host is a name; else on to CONNECT
  *   NAME    -> CONNECT  [on_name]         there are addresses
  *   CONNECT -> SHAKE    [on_connected]    TCP is connected, and there are keys; else on to HELLO
- *   SHAKE   -> HELLO    [link_say_hello]  the other side is known, or plain; greeting and READY leave
+ *   SHAKE   -> HELLO    [link_say_hello]  the other side is known, or plain; greeting and READY
+ *                                         leave
  *   HELLO   -> OPEN     [link_on_ready]   the other side's READY is there; frames may leave
  *   OPEN    -> DISMISSED [link_dismiss]   accepted, and not wanted
  *   any     -> CONNECT  [link_fail]       another address is left in this round
@@ -166,7 +168,8 @@ void link_on_time(struct link *link);
 void link_fail(struct link *link, const char *why);
 const char *link_error_text(int error);
 
-/* link_secure.c: bytes have come in SHAKE; the next step; the next of those that wait; dismiss for its key (NULL: it has none). */
+/* link_secure.c: bytes have come in SHAKE; the next step; the next of those that wait; dismiss for
+ * its key (NULL: it has none). */
 void link_shake(struct link *link);
 void link_step_tls(struct link *link);
 void link_shake_on_time(struct link_set *set);

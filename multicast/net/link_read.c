@@ -97,7 +97,8 @@ void link_cut_stalled(struct link_set *set)
     }
 }
 
-/* The bounds on clients. A frame that is no larger than one read is as cheap to finish as to park. */
+/* The bounds on clients. A frame that is no larger than one read is as cheap to finish as to
+ * park. */
 static bool may_read(struct link *link)
 {
     struct link_set *set = link->set;

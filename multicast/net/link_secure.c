@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* link_secure: who is at the other end of a link.
  *
- * 1. The first byte tells TLS from plain ZMTP. A set that takes both tries TLS first, and comes again without if it is answered in plain.
- * 2. Behind a step of a stranger's handshake the set rests from them for as long as it took: they get half of the thread at most.
- * 3. Who is turned away gets one frame that says why, and is not read any more. Its connection stays for a moment, so that the frame
- *    arrives and it does not come back at once. */
+ * 1. The first byte tells TLS from plain ZMTP. A set that takes both tries TLS first, and comes
+ *    again without if it is answered in plain.
+ * 2. Behind a step of a stranger's handshake the set rests from them for as long as it took: they
+ *    get half of the thread at most.
+ * 3. Who is turned away gets one frame that says why, and is not read any more. Its connection
+ *    stays for a moment, so that the frame arrives and it does not come back at once. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -180,7 +180,8 @@ struct names_lookup *names_lookup_new(const struct names_endpoint *endpoint)
     lookup->endpoint = *endpoint;
     atomic_init(&lookup->owners, 2);
 
-    /* A thread inherits the mask: the program's signals must not end up in one that it never made. */
+    /* A thread inherits the mask: the program's signals must not end up in one that it never
+     * made. */
     sigset_t all;
     sigset_t before;
     pthread_t thread;

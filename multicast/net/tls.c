@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tls: GnuTLS reads from memory and writes into memory; only the handshake reads the socket itself, so it takes no byte too many. */
+/* tls: GnuTLS reads from memory and writes into memory; only the handshake reads the socket itself,
+ * so it takes no byte too many. */
 #include "multicast/net/tls.h"
 
 #include <errno.h>
@@ -21,8 +22,8 @@ struct tls {
     gnutls_session_t session;
     struct keys *keys;
     int fd;
-    bool
-        listens; /* not in the first step of who connects: the link looks at the first byte of the answer */
+    /* Not in the first step of who connects: the link looks at the first byte of the answer. */
+    bool listens;
     bool shaken;
     size_t allowance; /* of the handshake */
     kv_slice input;
@@ -134,7 +135,8 @@ static void drop_shown(gnutls_x509_crt_t *shown, unsigned count)
     }
 }
 
-/* Its times are those of its chain up to our authorities, so a connection expires with any of it. */
+/* Its times are those of its chain up to our authorities, so a connection expires with any of
+ * it. */
 static struct keys_who claimed(const struct tls *tls)
 {
     gnutls_x509_crt_t shown[KEYS_CERTIFICATES_MAX];

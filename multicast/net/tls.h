@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tls: TLS 1.3 between a link and its socket, by GnuTLS. Both sides show a certificate.
  *
- * Nothing blocks. Behind the handshake a read or a write is one system call, however many records it has.
+ * Nothing blocks. Behind the handshake a read or a write is one system call, however many records
+ * it has.
  * Threads. That of the link. Ownership. The socket stays the caller's; the keys are kept. */
 #ifndef KV_NET_TLS_H
 #define KV_NET_TLS_H
@@ -45,10 +46,12 @@ const struct keys_who *tls_who(const struct tls *tls);
 bool tls_would_be_trusted(const struct tls *tls, const struct keys *keys);
 bool tls_would_trust(const struct tls *tls, const struct keys *keys);
 
-/* Decrypt all that was read from the socket into `plain`, which has TLS_RECORD_BYTES more room than that. Its bytes, or -1. */
+/* Decrypt all that was read from the socket into `plain`, which has TLS_RECORD_BYTES more room than
+ * that. Its bytes, or -1. */
 ssize_t tls_open(struct tls *tls, kv_slice sealed, uint8_t *plain);
 
-/* As sendmsg, but 0 instead of EAGAIN. What is encrypted counts as taken; call it again, with no parts if need be, when the socket has room. */
+/* As sendmsg, but 0 instead of EAGAIN. What is encrypted counts as taken; call it again, with no
+ * parts if need be, when the socket has room. */
 ssize_t tls_send(struct tls *tls, const struct iovec *parts, size_t count);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_application: what a node asks of the application of each replica, in three tables: execution,
- * which every application has; checkpoints; and what only the oracle knows.
+/* node_application: what a node asks of the application of each replica, in three tables:
+ * execution, which every application has; checkpoints; and what only the oracle knows.
  *
  * Threads.    The node's thread calls the slots, unless a slot says otherwise. They never block.
  * Ownership.  Slots keep no pointer to their inputs, but may keep entries by reference. */
@@ -43,7 +43,8 @@ struct node_application_status {
     uint64_t views, view_bytes, view_idle_drops, view_limit_drops;
 };
 
-/* A mark cuts what is delivered before it from what is delivered behind, in all groups at one timestamp. */
+/* A mark cuts what is delivered before it from what is delivered behind, in all groups at one
+ * timestamp. */
 enum node_order_mark_state {
     NODE_MARK_NONE,    /* nothing to do */
     NODE_MARK_WAITING, /* something before it has not executed */
@@ -78,11 +79,12 @@ void node_note(struct kv_buffer *notes, const char *format, ...)
 
 /* Execution. */
 struct node_application_ops {
-    /* Look a request up; changes nothing. *ret is set for NODE_RECORDED only, and valid until the next call. */
+    /* Look a request up; changes nothing. *ret is set for NODE_RECORDED only, and valid until the
+     * next call. */
     enum node_admission (*admit)(void *state, const struct wire_request *request,
                                  struct node_answer *ret);
-    /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on an almost full disk, too. NULL: none
-     * is. */
+    /* Whether a request that was admitted makes room, or is needed by those who do: it is taken on
+     * an almost full disk, too. NULL: none is. */
     bool (*frees)(void *state, const struct wire_request *request);
     /* Whether `admit` may say PAUSED now. NULL: it never does. */
     bool (*pauses)(const void *state);
@@ -92,11 +94,13 @@ struct node_application_ops {
     kv_slice (*trim)(void *state, const struct wire_request *request);
     /* Whether a user may ask this. Needed with a key_path. */
     void (*permit)(void *state, struct node_permit *permit);
-    /* Likewise, for the audit: why the command of this answer was refused, as a fixed text, or NULL. */
+    /* Likewise, for the audit: why the command of this answer was refused, as a fixed text, or
+     * NULL. */
     const char *(*refusal)(kv_slice answer);
     /* The table of users has changed, which may concern commands that wait. May be NULL. */
     void (*recall)(void *state, const struct wire_users *before, const struct wire_users *now);
-    /* Take a delivered message; calls come in the order of delivery. It is answered now or later. */
+    /* Take a delivered message; calls come in the order of delivery. It is answered now or
+     * later. */
     void (*deliver)(void *state, const struct node_port *port,
                     const struct order_delivery *delivery);
     /* A vetoed delivery has its final timestamp. It may be NULL with NODE_ISOLATION_OFF. */
@@ -115,10 +119,11 @@ struct node_application_ops {
     void (*read)(void *state, const struct node_port *port, uint64_t token, kv_slice body);
     /* A read is not wanted any more. NULL: reads are always answered at once. */
     void (*drop_read)(void *state, uint64_t token);
-    /* Run a read on the state as it is; false: the body is not a valid read-only command. *ret is valid until the next call. */
+    /* Run a read on the state as it is; false: the body is not a valid read-only command. *ret is
+     * valid until the next call. */
     bool (*stale_read)(void *state, kv_slice body, struct node_read_answer *ret);
-    /* Append changes of keys to *ret_bytes; `position` is that of the last delivery, here or in what was opened or adopted. False: it cannot
-     * say, now or ever. NULL: nobody can watch. */
+    /* Append changes of keys to *ret_bytes; `position` is that of the last delivery, here or in
+     * what was opened or adopted. False: it cannot say, now or ever. NULL: nobody can watch. */
     bool (*changes)(const void *state, uint64_t position, const struct node_watching *watching,
                     struct kv_buffer *ret_bytes, struct node_changes *ret);
     /* Time has passed, or the member's role has changed. NULL: neither matters. */
@@ -129,13 +134,15 @@ struct node_application_ops {
     void (*notes)(void *state, const struct order_silence *silence, struct kv_buffer *ret);
 
     struct node_application_status (*status)(const void *state);
-    /* OK, or the damage on disk that a slot has met: what it answered has not left, and the state is of no use. May be NULL. */
+    /* OK, or the damage on disk that a slot has met: what it answered has not left, and the state
+     * is of no use. May be NULL. */
     enum status (*health)(const void *state);
     void (*destroy)(void *state);
 
     /* Backups (node_backup.c): both slots or none. They need checkpoints. */
 
-    /* The last mark. While it is REACHED the rows are those of its cut, whatever else is delivered. */
+    /* The last mark. While it is REACHED the rows are those of its cut, whatever else is
+     * delivered. */
     struct node_order_mark (*marked)(const void *state);
     /* The state of a mark that is REACHED has been frozen (taken), or cannot be: go on. */
     void (*pass_mark)(void *state, bool taken);
@@ -146,27 +153,31 @@ struct state;
 
 /* Checkpoints (node_checkpoint.c). No slot is NULL. */
 struct node_checkpoint_ops {
-    /* Go on from the last checkpoint in `directory`, which is made if it is missing; before all other slots. Append to *ret_mark
-     * what `freeze` was given for it, nothing if there is none. A failure is told to a person in error->text. */
+    /* Go on from the last checkpoint in `directory`, which is made if it is missing; before all
+     * other slots. Append to *ret_mark what `freeze` was given for it, nothing if there is none. A
+     * failure is told to a person in error->text. */
     enum status (*open)(struct state *state, const char *directory, struct kv_buffer *ret_mark,
                         struct node_error *error);
     /* The state of now is to be written, with `mark`, while it goes on changing. */
     void (*freeze)(struct state *state, kv_slice mark);
-    /* [on another thread, beside all slots but freeze and thaw] Make it durable, and read back what was written. NO_SPACE, FULL: the
-     * checkpoint before is the last one; anything else: the disk cannot be trusted. */
+    /* [on another thread, beside all slots but freeze and thaw] Make it durable, and read back what
+     * was written. NO_SPACE, FULL: the checkpoint before is the last one; anything else: the disk
+     * cannot be trusted. */
     enum status (*write)(struct state *state);
-    /* It was written; or it was not, and is part of the next one. STATUS_CORRUPT: it is not what was frozen. */
+    /* It was written; or it was not, and is part of the next one. STATUS_CORRUPT: it is not what
+     * was frozen. */
     enum status (*thaw)(struct state *state, bool written);
     /* [as write] Free what the last thaw left. */
     void (*sweep)(struct state *state);
-    /* [as write] Give the disk back what the last checkpoint does not need. NO_SPACE, FULL: not now. */
+    /* [as write] Give the disk back what the last checkpoint does not need. NO_SPACE, FULL: not
+     * now. */
     enum status (*shrink)(struct state *state);
     /* The size of the last checkpoint's file, and its unused part. Never during a writer's job. */
     void (*sizes)(const struct state *state, uint64_t *ret_bytes, uint64_t *ret_free_bytes);
     /* Rows written or deleted since the last freeze. */
     uint64_t (*changed_rows)(const struct state *state);
-    /* [as write] Replace that file, durably, by a packed copy. NO_SPACE, FULL, UNAVAILABLE:
-     * nothing has changed. After OK the node calls use_packed, between two turns, and then sweep. */
+    /* [as write] Replace that file, durably, by a packed copy. NO_SPACE, FULL, UNAVAILABLE: nothing
+     * has changed. After OK the node calls use_packed, between two turns, and then sweep. */
     enum status (*pack)(struct state *state);
     void (*use_packed)(struct state *state);
     /* [as write] Read all of the last checkpoint and compare it with its checksums. */
@@ -174,13 +185,15 @@ struct node_checkpoint_ops {
 
     /* State transfer (node_transfer.c). */
 
-    /* [as write] Write the last checkpoint, its mark included, into a file, and say how many bytes it has and what their XXH3-64 is. */
+    /* [as write] Write the last checkpoint, its mark included, into a file, and say how many bytes
+     * it has and what their XXH3-64 is. */
     enum status (*dump)(struct state *state, const char *path, uint64_t *ret_bytes,
                         uint64_t *ret_digest);
-    /* [as write] Make a checkpoint of such a file, of its bytes from `offset` on, beside the own one. STATUS_CORRUPT: they are no
-     * whole image of this group. */
+    /* [as write] Make a checkpoint of such a file, of its bytes from `offset` on, beside the own
+     * one. STATUS_CORRUPT: they are no whole image of this group. */
     enum status (*prepare)(struct state *state, const char *path, uint64_t offset, uint64_t digest);
-    /* The state becomes that of the checkpoint that was prepared, durably; append its mark. Whatever else was there is gone. */
+    /* The state becomes that of the checkpoint that was prepared, durably; append its mark.
+     * Whatever else was there is gone. */
     enum status (*adopt)(struct state *state, struct kv_buffer *ret_mark);
 };
 

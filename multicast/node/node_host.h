@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_host: what the program around a node has to say of the node as a whole. Called on the node's thread. */
+/* node_host: what the program around a node has to say of the node as a whole. Called on the node's
+ * thread. */
 #ifndef MULTICAST_NODE_NODE_HOST_H
 #define MULTICAST_NODE_NODE_HOST_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_meter: the node's side of node_observer.h: it times requests. Without an observer all of it does nothing.
+/* node_meter: the node's side of node_observer.h: it times requests. Without an observer all of it
+ * does nothing.
  *
  * Threads. The node's own. Inputs are borrowed until the call returns. */
 #ifndef MULTICAST_NODE_NODE_METER_H

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_observer: what an observer may ask of its node, and the questions that the node hands to it. */
+/* node_observer: what an observer may ask of its node, and the questions that the node hands to
+ * it. */
 #include "multicast/node/node_observer.h"
 
 #include <stdarg.h>

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_observer: what a node shows to the program that runs it, for metrics, logs and traces (oracle/kvd/monitor).
+/* node_observer: what a node shows to the program that runs it, for metrics, logs and traces
+ * (oracle/kvd/monitor).
  *
- * Nothing that is observed reaches a log or a state. A node without an observer reads no clock for it.
+ * Nothing that is observed reaches a log or a state. A node without an observer reads no clock for
+ * it.
  *
- * Threads.   Slots are called, and the functions below may be, by the node's thread only. Slots never block.
+ * Threads.   Slots are called, and the functions below may be, by the node's thread only. Slots
+ *            never block.
  * Ownership. Inputs are borrowed until the call returns. */
 #ifndef MULTICAST_NODE_NODE_OBSERVER_H
 #define MULTICAST_NODE_NODE_OBSERVER_H
@@ -20,7 +23,8 @@ enum node_severity { NODE_ERROR, NODE_WARN, NODE_INFO, NODE_DEBUG };
 /* X(NAME, "name") What the time from the turn that took a request to its answer consists of.
  *   ordering   until it is delivered, or as a read confirmed; but for
  *   sync       what this node spent in syncs of its log meanwhile
- *   waiting    then, until its turn: for locks, earlier commands, votes of other groups, the thread pool
+ *   waiting    then, until its turn: for locks, earlier commands, votes of other groups, the thread
+ *              pool
  *   execution  the step of the application that answered it */
 #define NODE_PHASE_MAP(X)                                                                          \
     X(ORDERING, "ordering") X(SYNC, "sync") X(WAITING, "waiting") X(EXECUTION, "execution")
@@ -78,7 +82,8 @@ struct node_observer {
     void (*synced)(struct node_observer *self, uint64_t took_us);
     /* Only while `traces`. */
     void (*passed)(struct node_observer *self, const struct node_passage *passage);
-    /* Append the answer to an admin's question. Returns what the audit is to say of it, as a fixed text, or NULL. */
+    /* Append the answer to an admin's question. Returns what the audit is to say of it, as a fixed
+     * text, or NULL. */
     const char *(*inspect)(struct node_observer *self, struct node *node,
                            const struct net_route *route, kv_slice question, struct kv_buffer *ret);
     /* Append notes for a status, by node_note. */
@@ -94,7 +99,8 @@ struct node_catch_up_facts {
     uint64_t done_bytes, left_bytes, bytes_per_second;
 };
 
-/* How a node is at one moment. It has no pointers, so a copy may go to another thread. Counts are since the node was opened. */
+/* How a node is at one moment. It has no pointers, so a copy may go to another thread. Counts are
+ * since the node was opened. */
 struct node_facts {
     kv_node_id node;
     char endpoint[WIRE_ENDPOINT_BYTES_MAX]; /* where a client on its machine reaches it */
@@ -120,7 +126,8 @@ struct node_facts {
 
 void node_facts(struct node *node, struct node_facts *ret);
 
-/* What it runs with, defaults filled in; and its cluster file as it was read last. Valid until the next turn. */
+/* What it runs with, defaults filled in; and its cluster file as it was read last. Valid until the
+ * next turn. */
 const struct node_settings *node_settings_in_force(const struct node *node);
 const struct node_config *node_file_in_force(const struct node *node);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_port: what an application says through its member, on the node's thread, while one of its slots (node.h) runs. */
+/* node_port: what an application says through its member, on the node's thread, while one of its
+ * slots (node.h) runs. */
 #ifndef MULTICAST_NODE_NODE_PORT_H
 #define MULTICAST_NODE_NODE_PORT_H
 
@@ -50,20 +51,23 @@ void node_port_answer_read(const struct node_port *port, const struct node_read_
 void node_port_refuse_read(const struct node_port *port,
                            uint64_t token); /* the body is no valid read */
 
-/* A message of the kinds SIGNAL, SIGNAL_REQUEST, SIGNAL_ACK or FORWARD: to `to` if that is set, else to the leader of its group or to
- * all of its members. Sender and speaker are filled in. It may be lost. */
+/* A message of the kinds SIGNAL, SIGNAL_REQUEST, SIGNAL_ACK or FORWARD: to `to` if that is set,
+ * else to the leader of its group or to all of its members. Sender and speaker are filled in. It
+ * may be lost. */
 void node_port_send(const struct node_port *port, const struct wire_message *message,
                     bool everyone);
 
-/* Log what another group has told, or order a message. It may fail without a trace: the application sees what is committed. */
+/* Log what another group has told, or order a message. It may fail without a trace: the application
+ * sees what is committed. */
 void node_port_append(const struct node_port *port, const struct order_remote *remote);
 void node_port_submit(const struct node_port *port, const struct order_submit *submit);
 
-/* The leader waits for its followers to deliver what it has: they are told now, not with the next entries. */
+/* The leader waits for its followers to deliver what it has: they are told now, not with the next
+ * entries. */
 void node_port_announce(const struct node_port *port);
 
-/* A computation, for the workers of the node or for its own thread. It comes back through the slot `worked`, once, or is dropped when
- * the node ends; `owner` is filled in. */
+/* A computation, for the workers of the node or for its own thread. It comes back through the slot
+ * `worked`, once, or is dropped when the node ends; `owner` is filled in. */
 void node_port_work(const struct node_port *port, const struct node_work *work);
 
 /* An eventfd for the application's own threads: a write to it ends the node's sleep. */

@@ -37,7 +37,8 @@ void node_sync_collect(struct node *node);
 /* Sync what was appended. True: all of it is durable, and the cores know. False: not yet. */
 bool node_sync(struct node *node);
 
-/* Wait until all of it is durable. The cores learn that at the usual place. False: it has failed. */
+/* Wait until all of it is durable. The cores learn that at the usual place. False: it has
+ * failed. */
 bool node_sync_now(struct node *node);
 
 /* Whether records wait for a sync; and when this needs a turn, if nothing else happens. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* order_company: no client waits for a RESOLVE or a REMOTE, so they travel and are synced with the next command. [rules 39, 41] */
+/* order_company: no client waits for a RESOLVE or a REMOTE, so they travel and are synced with the
+ * next command. [rules 39, 41] */
 #include <string.h>
 
 #include "multicast/order/order_internal.h"

@@ -8,7 +8,8 @@
 /* A fact that takes longer tells of an outage, not of a distance. */
 #define FACT_US_MAX 2000000
 
-/* The longest recent wait for a fact counts half after this time, so an outage is soon forgotten. */
+/* The longest recent wait for a fact counts half after this time, so an outage is soon
+ * forgotten. */
 #define PEAK_HALF_LIFE_US 500000
 
 /* Unanswered retries after which status calls a group silent: about 0.75 s on a local network. */

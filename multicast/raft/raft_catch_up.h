@@ -40,7 +40,8 @@ struct raft_replay {
 };
 
 /* Whether this replica, by its own judgement, could not take part in a commit soon: it has no
- * leader, or has lacked for an election timeout what its leader has committed. A replica starts so. */
+ * leader, or has lacked for an election timeout what its leader has committed. A replica starts
+ * so. */
 bool raft_is_recovering(const struct raft *raft);
 
 /* Another replica, as its leader sees it. */

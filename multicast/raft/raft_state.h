@@ -10,7 +10,8 @@
  *
  *   PROBE -> PIPELINE -> PROBE,  PROBE <-> SNAPSHOT
  *
- *   PROBE    -> PIPELINE [raft_on_append_reply]  an append was accepted: the logs are equal below `next`
+ *   PROBE    -> PIPELINE [raft_on_append_reply]  an append was accepted: the logs are equal below
+ *                                                `next`
  *   PIPELINE -> PROBE    [raft_on_append_reply]  an append was refused
  *   PIPELINE -> PROBE    [raft_replicate_tick]   nothing was heard for an election timeout
  *   any      -> SNAPSHOT [raft_flush]            the entry at `next` is neither in the log nor kept

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_wanted: a leader walks from the members that it has to those that are wanted, one change at a time. [elastic.md, N4]
+/* raft_wanted: a leader walks from the members that it has to those that are wanted, one change at
+ * a time. [elastic.md, N4]
  *
  * 1. Who is wanted becomes a learner; learners that are not wanted go.
  * 2. A learner that has caught up votes (raft_readmit.c).
- * 3. When all who are wanted vote, one who is not goes: three members become four, then three, never two.
- * 4. The leader does not remove itself. It hands over, so that it hears the end of what its clients wait for. */
+ * 3. When all who are wanted vote, one who is not goes: three members become four, then three,
+ *    never two.
+ * 4. The leader does not remove itself. It hands over, so that it hears the end of what its clients
+ *    wait for. */
 #include "multicast/raft/raft_internal.h"
 
 static bool is_wanted(const struct raft *raft, kv_node_id node)
@@ -36,8 +39,8 @@ static struct wire_config with_wanted_learners(const struct raft *raft)
     return config;
 }
 
-/* The dead go first, and nobody without whom the living are no majority; one that is behind is as good
- * as dead. NULL: nobody goes now. */
+/* The dead go first, and nobody without whom the living are no majority; one that is behind is as
+ * good as dead. NULL: nobody goes now. */
 static const struct raft_peer *next_to_go(const struct raft *raft)
 {
     const struct raft_peer *chosen = NULL;

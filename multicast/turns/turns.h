@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* turns: which call has which lock, so that threads come to the same result on every machine. A pure core.
+/* turns: which call has which lock, so that threads come to the same result on every machine. A
+ * pure core.
  *
  * Rules U1-U7 of docs/protocol/calls.md. [Hauck, Habiger, Domaschka: UDS, SRDS 2016]
  *
- * Model.      turns_step(event); its effects are the calls that go on, which turns_take_resumed gives. What a call asks for is kept until
- *             it has the turn, and done in whichever step brings that about: so no thread is woken only to be queued.
- * Ownership.  Calls, locks and conditions are the caller's, and stay where they are while they are in use.
+ * Model.      turns_step(event); its effects are the calls that go on, which turns_take_resumed
+ *             gives. What a call asks for is kept until it has the turn, and done in whichever step
+ *             brings that about: so no thread is woken only to be queued.
+ * Ownership.  Calls, locks and conditions are the caller's, and stay where they are while they are
+ *             in use.
  * Threads.    One at a time. */
 #ifndef MULTICAST_TURNS_TURNS_H
 #define MULTICAST_TURNS_TURNS_H
@@ -107,7 +110,8 @@ struct turns {
 };
 
 void turns_init(struct turns *turns, bool refuses);
-/* The calls of the next batch, in the order of the log; and its beginning. The one before is over. */
+/* The calls of the next batch, in the order of the log; and its beginning. The one before is
+ * over. */
 void turns_add(struct turns *turns, struct turns_call *call);
 void turns_begin(struct turns *turns, enum turns_mode mode, uint32_t width);
 

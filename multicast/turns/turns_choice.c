@@ -23,7 +23,8 @@ static bool is_allowed(uint32_t i, unsigned modes, uint32_t cores)
     return (modes & TURNS_BIT(setting_at(i).mode)) != 0 && setting_at(i).width <= 2 * cores;
 }
 
-/* The mean without the slowest: a batch is slow by accident, never fast. 0: it has not been tried twice. */
+/* The mean without the slowest: a batch is slow by accident, never fast. 0: it has not been tried
+ * twice. */
 static uint64_t cost_of(const struct turns_trial *trial)
 {
     uint64_t sum = 0;
@@ -67,7 +68,8 @@ static uint32_t index_of(struct turns_setting setting)
     return i;
 }
 
-/* Whole rounds, or the last one would leave threads idle; two at least, so that there is something to learn from. */
+/* Whole rounds, or the last one would leave threads idle; two at least, so that there is something
+ * to learn from. */
 struct turns_setting turns_choice_size(const struct turns_choice *choice,
                                        struct turns_setting setting)
 {

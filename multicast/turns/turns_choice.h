@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* turns_choice: mode, width and size of the next batch, from what the last ones took. A leader's own; whatever it says is right, only slower or
- * faster. Pure. [docs/protocol/calls.md, A1-A3] */
+/* turns_choice: mode, width and size of the next batch, from what the last ones took. A leader's
+ * own; whatever it says is right, only slower or faster. Pure. [docs/protocol/calls.md, A1-A3] */
 #ifndef MULTICAST_TURNS_TURNS_CHOICE_H
 #define MULTICAST_TURNS_TURNS_CHOICE_H
 
@@ -10,7 +10,8 @@
 #define TURNS_BATCH_NS 5000000
 /* `order`, and each other mode at the widths 2, 4 and 8. */
 #define TURNS_SETTINGS 10
-/* Batches by which a setting is judged: enough to even out calls of different lengths, few enough to follow a load within 50 ms. */
+/* Batches by which a setting is judged: enough to even out calls of different lengths, few enough
+ * to follow a load within 50 ms. */
 #define TURNS_SAMPLES   8
 
 #define TURNS_BIT(mode) (1U << (mode))

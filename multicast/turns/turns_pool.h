@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* turns_pool: threads of the process for work that may block. Work never waits for one: its callers bound how many there are.
+/* turns_pool: threads of the process for work that may block. Work never waits for one: its callers
+ * bound how many there are.
  *
  * Threads.  Any. */
 #ifndef MULTICAST_TURNS_TURNS_POOL_H
@@ -7,7 +8,8 @@
 
 #include <stdint.h>
 
-/* Run it on a thread that is idle, or on a new one. If the system gives none, the process ends as it does without memory. */
+/* Run it on a thread that is idle, or on a new one. If the system gives none, the process ends as
+ * it does without memory. */
 void turns_pool_run(void (*work)(void *context), void *context);
 
 /* Cores that this process may use; and a monotonic clock. */

@@ -10,7 +10,8 @@
 
 static void work(void *context);
 
-/* Behind each step. A call that has come in and that no thread has begun early gets one of its own. */
+/* Behind each step. A call that has come in and that no thread has begun early gets one of its
+ * own. */
 static void carry_out(struct turns_runner *runner)
 {
     struct turns_call *call;

@@ -27,20 +27,23 @@ struct turns_runner {
     uint32_t threads;
 };
 
-/* `waits`: tasks may wait for conditions, beyond their batch, and a circle costs one of them its lock. Else it ends the batch. */
+/* `waits`: tasks may wait for conditions, beyond their batch, and a circle costs one of them its
+ * lock. Else it ends the batch. */
 void turns_runner_open(struct turns_runner *runner, void (*run)(struct turns_task *task),
                        bool waits);
 /* Refuses whatever tasks still wait for, and returns when they have. */
 void turns_runner_close(struct turns_runner *runner);
 
-/* Run a batch until nobody can go on. False: it was given up, and the runner is only to be closed. */
+/* Run a batch until nobody can go on. False: it was given up, and the runner is only to be
+ * closed. */
 bool turns_runner_run(struct turns_runner *runner, enum turns_mode mode, uint32_t width,
                       struct turns_task *const *tasks, uint32_t count);
 
 /* From inside of `run`; blocks until it is done. False: refused. */
 bool turns_ask(struct turns_task *task, struct turns_event event);
 
-/* Counts the locks that a task takes in a row, without computing between them [A3]. Zero-initialise. */
+/* Counts the locks that a task takes in a row, without computing between them [A3].
+ * Zero-initialise. */
 struct turns_row {
     uint32_t count, longest;
     uint64_t last_ns;

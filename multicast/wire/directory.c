@@ -5,7 +5,8 @@
  *   [[id, state, endpoint, machine if any] ...]  [[founders, voters, members, index] ...]
  *     tags  [name, hash ...]  [tag, mode ...]        unless all of that is zero
  *
- * Homes are a byte for each bucket; none if they are those of the founding. A configuration is nil where it is not known. */
+ * Homes are a byte for each bucket; none if they are those of the founding. A configuration is nil
+ * where it is not known. */
 #include "multicast/wire/directory.h"
 
 #include <string.h>

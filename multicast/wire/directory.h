@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* directory: which nodes and groups a cluster has, and where its buckets are at home (docs/protocol/elastic.md). Pure.
+/* directory: which nodes and groups a cluster has, and where its buckets are at home
+ * (docs/protocol/elastic.md). Pure.
  *
- * The oracle has the directory; nodes and clients have copies, which may be old. No rule of safety trusts a copy. It has three parts, and
- * each has an age of its own:
+ * The oracle has the directory; nodes and clients have copies, which may be old. No rule of safety
+ * trusts a copy. It has three parts, and each has an age of its own:
  *
- *   what is wanted   `version`        changed by people, as a whole, if nobody else has changed it meanwhile
+ *   what is wanted   `version`        changed by people, as a whole, if nobody else has changed it
+ *                                     meanwhile
  *   what is so       `moves`          changed by HANDOVER and BIRTH
  *   who is member    each `index`     told by the groups' leaders; in copies only */
 #ifndef MULTICAST_WIRE_DIRECTORY_H
@@ -26,11 +28,12 @@ enum wire_rebalance { WIRE_REBALANCE_OFF, WIRE_REBALANCE_DRY, WIRE_REBALANCE_ON 
 /* A partition for each bucket. */
 struct wire_homes {
     uint8_t of[KV_BUCKETS];
-    bool
-        tags; /* a key with a tag is in the bucket of its tag [calls.md, Q1]; of what is so, never wanted */
+    /* A key with a tag is in the bucket of its tag [calls.md, Q1]; of what is so, never wanted. */
+    bool tags;
 };
 
-/* Files of procedures, whose hashes stand in each CLOSE; and tags that have a mode of their own, which go to every client. */
+/* Files of procedures, whose hashes stand in each CLOSE; and tags that have a mode of their own,
+ * which go to every client. */
 #define WIRE_MODULES_MAX 16
 #define WIRE_MODES_MAX   32
 /* Of the name of a file, a procedure or a signal; of a tag, with its braces. */
@@ -90,21 +93,25 @@ uint32_t wire_homes_count(const struct wire_homes *homes, kv_group_id group);
 /* Of a store that has never changed, without nodes. */
 void wire_directory_found(struct wire_directory *directory, uint32_t founded);
 
-/* Forget nodes and members, and want what is so, with the same settings: what a backup keeps [N2]. */
+/* Forget nodes and members, and want what is so, with the same settings: what a backup keeps
+ * [N2]. */
 void wire_directory_renew(struct wire_directory *directory);
 
 /* Take the parts of `other` that are newer. Returns whether there were any. */
 bool wire_directory_merge(struct wire_directory *directory, const struct wire_directory *other);
 
-/* Whether `next` may take the place of `wanted`: ids and groups stay what they are, and members are nodes. */
+/* Whether `next` may take the place of `wanted`: ids and groups stay what they are, and members are
+ * nodes. */
 bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_wanted *next);
 
-/* Spread the wanted homes evenly over the partitions that are not retired, of which there is one at least; as few as possible change. */
+/* Spread the wanted homes evenly over the partitions that are not retired, of which there is one at
+ * least; as few as possible change. */
 void wire_wanted_even(struct wire_wanted *wanted);
 
 bool wire_is_machine(const char *name);
 
-/* Whether any node names its machine. Such a directory is encoded in the form of WIRE_LEVEL_TRIM. */
+/* Whether any node names its machine. Such a directory is encoded in the form of
+ * WIRE_LEVEL_TRIM. */
 bool wire_wanted_has_machines(const struct wire_wanted *wanted);
 void wire_wanted_drop_machines(struct wire_wanted *wanted);
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* level: the one feature level of a cluster, which is also the version of its frames (docs/compatibility.md).
+/* level: the one feature level of a cluster, which is also the version of its frames
+ * (docs/compatibility.md).
  *
- * A message, entry or saved field is used from its level on and never before. The level in force only rises, by LEVEL: an ordered message of
- * the oracle's leader to all groups. Pure. */
+ * A message, entry or saved field is used from its level on and never before. The level in force
+ * only rises, by LEVEL: an ordered message of the oracle's leader to all groups. Pure. */
 #ifndef KV_WIRE_LEVEL_H
 #define KV_WIRE_LEVEL_H
 
@@ -20,7 +21,8 @@ enum {
     /* Steps and a guard for versions and ends of keys; ends as bonds and in votes. */
     WIRE_LEVEL_ENDS = 5,
 
-    /* Users: USER, their table in the oracle's state, ACCESS_REQUEST and ACCESS_REPLY between nodes. */
+    /* Users: USER, their table in the oracle's state, ACCESS_REQUEST and ACCESS_REPLY between
+     * nodes. */
     WIRE_LEVEL_USERS = 6,
     /* The directory and NEWS, homes in commands, hand-over of buckets, birth of partitions. */
     WIRE_LEVEL_ELASTIC = 7,
@@ -51,7 +53,8 @@ struct wire_level {
     kv_epoch epoch;
 };
 
-/* The id of a LEVEL that is decided at this time. It is a group's own (ids.h), so no client can send one. */
+/* The id of a LEVEL that is decided at this time. It is a group's own (ids.h), so no client can
+ * send one. */
 kv_message_id wire_level_id(kv_clock now);
 
 static inline bool wire_is_level_id(kv_message_id id)

@@ -8,18 +8,21 @@
 /* What a certificate has room for. */
 #define WIRE_USER_NAME_BYTES_MAX 64
 
-/* How the text of a REFUSAL to somebody without a key begins; the cluster's id and a digest of its authority follow, in hexadecimal. Its
- * reason is MALFORMED, which programs of every version can show. */
+/* How the text of a REFUSAL to somebody without a key begins; the cluster's id and a digest of its
+ * authority follow, in hexadecimal. Its reason is MALFORMED, which programs of every version can
+ * show. */
 #define WIRE_CLOSED_TEXT "the cluster is closed to those without a key; id "
 
 enum wire_access {
-    WIRE_ACCESS_AS =
-        1, /* the rest of this frame is of the user `name`, whose generation is `number`; no reply */
-    WIRE_ACCESS_TABLE =
-        2, /* between nodes: the table of users. The oracle's leader tells its version unasked, without bytes */
+    /* The rest of this frame is of the user `name`, whose generation is `number`; no reply. */
+    WIRE_ACCESS_AS = 1,
+    /* Between nodes: the table of users. The oracle's leader tells its version unasked, without
+     * bytes. */
+    WIRE_ACCESS_TABLE = 2,
     WIRE_ACCESS_AUDIT = 3, /* what admins have asked of this node: lines "MICROSECONDS USER WHAT" */
     /* Between nodes, from feature level 9 on: whose is the lease with the token in `number`? The
-     * reply has that in `version`, and the user's number as u32, or no bytes: there is no such lease. */
+     * reply has that in `version`, and the user's number as u32, or no bytes: there is no such
+     * lease. */
     WIRE_ACCESS_LEASE = 4
 };
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* message_inspect: what an admin asks the observer of a node (node/node_observer.h). A part of message.h.
+/* message_inspect: what an admin asks the observer of a node (node/node_observer.h). A part of
+ * message.h.
  *
- * They touch no log and no state, so they need no feature level: a client sends them only to nodes whose status has the note "version". */
+ * They touch no log and no state, so they need no feature level: a client sends them only to nodes
+ * whose status has the note "version". */
 #ifndef MULTICAST_WIRE_MESSAGE_INSPECT_H
 #define MULTICAST_WIRE_MESSAGE_INSPECT_H
 

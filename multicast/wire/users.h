@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* users: whom a store lets in, and as what (docs/security.md). The oracle keeps the table, and every node a copy. Pure.
+/* users: whom a store lets in, and as what (docs/security.md). The oracle keeps the table, and
+ * every node a copy. Pure.
  *
- * A user keeps its number for ever, also when it is removed: so its old certificates stay dead if it is added again.
- * Ownership. A user borrows from its table until that changes. Inputs are borrowed until the call returns. */
+ * A user keeps its number for ever, also when it is removed: so its old certificates stay dead if
+ * it is added again.
+ * Ownership. A user borrows from its table until that changes. Inputs are borrowed until the call
+ *            returns. */
 #ifndef KV_WIRE_USERS_H
 #define KV_WIRE_USERS_H
 
 #include "multicast/base/status.h"
 #include "multicast/wire/message.h"
 
-/* The clock in the id of a client's session leaves its user's number when it is divided by this. So every node knows whose session
- * it is, and nobody is given what was recorded for another. A registration moves the oracle's clock by so many microseconds at most. */
+/* The clock in the id of a client's session leaves its user's number when it is divided by this. So
+ * every node knows whose session it is, and nobody is given what was recorded for another. A
+ * registration moves the oracle's clock by so many microseconds at most. */
 #define WIRE_USER_NUMBERS 1024
 
 /* Names that a store ever has; numbers begin with 1. The whole table is one value. */
@@ -23,7 +27,8 @@
 /* Of libsodium's strings. */
 #define WIRE_USER_HASH_BYTES_MAX 127
 
-/* Each may do all that those before it may. NONE: removed. NODE is never in a table: a node's certificate says it. */
+/* Each may do all that those before it may. NONE: removed. NODE is never in a table: a node's
+ * certificate says it. */
 enum wire_user_role {
     WIRE_USER_NONE,
     WIRE_USER_READER,
@@ -52,7 +57,8 @@ struct wire_users {
 
 void wire_users_close(struct wire_users *users);
 
-/* Become the table of these bytes (of another one's `bytes`). False: they are none, and nothing has changed. */
+/* Become the table of these bytes (of another one's `bytes`). False: they are none, and nothing has
+ * changed. */
 bool wire_users_load(struct wire_users *users, kv_slice bytes);
 
 /* The user of a number, or NULL; the number of a name, or 0. */
@@ -71,7 +77,8 @@ void wire_user_change_encode(enum wire_user_change change, const struct wire_use
 bool wire_user_change_decode(kv_slice bytes, enum wire_user_change *ret_change,
                              struct wire_user *ret);
 
-/* Carry it out. STATUS_CORRUPT, STATUS_NOT_FOUND, STATUS_FULL, STATUS_INVALID (no admin would be left): nothing has changed. */
+/* Carry it out. STATUS_CORRUPT, STATUS_NOT_FOUND, STATUS_FULL, STATUS_INVALID (no admin would be
+ * left): nothing has changed. */
 KV_MUST_CHECK enum status wire_users_change(struct wire_users *users, kv_slice change);
 
 /* Letters, digits and ._@-, beginning with a letter or digit: it stands in file names and logs. */
@@ -87,7 +94,8 @@ static inline uint32_t wire_user_of_session(kv_session_id session)
     return (uint32_t)(session.registered.clock.value % WIRE_USER_NUMBERS);
 }
 
-/* The least role that may send this kind of message; what a REQUEST asks for is judged in command/rights.h. */
+/* The least role that may send this kind of message; what a REQUEST asks for is judged in
+ * command/rights.h. */
 enum wire_user_role wire_message_needs(enum wire_message_kind kind);
 
 #endif

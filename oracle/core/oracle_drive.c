@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_drive: the MOVEs that the oracle's leader sends of its own accord: keys of retired partitions go home, and keys that are used
- * together go where the planner says. They are MOVEs like any other, judged at their turn. [docs/protocol/elastic.md, B6, B11, W1-W5] */
+/* oracle_drive: the MOVEs that the oracle's leader sends of its own accord: keys of retired
+ * partitions go home, and keys that are used together go where the planner says. They are MOVEs
+ * like any other, judged at their turn. [docs/protocol/elastic.md, B6, B11, W1-W5] */
 #include <stdlib.h>
 
 #include "multicast/wire/reader.h"
@@ -9,12 +10,14 @@
 /* Keys of one MOVE: 2 to this power. They all wait while it is under way. */
 #define MOVE_KEYS_LOG 8u
 
-/* Entries that are looked at for one MOVE: a fraction of a millisecond. And the pauses behind that, and behind the last of them. */
+/* Entries that are looked at for one MOVE: a fraction of a millisecond. And the pauses behind that,
+ * and behind the last of them. */
 #define LOOKS_MAX      1024
 #define LOOK_PAUSE_US  1000
 #define ROUND_PAUSE_US 100000
 
-/* [W4] Keys away from home beyond which the planner sends no more away: each has an entry here and a stub. */
+/* [W4] Keys away from home beyond which the planner sends no more away: each has an entry here and
+ * a stub. */
 #define PLACED_MAX 1000000
 
 void oracle_drive_clear(struct oracle_drive *drive)

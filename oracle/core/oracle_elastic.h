@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_elastic: the directory, and the MOVEs of the oracle's own, for the files of the oracle machine. [docs/protocol/elastic.md] */
+/* oracle_elastic: the directory, and the MOVEs of the oracle's own, for the files of the oracle
+ * machine. [docs/protocol/elastic.md] */
 #ifndef ORACLE_ORACLE_ELASTIC_H
 #define ORACLE_ORACLE_ELASTIC_H
 
@@ -57,7 +58,8 @@ void oracle_tags_begin(struct oracle_machine *machine);
 /* Whether the command would part key i from its tag. */
 bool oracle_tags_forbid(const struct oracle_machine *machine, const struct wire_command *command,
                         uint32_t i);
-/* Of an EXEC, whose client may know nothing of tags: a policy gives way, and a key is created at its true home. */
+/* Of an EXEC, whose client may know nothing of tags: a policy gives way, and a key is created at
+ * its true home. */
 void oracle_tags_amend(const struct oracle_machine *machine, struct wire_command *command);
 
 #endif

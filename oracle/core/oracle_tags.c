@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* oracle_tags: the oracle's part in TAGS; and behind it, no key leaves the home of its tag. Whatever would bring a key away from home comes
- * by here. [docs/protocol/calls.md, Q1] */
+/* oracle_tags: the oracle's part in TAGS; and behind it, no key leaves the home of its tag.
+ * Whatever would bring a key away from home comes by here. [docs/protocol/calls.md, Q1] */
 #include "oracle/core/oracle_internal.h"
 
 enum wire_verdict oracle_tags_vote(const struct oracle_machine *machine)
 {
-    /* Only a directory that has changed is saved; one that changes behind this command does so at each member's own time. */
+    /* Only a directory that has changed is saved; one that changes behind this command does so at
+     * each member's own time. */
     if (!oracle_is_elastic(machine) ||
         kv_timestamp_compare(machine->elastic_since, machine->context.timestamp) > 0) {
         return WIRE_VERDICT_UNSUPPORTED;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* join: kvd --join: what a node without a cluster file has to know. It asks only if its data directory does not tell. */
+/* join: kvd --join: what a node without a cluster file has to know. It asks only if its data
+ * directory does not tell. */
 #ifndef ORACLE_KVD_JOIN_H
 #define ORACLE_KVD_JOIN_H
 
@@ -13,7 +14,8 @@ struct join_settings {
     kv_node_id self;
 };
 
-/* STATUS_NETWORK: nobody answers. STATUS_INVALID: the cluster has no such node. Or a status of node_directory_read. */
+/* STATUS_NETWORK: nobody answers. STATUS_INVALID: the cluster has no such node. Or a status of
+ * node_directory_read. */
 KV_MUST_CHECK enum status join_cluster(const struct join_settings *settings,
                                        struct wire_directory *ret, struct node_config *ret_config,
                                        struct node_error *error);

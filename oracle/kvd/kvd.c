@@ -71,7 +71,8 @@ static void arm_failpoints(void)
     }
 }
 
-/* SIGTERM and SIGINT become readable; SIGPIPE and SIGHUP are ignored, and so is SIGXFSZ: a file that may not grow is an error of its write. */
+/* SIGTERM and SIGINT become readable; SIGPIPE and SIGHUP are ignored, and so is SIGXFSZ: a file
+ * that may not grow is an error of its write. */
 static int open_stop_signal(void)
 {
     sigset_t stop;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* options: the command line of kvd as a checked struct. One table yields the parser and the help. */
+/* options: the command line of kvd as a checked struct. One table yields the parser and the
+ * help. */
 #ifndef ORACLE_KVD_OPTIONS_H
 #define ORACLE_KVD_OPTIONS_H
 

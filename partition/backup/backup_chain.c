@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* backup_chain: the reading; see the header. The runs of all files are in memory, and a byte is looked for from the newest file down. */
+/* backup_chain: the reading; see the header. The runs of all files are in memory, and a byte is
+ * looked for from the newest file down. */
 #include "partition/backup/backup_chain.h"
 
 #include <endian.h>

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* backup_chain: incremental backups. An increment stands for a whole backup file (backup_file.h), and has only the bytes that its parent
- * has not. The parent, a whole file or an increment, lies in the same directory.
+/* backup_chain: incremental backups. An increment stands for a whole backup file (backup_file.h),
+ * and has only the bytes that its parent has not. The parent, a whole file or an increment, lies in
+ * the same directory.
  *
- *   u64 magic  u64 the last 8 bytes that the parent stands for, which are its digest  u64 bytes of the parent's name  name
- *   runs:  u64 bytes, not 0  u64 where the parent has them; or all ones, and the bytes
- *   u64 0  u64 0                                                                     all little endian, nothing behind it
+ *   u64 magic  u64 the last 8 bytes that the parent stands for, which are its digest
+ *   u64 bytes of the parent's name  name
+ *   runs: u64 bytes, not 0  u64 where the parent has them; or all ones, and the bytes
+ *   u64 0  u64 0
  *
- * It needs no checksum of its own: what it stands for has one. And it knows nothing of rows, so it serves every form of state.
+ * All numbers are little endian, and nothing follows the two zeros.
+ *
+ * It needs no checksum of its own: what it stands for has one. And it knows nothing of rows, so it
+ * serves every form of state.
  *
  * Errors.    CORRUPT, IO, NO_SPACE; `error` names the file.
  * Ownership. Inputs are borrowed until the call returns.
@@ -54,14 +59,15 @@ KV_MUST_CHECK enum status backup_chain_expand(const char *path, const char *whol
 
 struct backup_increment;
 
-/* Reads all of the parent, and takes memory of up to an eighth of its size. FULL: its chain has all its files. INVALID: `path`,
- * where the increment is to go, is one of them. */
+/* Reads all of the parent, and takes memory of up to an eighth of its size. FULL: its chain has all
+ * its files. INVALID: `path`, where the increment is to go, is one of them. */
 KV_MUST_CHECK enum status backup_increment_new(const char *parent, const char *path,
                                                struct backup_increment **ret,
                                                struct file_error *error);
 void backup_increment_destroy(struct backup_increment **increment);
 
-/* Once: into this file, which is borrowed until the end and keeps the failures; the bytes of the whole backup; their end. */
+/* Once: into this file, which is borrowed until the end and keeps the failures; the bytes of the
+ * whole backup; their end. */
 void backup_increment_begin(struct backup_increment *increment, struct file_writer *file);
 void backup_increment_put(struct backup_increment *increment, kv_slice bytes);
 void backup_increment_end(struct backup_increment *increment);

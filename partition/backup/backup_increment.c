@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* backup_increment: the writing of backup_chain.h.
  *
- * Parent and new backup are cut into chunks where a rolling hash of the last 64 bytes says so, so a row that comes or goes moves no later cut.
- * A chunk that the parent has becomes a run there. Its bytes are compared: no value can be chosen so that a hash spoils a backup. */
+ * Parent and new backup are cut into chunks where a rolling hash of the last 64 bytes says so, so a
+ * row that comes or goes moves no later cut. A chunk that the parent has becomes a run there. Its
+ * bytes are compared: no value can be chosen so that a hash spoils a backup. */
 #include <endian.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +11,8 @@
 
 #include "partition/backup/backup_chain.h"
 
-/* About 512 bytes, some rows: writes are scattered, and each costs its chunk. Smaller ones would cost more memory. */
+/* About 512 bytes, some rows: writes are scattered, and each costs its chunk. Smaller ones would
+ * cost more memory. */
 #define CHUNK_BYTES_MIN 256
 #define CHUNK_BYTES_MAX 4096
 #define CUT_BELOW       (UINT64_MAX / 256)

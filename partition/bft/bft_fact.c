@@ -36,7 +36,8 @@ const char *bft_fact_of(struct bft_belief *belief, kv_slice key, kv_slice frame,
     const bft_digest request =
         belief->trust.crypto->hash(BFT_HASH_OF_REQUEST, (kv_slice){0}, kv_buffer_slice(&body));
     struct wire_answer *answer = kv_alloc(sizeof *answer);
-    /* In a session a client could have got the recorded answer of another command under this one's digest. */
+    /* In a session a client could have got the recorded answer of another command under this one's
+     * digest. */
     const bool holds = BFT_SAME(request, attested.request) &&
                        kv_session_is_none(attested.id.session) &&
                        wire_answer_decode(attested.body, answer) == STATUS_OK &&

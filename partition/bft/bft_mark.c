@@ -7,7 +7,8 @@
 
 #include "multicast/bft/counter/counter_sodium.h"
 
-/* What a snapshot has beside keys and values, for each row; and once, for names and the certificate, at most. */
+/* What a snapshot has beside keys and values, for each row; and once, for names and the
+ * certificate, at most. */
 #define IMAGE_ROW_BYTES       16
 #define IMAGE_FIXED_BYTES_MAX (64 * 1024)
 

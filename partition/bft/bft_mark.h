@@ -9,14 +9,16 @@
 #include "multicast/bft/core/bft_message.h"
 #include "partition/store/kv_map.h"
 
-/* [Lewi et al., Securing Update Propagation with Homomorphic Hashing, 2019] The sum of all rows: LtHash16. */
+/* [Lewi et al., Securing Update Propagation with Homomorphic Hashing, 2019] The sum of all rows:
+ * LtHash16. */
 #define BFT_SUM_LANES 1024
 struct bft_sum {
     uint16_t lanes[BFT_SUM_LANES]; /* little endian */
     uint64_t bytes;                /* that the rows take in a snapshot */
 };
 
-/* Whose a session is, so that nobody else can use up its ids. Numbers are big endian: the table is searched and saved as bytes. */
+/* Whose a session is, so that nobody else can use up its ids. Numbers are big endian: the table is
+ * searched and saved as bytes. */
 struct bft_owner {
     uint64_t session, nonce;
     bft_digest client;

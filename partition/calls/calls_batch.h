@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_batch: a batch on its way from a machine to whoever runs it, and back; and its outcome as bytes. Pure.
+/* calls_batch: a batch on its way from a machine to whoever runs it, and back; and its outcome as
+ * bytes. Pure.
  *
  * An outcome is msgpack, with a checksum behind it. Equal results give equal bytes.
  *
@@ -12,7 +13,8 @@
 #include "multicast/wire/reader.h"
 #include "partition/command/call.h"
 
-/* Verdicts that no client hears: the call waits for the signal that its text names; it begins anew in the next batch. */
+/* Verdicts that no client hears: the call waits for the signal that its text names; it begins anew
+ * in the next batch. */
 #define CALLS_PARKED  WIRE_VERDICT_PINNED
 #define CALLS_PUT_OFF WIRE_VERDICT_DEFERRED
 
@@ -32,7 +34,8 @@ struct calls_batch {
     } calls[TURNS_CALLS_MAX];
     struct kv_buffer bytes; /* of tag and calls */
 
-    /* These three only while the machine is not being stepped. The value of a key, valid for as long; false: it has none. */
+    /* These three only while the machine is not being stepped. The value of a key, valid for as
+     * long; false: it has none. */
     bool (*read)(const struct calls_batch *batch, kv_slice key, kv_slice *ret);
     void *machine;
     bool cancelled; /* then nothing is read any more */

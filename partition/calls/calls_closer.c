@@ -2,7 +2,8 @@
 /* calls_closer: see the header. */
 #include "partition/calls/calls_closer.h"
 
-/* Between two looks at all tags, for CLOSEs that are lost and calls whose time is over: that of a TICK. */
+/* Between two looks at all tags, for CLOSEs that are lost and calls whose time is over: that of a
+ * TICK. */
 #define SWEEP_US 100000
 /* One runs, and the next is ready. */
 #define BATCHES_AHEAD 2

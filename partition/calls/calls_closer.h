@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_closer: when a leader closes a batch, and with which plan. No part of the state: a CLOSE too many does nothing, and one that is lost
- * is ordered again. Pure. [docs/protocol/calls.md, G3, A1-A3] */
+/* calls_closer: when a leader closes a batch, and with which plan. No part of the state: a CLOSE
+ * too many does nothing, and one that is lost is ordered again. Pure. [docs/protocol/calls.md, G3,
+ * A1-A3] */
 #ifndef PARTITION_CALLS_CALLS_CLOSER_H
 #define PARTITION_CALLS_CALLS_CLOSER_H
 
@@ -8,7 +9,8 @@
 #include "partition/calls/calls_table.h"
 #include "partition/engine/machine_calls.h"
 
-/* Tags share what is learnt by their hash: there may be millions, and few of them have batches of more than one call. */
+/* Tags share what is learnt by their hash: there may be millions, and few of them have batches of
+ * more than one call. */
 #define CALLS_CHOICES 64
 
 /* Zero-initialise. */
@@ -19,7 +21,8 @@ struct calls_closer {
     struct turns_choice choices[CALLS_CHOICES];
 };
 
-/* The next tag that is to have a CLOSE, and all of its plan but `spares_all`. NULL: none before closer->sweep_at, unless one is stirred. */
+/* The next tag that is to have a CLOSE, and all of its plan but `spares_all`. NULL: none before
+ * closer->sweep_at, unless one is stirred. */
 const struct calls_tag *calls_closer_next(struct calls_closer *closer, struct calls_table *table,
                                           const struct machine_lead *lead, struct wire_plan *ret);
 

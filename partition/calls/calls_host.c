@@ -14,10 +14,12 @@
 #include "partition/calls/calls_run.h"
 #include "partition/calls/calls_strikes.h"
 
-/* Batches that run at a time, for each core and at most: a slow one must not hold up all other tags. */
+/* Batches that run at a time, for each core and at most: a slow one must not hold up all other
+ * tags. */
 #define THREADS_PER_CORE 4
 #define THREADS_MAX      64
-/* The keeper looks at files and batches so often. Time is counted in its rounds: a process that was stopped has not run. */
+/* The keeper looks at files and batches so often. Time is counted in its rounds: a process that was
+ * stopped has not run. */
 #define ROUNDS_PER_SECOND 4
 #define LINE_BYTES        1024
 /* A file that is missing is asked for several times a second. After this time nobody needs it. */
@@ -39,8 +41,8 @@ struct calls_host {
     uint32_t cores;
     struct calls_modules modules;
     pthread_mutex_t mutex;
-    pthread_cond_t
-        changed; /* a thread has left, or a batch is back while a seat closes; or the keeper is to leave */
+    /* A thread has left, or a batch is back while a seat closes; or the keeper is to leave. */
+    pthread_cond_t changed;
     struct calls_strikes strikes;
     struct jobs queued, running, held, done;
     uint32_t threads;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_inside: the functions of kv_procedure.h. What a call changes is its own until it has ended, so it can be left at any point. [Q4] */
+/* calls_inside: the functions of kv_procedure.h. What a call changes is its own until it has ended,
+ * so it can be left at any point. [Q4] */
 #include <unistd.h>
 
 #include "multicast/base/clock.h"
@@ -8,7 +9,8 @@
 #include "partition/calls/calls_crash.h"
 #include "partition/calls/calls_internal.h"
 
-/* What counts against a call's memory for each piece, and for each row beside its name. No sizeof: every machine must count alike. */
+/* What counts against a call's memory for each piece, and for each row beside its name. No sizeof:
+ * every machine must count alike. */
 #define BLOCK_COST    32
 #define ROW_COST      512
 #define DAWDLE_US_MAX 300

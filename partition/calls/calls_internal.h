@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome, calls_inside.c what a procedure can do. */
+/* calls_internal: one attempt of a batch. calls_run.c has the overlay and the outcome,
+ * calls_inside.c what a procedure can do. */
 #ifndef PARTITION_CALLS_CALLS_INTERNAL_H
 #define PARTITION_CALLS_CALLS_INTERNAL_H
 
@@ -62,7 +63,8 @@ struct calls_attempt {
 /* The row of a name that fits behind the tag. */
 struct calls_row *calls_row_of(struct calls_attempt *attempt, kv_slice name);
 
-/* Run the procedure, up to its verdict and its answer. PUT_OFF: the attempt cannot go on. Then forget what it has touched. */
+/* Run the procedure, up to its verdict and its answer. PUT_OFF: the attempt cannot go on. Then
+ * forget what it has touched. */
 void calls_inside_run(struct calls_task *task);
 void calls_inside_forget(struct calls_task *task);
 

@@ -115,7 +115,8 @@ const kv_procedure *calls_modules_find_named(struct calls_modules *modules, uint
     return procedures;
 }
 
-/* The loader would die of a file that is being written, or was cut short. Its table of sections comes last. */
+/* The loader would die of a file that is being written, or was cut short. Its table of sections
+ * comes last. */
 static bool is_whole(kv_slice bytes)
 {
     ElfW(Ehdr) head;

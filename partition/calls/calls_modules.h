@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_modules: the files of procedures that a node has. [docs/protocol/calls.md, Q7]
  *
- * Each NAME.so of the operator's directory is copied into the node's own, as HASH.so, and loaded from there. So it may be overwritten at any
- * time, and a log finds the file that it was written with.
+ * Each NAME.so of the operator's directory is copied into the node's own, as HASH.so, and loaded
+ * from there. So it may be overwritten at any time, and a log finds the file that it was written
+ * with.
  *
  * Threads.  Any; one at a time scans. */
 #ifndef PARTITION_CALLS_CALLS_MODULES_H
@@ -14,7 +15,8 @@
 #include "multicast/wire/directory.h"
 #include "partition/calls/kv_procedure.h"
 
-/* Files of the operator's directory that are looked at: each is a line of the node's status. And the size of one, which is read whole. */
+/* Files of the operator's directory that are looked at: each is a line of the node's status. And
+ * the size of one, which is read whole. */
 #define CALLS_FILES_MAX      32
 #define CALLS_FILE_BYTES_MAX ((size_t)64 * 1024 * 1024)
 /* Below a node's data directory. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_run: see the header. Whatever keeps threads from ending a batch has one answer: it runs again, in order. So it does not matter which
- * of several such reasons a member meets first. */
+/* calls_run: see the header. Whatever keeps threads from ending a batch has one answer: it runs
+ * again, in order. So it does not matter which of several such reasons a member meets first. */
 #include <sys/param.h>
 
 #include "multicast/base/clock.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls_run: runs the procedures of a batch, on the calling thread and on as many others as its plan says. [docs/protocol/calls.md, Q3-Q6] */
+/* calls_run: runs the procedures of a batch, on the calling thread and on as many others as its
+ * plan says. [docs/protocol/calls.md, Q3-Q6] */
 #ifndef PARTITION_CALLS_CALLS_RUN_H
 #define PARTITION_CALLS_CALLS_RUN_H
 
@@ -8,7 +9,8 @@
 #include "partition/calls/calls_batch.h"
 #include "partition/calls/kv_procedure.h"
 
-/* Of what a batch changes, answers and signals: as of any command. In the mode `verify` it has to fit a value of a SETTLE. */
+/* Of what a batch changes, answers and signals: as of any command. In the mode `verify` it has to
+ * fit a value of a SETTLE. */
 #define CALLS_OUTCOME_BYTES_MAX  KV_BODY_BYTES_MAX
 #define CALLS_VERIFIED_BYTES_MAX (KV_VALUE_BYTES_MAX - 4096)
 /* Of all that one call reads, writes and asks for; eight may run at a time in each batch. */

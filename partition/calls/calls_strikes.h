@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* calls_strikes: how often the process has ended while a batch ran. [docs/protocol/calls.md, Q8]
  *
- * A batch is noted in a file before it runs, and struck out behind it. That is not synced: it has to outlive the process, not the power.
+ * A batch is noted in a file before it runs, and struck out behind it. That is not synced: it has
+ * to outlive the process, not the power.
  *
  * Threads.  One at a time. */
 #ifndef PARTITION_CALLS_CALLS_STRIKES_H

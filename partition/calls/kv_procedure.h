@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_procedure: C functions that run in the store, atomically, on the keys of one tag (docs/procedures.md).
+/* kv_procedure: C functions that run in the store, atomically, on the keys of one tag
+ * (docs/procedures.md).
  *
  *     static void hello(kv_call *call) { kv_call_answer(call, kv_call_argument(call)); }
  *     KV_PROCEDURES({"hello", hello});
@@ -8,13 +9,15 @@
  *
  * Every replica runs every call, perhaps more than once, on any thread. So a procedure MAY NOT
  *   - keep anything in static or thread-local variables, or in files;
- *   - ask a clock, the environment, the locale, the network or rand(), or let an address or uninitialised memory decide anything;
+ *   - ask a clock, the environment, the locale, the network or rand(), or let an address or
+ *     uninitialised memory decide anything;
  *   - use malloc, mutexes or threads: each function below may end the call instead of returning;
  *   - crash or run for ever: it is part of kvd, with all its rights.
  * `kvd --dev --procedures-check` finds most of that.
  *
- * A row has a name: "ann" in a call on {bank} is the key "{bank}ann". It is locked from its first touch to the end of the call. What the
- * functions return is valid until then; what they are given is copied. */
+ * A row has a name: "ann" in a call on {bank} is the key "{bank}ann". It is locked from its first
+ * touch to the end of the call. What the functions return is valid until then; what they are given
+ * is copied. */
 #ifndef PARTITION_CALLS_KV_PROCEDURE_H
 #define PARTITION_CALLS_KV_PROCEDURE_H
 
@@ -97,7 +100,8 @@ __attribute__((noreturn)) static inline void kv_call_refuse(kv_call *call, const
     abort();
 }
 
-/* End the call: nothing has happened, and it begins anew when a call of its tag gives this signal. */
+/* End the call: nothing has happened, and it begins anew when a call of its tag gives this
+ * signal. */
 __attribute__((noreturn)) static inline void kv_call_again(kv_call *call, const char *signal)
 {
     call->does->again(call, signal);
@@ -121,7 +125,8 @@ static inline void *kv_call_memory(kv_call *call, size_t size)
     return call->does->memory(call, size);
 }
 
-/* Microseconds since 1970, never back; and numbers that are not for secrets. The same at every replica. */
+/* Microseconds since 1970, never back; and numbers that are not for secrets. The same at every
+ * replica. */
 static inline uint64_t kv_call_time_us(kv_call *call)
 {
     return call->does->time_us(call);
@@ -138,7 +143,8 @@ static inline kv_text kv_text_of(const char *text)
     return (kv_text){text, strlen(text)};
 }
 
-/* The number that a row or an argument begins with, 0 without one; and a number as `kvctl incr` knows it. */
+/* The number that a row or an argument begins with, 0 without one; and a number as `kvctl incr`
+ * knows it. */
 static inline int64_t kv_text_number(kv_text text)
 {
     return text.data == NULL ? 0 : strtoll(text.data, NULL, 10);

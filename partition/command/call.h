@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* call: tags, and what the commands about procedures say. Pure; slices borrow. [docs/protocol/calls.md]
+/* call: tags, and what the commands about procedures say. Pure; slices borrow.
+ * [docs/protocol/calls.md]
  *
  *     CALL    key: the tag; values: procedure, argument, names; number: ms that it may wait
  *     CLOSE   keys: the tag, then those that it spares, ascending; one value: the plan
- *     SETTLE  key: the tag; token: the CLOSE's timestamp; value: the outcome, or none: FAILED; number: 0, or WIRE_SETTLE_REDO
+ *     SETTLE  key: the tag; token: the CLOSE's timestamp; value: the outcome, or none: FAILED;
+ *             number: 0, or WIRE_SETTLE_REDO
  *
  * Names are msgpack, one behind the other: for each whether it is only looked at, and the name. */
 #ifndef PARTITION_COMMAND_CALL_H
@@ -19,7 +21,8 @@
 
 enum { WIRE_SETTLE_REDO = 1 };
 
-/* The "{tag}" that a key begins with: up to the first closing brace, with something inside. Empty: it has none. */
+/* The "{tag}" that a key begins with: up to the first closing brace, with something inside. Empty:
+ * it has none. */
 kv_slice wire_tag_of(kv_slice key);
 static inline bool wire_has_tag(kv_slice key)
 {

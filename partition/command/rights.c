@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-/* A gateway keeps a user's key of another Redis database, and the pages of a large collection, under
- * this prefix, a letter, a fixed number of bytes and then the user's key. [gate.md, R24] */
+/* A gateway keeps a user's key of another Redis database, and the pages of a large collection,
+ * under this prefix, a letter, a fixed number of bytes and then the user's key. [gate.md, R24] */
 #define GATE_PREFIX "\0kvgate\0"
 enum { GATE_DATABASE_BYTES = 10, GATE_RECORD_BYTES = 18, GATE_PAGE_BYTES = 38 };
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_batch: from the turn of a batch to the answers of its calls. [Q3, Q6, G3, J4-J6]
  *
- * It stays GRANTED while it is out. Nothing of what it computes is saved: one that is loaded runs anew. */
+ * It stays GRANTED while it is out. Nothing of what it computes is saved: one that is loaded runs
+ * anew. */
 #include "partition/engine/engine_internal.h"
 
 enum engine_round engine_batch_round(const struct engine_batch *batch)

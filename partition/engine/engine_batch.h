@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_batch: batches of calls, for the files of the engine. [docs/protocol/calls.md, Q2, Q3, J1-J6]
+/* engine_batch: batches of calls, for the files of the engine. [docs/protocol/calls.md, Q2, Q3,
+ * J1-J6]
  *
- * engine_tag.c says who waits for whom, engine_batch.c what a batch does at its turn, engine_verify.c how members agree on its outcome. */
+ * engine_tag.c says who waits for whom, engine_batch.c what a batch does at its turn,
+ * engine_verify.c how members agree on its outcome. */
 #ifndef PARTITION_ENGINE_ENGINE_BATCH_H
 #define PARTITION_ENGINE_ENGINE_BATCH_H
 
@@ -14,7 +16,8 @@ struct engine_tagged;
 /* Commands that a leader orders in one step; the others follow with the next. */
 #define ENGINE_BATCH_ORDERS_MAX 64
 
-/* What has been delivered about a batch. It is the first byte of run->no, so it is saved; an outcome stands behind it. */
+/* What has been delivered about a batch. It is the first byte of run->no, so it is saved; an
+ * outcome stands behind it. */
 enum engine_round { ENGINE_ROUND_FIRST = 1, ENGINE_ROUND_REDO, ENGINE_ROUND_SETTLED };
 
 /* What a member has computed. */
@@ -83,7 +86,8 @@ void engine_batches_close(struct engine_batches *batches);
 /* ---- engine_verify.c ---- */
 
 void engine_on_token(struct engine *engine, const struct wire_message *message);
-/* Tell the token; or, at a leader, perhaps append a verdict to *ret. Returns when to do so again. */
+/* Tell the token; or, at a leader, perhaps append a verdict to *ret. Returns when to do so
+ * again. */
 kv_instant engine_verify(struct engine *engine, struct engine_batch *batch,
                          const struct wire_config *members, struct kv_buffer *ret);
 

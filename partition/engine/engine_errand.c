@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_errand: what a leader's machine wants to have ordered, here or by another group. [docs/protocol/elastic.md, B12]
+/* engine_errand: what a leader's machine wants to have ordered, here or by another group.
+ * [docs/protocol/elastic.md, B12]
  *
- * The leader that orders an errand names it, by its own cursor. Once it is delivered the cursor is another one, so no id is ever ordered
- * twice, and no group needs to know another one's clock. An errand that comes twice is two messages, which each of them must bear. */
+ * The leader that orders an errand names it, by its own cursor. Once it is delivered the cursor is
+ * another one, so no id is ever ordered twice, and no group needs to know another one's clock. An
+ * errand that comes twice is two messages, which each of them must bear. */
 #include "partition/engine/engine_internal.h"
 
 void engine_on_errand(struct engine *engine, const struct machine_errand *errand)

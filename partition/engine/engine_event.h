@@ -10,8 +10,10 @@ enum engine_event_kind {
     ENGINE_EVENT_DELIVER,  /* `entry`, `timestamp`: the next message of the delivered sequence */
     ENGINE_EVENT_RESOLVED, /* `id`, `timestamp`: the final timestamp of a vetoed delivery */
     ENGINE_EVENT_REMOTE,   /* `entry`: an entry with votes is committed */
-    ENGINE_EVENT_MESSAGE, /* `message`: of another group's engine; or a DONE or FORGET that tells of settled votes */
-    ENGINE_EVENT_FORECAST, /* `entry`, `timestamp`: the next delivery, if that is its final timestamp */
+    /* `message`: of another group's engine; or a DONE or FORGET that tells of settled votes. */
+    ENGINE_EVENT_MESSAGE,
+    /* `entry`, `timestamp`: the next delivery, if that is its final timestamp. */
+    ENGINE_EVENT_FORECAST,
     ENGINE_EVENT_READ, /* `token`, `body`: a linearizable read; all that it must see is delivered */
     ENGINE_EVENT_WORKED, /* `token`, `job`: its work has been done; results come in any order */
     ENGINE_EVENT_BATCH,  /* `job`: a batch has come back */
@@ -22,8 +24,9 @@ struct engine_event {
     enum engine_event_kind kind;
     kv_instant now;
     bool leads; /* this member leads its group; for every kind */
-    uint32_t
-        jobs_max; /* computations that may be out, for every kind; 0: they are done inside of the step. May change at any time */
+    /* Computations that may be out, for every kind; 0: they are done inside of the step. May change
+     * at any time. */
+    uint32_t jobs_max;
     bool batch_held; /* for every kind: a batch that is out cannot run until an operator acts */
     bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
@@ -34,8 +37,9 @@ struct engine_event {
     kv_timestamp cursor;    /* DELIVER, RESOLVED: all up to it is delivered; zero: `timestamp` */
     bool vetoed;            /* DELIVER: this group rejects it [isolation.md, I8] */
     kv_message_id id;       /* RESOLVED */
-    uint64_t
-        position; /* DELIVER: in the group's delivered sequence; 0: nobody will watch. READ: of the last delivery */
+    /* DELIVER: in the group's delivered sequence; 0: nobody will watch. READ: of the last
+     * delivery. */
+    uint64_t position;
     const struct wire_message *message;
     uint64_t token; /* WORKED: the job's number */
     kv_slice body;

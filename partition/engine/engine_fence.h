@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_fence: commands that take a whole bucket, and that a leader may give up. [docs/protocol/elastic.md, B3, B4]
+/* engine_fence: commands that take a whole bucket, and that a leader may give up.
+ * [docs/protocol/elastic.md, B3, B4]
  *
- * A fence waits for all in front of it that have a place for a key of its bucket, and all such behind it wait for the fence. And it waits
- * for its decision: a REMOTE entry of the group itself, of which the first that is committed counts. Without a fence nobody pays anything.
+ * A fence waits for all in front of it that have a place for a key of its bucket, and all such
+ * behind it wait for the fence. And it waits for its decision: a REMOTE entry of the group itself,
+ * of which the first that is committed counts. Without a fence nobody pays anything.
  *
- * The ranges of a TXN are fences too, which conflict only where one side writes. [snapshots.md, SN15] */
+ * The ranges of a TXN are fences too, which conflict only where one side writes.
+ * [snapshots.md, SN15] */
 #ifndef PARTITION_ENGINE_ENGINE_FENCE_H
 #define PARTITION_ENGINE_ENGINE_FENCE_H
 
@@ -56,7 +59,8 @@ bool engine_fence_changes(const struct engine_run *run, struct wire_range range,
 /* How much of run->blocked is for all that. */
 uint32_t engine_fence_blocks(const struct engine_run *run);
 
-/* A run has no turn until another one has left its places; and it waits for none in that way any more. */
+/* A run has no turn until another one has left its places; and it waits for none in that way any
+ * more. */
 void engine_wait_for(struct engine_run *waits, struct engine_run *front);
 void engine_wait_for_none(struct engine *engine, struct engine_run *run);
 

@@ -96,7 +96,8 @@ void engine_forecast_hear(struct engine *engine, const struct wire_forecast *hea
     struct engine_forecast *kept = &engine->forecasts.heard[heard->speaker.group.value];
     struct engine_run *run = engine_run_find(engine, heard->id);
     if (kv_timestamp_compare(kept->timestamp, engine->cursor) > 0) {
-        /* This group lags: the one before makes room, and is asked for as a vote, so that nobody waits for a retry. */
+        /* This group lags: the one before makes room, and is asked for as a vote, so that nobody
+         * waits for a retry. */
         engine_send_request(engine, kept->id, heard->speaker.group);
     }
     kept->id = heard->id;

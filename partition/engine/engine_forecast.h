@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_forecast: votes ahead of their turn (docs/protocol/multicast.md, rule 42).
  *
- * A forecast is no vote until its message is delivered with the timestamp that it names. Until then it stands here and nowhere else: it is
- * neither saved, logged nor acknowledged, and when it is lost the vote is sent again like any other. */
+ * A forecast is no vote until its message is delivered with the timestamp that it names. Until then
+ * it stands here and nowhere else: it is neither saved, logged nor acknowledged, and when it is
+ * lost the vote is sent again like any other. */
 #ifndef PARTITION_ENGINE_ENGINE_FORECAST_H
 #define PARTITION_ENGINE_ENGINE_FORECAST_H
 
@@ -13,7 +14,8 @@ struct engine_event;
 struct engine_owed;
 struct engine_run;
 
-/* The last one to or from a group. There is one at a time: the next needs this message delivered there. */
+/* The last one to or from a group. There is one at a time: the next needs this message delivered
+ * there. */
 struct engine_forecast {
     kv_message_id id;
     kv_timestamp timestamp;

@@ -27,7 +27,8 @@ struct engine_owed *engine_owed_of(struct engine_run *run, kv_group_id group);
 /* The awaited groups are known: what others sent goes. */
 void engine_signal_keep_awaited(struct engine *engine, struct engine_run *run);
 
-/* The own vote for `group` is ready, with a payload of the machine or without: keep it, and send it. */
+/* The own vote for `group` is ready, with a payload of the machine or without: keep it, and send
+ * it. */
 void engine_owe(struct engine *engine, struct engine_run *run, kv_group_id group,
                 enum wire_verdict verdict, bool payload);
 
@@ -46,8 +47,9 @@ void engine_maybe_append(struct engine *engine, struct engine_run *run,
 /* What was said about a message that turned out not to need it. */
 void engine_expected_drop(struct engine *engine, kv_message_id id);
 
-/* The cursor has moved. A vote on a message that had passed, or was vetoed, may have come after that
- * message was forgotten and looked like an early one; it is acknowledged once it is dropped. */
+/* The cursor has moved. A vote on a message that had passed, or was vetoed, may have come after
+ * that message was forgotten and looked like an early one; it is acknowledged once it is
+ * dropped. */
 void engine_expected_prune(struct engine *engine);
 
 /* The vote is there, unless it was before. */

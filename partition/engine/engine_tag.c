@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_tag: a batch is alone with the keys of its tag, though nobody knows which of them it will touch. [Q2]
+/* engine_tag: a batch is alone with the keys of its tag, though nobody knows which of them it will
+ * touch. [Q2]
  *
- * Each tag has a line of the runs that have a place for one of its keys, and of its batches. Batches end in their order, also those that
- * come to nothing. So a run waits only for the last batch that takes one of its keys; and a batch looks whom it has to wait for only when it
- * is the first. A log that is replayed puts very many into one line, and each costs the same. */
+ * Each tag has a line of the runs that have a place for one of its keys, and of its batches.
+ * Batches end in their order, also those that come to nothing. So a run waits only for the last
+ * batch that takes one of its keys; and a batch looks whom it has to wait for only when it is the
+ * first. A log that is replayed puts very many into one line, and each costs the same. */
 #include <string.h>
 
 #include "partition/engine/engine_internal.h"

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine_verify: what a majority has computed alike is the outcome of a batch. [J2, J3; Kapritsos et al.: Eve, OSDI 2012]
+/* engine_verify: what a majority has computed alike is the outcome of a batch. [J2, J3; Kapritsos
+ * et al.: Eve, OSDI 2012]
  *
- * A token is a SIGNAL inside of the group, with the round as its verdict. It has the whole outcome, not a digest: so a leader that computes
- * wrongly is outvoted like any other member. */
+ * A token is a SIGNAL inside of the group, with the round as its verdict. It has the whole outcome,
+ * not a digest: so a leader that computes wrongly is outvoted like any other member. */
 #include "partition/engine/engine_internal.h"
 
-/* How long the others are waited for when a majority has told and differs: before a REDO, and before the calls have FAILED. */
+/* How long the others are waited for when a majority has told and differs: before a REDO, and
+ * before the calls have FAILED. */
 #define FIRST_PATIENCE_US 50000
 #define REDO_PATIENCE_US  2000000
 /* A verdict that is not delivered after this time was refused by the log. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine_veto: messages that this group has vetoed. [docs/protocol/isolation.md, I8, I9]
  *
- * Such a message is rejected at once, whatever the other groups do. They get the rejection only when
- * the message's final timestamp is known: a group whose cursor has passed the timestamp in a vote
- * takes the message for finished, and would acknowledge the vote without keeping it.
+ * Such a message is rejected at once, whatever the other groups do. They get the rejection only
+ * when the message's final timestamp is known: a group whose cursor has passed the timestamp in a
+ * vote takes the message for finished, and would acknowledge the vote without keeping it.
  *
  * Pure; for the files of the engine. */
 #ifndef PARTITION_ENGINE_ENGINE_VETO_H

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* machine_calls: the part of a machine that runs calls in batches; see machine.h. [docs/protocol/calls.md]
+/* machine_calls: the part of a machine that runs calls in batches; see machine.h.
+ * [docs/protocol/calls.md]
  *
- *     open -> take -> the driver runs the batch -> outcome -> execute, with the outcome as this group's own vote -> answered ...
+ *     open -> take -> the driver runs the batch -> outcome -> execute, with the outcome as this
+ *     group's own vote -> answered ...
  *
  * Calls themselves are commands that end as MACHINE_PENDING. */
 #ifndef PARTITION_ENGINE_MACHINE_CALLS_H
@@ -40,7 +42,8 @@ struct machine_lead {
 
 /* Batches of a tag that are delivered and not over. */
 uint32_t engine_batches_of(const struct engine *engine, kv_slice tag);
-/* Its keys that a lock has, or somebody who waits for one; ret->keys has room for `most`. They borrow until the next step. */
+/* Its keys that a lock has, or somebody who waits for one; ret->keys has room for `most`. They
+ * borrow until the next step. */
 void engine_keys_to_spare(const struct engine *engine, kv_slice tag, uint32_t most,
                           struct wire_spared *ret);
 

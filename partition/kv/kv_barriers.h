@@ -13,7 +13,8 @@
 #include "partition/command/command.h"
 #include "partition/engine/machine.h"
 
-/* Barriers that are kept, in 4 MiB: as many as kv_changes has positions. Then the older half goes. */
+/* Barriers that are kept, in 4 MiB: as many as kv_changes has positions. Then the older half
+ * goes. */
 #define KV_BARRIERS_MAX ((size_t)128 * 1024)
 
 /* Zero-initialise. */
@@ -51,8 +52,8 @@ struct kv_barriers_answer {
     bool tells_cursor;
 };
 
-/* Append the barriers of an answer to *ret, for a replica that has delivered up to `now`. The answer
- * is shortened if they are too many, and becomes a gap if some have been dropped. */
+/* Append the barriers of an answer to *ret, for a replica that has delivered up to `now`. The
+ * answer is shortened if they are too many, and becomes a gap if some have been dropped. */
 void kv_barriers_read(const struct kv_barriers *barriers, struct kv_barriers_place now,
                       const struct kv_barriers_answer *answer, struct kv_buffer *ret);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_calls: CALL and CLOSE stand in the queue of their tag, so a batch finds the same calls open at every member. [G1, G2, Q5, Q6] */
+/* kv_calls: CALL and CLOSE stand in the queue of their tag, so a batch finds the same calls open at
+ * every member. [G1, G2, Q5, Q6] */
 #include "partition/engine/engine.h"
 #include "partition/kv/kv_internal.h"
 
@@ -40,7 +41,8 @@ bool kv_calls_open(struct kv_machine *machine, struct machine_footprint *ret)
     return true;
 }
 
-/* Calls behind a batch that waits are not in the table yet; and one tag must not take all the room of the engine. */
+/* Calls behind a batch that waits are not in the table yet; and one tag must not take all the room
+ * of the engine. */
 bool kv_calls_full(const void *state)
 {
     const struct kv_machine *machine = state;

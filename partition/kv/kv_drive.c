@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_drive: what the leader of a partition does so that the directory comes true. [docs/protocol/elastic.md, B7, B8, F2, F4, W1]
+/* kv_drive: what the leader of a partition does so that the directory comes true.
+ * [docs/protocol/elastic.md, B7, B8, F2, F4, W1]
  *
- * All of it is in memory, and the next leader begins anew. One errand at a time, the first of these that there is:
+ * All of it is in memory, and the next leader begins anew. One errand at a time, the first of these
+ * that there is:
  *
  * 1. BIRTH, if the group is the next to be born.
  * 2. A COPY without rows, to itself, for copies of a bucket that is not wanted here any more.
- * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays has its turn in the next round. */
+ * 3. For the next listed bucket: COPY as long as one gets full, then HANDOVER. A bucket that stays
+ *    has its turn in the next round. */
 #include "multicast/wire/fields.h"
 #include "partition/kv/kv_internal.h"
 
@@ -65,7 +68,8 @@ static void begin_errand(struct kv_machine *machine, kv_instant now, struct mach
     (void)placement_pace_begin(&drive->pace, ret->number, now);
 }
 
-/* Rows that have not gone ahead, into the COPY in machine->dispatch. False: they are too few for one. */
+/* Rows that have not gone ahead, into the COPY in machine->dispatch. False: they are too few for
+ * one. */
 static bool fill_copy(struct kv_machine *machine, struct kv_list *list, struct kv_buffer *versions)
 {
     struct wire_command *copy = &machine->dispatch;

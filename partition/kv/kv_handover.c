@@ -1,18 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_handover: a bucket changes its home, from P to Q; and a partition is born. [docs/protocol/elastic.md, B5, B8, F1-F7]
+/* kv_handover: a bucket changes its home, from P to Q; and a partition is born.
+ * [docs/protocol/elastic.md, B5, B8, F1-F7]
  *
- *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond, value or nil
+ *   P's decision     for each key of the bucket: key, partition; if that is P also: version, bond,
+ *                    value or nil
  *   Q's report       to the oracle: the keys that were away from home at Q
  *   oracle's vote    on a BIRTH: nil, if tags count; the sessions that are alive
  *
- * all as msgpack, one behind the other. Copies are rows of the store `ends`: 'C', bucket, XXH3-128 of the key -> value. */
+ * all as msgpack, one behind the other. Copies are rows of the store `ends`: 'C', bucket, XXH3-128
+ * of the key -> value. */
 #include <string.h>
 #include <xxhash.h>
 
 #include "multicast/wire/fields.h"
 #include "partition/kv/kv_internal.h"
 
-/* Of values in a decision: what no COPY was full for, and one row that has changed since its own. */
+/* Of values in a decision: what no COPY was full for, and one row that has changed since its
+ * own. */
 #define DECISION_VALUE_BYTES_MAX (KV_COPY_BYTES_MAX + (size_t)KV_VALUE_BYTES_MAX)
 
 enum { PREFIX_BYTES = KV_COPY_NAME_BYTES - sizeof(XXH128_canonical_t) };
@@ -98,7 +102,8 @@ static void keep_copies(struct kv_machine *machine, uint32_t bucket)
     }
 }
 
-/* [F6] A version is the timestamp of the one command that wrote the row: a copy of the same version is the row, however late it came. */
+/* [F6] A version is the timestamp of the one command that wrote the row: a copy of the same version
+ * is the row, however late it came. */
 static bool find_value(const struct kv_machine *machine, uint32_t bucket, struct item *item)
 {
     uint8_t name[KV_COPY_NAME_BYTES];

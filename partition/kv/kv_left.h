@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kv_left: when rows have left for other partitions, so that a scan can tell whether it has missed one. [elastic.md, B10]
+/* kv_left: when rows have left for other partitions, so that a scan can tell whether it has missed
+ * one. [elastic.md, B10]
  *
- * It may say a later time than the true one, never an earlier one; members need not say the same. */
+ * It may say a later time than the true one, never an earlier one; members need not say the
+ * same. */
 #ifndef PARTITION_KV_KV_LEFT_H
 #define PARTITION_KV_KV_LEFT_H
 
@@ -25,7 +27,8 @@ struct kv_left {
 /* An empty key: a bucket. */
 void kv_left_note(struct kv_left *left, kv_slice key, kv_group_id to, kv_timestamp at);
 
-/* For each partition, when the last key of from..to (inclusive; empty: no end) left for it. Returns whether any did. */
+/* For each partition, when the last key of from..to (inclusive; empty: no end) left for it. Returns
+ * whether any did. */
 bool kv_left_last(const struct kv_left *left, kv_slice from, kv_slice to,
                   kv_timestamp ret[KV_GROUPS_MAX]);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* kv_tags: a partition's part in TAGS. [Q1]
  *
- * No row moves by it: each must be where its tag is at home. Then it is away from home before, and at home behind. */
+ * No row moves by it: each must be where its tag is at home. Then it is away from home before, and
+ * at home behind. */
 #include "partition/kv/kv_internal.h"
 
 /* What it adds to the digest of the homes; any number but 0. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* placement_pace: one errand at a time, and behind each a pause of three times as long as it took. [elastic.md, W5] */
+/* placement_pace: one errand at a time, and behind each a pause of three times as long as it took.
+ * [elastic.md, W5] */
 #ifndef PARTITION_PLACEMENT_PLACEMENT_PACE_H
 #define PARTITION_PLACEMENT_PLACEMENT_PACE_H
 
@@ -28,7 +29,8 @@ static inline void placement_pace_end(struct placement_pace *pace, uint64_t numb
     pace->done = pace->done || number == pace->number;
 }
 
-/* Whether the next one has to wait, until pace->until. Not `gentle`: there is nobody to make a pause for. */
+/* Whether the next one has to wait, until pace->until. Not `gentle`: there is nobody to make a
+ * pause for. */
 static inline bool placement_pace_waits(struct placement_pace *pace, kv_instant now, bool gentle)
 {
     if (pace->done) {

@@ -2,7 +2,8 @@
 /* placement_passing: which commands of a partition may be delivered out of timestamp order.
  * [docs/protocol/isolation.md, I13]
  *
- * The result decides the delivered sequence of stored logs. Any change needs a feature level. Pure. */
+ * The result decides the delivered sequence of stored logs. Any change needs a feature level.
+ * Pure. */
 #ifndef PARTITION_PLACEMENT_PLACEMENT_PASSING_H
 #define PARTITION_PLACEMENT_PLACEMENT_PASSING_H
 

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* store_lmdb_file: the file below LMDB.
  *
- * 1. LMDB maps it, so a page that is missing at its end kills whoever reads it (SIGBUS). A file may be shorter than its last page says: pages
- *    that were free when they were new are never written. So when one is short, it is looked at by a child process, which may be killed.
- * 2. A disk that takes a part of a write is full, but LMDB calls it an input/output error. The disk is asked.
- * 3. The file never shrinks. What is free in it for good is given back as holes, which LMDB fills when it needs them. */
+ * 1. LMDB maps it, so a page that is missing at its end kills whoever reads it (SIGBUS). A file may
+ *    be shorter than its last page says: pages that were free when they were new are never written.
+ *    So when one is short, it is looked at by a child process, which may be killed.
+ * 2. A disk that takes a part of a write is full, but LMDB calls it an input/output error. The disk
+ *    is asked.
+ * 3. The file never shrinks. What is free in it for good is given back as holes, which LMDB fills
+ *    when it needs them. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -20,7 +23,8 @@
 /* LMDB's table of tables is the unnamed one, and 0 the one of its free pages. */
 #define STORE_LMDB_FREE_PAGES 0
 
-/* Room that a disk must have so that it was not full a moment ago: more than LMDB writes at once. */
+/* Room that a disk must have so that it was not full a moment ago: more than LMDB writes at
+ * once. */
 #define FILE_ROOM_BYTES (INT64_C(4) * 1024 * 1024)
 
 /* What another process may have freed between a short write and the look at the disk. */
@@ -185,8 +189,8 @@ static void punch(void *context, const size_t *pages, size_t count)
     }
 }
 
-/* A generation that is the last one again: what that one has freed is now as free as the rest. Not if the next write would then find a view in
- * its way. */
+/* A generation that is the last one again: what that one has freed is now as free as the rest. Not
+ * if the next write would then find a view in its way. */
 static enum status write_again(struct store_lmdb *lmdb)
 {
     struct store_lmdb_write *write = NULL;

@@ -13,7 +13,8 @@
 #include "multicast/base/clock.h"
 #include "multicast/file/file.h"
 
-/* The thread goes on so long behind a portion, which makes the next one about 256 KiB; and so long when it had written nothing. */
+/* The thread goes on so long behind a portion, which makes the next one about 256 KiB; and so long
+ * when it had written nothing. */
 #define WRITING_NS   100000
 #define COMPUTING_NS 1000000
 /* No disk takes a portion in less. */

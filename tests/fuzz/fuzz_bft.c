@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A frame of a BFT service has one form, and trips no assertion of a replica or client, even if every signature in it is true. */
+/* A frame of a BFT service has one form, and trips no assertion of a replica or client, even if
+ * every signature in it is true. */
 #include "multicast/base/assert.h"
 #include "multicast/bft/counter/counter_sodium.h"
 #include "multicast/bft/core/bft.h"

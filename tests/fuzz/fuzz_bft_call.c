@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whatever command a client signs, a BFT store answers it within its entry and leaves nothing waiting [rule 1]. */
+/* Whatever command a client signs, a BFT store answers it within its entry and leaves nothing
+ * waiting [rule 1]. */
 #include "multicast/base/assert.h"
 #include "oracle/kvd/bft/bft_store_internal.h"
 
@@ -7,7 +8,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    /* In a session: twice, as a later attempt, at the end of all sequences, below the floor; as a read. */
+    /* In a session: twice, as a later attempt, at the end of all sequences, below the floor; as a
+     * read. */
     static const struct bft_call calls[] = {{.id.sequence = 1},
                                             {.id.sequence = 1},
                                             {.id = {.sequence = 1, .attempt = KV_ATTEMPT_LAST}},

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whatever records come over its socket, a counter answers each, and its last only rises. Each record has its size in front. */
+/* Whatever records come over its socket, a counter answers each, and its last only rises. Each
+ * record has its size in front. */
 #include "multicast/base/assert.h"
 #include "multicast/bft/counter/counter_file.h"
 #include "tests/support/file_io_fault.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as what libmicrohttpd hands on: a path or parameter, a Host, a Last-Event-ID, a body. */
+/* Any bytes as what libmicrohttpd hands on: a path or parameter, a Host, a Last-Event-ID, a
+ * body. */
 #include "client/gate/access/address.h"
 #include "client/gate/http/http_internal.h"
 #include "client/format/change.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as requests of the Redis protocol, run on a view. A key that is new has itself as its stored value, so those are any bytes, too. */
+/* Any bytes as requests of the Redis protocol, run on a view. A key that is new has itself as its
+ * stored value, so those are any bytes, too. */
 #include "client/gate/redis/commands/call.h"
 #include "multicast/base/assert.h"
 

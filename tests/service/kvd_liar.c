@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kvd-liar: `kvd member` as an attacker would change it, for tests only. It is honest until a file in its working directory says:
+/* kvd-liar: `kvd member` as an attacker would change it, for tests only. It is honest until a file
+ * in its working directory says:
  *
- *   lie-answers   reads find nothing, and its counter attestations that      lie-logs     each other replica gets other entries
- *   lie-replies   answers are changed behind their attestations              lie-silence  nothing leaves
- *   lie-state     writes are stored with another value                lie-snapshots   its first snapshot is given under each new certificate
- *   lie-slow      as leader it delays each packet by 300 ms           lie-shares   its parts of threshold signatures are wrong
- *   lie-time      it votes for ticks at once, a year ahead            lie-plans    as leader it proposes the mode `verify` */
+ *   lie-answers   reads find nothing, and its counter attests that
+ *   lie-logs      each other replica gets other entries
+ *   lie-replies   answers are changed after their attestations
+ *   lie-silence   nothing leaves
+ *   lie-state     writes are stored with another value
+ *   lie-images    its first snapshot is given under each new certificate
+ *   lie-slow      as leader it delays each packet by 300 ms
+ *   lie-shares    its parts of threshold signatures are wrong
+ *   lie-time      it votes for ticks at once, a year ahead
+ *   lie-plans     as leader it proposes the mode `verify` */
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>

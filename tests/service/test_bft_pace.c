@@ -15,7 +15,8 @@
 static struct bft_pace pace;
 static kv_instant now;
 
-/* The milliseconds until the leader is found slow, with one packet in each step; 0: not in ten minutes. */
+/* The milliseconds until the leader is found slow, with one packet in each step; 0: not in ten
+ * minutes. */
 static uint64_t run(uint64_t step_ms, uint64_t waited_ms, uint64_t worked_ms, uint64_t sync_ms)
 {
     for (uint64_t ms = step_ms; ms <= 600000; ms += step_ms) {

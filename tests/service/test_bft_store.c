@@ -63,7 +63,8 @@ static void a_session_is_its_owners_and_runs_each_command_once(void **unused)
     bft_store_destroy(store);
 }
 
-/* Whether a registration that names one key and is signed with another one has an effect, when a leader has ordered it. */
+/* Whether a registration that names one key and is signed with another one has an effect, when a
+ * leader has ordered it. */
 static bool registers(const bft_secret *admitted, const bft_secret *named, const bft_secret *signer)
 {
     static struct replica replica;

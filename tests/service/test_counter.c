@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A counter gives no place away twice: not by its rules, not behind a crash at any call, not behind damage to any byte. */
+/* A counter gives no place away twice: not by its rules, not behind a crash at any call, not behind
+ * damage to any byte. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Threshold signatures are those of RFC 9591, and a counter never uses a nonce twice or a share outside
- * its epoch [rules 37 to 39]. $KV_FROST_VECTORS names frost-ed25519-sha512.json of the RFC's authors;
- * without it that one test is skipped. */
+/* Threshold signatures are those of RFC 9591, and a counter never uses a nonce twice or a share
+ * outside its epoch [rules 37 to 39]. $KV_FROST_VECTORS names frost-ed25519-sha512.json of the
+ * RFC's authors; without it that one test is skipped. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -94,7 +94,8 @@ static struct frost_share share_of(uint32_t epoch, uint32_t signer, uint32_t thr
                                 frost_evaluate(coefficients, threshold, signer)};
 }
 
-/* With shares of `epoch`, but the first signer's is of `first_epoch`. Returns which parts are wrong. */
+/* With shares of `epoch`, but the first signer's is of `first_epoch`. Returns which parts are
+ * wrong. */
 static uint32_t sign_with(uint32_t signers, uint32_t epoch, uint32_t first_epoch)
 {
     const uint32_t threshold = (uint32_t)__builtin_popcount(signers);

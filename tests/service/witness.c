@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* witness: clients that read, write and count on the same keys until a file appears; then their history is checked.
+/* witness: clients that read, write and count on the same keys until a file appears; then their
+ * history is checked.
  *
  * usage: witness ENDPOINTS STOP_FILE     prints a line for each key that it is done with
  * Exit status 0: no operation has failed, and the history of each key is linearizable. */

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sim_calls: most keys have a tag; clients bring them together and let tags count, and then give many of their commands as calls.
+/* sim_calls: most keys have a tag; clients bring them together and let tags count, and then give
+ * many of their commands as calls.
  *
- * Such a call has the command as its argument, does the same, and answers the same. The history has the command, so every checker of
- * commands checks calls. Beside them a counter is given to and taken from, whose takers wait. Batches run on the real threads. */
+ * Such a call has the command as its argument, does the same, and answers the same. The history has
+ * the command, so every checker of commands checks calls. Beside them a counter is given to and
+ * taken from, whose takers wait. Batches run on the real threads. */
 #include "partition/calls/calls_run.h"
 #include "partition/kv/kv_internal.h"
 #include "tests/sim/sim.h"
@@ -95,7 +97,8 @@ static bool errs(struct sim *sim, const struct sim_node *node)
     return node->id.value == FAULTY_NODE && sim->parameters.members >= 3 && below(sim, 3) == 0;
 }
 
-/* Threads in free order would not give the same run for the same seed: each member takes turns in a way of its own instead. */
+/* Threads in free order would not give the same run for the same seed: each member takes turns in a
+ * way of its own instead. */
 void sim_calls_run(struct sim *sim, const struct sim_node *node, struct calls_batch *batch)
 {
     static const kv_procedure procedures[] = {

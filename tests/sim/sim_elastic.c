@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sim_elastic: an operator who cannot make up his mind, and the directory on its way from node to node.
+/* sim_elastic: an operator who cannot make up his mind, and the directory on its way from node to
+ * node.
  *
- * He wants other homes for the buckets of keys that are in use, other members, and partitions retired, without waiting for any of it. A
- * node's copy follows at random, so leaders work by copies of different ages. In the end all that he wanted last must have come true. */
+ * He wants other homes for the buckets of keys that are in use, other members, and partitions
+ * retired, without waiting for any of it. A node's copy follows at random, so leaders work by
+ * copies of different ages. In the end all that he wanted last must have come true. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* large_commands ENDPOINTS COUNT [PID]: runs every kind of command on COUNT keys, at home, moved and
- * locked, in a cluster of at least two partitions. With the PID of a node it prints the processor
- * time of that node's event loop for each. */
+/* large_commands ENDPOINTS COUNT [PID]: runs every kind of command on COUNT keys, at home, moved
+ * and locked, in a cluster of at least two partitions. With the PID of a node it prints the
+ * processor time of that node's event loop for each. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

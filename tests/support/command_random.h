@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* command_random: random commands and answers that obey every limit, and their comparison field by field. */
+/* command_random: random commands and answers that obey every limit, and their comparison field by
+ * field. */
 #ifndef KV_TESTS_COMMAND_RANDOM_H
 #define KV_TESTS_COMMAND_RANDOM_H
 

@@ -31,7 +31,8 @@ enum file_io_fault_cut { FILE_IO_FAULT_DROP, FILE_IO_FAULT_KEEP, FILE_IO_FAULT_R
 struct file_io_fault *file_io_fault_new(uint64_t seed);
 void file_io_fault_destroy(struct file_io_fault **fault);
 
-/* The same files, cache and disk, no open handles and no faults; its chances are those of `seed`. */
+/* The same files, cache and disk, no open handles and no faults; its chances are those of
+ * `seed`. */
 struct file_io_fault *file_io_fault_clone(const struct file_io_fault *fault, uint64_t seed);
 
 struct file_io *file_io_fault_io(struct file_io_fault *fault);

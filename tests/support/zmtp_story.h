@@ -5,7 +5,8 @@
 
 #include "multicast/net/zmtp.h"
 
-/* A letter for each event, then its bytes, when a ROUTER gets them `piece` at a time. The caller closes it. */
+/* A letter for each event, then its bytes, when a ROUTER gets them `piece` at a time. The caller
+ * closes it. */
 static inline struct kv_buffer zmtp_story(kv_slice bytes, size_t piece)
 {
     static const char letters[] = {[ZMTP_READY] = 'R',  [ZMTP_FRAME] = 'F',    [ZMTP_PING] = 'P',

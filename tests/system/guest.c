@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* guest: clients of users.sh that kvctl is not. They use $KV_IDENTITY, and print what they are told.
+/* guest: clients of users.sh that kvctl is not. They use $KV_IDENTITY, and print what they are
+ * told.
  *
  *   guest login ENDPOINT NAME PASSWORD   log in, then put each key that is a line of stdin
  *   guest node ENDPOINT ID               send a frame as this node
- *   guest session ENDPOINT CLOCK         ask partition 1 again for the first command of that session */
+ *   guest session ENDPOINT CLOCK         ask partition 1 again for the first command of that
+ *                                        session */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

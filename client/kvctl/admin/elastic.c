@@ -44,8 +44,8 @@ enum kvctl_exit kvctl_elastic_change(struct kvctl_elastic *elastic, kvctl_edit e
             (void)look(elastic);
         }
         *next = elastic->directory;
-        next->wanted
-            .version++; /* also without a change: only the oracle can tell that the copy was right */
+        /* Also without a change: only the oracle can tell that the copy was right. */
+        next->wanted.version++;
         code = edit(elastic, &next->wanted);
         status = code == KVCTL_EXIT_OK ? kv_directory_set(elastic->client, next) : status;
     }

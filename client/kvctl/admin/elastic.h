@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* elastic: the commands that change a running cluster (docs/operations.md).
  *
- * Each changes what the directory wants, and then only watches. So it may be interrupted at any time, and the same command goes on watching.
- * A function that returns an exit code has reported its failure. */
+ * Each changes what the directory wants, and then only watches. So it may be interrupted at any
+ * time, and the same command goes on watching. A function that returns an exit code has reported
+ * its failure. */
 #ifndef CLIENT_KVCTL_ELASTIC_H
 #define CLIENT_KVCTL_ELASTIC_H
 
@@ -56,11 +57,13 @@ struct kvctl_elastic {
 KVCTL_ELASTIC_MAP(X)
 #undef X
 
-/* Let `edit` change what is wanted, or leave it; again, if somebody else has changed it meanwhile. */
+/* Let `edit` change what is wanted, or leave it; again, if somebody else has changed it
+ * meanwhile. */
 typedef enum kvctl_exit (*kvctl_edit)(struct kvctl_elastic *elastic, struct wire_wanted *wanted);
 enum kvctl_exit kvctl_elastic_change(struct kvctl_elastic *elastic, kvctl_edit edit);
 
-/* Say how far it is, wait a moment, and look at the directory again. Fails when interrupted, or when --timeout is over. */
+/* Say how far it is, wait a moment, and look at the directory again. Fails when interrupted, or
+ * when --timeout is over. */
 enum kvctl_exit kvctl_elastic_wait(struct kvctl_elastic *elastic, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
@@ -80,18 +83,21 @@ enum kvctl_exit kvctl_elastic_number(const struct kvctl_elastic *elastic, const 
 void kvctl_elastic_result(const struct kvctl_elastic *elastic, json_t *json, const char *format,
                           ...) __attribute__((format(printf, 3, 4)));
 
-/* Add the nodes that have the fewest members to a group, from other machines if possible, until it has `size`. False: there are too few. */
+/* Add the nodes that have the fewest members to a group, from other machines if possible, until it
+ * has `size`. False: there are too few. */
 bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
                       uint32_t group, uint32_t size);
 
-/* Add or retire partitions of the local cluster in `path` until --partitions serve, and watch. Prints no result. */
+/* Add or retire partitions of the local cluster in `path` until --partitions serve, and watch.
+ * Prints no result. */
 enum kvctl_exit kvctl_partitions_resize(const struct kvctl_command *command,
                                         const struct kvctl_options *options, const char *path);
 
 /* "serving", "draining" or "resting". */
 const char *kvctl_partition_state(const struct wire_directory *directory, kv_group_id group);
 
-/* procedures.c: the name of a file in use that a node, which has answered, does not have. NULL: none. */
+/* procedures.c: the name of a file in use that a node, which has answered, does not have. NULL:
+ * none. */
 const char *kvctl_procedures_lacked(const struct kvctl_elastic *elastic, kv_node_id node);
 /* procedures_tags.c: have tags count, unless they do. */
 enum kvctl_exit kvctl_tags_ensure(struct kvctl_elastic *elastic);

@@ -10,7 +10,8 @@
 #include "multicast/net/net.h"
 #include "multicast/wire/codec.h"
 
-/* How long whoever is at the address of a new node has to show that it is taken; and a local node, to start. */
+/* How long whoever is at the address of a new node has to show that it is taken; and a local node,
+ * to start. */
 #define PROBE_MS 300
 #define START_MS 15000
 
@@ -114,7 +115,8 @@ static enum kvctl_exit resize(const struct kvctl_elastic *elastic, struct wire_w
     return KVCTL_EXIT_OK;
 }
 
-/* The first node that a group waits for, or none. Returns how many groups have the members that are wanted. */
+/* The first node that a group waits for, or none. Returns how many groups have the members that are
+ * wanted. */
 static uint32_t groups_done(const struct wire_directory *directory, kv_node_id *ret_awaited)
 {
     uint32_t done = 0;

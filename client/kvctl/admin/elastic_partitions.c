@@ -6,7 +6,8 @@
 #include "client/survey/health.h"
 #include "partition/command/call.h"
 
-/* When nothing has moved for so long, locks are looked for: longer than a round of a leader over the buckets that stay. */
+/* When nothing has moved for so long, locks are looked for: longer than a round of a leader over
+ * the buckets that stay. */
 #define STILL_US 2000000
 
 /* How often the nodes are asked what holds a move back. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* elastic_rebalance: rebalance plan, on, off and status. What the planner knows, the oracle's leader tells in its status. */
+/* elastic_rebalance: rebalance plan, on, off and status. What the planner knows, the oracle's
+ * leader tells in its status. */
 #include <string.h>
 
 #include "client/kvctl/admin/elastic.h"
@@ -7,7 +8,8 @@
 /* The numbers of the note "rebalance". */
 enum { TRIALS, MOVED, MOVED_AGAIN, COMMANDS, CROSSING, CROSSING_AFTER, PLANNED, NUMBERS };
 
-/* Trials that have ended when a plan can be told: that of nothing, one to look at commands, one to try the plan. */
+/* Trials that have ended when a plan can be told: that of nothing, one to look at commands, one to
+ * try the plan. */
 #define TRIALS_OF_A_PLAN 3
 
 static const char *const settings[] = {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* procedures: use, drop, list, mode and skip. What files a node has, and what it has set aside, it tells in its status. */
+/* procedures: use, drop, list, mode and skip. What files a node has, and what it has set aside, it
+ * tells in its status. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +12,8 @@
 #include "partition/command/call.h"
 
 #define NOTE_BYTES (WIRE_NAME_BYTES_MAX + 32)
-/* A node may look at its directory while it is asked: the look behind that one has seen what was there before this command. */
+/* A node may look at its directory while it is asked: the look behind that one has seen what was
+ * there before this command. */
 #define LOOKS_AWAITED 2
 
 /* What a node has under a name. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* procedures_new: a first file of procedures, and the header beside it, so that nothing has to be installed. */
+/* procedures_new: a first file of procedures, and the header beside it, so that nothing has to be
+ * installed. */
 #include <errno.h>
 #include <string.h>
 

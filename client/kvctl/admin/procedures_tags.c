@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* procedures_tags: keys with a tag are brought to the home of their tag, by ordinary moves; then tags count. No key is out of reach at any
- * step, and it may be interrupted at each. */
+/* procedures_tags: keys with a tag are brought to the home of their tag, by ordinary moves; then
+ * tags count. No key is out of reach at any step, and it may be interrupted at each. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* backup: what the files of `kvctl backup` share. A function that returns an exit code has reported its failure. Inputs are borrowed. */
+/* backup: what the files of `kvctl backup` share. A function that returns an exit code has reported
+ * its failure. Inputs are borrowed. */
 #ifndef CLIENT_KVCTL_BACKUP_H
 #define CLIENT_KVCTL_BACKUP_H
 

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* backup_series: a directory of backups, NUMBER-TIME.full.kvb and NUMBER-TIME.incr.kvb; other files in it are left alone.
+/* backup_series: a directory of backups, NUMBER-TIME.full.kvb and NUMBER-TIME.incr.kvb; other files
+ * in it are left alone.
  *
- * The number orders them, whatever the clock does. An increment's parent is the file before it, which is read through first: behind damage
- * a new chain begins. Old files go only when the new one has been read back, and only as whole chains.
+ * The number orders them, whatever the clock does. An increment's parent is the file before it,
+ * which is read through first: behind damage a new chain begins. Old files go only when the new one
+ * has been read back, and only as whole chains.
  *
- * A store that was lost or restored comes back under its name with another id, and perhaps empty. So
- * the last chain of every other id is kept, whatever --keep says. */
+ * A store that was lost or restored comes back under its name with another id, and perhaps empty.
+ * So the last chain of every other id is kept, whatever --keep says. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -131,8 +133,8 @@ struct chain {
     uint32_t begin, last;
 };
 
-/* Whether no newer chain can stand in for this one; with `tell`, says why. Chains are asked from the
- * newest on, and `secured` collects the cluster ids that have a sound one. */
+/* Whether no newer chain can stand in for this one; with `tell`, says why. Chains are asked from
+ * the newest on, and `secured` collects the cluster ids that have a sound one. */
 static bool is_irreplaceable(const struct series *series, const struct listing *listing,
                              struct chain chain, bool tell, struct kv_buffer *secured)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* guess: a slip is a letter that is wrong, missing, too many, or swapped with its neighbour. Case is none. */
+/* guess: a slip is a letter that is wrong, missing, too many, or swapped with its neighbour. Case
+ * is none. */
 #include "client/kvctl/cli/guess.h"
 
 #include <stdbool.h>

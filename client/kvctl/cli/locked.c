@@ -13,7 +13,8 @@
 #define LOOK_MS     20
 #define LOOK_MS_MAX 200
 
-/* Rather than begin a write so shortly before its deadline that it could be in doubt: it is not executed. */
+/* Rather than begin a write so shortly before its deadline that it could be in doubt: it is not
+ * executed. */
 #define WRITE_MS_LEAST 50
 
 /* Holders that were seen one behind the other: then the operation stands in line as well. */
@@ -41,8 +42,9 @@ bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],
 
 /* ---- Which operations wait for locks ---- */
 
-/* KV_OP_LOCK is no write here: who waits for a lock wants to stand in line. Of several keys that are each on their own some may be done
- * when another one is locked, so that cannot be sent again. */
+/* KV_OP_LOCK is no write here: who waits for a lock wants to stand in line. Of several keys that
+ * are each on their own some may be done when another one is locked, so that cannot be sent
+ * again. */
 static bool is_write_on_keys(const kv_op *op)
 {
     switch (op->code) {

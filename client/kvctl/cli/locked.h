@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* locked: what becomes of an operation whose keys somebody has locked.
  *
- * It waits for its turn, --timeout at most, and ends with KV_LOCKED then: not executed, and never will be. So a write does not queue up
- * behind the lock, where it could not be called back; it is sent again when the lock has gone. If the lock goes from hand to hand, it
- * does queue up, for a fair share, and is in doubt at its deadline as any other write. */
+ * It waits for its turn, --timeout at most, and ends with KV_LOCKED then: not executed, and never
+ * will be. So a write does not queue up behind the lock, where it could not be called back; it is
+ * sent again when the lock has gone. If the lock goes from hand to hand, it does queue up, for a
+ * fair share, and is in doubt at its deadline as any other write. */
 #ifndef KVCTL_LOCKED_H
 #define KVCTL_LOCKED_H
 
@@ -15,8 +16,8 @@
 /* Whether a lock could be why an operation has ended with this status. */
 bool kvctl_may_have_waited(const kv_op *op, kv_status status);
 
-/* Whether an answer to KV_OP_LOCKS (may be NULL) has a lock in the way of an operation. Sets *holder
- * and kvctl_locked_text. `queued`: the operation is a write that still waits. */
+/* Whether an answer to KV_OP_LOCKS (may be NULL) has a lock in the way of an operation. Sets
+ * *holder and kvctl_locked_text. `queued`: the operation is a write that still waits. */
 bool kvctl_find_holder(const kv_result *locks, const kv_op *op, bool queued, kv_token *holder);
 
 /* Submit one operation once, wait, and leave the result. kvctl_execute is made of it. */
@@ -26,11 +27,12 @@ typedef kv_status (*kvctl_execute_once)(kv_client **client, const kv_op *op, kv_
 kv_status kvctl_execute_behind_locks(kvctl_execute_once execute, kv_client **client,
                                      const kv_op *op, uint64_t timeout_ms, kv_result **ret);
 
-/* After KV_LOCKED: which key is locked, and since when, as in "'k' is locked since 12 s (by 1732700000000.1); not executed"; "" if that is
- * not known. Valid until the next operation. */
+/* After KV_LOCKED: which key is locked, and since when, as in "'k' is locked since 12 s (by
+ * 1732700000000.1); not executed"; "" if that is not known. Valid until the next operation. */
 const char *kvctl_locked_text(void);
 
-/* The fields of a row of KV_OP_LOCKS: state, mode, token, session, age and what is left, the last two in ms. False: it has another form. */
+/* The fields of a row of KV_OP_LOCKS: state, mode, token, session, age and what is left, the last
+ * two in ms. False: it has another form. */
 #define KVCTL_LOCK_FIELDS     6
 #define KVCTL_LOCK_TEXT_BYTES 128
 bool kvctl_lock_fields(kv_bytes value, char text[KVCTL_LOCK_TEXT_BYTES],

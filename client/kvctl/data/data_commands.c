@@ -16,7 +16,8 @@
     "keys.\n"
 
 #define X(code, word, operands, synopsis, text) "  " word " KEY" synopsis "\n      " text "\n"
-#define TXN_TEXT                                "Guards:\n" KVCTL_GUARD_MAP(X) "\nSteps:\n" KVCTL_STEP_MAP(X)
+/* The help on guards and steps, from their tables. */
+#define TXN_TEXT "Guards:\n" KVCTL_GUARD_MAP(X) "\nSteps:\n" KVCTL_STEP_MAP(X)
 
 #define DELETE_ALL_TEXT                                                                            \
     "An empty bound of delete-range is no bound, so delete-range '' '' deletes all keys. It "      \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pipe_requests: the requests of kvctl pipe from their start to their answer, and the count of those
- * that failed.
+/* pipe_requests: the requests of kvctl pipe from their start to their answer, and the count of
+ * those that failed.
  *
  * Requests queue for locks as the library's do. When one runs out of time, the oracle is asked
  * whether a lock is why: a read is then LOCKED, and a write, which stays in doubt, names the lock.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* range: 'kvctl scan' and 'kvctl delete --prefix', which go through a range of keys page by page. Each page is an operation of its own,
- * with its own --timeout. */
+/* range: 'kvctl scan' and 'kvctl delete --prefix', which go through a range of keys page by page.
+ * Each page is an operation of its own, with its own --timeout. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* trace: all nodes note where commands on a key pass (oracle/kvd/monitor/monitor_trace.c), and the notes on one command are merged.
+/* trace: all nodes note where commands on a key pass (oracle/kvd/monitor/monitor_trace.c), and the
+ * notes on one command are merged.
  *
- * A command that is given here runs on the client that traces: by that the nodes tell it from those of others on the same key. */
+ * A command that is given here runs on the client that traces: by that the nodes tell it from those
+ * of others on the same key. */
 #include <string.h>
 
 #include "client/kvctl/health/inspect.h"

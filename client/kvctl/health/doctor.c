@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* doctor: the nodes' reports, judged. Each finding says what to do. It changes nothing and puts no load on a disk. */
+/* doctor: the nodes' reports, judged. Each finding says what to do. It changes nothing and puts no
+ * load on a disk. */
 #include <stdarg.h>
 #include <string.h>
 

@@ -73,7 +73,8 @@ static void print_view(json_t *view)
     }
 }
 
-/* A rate needs two surveys, so the one of round 0 is only shown to somebody who would look at an empty screen. */
+/* A rate needs two surveys, so the one of round 0 is only shown to somebody who would look at an
+ * empty screen. */
 static enum kvctl_exit top(struct kvctl_inspect *inspect)
 {
     const struct kvctl_options *options = inspect->options;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* upgrade: the last step of one. Nodes that $KV_LEVEL_MAX holds back are released; the oracle's leader raises the level as it always does. */
+/* upgrade: the last step of one. Nodes that $KV_LEVEL_MAX holds back are released; the oracle's
+ * leader raises the level as it always does. */
 #include "client/kvctl/health/inspect.h"
 
 /* The level rises within two rounds of HELLO, unless a group has no leader. */

@@ -1,22 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster_gate: the kvgate of a local cluster. It keeps nothing, so it is killed and never asked to end; and a cluster serves without it. */
+/* cluster_gate: the kvgate of a local cluster. It keeps nothing, so it is killed and never asked to
+ * end; and a cluster serves without it. */
 #ifndef CLIENT_KVCTL_CLUSTER_GATE_H
 #define CLIENT_KVCTL_CLUSTER_GATE_H
 
 #include "client/kvctl/local/cluster.h"
 
-/* Start it unless it runs, on its ports of before if they are free; takes the lock on the directory. A failure is a note. */
+/* Start it unless it runs, on its ports of before if they are free; takes the lock on the
+ * directory. A failure is a note. */
 void kvctl_gate_ensure(struct kvctl_cluster *cluster);
 void kvctl_gate_stop(const struct kvctl_cluster *cluster);
 
-/* The cluster has been closed: make the user "gate", whose password is in D/gate/password, unless there is one; and start anew a gate
- * that runs, which has served everybody. A failure has been reported. */
+/* The cluster has been closed: make the user "gate", whose password is in D/gate/password, unless
+ * there is one; and start anew a gate that runs, which has served everybody. A failure has been
+ * reported. */
 enum kvctl_exit kvctl_gate_secure(struct kvctl_cluster *cluster);
 
 /* kill, pause, resume or restart it, as the command says. A failure has been reported. */
 enum kvctl_exit kvctl_gate_act(struct kvctl_cluster *cluster);
 
-/* Its process and addresses, if it runs; as an object with pid, state, log, redis, http and password_file. */
+/* Its process and addresses, if it runs; as an object with pid, state, log, redis, http and
+ * password_file. */
 void kvctl_gate_print(const struct kvctl_local *local);
 json_t *kvctl_gate_json(const struct kvctl_local *local);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster_remove: what kvctl and kvd have made in the directory of a local cluster is known by its name. Everything else there is the
- * user's, and stays; so does what is behind a link, or on another file system. */
+/* cluster_remove: what kvctl and kvd have made in the directory of a local cluster is known by its
+ * name. Everything else there is the user's, and stays; so does what is behind a link, or on
+ * another file system. */
 #include <fnmatch.h>
 #include <fts.h>
 #include <stdio.h>
@@ -94,7 +95,8 @@ enum kvctl_exit kvctl_cluster_confirm(const struct kvctl_cluster *cluster)
 {
     const struct kvctl_options *options = cluster->options;
     char answer[16] = "";
-    /* A script has the terminal, too, and must not be held up. Only a command that was typed leads the job in the foreground. */
+    /* A script has the terminal, too, and must not be held up. Only a command that was typed leads
+     * the job in the foreground. */
     const bool typed = tcgetpgrp(STDIN_FILENO) == getpid() && isatty(STDERR_FILENO) == 1;
     if (!typed || options->output == KVCTL_OUTPUT_JSON || kvctl_given(options, KVCTL_OPTION_YES) ||
         kvctl_given(options, KVCTL_OPTION_QUIET)) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster_secure: from open to closed while the nodes run. They follow the cluster file: it says `both` until all of them take keys, and
- * then `keys`. Cut off at any point, the command can be given again. */
+/* cluster_secure: from open to closed while the nodes run. They follow the cluster file: it says
+ * `both` until all of them take keys, and then `keys`. Cut off at any point, the command can be
+ * given again. */
 #include <dirent.h>
 #include <fnmatch.h>
 #include <string.h>
@@ -143,7 +144,8 @@ static enum kvctl_exit await_all(const struct kvctl_cluster *cluster, enum node_
     return code;
 }
 
-/* A store that was founded with keys is closed although its file does not say so: `both` would open it. */
+/* A store that was founded with keys is closed although its file does not say so: `both` would open
+ * it. */
 static bool is_closed(const struct kvctl_cluster *cluster)
 {
     struct kvctl_target target;

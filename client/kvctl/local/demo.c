@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* demo: a tour. It runs the commands that it shows, on a cluster in a temporary directory, which it removes in the end. */
+/* demo: a tour. It runs the commands that it shows, on a cluster in a temporary directory, which it
+ * removes in the end. */
 #include <stdlib.h>
 #include <unistd.h>
 

@@ -78,7 +78,8 @@ enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const 
     struct file_path keys;
     struct keys_error error;
     enum kvctl_exit code = KVCTL_EXIT_OK;
-    /* Beside other keys a missing authority is kept elsewhere, and a new one would fit none of them. */
+    /* Beside other keys a missing authority is kept elsewhere, and a new one would fit none of
+     * them. */
     if (file_path_parent(&keys, authority.text, NULL) == STATUS_OK &&
         (access(keys.text, F_OK) != 0 || rmdir(keys.text) == 0)) {
         (void)mkdir(keys.text, S_IRWXU); /* a failure shows in the next line */

@@ -6,7 +6,8 @@
 
 #include "client/kvctl/local/cluster.h"
 
-/* Make those keys of authority, nodes and admin that are missing in DIRECTORY/keys; their paths are appended to `made`, unless that is NULL. */
+/* Make those keys of authority, nodes and admin that are missing in DIRECTORY/keys; their paths are
+ * appended to `made`, unless that is NULL. */
 enum kvctl_exit kvctl_keygen_missing(const struct kvctl_options *options, const char *directory,
                                      const struct node_config *config, json_t *made);
 

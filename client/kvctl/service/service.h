@@ -24,7 +24,8 @@
 /* Of a command line or a path in the file, with the final NUL. */
 #define SERVICE_TEXT_BYTES 1024
 
-/* How long a new replica has to catch up, unless --timeout says otherwise; and the error after that. */
+/* How long a new replica has to catch up, unless --timeout says otherwise; and the error after
+ * that. */
 #define SERVICE_LEARN_MS 3600000
 #define SERVICE_NOT_LEARNT                                                                         \
     "has not caught up; check that both of its ports are reachable from here and from the "        \
@@ -71,7 +72,8 @@ struct service_view {
     uint32_t epoch; /* the highest id that has been a member */
     uint32_t count;
     struct service_seat seats[BFT_REPLICAS_MAX];
-    /* Of the Byzantine kinds: the entry that was confirmed; and what f+1 replicas state as of then. */
+    /* Of the Byzantine kinds: the entry that was confirmed; and what f+1 replicas state as of
+     * then. */
     uint64_t index;
     bool agreed, suspended;
     struct bft_policy policy;
@@ -115,9 +117,11 @@ struct service_way {
     bool (*found)(struct service *service);
     /* Fill the view; false: it is not confirmed. */
     bool (*look)(struct service *service);
-    /* Let a new replica catch up, and have it take a seat. Safe to repeat after any interruption. */
+    /* Let a new replica catch up, and have it take a seat. Safe to repeat after any
+     * interruption. */
     bool (*change)(struct service *service, uint32_t seat, struct service_seat *next);
-    /* Do the upkeep that is not a change of replicas. The view is confirmed, but not all replicas need serve. */
+    /* Do the upkeep that is not a change of replicas. The view is confirmed, but not all replicas
+     * need serve. */
     bool (*keep)(struct service *service);
     /* Whether any replica answers; quick if none does. */
     bool (*runs)(struct service *service);
@@ -146,7 +150,8 @@ void service_unlock(struct service *service);
 bool service_open(struct service *service);
 bool service_write_secret(struct service *service, const char *path, const bft_secret *secret);
 kv_slice service_promise(const struct service *service, char ret[SERVICE_TEXT_BYTES]);
-/* When --timeout expires, counted from now. service_wait pauses briefly, and fails with the message "`name` `what`" after that deadline. */
+/* When --timeout expires, counted from now. service_wait pauses briefly, and fails with the message
+ * "`name` `what`" after that deadline. */
 uint64_t service_deadline(const struct service *service, uint64_t otherwise_ms);
 bool service_wait(struct service *service, uint64_t until_us, const char *name, const char *what);
 struct service_seat service_seat_at(const struct service_place *place, uint32_t port, uint32_t id);
@@ -158,7 +163,8 @@ bool service_connect(struct service *service, kv_client **ret);
 bool service_find_card(struct service *service, struct service_card *ret,
                        struct file_path *ret_path);
 
-/* service_place.c. A script is lines that call the functions of place.sh; running it frees it, and so does a failure. */
+/* service_place.c. A script is lines that call the functions of place.sh; running it frees it, and
+ * so does a failure. */
 void service_say(struct kv_buffer *script, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 void service_put(struct kv_buffer *script, const char *path, kv_slice bytes);
@@ -190,7 +196,8 @@ bool service_await_policy(struct service *service);
 bool service_configure(struct service *service);
 /* Give these the next serial number, and order them. The view is then a later one. */
 bool service_order_policy(struct service *service, struct bft_policy policy);
-/* Give each replica what it lacks: its monitor address, procedure files, and share of the receipt key. */
+/* Give each replica what it lacks: its monitor address, procedure files, and share of the receipt
+ * key. */
 bool service_equip(struct service *service);
 /* Add the first two of those to the script that starts a replica. */
 bool service_stock(struct service *service, struct kv_buffer *script,

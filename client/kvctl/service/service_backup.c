@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_backup: see the header. A snapshot is fetched into a temporary file, and verified there. */
+/* service_backup: see the header. A snapshot is fetched into a temporary file, and verified
+ * there. */
 #include "client/kvctl/service/service_backup.h"
 
 #include <errno.h>

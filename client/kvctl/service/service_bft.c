@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_bft: the operator's side of the Byzantine kinds [rules 17, 21, C3]. It trusts a membership list once an answer is confirmed under it,
- * and takes a replica for Byzantine when f+1 others accuse it. */
+/* service_bft: the operator's side of the Byzantine kinds [rules 17, 21, C3]. It trusts a
+ * membership list once an answer is confirmed under it, and takes a replica for Byzantine when f+1
+ * others accuse it. */
 #include <sodium.h>
 #include <time.h>
 
 #include "client/kvctl/service/service_probe.h"
 
-/* How long an answer may take, including a change of leader; how long reports may take; and the first pause before asking again. */
+/* How long an answer may take, including a change of leader; how long reports may take; and the
+ * first pause before asking again. */
 #define ANSWER_US  5000000
 #define REPORTS_US 2000000
 #define GLANCE_US  20000
@@ -32,7 +34,8 @@ static bool save_list(struct service *service)
     return saved;
 }
 
-/* [C3] Load the newest membership list that this machine has seen. There is none if its file is lost. */
+/* [C3] Load the newest membership list that this machine has seen. There is none if its file is
+ * lost. */
 static void load_list(struct service *service, struct bft_belief *belief)
 {
     struct kv_buffer bytes = {0};

@@ -112,7 +112,8 @@ bool service_refresh_admin(struct service *service)
            issue_admin(service);
 }
 
-/* `before` and `after` are lines of the script. The copy changes only when the host has its file. */
+/* `before` and `after` are lines of the script. The copy changes only when the host has its
+ * file. */
 static bool reissue(struct service *service, const struct service_place *place, uint32_t node,
                     const struct keys_who *who, const char *before, const char *after)
 {

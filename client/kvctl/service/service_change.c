@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_change: brings a service to its plan: the bootstrap, and the replacement of a replica [D1 to D4; rules 17, 21].
+/* service_change: brings a service to its plan: the bootstrap, and the replacement of a replica
+ * [D1 to D4; rules 17, 21].
  *
- * While the file `founding` exists, no client knows the service, so an interrupted deployment starts over. */
+ * While the file `founding` exists, no client knows the service, so an interrupted deployment
+ * starts over. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -314,7 +316,8 @@ static bool is_founded(const struct service *service)
             service_written_s(service, "promise") != 0);
 }
 
-/* [rule 36] The old service's key is in the client file of --cluster, or else in that beside the file. */
+/* [rule 36] The old service's key is in the client file of --cluster, or else in that beside the
+ * file. */
 static bool open_backup(struct service *service, const char *path, struct service_backup *ret)
 {
     const char *trusted =
@@ -385,7 +388,8 @@ bool service_deploy(struct service *service)
     return good;
 }
 
-/* [D2] Whether the place's zone has room for the replica, or is the zone that the replica is in now. */
+/* [D2] Whether the place's zone has room for the replica, or is the zone that the replica is in
+ * now. */
 static bool fits_zone(const struct service *service, const struct service_seat *seat,
                       const struct service_place *place)
 {

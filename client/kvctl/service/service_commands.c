@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_commands: dispatches the subcommands of `kvctl service`, and implements the short ones. */
+/* service_commands: dispatches the subcommands of `kvctl service`, and implements the short
+ * ones. */
 #include "client/kvctl/service/service_commands.h"
 
 #include <unistd.h>
 
 #include "client/kvctl/service/service_backup.h"
 
-/* How often the service is polled until all replicas serve. One may lag briefly after the last change, or be choosing a leader. */
+/* How often the service is polled until all replicas serve. One may lag briefly after the last
+ * change, or be choosing a leader. */
 #define LOOKS_MAX     10
 #define LOOK_PAUSE_MS 200
 
@@ -65,7 +67,8 @@ static bool renew_all(struct service *service)
     return good;
 }
 
-/* Run a script at all places. This also works if the deployment never finished, or if the file has changed since. */
+/* Run a script at all places. This also works if the deployment never finished, or if the file has
+ * changed since. */
 static bool everywhere(struct service *service, const char *what)
 {
     const struct file_path key = service_path(service, "service.key");

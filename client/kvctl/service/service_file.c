@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_file: the YAML file of a service, read and checked. Values that get into scripts unquoted may contain only harmless characters. */
+/* service_file: the YAML file of a service, read and checked. Values that get into scripts unquoted
+ * may contain only harmless characters. */
 #include <ctype.h>
 #include <stdlib.h>
 
@@ -283,7 +284,8 @@ static bool check_promise(struct reader *reader, const yaml_node_t *faults)
     return true;
 }
 
-/* The keys of a file: the required ones, those of all kinds, of kind crash, of the Byzantine kinds. */
+/* The keys of a file: the required ones, those of all kinds, of kind crash, of the Byzantine
+ * kinds. */
 enum key {
     KEY_NAME,
     KEY_KIND,

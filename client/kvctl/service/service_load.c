@@ -52,8 +52,8 @@ static const char *write_all(struct bft_image image, kv_client **client, uint64_
     return status == KV_OK ? NULL : text_of(*client, status);
 }
 
-/* Whether the snapshot's next key is this one, or, with an empty key, whether none is left. Keys with
- * a TTL may have expired by now. */
+/* Whether the snapshot's next key is this one, or, with an empty key, whether none is left. Keys
+ * with a TTL may have expired by now. */
 static bool is_next(struct bft_image *image, kv_bytes key, kv_bytes value)
 {
     struct bft_key row;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_place: runs scripts at a place. The only access is its `run` setting: a prefix to `sh -s`, which gets the script on stdin [D1]. */
+/* service_place: runs scripts at a place. The only access is its `run` setting: a prefix to
+ * `sh -s`, which gets the script on stdin [D1]. */
 #include <dirent.h>
 #include <signal.h>
 #include <sodium.h>
@@ -81,7 +82,8 @@ bool service_put_file(struct service *service, struct kv_buffer *script, const c
     return true;
 }
 
-/* A descriptor with the whole script. The script is in braces, so that none of it runs if it arrives truncated. */
+/* A descriptor with the whole script. The script is in braces, so that none of it runs if it
+ * arrives truncated. */
 static int input_of(const struct service *service, const struct service_place *place,
                     struct kv_buffer *script)
 {
@@ -104,7 +106,8 @@ static int input_of(const struct service *service, const struct service_place *p
     return fd;
 }
 
-/* The script's wait status; -1: it could not be started, or was killed after a timeout or an interrupt. */
+/* The script's wait status; -1: it could not be started, or was killed after a timeout or an
+ * interrupt. */
 static int spawn_and_wait(const struct service_place *place, const int fds[3], uint64_t until_us)
 {
     char command[2 * SERVICE_TEXT_BYTES];
@@ -275,7 +278,8 @@ static struct names_endpoint endpoint_of(const struct service_place *place)
     return endpoint;
 }
 
-/* Debian maps a machine's own name to 127.0.1.1. That works only if all replicas are on this one. */
+/* Debian maps a machine's own name to 127.0.1.1. That works only if all replicas are on this
+ * one. */
 static bool check_name(struct service *service, const struct service_place *place)
 {
     const struct names_endpoint own = endpoint_of(place);
@@ -289,7 +293,8 @@ static bool check_name(struct service *service, const struct service_place *plac
     return true;
 }
 
-/* [D4] Installed programs are compared each time, because a compromised replica may have changed them. */
+/* [D4] Installed programs are compared each time, because a compromised replica may have changed
+ * them. */
 bool service_install(struct service *service, const struct service_place *place)
 {
     struct kv_buffer comparisons = {0};

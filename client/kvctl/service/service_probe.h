@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_probe: a blocking client for what the library does not show: membership lists, reports, and replies with their attestations.
+/* service_probe: a blocking client for what the library does not show: membership lists, reports,
+ * and replies with their attestations.
  *
  * Ownership.  A message that was heard borrows from the probe until its next call. One thread. */
 #ifndef KV_SERVICE_SERVICE_PROBE_H

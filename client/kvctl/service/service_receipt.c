@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_receipt: an answer that anybody can check with the service's key: one line, with the key that was read and the REPLY. */
+/* service_receipt: an answer that anybody can check with the service's key: one line, with the key
+ * that was read and the REPLY. */
 #include <time.h>
 
 #include "client/format/input.h"

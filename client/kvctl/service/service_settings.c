@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_settings: what a BFT service gets beside its membership: settings, procedure files, monitor
- * addresses and shares; and the way out of a procedure that crashes [rules 22, 31, 34].
+/* service_settings: what a BFT service gets beside its membership: settings, procedure files,
+ * monitor addresses and shares; and the way out of a procedure that crashes [rules 22, 31, 34].
  *
- * NAME.service/procedures keeps each procedure file under its hash, for replicas that join later. */
+ * NAME.service/procedures keeps each procedure file under its hash, for replicas that join
+ * later. */
 #include <dirent.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -295,7 +296,8 @@ static bool equip(struct service *service, uint32_t i)
     struct kv_buffer script = {0};
     service_say(&script, "running_member %u", seat->id);
     put_monitor(&script, seat);
-    /* Send the files that the replica's own settings name, because it may lag, or the whole service may have stopped. */
+    /* Send the files that the replica's own settings name, because it may lag, or the whole service
+     * may have stopped. */
     const bool lacks =
         seat->standing.hold == BFT_HOLD_LACKING && bft_policy_is_signed(&trust, policy);
     for (uint32_t k = 0; lacks && k < policy->module_count; k++) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* service_tend: supervises a service, and repairs one thing at a time [D3 to D5]. It keeps only timers and retry counts in memory, so it may be restarted at any time. */
+/* service_tend: supervises a service, and repairs one thing at a time [D3 to D5]. It keeps only
+ * timers and retry counts in memory, so it may be restarted at any time. */
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -8,7 +9,8 @@
 
 #define INTERVAL_MS 5000
 
-/* Places are tidied so often even if nothing has changed: one may have come back, and old directories expire. */
+/* Places are tidied so often even if nothing has changed: one may have come back, and old
+ * directories expire. */
 #define TIDY_US UINT64_C(3600000000)
 
 /* Rounds to wait after a change that failed, because each attempt visits all places. */
@@ -42,7 +44,8 @@ static void start_missing(struct service *service, bool rotates)
     }
 }
 
-/* Move a replica to a spare. Without one, renew it in place, which repairs a lost disk or a compromised program. */
+/* Move a replica to a spare. Without one, renew it in place, which repairs a lost disk or a
+ * compromised program. */
 static bool replace(struct service *service, uint32_t i, const char *why)
 {
     const struct service_seat *seat = &service->view.seats[i];
@@ -53,7 +56,8 @@ static bool replace(struct service *service, uint32_t i, const char *why)
            service_change(service, i, spare != NULL ? spare : seat->place);
 }
 
-/* [D3] Byzantine replicas come first, then those that are down, then the oldest. After a failed replacement the others get their turn. */
+/* [D3] Byzantine replicas come first, then those that are down, then the oldest. After a failed
+ * replacement the others get their turn. */
 static bool mend(struct service *service, struct memory *memory)
 {
     const struct service_view *view = &service->view;

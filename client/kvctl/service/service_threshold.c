@@ -97,8 +97,8 @@ static bool is_usable(const struct signing *signing, const struct bft_share *sha
            bft_dealing_is_for(&belief->trust, &share->dealing, &belief->list);
 }
 
-/* Ask these replicas until f+1 have answered, and return those. An answer counts only for the replica
- * at whose address it came. */
+/* Ask these replicas until f+1 have answered, and return those. An answer counts only for the
+ * replica at whose address it came. */
 static uint32_t run_round(struct signing *signing, uint32_t asked)
 {
     struct service_probe *probe = &signing->probe;

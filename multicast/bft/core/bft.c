@@ -2,7 +2,8 @@
 /* bft: the core's entry point, and the order in which a replica does what is due. */
 #include "multicast/bft/core/bft_internal.h"
 
-/* Nobody sends entries to a learner, so it asks for them more often. The service waits for it when its epoch begins. */
+/* Nobody sends entries to a learner, so it asks for them more often. The service waits for it when
+ * its epoch begins. */
 #define LEARNER_BEAT_US (BFT_BEAT_US / 4)
 
 struct item_head {

@@ -57,7 +57,8 @@ enum bft_event_kind {
     BFT_EVENT_PROPOSE, /* `body`; only if bft_may_propose */
     BFT_EVENT_SIGNED,  /* `attestation`: the counter's answer */
     BFT_EVENT_STATE,   /* `index`, `state` */
-    /* `certificate`: its checkpoint is on disk. It was written here, or came from a snapshot that bft_may_adopt has allowed. */
+    /* `certificate`: its checkpoint is on disk. It was written here, or came from a snapshot that
+     * bft_may_adopt has allowed. */
     BFT_EVENT_SAVED
 };
 
@@ -73,11 +74,12 @@ struct bft_event {
     const struct bft_certificate *certificate;
 };
 
-/* Addressees besides the replicas of the list: all other replicas; the sender of this step's message. */
+/* Addressees besides the replicas of the list: all other replicas; the sender of this step's
+ * message. */
 enum { BFT_TO_ALL = BFT_REPLICAS_MAX + 1, BFT_TO_SENDER };
 
-/* Both buffers hold items. The tag of a send is its addressee. A record is needed until a SAVED has come whose index is not below its
- * tag, and the records of that step are synced. */
+/* Both buffers hold items. The tag of a send is its addressee. A record is needed until a SAVED has
+ * come whose index is not below its tag, and the records of that step are synced. */
 struct bft_item {
     uint64_t tag;
     kv_slice bytes;
@@ -90,13 +92,15 @@ struct bft_effects {
 /* Take the first item off; false: there is none. */
 bool bft_next_item(kv_slice *items, struct bft_item *ret);
 
-/* `list` is the one that the replica was created with, `counter` its counter's current state [rule 15], and `saved` the certificate of its checkpoint, or NULL. */
+/* `list` is the one that the replica was created with, `counter` its counter's current state
+ * [rule 15], and `saved` the certificate of its checkpoint, or NULL. */
 struct bft *bft_new(const struct bft_settings *settings, const struct bft_list *list,
                     const struct counter_view *counter, const struct bft_certificate *saved,
                     kv_instant now);
 void bft_destroy(struct bft **bft);
 
-/* Replay the logged records in order, before the first step; *ret_tag is as above. CORRUPT: the record is malformed.
+/* Replay the logged records in order, before the first step; *ret_tag is as above. CORRUPT: the
+ * record is malformed.
  * FOREIGN: the counter is older than the record shows [rule 16]. */
 KV_MUST_CHECK enum status bft_replay(struct bft *bft, kv_slice record, uint64_t *ret_tag);
 
@@ -134,7 +138,8 @@ bool bft_config_of(kv_slice body, struct bft_list *ret);
 /* The certificate of the checkpoint at an index, or NULL. */
 const struct bft_certificate *bft_certificate_at(const struct bft *bft, uint64_t index);
 
-/* [rules 12, 20] Whether a snapshot that has the state of this certificate may take the place of the own state. */
+/* [rules 12, 20] Whether a snapshot that has the state of this certificate may take the place of
+ * the own state. */
 bool bft_may_adopt(const struct bft *bft, const struct bft_certificate *certificate);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_epoch: checkpoints, and the way from one epoch to the next: CHECK and CERTIFIED [rules 12, 19, 20]. */
+/* bft_epoch: checkpoints, and the way from one epoch to the next: CHECK and CERTIFIED
+ * [rules 12, 19, 20]. */
 #include "multicast/bft/core/bft_internal.h"
 
 static bool is_link(const struct bft_certificate *certificate)
@@ -63,7 +64,8 @@ static void send_certificate(struct bft *bft, uint32_t to,
     bft_send(bft, to, &(struct bft_message){.kind = BFT_CERTIFIED, .certificate = *certificate});
 }
 
-/* [rules 19, 20] A counter that has left an epoch signs no CHECK of it any more, so no replica leaves without the epoch certificate. */
+/* [rules 19, 20] A counter that has left an epoch signs no CHECK of it any more, so no replica
+ * leaves without the epoch certificate. */
 void bft_maybe_pass(struct bft *bft)
 {
     if (is_link(&bft->epoch.certified) && (bft->epoch.ended || bft_is_stalled(bft))) {

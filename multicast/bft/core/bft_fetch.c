@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_fetch: a replica asks for the entries and certificates that it lacks: FETCH and GIVE [rules 9, 20]. The replica that answers keeps no state about it. */
+/* bft_fetch: a replica asks for the entries and certificates that it lacks: FETCH and GIVE
+ * [rules 9, 20]. The replica that answers keeps no state about it. */
 #include "multicast/bft/core/bft_internal.h"
 
 static void send_fetch(struct bft *bft, uint32_t to, struct bft_position wanted)
@@ -27,7 +28,8 @@ void bft_fetch_missing(struct bft *bft, uint32_t from)
     }
 }
 
-/* The highest commit certificate in the asker's window and epoch, or the first one after enough bytes. The window has one, because our commit never rose by more than a window. */
+/* The highest commit certificate in the asker's window and epoch, or the first one after enough
+ * bytes. The window has one, because our commit never rose by more than a window. */
 static void find_proof(const struct bft *bft, const struct bft_fetch *fetch, struct bft_quorum *ret)
 {
     size_t bytes = 0;

@@ -9,7 +9,8 @@
 /* Epoch certificates that are kept. By rule 21 no current replica lags by more than f epochs. */
 #define BFT_LINKS_MAX 8
 
-/* Positions whose entries are needed: this replica's last, the leader's, that of the commit certificate, and those of the promises that were received or chosen. */
+/* Positions whose entries are needed: this replica's last, the leader's, that of the commit
+ * certificate, and those of the promises that were received or chosen. */
 #define BFT_ROOTS_MAX (3 + BFT_REPLICAS_MAX + BFT_QUORUM_MAX)
 
 struct bft_shelf {
@@ -78,7 +79,8 @@ void bft_send_attestation(struct bft *bft, uint32_t to, enum bft_kind kind,
                           const struct attestation *attestation);
 size_t bft_item_begin(struct kv_buffer *items, uint64_t tag);
 void bft_item_end(struct kv_buffer *items, size_t begun);
-/* Ask the counter for an attestation. A step asks at most once, so each bft_maybe_ function that may ask returns whether it has. */
+/* Ask the counter for an attestation. A step asks at most once, so each bft_maybe_ function that
+ * may ask returns whether it has. */
 void bft_ask(struct bft *bft, enum attestation_kind kind, struct bft_position mark);
 bool bft_believes(const struct bft *bft, const struct attestation *attestation,
                   enum attestation_kind kind);
@@ -97,7 +99,8 @@ bool bft_extends(const struct bft *bft, struct bft_position upper, struct bft_po
 uint32_t bft_missing(const struct bft *bft, struct bft_position ret[BFT_ROOTS_MAX]);
 /* Keep the blocks that were missing. False: none of them was. */
 bool bft_take_blocks(struct bft *bft, const struct bft_blocks *blocks);
-/* Drop the entries of the tree that are not above the commit; if `thorough`, also those that no position needs. */
+/* Drop the entries of the tree that are not above the commit; if `thorough`, also those that no
+ * position needs. */
 void bft_sweep(struct bft *bft, bool thorough);
 void bft_maybe_commit(struct bft *bft);
 void bft_drop_log(struct bft *bft, uint64_t up_to);
@@ -125,7 +128,8 @@ bool bft_maybe_open(struct bft *bft);
 void bft_signed_promise(struct bft *bft, const struct attestation *attestation);
 void bft_repeat_term(struct bft *bft);
 
-/* bft_start.c: compute the start of a term from a set of promises, and choose a set from which that is possible. False: it is not possible yet. */
+/* bft_start.c: compute the start of a term from a set of promises, and choose a set from which that
+ * is possible. False: it is not possible yet. */
 bool bft_start_of(const struct bft *bft, const struct bft_choice *choice, struct bft_position *ret);
 bool bft_choose(const struct bft *bft, struct bft_choice *ret);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_list: who the replicas of an epoch are, and what several of them have signed (docs/protocol/bft.md). Values; pure. */
+/* bft_list: who the replicas of an epoch are, and what several of them have signed
+ * (docs/protocol/bft.md). Values; pure. */
 #ifndef KV_BFT_LIST_H
 #define KV_BFT_LIST_H
 
@@ -30,11 +31,13 @@ struct bft_replica {
 struct bft_list {
     uint32_t epoch;         /* from 1 */
     uint32_t faults, count; /* count is 2 * faults + 1; or 4, where one machine may be Byzantine */
-    /* After the replicas comes the one that left with the previous epoch, or zeros. It may be the only one that has a snapshot. */
+    /* After the replicas comes the one that left with the previous epoch, or zeros. It may be the
+     * only one that has a snapshot. */
     struct bft_replica replicas[BFT_REPLICAS_MAX + 1];
     uint32_t client_count; /* 0: anybody is served */
     bft_public_key clients[BFT_CLIENTS_MAX];
-    /* [C3] When clients stop trusting the list; 0: never. It is signed, but not part of the digest, so that it can be extended. */
+    /* [C3] When clients stop trusting the list; 0: never. It is signed, but not part of the digest,
+     * so that it can be extended. */
     uint64_t ends_s;
     bft_signature signature;
 };
@@ -86,10 +89,12 @@ uint32_t bft_list_find(const struct bft_list *list, const bft_public_key *key);
 bool bft_list_admits(const struct bft_trust *trust, const struct bft_list *list,
                      const bft_public_key *key);
 
-/* [rule 24] Whether the replica with this counter key, which joins with `epoch`, may be sent data. */
+/* [rule 24] Whether the replica with this counter key, which joins with `epoch`, may be sent
+ * data. */
 bool bft_list_may_read(const struct bft_list *list, const bft_public_key *key, uint32_t epoch);
 
-/* Whether the replica that the attestation names has signed it, in the epoch of the list. LEAD and APPEND also count as ACCEPT [rule 5]. */
+/* Whether the replica that the attestation names has signed it, in the epoch of the list. LEAD and
+ * APPEND also count as ACCEPT [rule 5]. */
 bool bft_is_attested(const struct bft_trust *trust, const struct bft_list *list,
                      const struct attestation *attestation, enum attestation_kind kind);
 

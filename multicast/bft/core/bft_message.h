@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_message: all that replicas of a BFT service and their clients say, as checked structs (docs/protocol/bft.md).
+/* bft_message: all that replicas of a BFT service and their clients say, as checked structs
+ * (docs/protocol/bft.md).
  *
- * A frame is "KVS1", the number of one message, and its fields (coder.h). It names no sender: a message is believed for its attestations.
+ * A frame is "KVS1", the number of one message, and its fields (coder.h). It names no sender: a
+ * message is believed for its attestations.
  * Ownership.  Slices of a decoded message borrow from the frame. Pure. */
 #ifndef KV_BFT_MESSAGE_H
 #define KV_BFT_MESSAGE_H
@@ -13,19 +15,22 @@
 /* [rule 2] Entries ahead of the commit. */
 #define BFT_WINDOW_MAX 64
 
-/* A packet has the largest command beside small ones; an entry the largest packet; answers to one the largest body beside others. */
+/* A packet has the largest command beside small ones; an entry the largest packet; answers to one
+ * the largest body beside others. */
 #define BFT_PACKET_BYTES_MAX  (KV_BODY_BYTES_MAX + 128 * 1024)
 #define BFT_ENTRY_BYTES_MAX   (BFT_PACKET_BYTES_MAX + 1024)
 #define BFT_ANSWERS_BYTES_MAX (KV_BODY_BYTES_MAX + 3 * 1024 * 1024)
 
-/* Who gathers packets, entries or a snapshot stops at this size, so that other messages pass in between. */
+/* Who gathers packets, entries or a snapshot stops at this size, so that other messages pass in
+ * between. */
 #define BFT_BYTES_WANTED (1024 * 1024)
 
 /* Of the tree over the packets of an entry: their signatures take a replica 20 ms at most. */
 #define BFT_DEPTH_MAX   8
 #define BFT_PACKETS_MAX (1U << BFT_DEPTH_MAX)
 
-/* X(NAME, name, number, form) Those of the log, then those of its driver. Release 0.2 knows the numbers up to 122, and drops others. */
+/* X(NAME, name, number, form) Those of the log, then those of its driver. Release 0.2 knows the
+ * numbers up to 122, and drops others. */
 #define BFT_LOG_MESSAGES(X)                                                                        \
     X(ENTRIES, entries, 105, entries)                                                              \
     X(ACCEPTED, accepted, 106, attestation)                                                        \
@@ -52,7 +57,8 @@
     X(REPORT, report, 122, report)                                                                 \
     X(STANDING, standing, 126, standing)                                                           \
     X(SHARE, share, 127, share)
-#define BFT_MESSAGES(X)                    BFT_LOG_MESSAGES(X) BFT_DRIVER_MESSAGES(X) BFT_CLIENT_MESSAGES(X)
+#define BFT_MESSAGES(X) BFT_LOG_MESSAGES(X) BFT_DRIVER_MESSAGES(X) BFT_CLIENT_MESSAGES(X)
+/* The labels of a switch, for one of those lists. */
 #define BFT_CASE(NAME, name, number, form) case BFT_##NAME:
 
 enum bft_kind {
@@ -129,7 +135,8 @@ struct bft_request {
     kv_slice packet; /* bft_packet.h */
 };
 
-/* IMAGE asks by index and offset. Index 0 means a recent one whose index is at least `total`. PIECE has the rest, too. */
+/* IMAGE asks by index and offset. Index 0 means a recent one whose index is at least `total`. PIECE
+ * has the rest, too. */
 struct bft_piece {
     uint64_t index, offset, total;
     kv_slice certificate, bytes;

@@ -2,7 +2,8 @@
 /* bft_order: normal operation within a term: ENTRIES and ACCEPTED [rules 2 to 5, 11]. */
 #include "multicast/bft/core/bft_internal.h"
 
-/* `lead` has been verified. An ACCEPT of the leader does not count, because only APPEND is chained to the start. */
+/* `lead` has been verified. An ACCEPT of the leader does not count, because only APPEND is chained
+ * to the start. */
 static bool is_tip(const struct bft *bft, const struct attestation *lead,
                    const struct attestation *tip)
 {

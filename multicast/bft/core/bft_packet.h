@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_packet: what a client signs, and what it believes [rules 1, C1, C3 of docs/protocol/bft.md].
  *
- * A packet has all requests that a client sends in one turn, under one signature; their answers are one leaf of the entry's tree.
+ * A packet has all requests that a client sends in one turn, under one signature; their answers are
+ * one leaf of the entry's tree.
  * Ownership.  What is read borrows from its bytes. Pure. */
 #ifndef KV_BFT_PACKET_H
 #define KV_BFT_PACKET_H
@@ -49,25 +50,28 @@ void bft_code_answer(struct coder *coder, struct bft_answer *answer);
 bft_digest bft_packet_client(const struct bft_trust *trust, const struct bft_packet *packet);
 bft_digest bft_packet_digest(const struct bft_trust *trust, const struct bft_packet *packet);
 
-/* A tree is an array of 2 << depth digests: the root at 1, leaves from 1 << depth on. Growing fills in what is above the leaves. */
+/* A tree is an array of 2 << depth digests: the root at 1, leaves from 1 << depth on. Growing fills
+ * in what is above the leaves. */
 bft_digest bft_leaf(const struct bft_crypto *crypto, bft_digest client, kv_slice answers);
 void bft_tree_grow(const struct bft_crypto *crypto, bft_digest *tree, uint32_t depth);
 
 /* Fill in the path of a reply that has position and depth. */
 void bft_tree_path(const bft_digest *tree, struct bft_reply *reply);
 
-/* What ANSWERS attests. It has the list in it, since one that the operator has signed may never have come into force. */
+/* What ANSWERS attests. It has the list in it, since one that the operator has signed may never
+ * have come into force. */
 struct bft_position bft_answers_mark(const struct bft_crypto *crypto, const struct bft_list *list,
                                      uint64_t index, bft_digest root);
 
-/* What a client remembers: the newest list under which an answer was confirmed. Zero, but for `trust`, at first. */
+/* What a client remembers: the newest list under which an answer was confirmed. Zero, but for
+ * `trust`, at first. */
 struct bft_belief {
     struct bft_trust trust;
     struct bft_list list;
 };
 
-/* NULL: a correct replica has given these answers, and the belief has the reply's list. Else a fixed text that says why not.
- * `now_s`: since 1970. */
+/* NULL: a correct replica has given these answers, and the belief has the reply's list. Else a
+ * fixed text that says why not. `now_s`: since 1970. */
 const char *bft_doubt(struct bft_belief *belief, const struct bft_reply *reply, uint64_t now_s);
 
 #endif

@@ -74,8 +74,8 @@ bool bft_policy_of(const struct bft_trust *trust, kv_slice body, struct bft_poli
 /* Execute such an entry; false: it has no effect. */
 bool bft_shared_configure(struct bft_shared *shared, const struct bft_trust *trust, kv_slice body);
 
-/* A vote travels as the instance of a packet without calls. The packet's key is the voter's, and its
- * signature is that of a REPORT with this mark. */
+/* A vote travels as the instance of a packet without calls. The packet's key is the voter's, and
+ * its signature is that of a REPORT with this mark. */
 bft_digest bft_vote_pack(struct bft_vote vote);
 struct bft_position bft_vote_mark(const struct bft_crypto *crypto, bft_digest packed);
 

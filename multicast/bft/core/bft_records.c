@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* bft_records: the records that a replica logs, and how it recovers from them. They are trusted, because the driver has verified their checksums. */
+/* bft_records: the records that a replica logs, and how it recovers from them. They are trusted,
+ * because the driver has verified their checksums. */
 #include "multicast/bft/core/bft_internal.h"
 
 enum record_kind { RECORD_BLOCK, RECORD_PROOF, RECORD_EVIDENCE, RECORD_LINK, RECORD_REQUEST };
@@ -87,8 +88,9 @@ static bool is_further(const struct counter_view *a, const struct counter_view *
            (a->last.mark.term == b->last.mark.term && a->last.mark.index > b->last.mark.index);
 }
 
-/* [rules 8, 15] Evidence is written before the counter is asked, so only the counter knows which evidence applies. A leader's
- * evidence lacks its own last attestation. False: the counter is older than the record [rule 16]. */
+/* [rules 8, 15] Evidence is written before the counter is asked, so only the counter knows which
+ * evidence applies. A leader's evidence lacks its own last attestation. False: the counter is older
+ * than the record [rule 16]. */
 static bool replay_evidence(struct bft *bft, struct coder *coder)
 {
     struct attestation last = bft->counter.last;

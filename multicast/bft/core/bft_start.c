@@ -2,7 +2,8 @@
 /* bft_start: where a term starts [rules 9, 14].
  *
  * The start must include everything that was committed. A replica knows that up to its own commit.
- * Above it, only the promises of the highest term count, and of those only the ones that extend the commit. */
+ * Above it, only the promises of the highest term count, and of those only the ones that extend the
+ * commit. */
 #include "multicast/bft/core/bft_internal.h"
 
 struct lasts {
@@ -71,13 +72,15 @@ bool bft_start_of(const struct bft *bft, const struct bft_choice *choice, struct
             }
         }
     }
-    /* [rule 14] A fork shows that the leader of that term is the Byzantine replica. The other three are correct, and two of them have what was committed. */
+    /* [rule 14] A fork shows that the leader of that term is the Byzantine replica. The other three
+     * are correct, and two of them have what was committed. */
     *ret = forked ? shared : longest;
     ret->term = bft->counter.promised;
     return !(forked && lasts.with_leader);
 }
 
-/* Tries each set of Q promises, which are at most 35. That of the correct replicas works eventually. */
+/* Tries each set of Q promises, which are at most 35. That of the correct replicas works
+ * eventually. */
 bool bft_choose(const struct bft *bft, struct bft_choice *ret)
 {
     const struct bft_epoch *epoch = &bft->epoch;

@@ -2,7 +2,8 @@
 /* bft_term: a change of leader: SUSPECT, PROMISE, NEW_TERM and OPEN [rules 7 to 11]. */
 #include "multicast/bft/core/bft_internal.h"
 
-/* The timeout doubles up to 16 s. That is enough for a window of large entries, and short enough to recover soon after a long outage. */
+/* The timeout doubles up to 16 s. That is enough for a window of large entries, and short enough to
+ * recover soon after a long outage. */
 #define DOUBLINGS_MAX 4
 
 static uint64_t wish_of(const struct attestation *attestation)
@@ -117,7 +118,8 @@ void bft_on_promise(struct bft *bft, const struct bft_message *message)
     }
 }
 
-/* [rule 9] The leader attests its choice, so that nobody else can name promises whose entries no replica has. */
+/* [rule 9] The leader attests its choice, so that nobody else can name promises whose entries no
+ * replica has. */
 static bool is_choice(const struct bft *bft, const struct bft_choice *choice)
 {
     const struct bft_position mark = bft_choice_mark(bft->settings.trust.crypto, choice);
@@ -194,7 +196,8 @@ void bft_repeat_term(struct bft *bft)
 {
     const struct bft_epoch *epoch = &bft->epoch;
     const bool started = bft_has_started(bft);
-    /* Repeat the others' requests for this term too, because a Byzantine replica may have sent its request only to us. */
+    /* Repeat the others' requests for this term too, because a Byzantine replica may have sent its
+     * request only to us. */
     for (uint32_t i = 0; i < epoch->list.count; i++) {
         const uint64_t wish = wish_of(&epoch->wishes[i]);
         if (i == epoch->self ? wish > bft->counter.promised

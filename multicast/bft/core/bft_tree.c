@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_tree: the entries of a replica: a log up to the commit, a tree above it.
  *
- * 1. A new term truncates nothing. A branch stays while a position needs it, so a replica can always show what its counter has attested.
- * 2. An entry is taken only if it is the next missing one of an attested position in the window. That limits what a Byzantine replica can make us keep. */
+ * 1. A new term truncates nothing. A branch stays while a position needs it, so a replica can
+ *    always show what its counter has attested.
+ * 2. An entry is taken only if it is the next missing one of an attested position in the window.
+ *    That limits what a Byzantine replica can make us keep. */
 #include "multicast/bft/core/bft_internal.h"
 
 static void shelve(struct bft_shelf *shelf, struct bft_entry *entry)
@@ -214,7 +216,8 @@ void bft_sweep(struct bft *bft, bool thorough)
     bft->tree.count = kept;
 }
 
-/* [rule 12] A new replica can verify only checkpoints of the epoch whose list it was given, so each epoch has one at its first entry. */
+/* [rule 12] A new replica can verify only checkpoints of the epoch whose list it was given, so each
+ * epoch has one at its first entry. */
 static enum bft_cut cut_at(struct bft *bft, const struct bft_entry *entry)
 {
     struct bft_policy policy; /* [rule 23] */

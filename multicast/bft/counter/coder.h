@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* coder: one function describes a form for both directions, so that what is signed and what is checked cannot drift apart.
+/* coder: one function describes a form for both directions, so that what is signed and what is
+ * checked cannot drift apart.
  *
  * Fields have fixed widths and are little endian: a value has exactly one form.
- * Errors.     A reader's failure is sticky, and what it reads then is zero: read straight through and ask once.
- * Ownership.  A writer appends to the caller's buffer and changes no field; slices that are read borrow from the input. Pure. */
+ * Errors.     A reader's failure is sticky, and what it reads then is zero: read straight through
+ *             and ask once.
+ * Ownership.  A writer appends to the caller's buffer and changes no field; slices that are read
+ *             borrow from the input. Pure. */
 #ifndef KV_COUNTER_CODER_H
 #define KV_COUNTER_CODER_H
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* counter: holds a replica's only signing key, and attests each position of the log once (docs/protocol/bft.md).
+/* counter: holds a replica's only signing key, and attests each position of the log once
+ * (docs/protocol/bft.md).
  *
- * A Byzantine replica may say anything, but not two things for one position. This is the pure part: the rules, and the attestations that they allow.
- * counter_file.h keeps the state, counter_socket.h puts it into a process of its own.
+ * A Byzantine replica may say anything, but not two things for one position. This is the pure part:
+ * the rules, and the attestations that they allow. counter_file.h keeps the state, counter_socket.h
+ * puts it into a process of its own.
  *
  * Ownership.  All types are values. Threads: one at a time for a state. */
 #ifndef KV_COUNTER_COUNTER_H
@@ -122,7 +124,8 @@ struct counter {
     struct counter_view view;
 };
 
-/* Sign, if the rules allow it; false: refused, nothing has changed. Unless it is a note, the state has to be durable before *ret leaves. */
+/* Sign, if the rules allow it; false: refused, nothing has changed. Unless it is a note, the state
+ * has to be durable before *ret leaves. */
 bool counter_sign(struct counter *counter, const struct bft_crypto *crypto,
                   const struct counter_request *request, struct attestation *ret);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* counter_program: kvcounter, the trusted counter of one replica. It serves one connection at a time, and may be killed at any moment. */
+/* counter_program: kvcounter, the trusted counter of one replica. It serves one connection at a
+ * time, and may be killed at any moment. */
 #include "multicast/bft/counter/counter_program.h"
 
 #include <errno.h>

@@ -4,7 +4,8 @@
  * The operator puts the share of configuration epoch N into the file STATE.share-N, beside the
  * counter's state. Nonces exist only in this struct, so a crash merely aborts a signature.
  *
- * Ownership.  `path` outlives the struct, whose other fields start as zero. One thread at a time. */
+ * Ownership.  `path` outlives the struct, whose other fields start as zero. One thread at a
+ *             time. */
 #ifndef KV_COUNTER_COUNTER_SHARE_H
 #define KV_COUNTER_COUNTER_SHARE_H
 

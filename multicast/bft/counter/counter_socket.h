@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* counter_socket: the way between a replica and its kvcounter: a Unix socket with one record for each question and answer.
+/* counter_socket: the way between a replica and its kvcounter: a Unix socket with one record for
+ * each question and answer.
  *
  * Calls block. One thread at a time for a descriptor, which the caller closes. */
 #ifndef KV_COUNTER_COUNTER_SOCKET_H
@@ -11,10 +12,12 @@
 /* More than any question or answer has. */
 #define COUNTER_RECORD_BYTES_MAX 1024
 
-/* Listen at a path of any length, for this user and group, or connect to it. A descriptor, or -1 and errno. */
+/* Listen at a path of any length, for this user and group, or connect to it. A descriptor, or -1
+ * and errno. */
 int counter_socket_open(const char *path, bool listens);
 
-/* Ask; a request of kind NONE only brings the view [rule 15]. A refusal is an attestation of kind NONE. False: the counter is gone. */
+/* Ask; a request of kind NONE only brings the view [rule 15]. A refusal is an attestation of kind
+ * NONE. False: the counter is gone. */
 bool counter_socket_ask(int fd, struct counter_request request, struct counter_view *ret_view,
                         struct attestation *ret);
 

@@ -42,7 +42,8 @@ struct frost_round {
     struct frost_commitment at[FROST_SIGNERS_MAX];
 };
 
-/* A signer's answer: a commitment to an empty round, and its part of the signature to a full one. */
+/* A signer's answer: a commitment to an empty round, and its part of the signature to a full
+ * one. */
 struct frost_answer {
     struct frost_commitment commitment; /* of signer 0: it refuses */
     frost_scalar part;

@@ -64,12 +64,15 @@ struct state;
 /* Answers and states depend on the calls alone, byte for byte. CORRUPT from any slot but `prepare`
  * means that this replica's state is damaged. */
 struct replica_application_ops {
-    /* Load the checkpoint in `directory`, and append the certificate that was written with it. Without a checkpoint, append nothing. */
+    /* Load the checkpoint in `directory`, and append the certificate that was written with it.
+     * Without a checkpoint, append nothing. */
     enum status (*open)(void *state, const char *directory, struct kv_buffer *ret_certificate);
-    /* [rule 1] An entry begins. Its leader claims that the time is `clock`, and the operator has signed that it is at least `earliest`. Both are microseconds since 1970. */
+    /* [rule 1] An entry begins. Its leader claims that the time is `clock`, and the operator has
+     * signed that it is at least `earliest`. Both are microseconds since 1970. */
     void (*begin)(void *state, uint64_t index, uint64_t clock, uint64_t earliest);
-    /* Set the outcome, timestamp and body of *ret, which are valid until the next call. `client` has signed the call, but its content may be anything.
-     * NO_ROOM: the call has no result yet, and `collect` may have one later. */
+    /* Set the outcome, timestamp and body of *ret, which are valid until the next call. `client`
+     * has signed the call, but its content may be anything. NO_ROOM: the call has no result yet,
+     * and `collect` may have one later. */
     enum status (*execute)(void *state, bft_digest client, const struct bft_call *call,
                            struct bft_answer *ret);
     /* [rule 31] The entry has no more packets: run its procedure calls by the leader's plan, which
@@ -104,7 +107,8 @@ struct replica_application_ops {
     void (*sweep)(struct state *checkpoints);
     /* Write the last checkpoint into a file. */
     enum status (*dump)(void *state, const char *path, uint64_t *ret_bytes);
-    /* Make a second checkpoint from another replica's dump. CORRUPT: the file does not hold this certificate and this state. */
+    /* Make a second checkpoint from another replica's dump. CORRUPT: the file does not hold this
+     * certificate and this state. */
     enum status (*prepare)(void *state, const char *path, kv_slice certificate,
                            struct bft_state wanted);
 };

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_answers: executes an entry, attests its answers, and sends them with the attestations of f other replicas [rules 1, C1, C2]. */
+/* replica_answers: executes an entry, attests its answers, and sends them with the attestations of
+ * f other replicas [rules 1, C1, C2]. */
 #include "multicast/bft/replica/replica_internal.h"
 
-/* After this many bytes of answers to a packet, or to an entry, further calls are not executed. These limits are part of the protocol. */
+/* After this many bytes of answers to a packet, or to an entry, further calls are not executed.
+ * These limits are part of the protocol. */
 #define PACKET_ANSWER_BYTES (2 * 1024 * 1024)
 #define ENTRY_ANSWER_BYTES  (8 * 1024 * 1024)
 
@@ -174,7 +176,8 @@ static struct replica_request *find_request(struct replica_request *request, kv_
     return request;
 }
 
-/* A packet that is malformed, unauthorized or unsigned has no effect. The signature of a queued packet was verified when it arrived. */
+/* A packet that is malformed, unauthorized or unsigned has no effect. The signature of a queued
+ * packet was verified when it arrived. */
 static void execute_packet(struct replica *replica, uint32_t position, kv_slice bytes)
 {
     struct replica_open *open = &replica->open;

@@ -3,12 +3,14 @@
  *
  *   cut -> freeze -> CHECK -> certificate -> write -> thaw -> sweep ... retire -> prune
  *
- * A state is written only when it is certified. So a replica's one checkpoint is correct, and can always be sent to others. */
+ * A state is written only when it is certified. So a replica's one checkpoint is correct, and can
+ * always be sent to others. */
 #include "multicast/bft/replica/replica_internal.h"
 
 #define STATE_DIRECTORY "state"
 
-/* Entries are kept this long after their checkpoint, so that a replica that lags a little needs no snapshot. */
+/* Entries are kept this long after their checkpoint, so that a replica that lags a little needs no
+ * snapshot. */
 #define RETIRE_US 3000000
 
 /* Entries executed in one turn, so that a replica that catches up keeps receiving. */
@@ -240,7 +242,8 @@ static void retire(struct replica *replica, const struct bft_certificate *saved)
     }
 }
 
-/* [rule 19] A checkpoint of a new epoch must not reach the disk before the epoch certificate, which slower replicas may still need. */
+/* [rule 19] A checkpoint of a new epoch must not reach the disk before the epoch certificate, which
+ * slower replicas may still need. */
 static bool sync_records(struct replica *replica)
 {
     return replica_check(replica, log_sync(replica->log, replica->error));
@@ -355,7 +358,8 @@ void replica_disk_turn(struct replica *replica)
     maybe_write(replica);
 }
 
-/* False: execution has to wait, because others need a checkpoint of exactly this state and the second thread is busy. */
+/* False: execution has to wait, because others need a checkpoint of exactly this state and the
+ * second thread is busy. */
 static bool maybe_freeze(struct replica *replica)
 {
     const bool writes = replica->job != REPLICA_JOB_NONE;

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_image: sends a snapshot to a replica that lacks the entries before it: IMAGE and PIECE [rule 12].
+/* replica_image: sends a snapshot to a replica that lacks the entries before it: IMAGE and PIECE
+ * [rule 12].
  *
- * The receiver asks for one piece after the other. The certificate limits how much a Byzantine sender can make it write. Pieces must be full and each has a timeout, which limits how long such a sender can delay it. */
+ * The receiver asks for one piece after the other. The certificate limits how much a Byzantine
+ * sender can make it write. Pieces must be full and each has a timeout, which limits how long such
+ * a sender can delay it. */
 #include "multicast/bft/replica/replica_internal.h"
 
-/* How long the sender has for a piece (1 MiB at 2 Mbit/s); and for the first piece, before the next replica is asked. */
+/* How long the sender has for a piece (1 MiB at 2 Mbit/s); and for the first piece, before the next
+ * replica is asked. */
 #define PIECE_US       5000000
 #define FIRST_PIECE_US 100000
 

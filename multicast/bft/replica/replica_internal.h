@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_internal: the state of the driver, and what its files share. The first failure is kept, and nothing is attested after it. */
+/* replica_internal: the state of the driver, and what its files share. The first failure is kept,
+ * and nothing is attested after it. */
 #ifndef KV_BFT_REPLICA_INTERNAL_H
 #define KV_BFT_REPLICA_INTERNAL_H
 
@@ -14,10 +15,12 @@
 #include "multicast/net/link.h"
 #include "multicast/workers/node_workers.h"
 
-/* Entries whose answers wait for attestations: a window before the executed entry, and one after. */
+/* Entries whose answers wait for attestations: a window before the executed entry, and one
+ * after. */
 #define REPLICA_BATCHES (2 * BFT_WINDOW_MAX)
 
-/* With more bytes of entries in memory, none are kept for slow replicas. With twice as many, no request is accepted. */
+/* With more bytes of entries in memory, none are kept for slow replicas. With twice as many, no
+ * request is accepted. */
 #define REPLICA_LOG_BYTES (UINT64_C(256) * 1024 * 1024)
 
 /* [rule 26] When a packet was first forwarded (0: never), and replica->rest_us at that moment. */
@@ -188,7 +191,8 @@ bool replica_receive(struct replica *replica);
 void replica_drop_request(struct replica *replica, struct replica_request *request);
 /* Queue a packet that has been checked, unless the queue has it or is full. */
 void replica_hold(struct replica *replica, kv_slice packet, uint64_t route, uint64_t pass_after_us);
-/* [rule 32] Keep an executed request, and queue it again when one of its waiting calls has ended. */
+/* [rule 32] Keep an executed request, and queue it again when one of its waiting calls has
+ * ended. */
 void replica_park(struct replica *replica, const struct replica_request *request,
                   bft_digest client);
 void replica_wake_parked(struct replica *replica);

@@ -17,7 +17,8 @@ struct replica_journal {
 void replica_journal_say(const struct replica_journal *journal, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* If the table of problems calls this kind an alarm, the line is counted and begins with "ALARM: ". */
+/* If the table of problems calls this kind an alarm, the line is counted and begins with "ALARM:
+ * ". */
 void replica_journal_problem(struct replica_journal *journal, enum problem kind, const char *format,
                              ...) __attribute__((format(printf, 3, 4)));
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_links: a replica's connections, and its answers to the operator's LIST and ASK. An answer goes back on the link of its request. */
+/* replica_links: a replica's connections, and its answers to the operator's LIST and ASK. An answer
+ * goes back on the link of its request. */
 #include <errno.h>
 
 #include "multicast/bft/counter/counter_sodium.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_operator: settings, a replica's standing, and its part in receipts: POLICY, QUERY and VOUCH
- * [rules 22, 37 to 40]. */
+/* replica_operator: settings, a replica's standing, and its part in receipts: POLICY, QUERY and
+ * VOUCH [rules 22, 37 to 40]. */
 #include "multicast/bft/counter/counter_socket.h"
 #include "multicast/bft/replica/replica_internal.h"
 

@@ -1,25 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_requests: clients' packets, from their arrival until they are in an entry [rules 1, 2, 7]. Any replica accepts and answers them. */
+/* replica_requests: clients' packets, from their arrival until they are in an entry
+ * [rules 1, 2, 7]. Any replica accepts and answers them. */
 
 #include "multicast/base/clock.h"
 #include "multicast/bft/replica/replica_internal.h"
 
-/* [rule 7] A leader orders this much well within its followers' timeout. Further packets are dropped, and their clients resend them. */
+/* [rule 7] A leader orders this much well within its followers' timeout. Further packets are
+ * dropped, and their clients resend them. */
 #define REQUESTS_MAX      1024
 #define REQUEST_BYTES_MAX (16 * 1024 * 1024)
 
-/* A packet is forwarded again after this time. Once it has waited twice as long, it goes to all replicas. */
+/* A packet is forwarded again after this time. Once it has waited twice as long, it goes to all
+ * replicas. */
 #define PASS_US (BFT_PATIENCE_US / 4)
 
 /* [rule 25] A packet that the leader is said to have too is forwarded after this time. By then a
  * prompt leader has ordered it, and is spared the copy. */
 #define COPY_PASS_US 20000
 
-/* [rule 32] Parked packets only speed up answers: clients resend a waiting call within this time. */
+/* [rule 32] Parked packets only speed up answers: clients resend a waiting call within this
+ * time. */
 #define PARKED_US        3000000
 #define PARKED_BYTES_MAX (1024 * 1024)
 
-/* An entry costs four syncs, so the next one collects packets while earlier ones are uncommitted: for this long for each of those. */
+/* An entry costs four syncs, so the next one collects packets while earlier ones are uncommitted:
+ * for this long for each of those. */
 #define GATHER_US 10000
 
 static kv_slice bytes_of(const struct replica_request *request)
@@ -42,7 +47,8 @@ void replica_drop_request(struct replica *replica, struct replica_request *reque
     kv_free(request);
 }
 
-/* A copy that comes on another link counts as a different request. Otherwise a Byzantine replica that is faster than the client would get its answer. */
+/* A copy that comes on another link counts as a different request. Otherwise a Byzantine replica
+ * that is faster than the client would get its answer. */
 static bool is_held(struct replica *replica, kv_slice packet, uint64_t route)
 {
     struct replica_request *request;
@@ -242,7 +248,8 @@ void replica_pass_requests(struct replica *replica)
         if (!status.serves || (due && is_outdated(replica, request))) {
             replica_drop_request(replica, request);
         } else if (due) {
-            /* Only the replica that the client has sent it to tells all, or it would circulate for ever. */
+            /* Only the replica that the client has sent it to tells all, or it would circulate for
+             * ever. */
             const uint32_t to =
                 request->route != 0 && waited_us >= 2 * PASS_US ? BFT_TO_ALL : leader;
             request->pass_at = kv_instant_add(replica->now, PASS_US + waited_us);

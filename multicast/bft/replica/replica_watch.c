@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replica_watch: what a replica does by its own clock. It votes for ticks, times its leader, reloads
- * its certificate, and publishes its figures [rules 26 to 28]. */
+/* replica_watch: what a replica does by its own clock. It votes for ticks, times its leader,
+ * reloads its certificate, and publishes its figures [rules 26 to 28]. */
 #include "multicast/base/clock.h"
 #include "multicast/bft/replica/replica_internal.h"
 

@@ -138,7 +138,8 @@ static void zeromq_client_look(struct zeromq_client *client)
     }
 }
 
-/* A frame of one part from the slot, into client->last. False: there is none, the slot is cold now. */
+/* A frame of one part from the slot, into client->last. False: there is none, the slot is cold
+ * now. */
 static bool zeromq_client_take(struct zeromq_client *client, struct zeromq_client_slot *slot)
 {
     while (zeromq_socket_receive(slot->socket, &client->last) == 0) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zeromq_internal: what zeromq_server.c and zeromq_client.c share: how sockets are made, and how one frame
- * is read. */
+/* zeromq_internal: what zeromq_server.c and zeromq_client.c share: how sockets are made, and how
+ * one frame is read. */
 #ifndef KV_NET_ZEROMQ_INTERNAL_H
 #define KV_NET_ZEROMQ_INTERNAL_H
 
@@ -23,8 +23,9 @@ void *zeromq_socket_new(void *context, int type);
 /* Set an integer option; -1 and errno as zmq_setsockopt. */
 int zeromq_socket_set(void *socket, int option, int value);
 
-/* zmq_connect or zmq_bind, until no signal interrupts it. The socket speaks IPv6 if the endpoint does: an address in brackets. Not
- * otherwise, so that a name which has both kinds of addresses means the IPv4 one everywhere. */
+/* zmq_connect or zmq_bind, until no signal interrupts it. The socket speaks IPv6 if the endpoint
+ * does: an address in brackets. Not otherwise, so that a name which has both kinds of addresses
+ * means the IPv4 one everywhere. */
 int zeromq_socket_attach(void *socket, int (*attach)(void *, const char *), const char *endpoint);
 
 /* Something can be received from the socket at once. Asking also lets ZeroMQ carry out what its I/O

@@ -199,8 +199,9 @@ static bool zeromq_server_wait(void *self, uint64_t timeout_us)
         {.fd = server->router_fd, .events = POLLIN},
         {.fd = server->wake_fd, .events = POLLIN}, /* poll ignores a negative one */
     };
-    /* ZMQ_FD tells only of changes, so what is there already must be known before a sleep. A receive that found nothing knows it; a
-     * send since then may have taken the news of something that came. */
+    /* ZMQ_FD tells only of changes, so what is there already must be known before a sleep. A
+     * receive that found nothing knows it; a send since then may have taken the news of something
+     * that came. */
     if (!server->drained && zeromq_socket_readable(server->router)) {
         return false;
     }

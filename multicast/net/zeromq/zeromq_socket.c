@@ -41,7 +41,8 @@ int zeromq_socket_set(void *socket, int option, int value)
 
 void *zeromq_socket_new(void *context, int type)
 {
-    /* Not ZeroMQ's heartbeats: they count whole messages, and so take a slow link for a dead one. */
+    /* Not ZeroMQ's heartbeats: they count whole messages, and so take a slow link for a dead
+     * one. */
     const int keepalive_s = type == ZMQ_ROUTER ? NET_KEEPALIVE_ACCEPTED_S : NET_KEEPALIVE_MADE_S;
     const struct {
         int option;

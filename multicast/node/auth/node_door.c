@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_door: open or closed. What is said counts. Where nothing is, a node stays as it was, and a new one is closed if it has a key. */
+/* node_door: open or closed. What is said counts. Where nothing is, a node stays as it was, and a
+ * new one is closed if it has a key. */
 #include "multicast/node/auth/node_door.h"
 
 #include <inttypes.h>
@@ -12,7 +13,8 @@
 
 #define MARK_FILE "CLOSED"
 
-/* A node that will not found a store stays so long, for the others to hear that it is ready and end, too. */
+/* A node that will not found a store stays so long, for the others to hear that it is ready and
+ * end, too. */
 #define LEAVE_US 2000000
 
 /* Between two tries of a file that was not taken: time or the peers may have caught up with it. */

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_door: who may talk to a node, and what they may ask (docs/security.md). Nothing reaches a core before it has passed here.
+/* node_door: who may talk to a node, and what they may ask (docs/security.md). Nothing reaches a
+ * core before it has passed here.
  *
- * 1. node_door.c: the node's key, and whether it is open or closed. Both follow their files while it runs.
- * 2. node_users.c: its copy of the table of users. It is kept on disk, so users are served while the oracle is away.
- * 3. node_guard.c: each frame and message. A route carries the number of its user; 0: a node, or anybody on an open node.
+ * 1. node_door.c: the node's key, and whether it is open or closed. Both follow their files while
+ *    it runs.
+ * 2. node_users.c: its copy of the table of users. It is kept on disk, so users are served while
+ *    the oracle is away.
+ * 3. node_guard.c: each frame and message. A route carries the number of its user; 0: a node, or
+ *    anybody on an open node.
  * 4. node_audit.c: what admins have asked of this node, and what came of it.
  * 5. node_leases.c: whose lease a key is bound to.
  *
@@ -15,7 +19,8 @@
 #include "multicast/node/node.h"
 #include "multicast/wire/codec.h"
 
-/* Leases whose owners a node without a replica of the oracle remembers; others are asked for again. */
+/* Leases whose owners a node without a replica of the oracle remembers; others are asked for
+ * again. */
 #define NODE_LEASES_MAX 1024
 
 struct node_lease {
@@ -68,16 +73,18 @@ struct node_door {
     struct wire_frame_writer farewell;
 };
 
-/* After recovery and before the links are opened, because libzmq can abort when it meets a node that
- * requires TLS. STATUS_UNSAFE: the node must not serve. */
+/* After recovery and before the links are opened, because libzmq can abort when it meets a node
+ * that requires TLS. STATUS_UNSAFE: the node must not serve. */
 KV_MUST_CHECK enum status node_door_decide(struct node *node, struct node_error *error);
 
-/* Behind recovery, with the links open and before the first turn. STATUS_UNSAFE: the node must not serve. */
+/* Behind recovery, with the links open and before the first turn. STATUS_UNSAFE: the node must not
+ * serve. */
 KV_MUST_CHECK enum status node_door_open(struct node *node, struct node_error *error);
 void node_door_close(struct node_door *door);
 
-/* A restored store is a new one, too. Of the settings only config, self, directory, key_path and security count. Before its directory is
- * made: STATUS_UNSAFE if it must not be founded. Behind that: note that it is closed, if it is. */
+/* A restored store is a new one, too. Of the settings only config, self, directory, key_path and
+ * security count. Before its directory is made: STATUS_UNSAFE if it must not be founded. Behind
+ * that: note that it is closed, if it is. */
 KV_MUST_CHECK enum status node_door_before_restore(const struct node_settings *settings,
                                                    struct node_error *error);
 KV_MUST_CHECK enum status node_door_behind_restore(const struct node_settings *settings,
@@ -111,8 +118,8 @@ struct node_lease node_leases_owner(struct node *node, kv_timestamp token);
 void node_leases_on_request(struct node *node, kv_node_id from, uint64_t number);
 void node_leases_on_reply(struct node *node, const struct wire_access_reply *reply);
 
-/* node_guard.c: whether the sender may send this frame, and this message of it; who may not has been told. The first sets route->user,
- * the second may change that, and the body of a request. */
+/* node_guard.c: whether the sender may send this frame, and this message of it; who may not has
+ * been told. The first sets route->user, the second may change that, and the body of a request. */
 bool node_guard_frame(struct node *node, struct net_route *route, kv_node_id from);
 bool node_guard_message(struct node *node, struct net_route *route, struct wire_message *message);
 
@@ -125,11 +132,13 @@ void node_guard_sweep(struct node *node);
 /* Have the waiting requests of users who differ from `before` sent again, and so checked again. */
 void node_guard_recall(struct node *node, const struct wire_users *before);
 
-/* The cluster map as the user of a route may see it and its version can read it; *room may hold it. */
+/* The cluster map as the user of a route may see it and its version can read it; *room may hold
+ * it. */
 kv_slice node_guard_map(const struct node *node, const struct net_route *route,
                         struct kv_buffer *room);
 
-/* Whether the user of a route reaches all keys; take what it does not reach out of a list of changes. */
+/* Whether the user of a route reaches all keys; take what it does not reach out of a list of
+ * changes. */
 bool node_guard_sees_all(const struct node *node, const struct net_route *route);
 void node_guard_changes(const struct node *node, const struct net_route *route,
                         struct kv_buffer *changes);
@@ -140,7 +149,8 @@ kv_slice node_guard_refusal(const char *why, void *context);
 /* node_audit.c */
 void node_audit_open(struct node *node);
 void node_audit_add(struct node *node, kv_slice user, const char *deed);
-/* The same for an ordered command. Its line says that the outcome is not known, until it is answered. */
+/* The same for an ordered command. Its line says that the outcome is not known, until it is
+ * answered. */
 void node_audit_begin(struct node *node, kv_slice user, const char *deed, kv_group_id group,
                       kv_message_id id);
 void node_audit_end(struct node *node, const struct node_member *member, kv_message_id id,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_guard: who this is, and what it may do. Both are checked for each frame. When users change, connections are
- * checked again, and waiting requests are sent again. */
+/* node_guard: who this is, and what it may do. Both are checked for each frame. When users change,
+ * connections are checked again, and waiting requests are sent again. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -42,7 +42,8 @@ static void dismiss(struct node *node, const struct net_route *route,
     net_server_dismiss(node->net, route, text, farewell(node, reason, text));
 }
 
-/* A node that has not heard of the users lately speaks only for itself; one that never has lets the client ask again. */
+/* A node that has not heard of the users lately speaks only for itself; one that never has lets the
+ * client ask again. */
 static void dismiss_user(struct node *node, const struct net_route *route, const char *text)
 {
     if (node->door.known) {
@@ -266,7 +267,8 @@ static void maybe_audit(struct node *node, const struct wire_message *message,
     }
 }
 
-/* Who has a node's key, or comes without any while that is allowed; no user can have these names. */
+/* Who has a node's key, or comes without any while that is allowed; no user can have these
+ * names. */
 static const struct wire_user *without_name(const struct node *node, const struct net_route *route)
 {
     static const struct wire_user users[] = {

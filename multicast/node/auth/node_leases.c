@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_leases: whose lease a key is about to be bound to. Only the oracle knows. Its replica on this
- * node answers if it has the lease; else its other replicas are asked, and the client comes again. */
+/* node_leases: whose lease a key is about to be bound to. Only the oracle knows. Its replica on
+ * this node answers if it has the lease; else its other replicas are asked, and the client comes
+ * again. */
 #include "multicast/base/little_endian.h"
 #include "multicast/node/node_internal.h"
 

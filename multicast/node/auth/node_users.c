@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_users: the oracle's leader tells all nodes the version of the table, again and again; who has an older one asks for it. A store
- * without keys and users says nothing. */
+/* node_users: the oracle's leader tells all nodes the version of the table, again and again; who
+ * has an older one asks for it. A store without keys and users says nothing. */
 #include <inttypes.h>
 
 #include "multicast/node/node_internal.h"

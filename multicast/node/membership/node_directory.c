@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_directory: see the header. The file is msgpack: form, hosted groups, the directory as bytes, XXH3-64 of all before. */
+/* node_directory: see the header. The file is msgpack: form, hosted groups, the directory as bytes,
+ * XXH3-64 of all before. */
 #include "multicast/node/membership/node_directory.h"
 
 #include <inttypes.h>
@@ -15,7 +16,8 @@
 #define FILE_NAME "DIRECTORY"
 #define FILE_FORM 1
 
-/* Between two looks at what has changed; between two NEWS that have nothing new but homes; and of those that repair a loss. */
+/* Between two looks at what has changed; between two NEWS that have nothing new but homes; and of
+ * those that repair a loss. */
 #define LOOK_US  10000
 #define HOMES_US 100000
 #define ROUND_US 1000000
@@ -23,7 +25,8 @@
 /* Between two tries of the oracle's leader to change the directory. */
 #define CHANGE_US 200000
 
-/* A node that is out is still told things for so long: that it is out, and where to send clients. */
+/* A node that is out is still told things for so long: that it is out, and where to send
+ * clients. */
 #define FAREWELL_US 10000000
 
 static bool has_changed(const struct wire_directory *directory)
@@ -227,7 +230,8 @@ static void tell_all(struct node_directory *directory)
     }
 }
 
-/* An address that has changed in the directory is taken; one that has not may have been bettered by the node itself, or by a file. */
+/* An address that has changed in the directory is taken; one that has not may have been bettered by
+ * the node itself, or by a file. */
 static void follow_addresses(struct node *node, const struct wire_wanted *next)
 {
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {

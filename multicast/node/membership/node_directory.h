@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_directory: a node's copy of the directory, and the members that follow from it. [docs/protocol/elastic.md, N3, N5-N7]
+/* node_directory: a node's copy of the directory, and the members that follow from it.
+ * [docs/protocol/elastic.md, N3, N5-N7]
  *
- * 1. It learns from the oracle's member here, from the leaders here, and from the NEWS of other nodes; and tells them what it has learnt.
- * 2. It is kept in the file DIRECTORY, with the groups that have a member here. Without that file the cluster file counts.
+ * 1. It learns from the oracle's member here, from the leaders here, and from the NEWS of other
+ *    nodes; and tells them what it has learnt.
+ * 2. It is kept in the file DIRECTORY, with the groups that have a member here. Without that file
+ *    the cluster file counts.
  * 3. A cluster that has never changed has no such file, and sends no NEWS.
  *
  * Threads. The node's own. */
@@ -13,8 +16,9 @@
 
 struct node_directory {
     struct wire_directory copy;
-    struct node_config
-        config; /* the same, as the rest of the node reads it: nodes that are not out, members as they are known */
+    /* The same, as the rest of the node reads it: nodes that are not out, members as they are
+     * known. */
+    struct node_config config;
     kv_group_set hosted;
     bool unsaved;
     struct kv_buffer bytes; /* of the copy */
@@ -28,7 +32,8 @@ struct node_directory {
     } of[KV_NODES_MAX + 1];
 };
 
-/* The file in a data directory. NOT_FOUND: there is none. CORRUPT, IO, NO_SPACE: error says what to do. */
+/* The file in a data directory. NOT_FOUND: there is none. CORRUPT, IO, NO_SPACE: error says what to
+ * do. */
 KV_MUST_CHECK enum status node_directory_read(const char *path, struct wire_directory *ret,
                                               kv_group_set *ret_hosted, struct node_error *error);
 KV_MUST_CHECK enum status node_directory_write(const char *path,

@@ -8,7 +8,8 @@
 #include "multicast/file/file_writer.h"
 #include "multicast/node/node_internal.h"
 
-/* Election timeouts for which a leader must outlast the silence of a member: one that needs it has stepped down by then (check-quorum). */
+/* Election timeouts for which a leader must outlast the silence of a member: one that needs it has
+ * stepped down by then (check-quorum). */
 #define OUTLAST_TIMEOUTS 3
 
 /* A loss that cannot be mended is told in the node's status for as long as this file is there. */
@@ -77,7 +78,8 @@ void node_doubts_resume(struct node *node)
     }
 }
 
-/* Who has followed a leader since has that leader's log: the harm is done, and the group may need it to bring back one who knew better. */
+/* Who has followed a leader since has that leader's log: the harm is done, and the group may need
+ * it to bring back one who knew better. */
 void node_doubt_directory(struct node *node, kv_node_id witness, bool used)
 {
     bool late = false;
@@ -124,7 +126,8 @@ void node_doubt_on_message(struct node_doubt *doubt, const struct wire_message *
     }
 }
 
-/* The member's log goes beside its checkpoint, entry behind entry: together they are all that it knew. */
+/* The member's log goes beside its checkpoint, entry behind entry: together they are all that it
+ * knew. */
 static enum status keep_entries(struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
@@ -170,7 +173,8 @@ void node_doubts_tick(struct node *node)
     for (uint32_t i = 0; i < node->member_count; i++) {
         due = due || is_outlasted(node, &node->members[i].doubt, OUTLAST_TIMEOUTS);
     }
-    /* The last timeout is for the leaders of the other groups to speak, too, so that the node is opened again only once. */
+    /* The last timeout is for the leaders of the other groups to speak, too, so that the node is
+     * opened again only once. */
     for (uint32_t i = 0; due && i < node->member_count && node->failure == STATUS_OK; i++) {
         if (is_outlasted(node, &node->members[i].doubt, OUTLAST_TIMEOUTS - 1)) {
             node->failure = begin_anew(node, &node->members[i]);

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_doubt: a member whose log cannot be the group's: it has forgotten promises, or it has what the leader has lost (docs/storage.md).
+/* node_doubt: a member whose log cannot be the group's: it has forgotten promises, or it has what
+ * the leader has lost (docs/storage.md).
  *
- *   TRUSTED -> DOUBTED  [node_doubt_directory, node_doubt_contradicted]  it hears nobody, so it promises nothing; also after a restart
- *   DOUBTED -> blank    [node_doubts_tick]  the group has a leader without it: its data are kept aside, and it begins anew
+ *   TRUSTED -> DOUBTED  [node_doubt_directory, node_doubt_contradicted]
+ *       it hears nobody, so it promises nothing; also after a restart
+ *   DOUBTED -> blank    [node_doubts_tick]
+ *       the group has a leader without it: its data are kept aside, and it begins anew
  *
- * A group that has no majority without its doubted members waits for a person: they may hold all that is left.
+ * A group that has no majority without its doubted members waits for a person: they may hold all
+ * that is left.
  *
  * Threads. The node's own. */
 #ifndef KV_NODE_NODE_DOUBT_H
@@ -22,7 +26,8 @@ struct node_doubt {
     kv_instant led_at; /* when a leader last spoke to it */
 };
 
-/* `witness` has seen this node further than its directory is. `used`: the node has taken part with it in an earlier start. */
+/* `witness` has seen this node further than its directory is. `used`: the node has taken part with
+ * it in an earlier start. */
 void node_doubt_directory(struct node *node, kv_node_id witness, bool used);
 
 /* The member's leader lacks what the member knows as committed. */
@@ -38,7 +43,8 @@ void node_doubt_on_message(struct node_doubt *doubt, const struct wire_message *
 /* Let those begin anew who can. The node fails with STATUS_END then, to be opened again. */
 void node_doubts_tick(struct node *node);
 
-/* Append what a person has to know of this node, at most WIRE_ALARM_BYTES_MAX; nothing if all is well. */
+/* Append what a person has to know of this node, at most WIRE_ALARM_BYTES_MAX; nothing if all is
+ * well. */
 void node_doubts_alarm(const struct node *node, struct kv_buffer *ret);
 
 #endif

@@ -14,7 +14,8 @@
 /* What a node has said counts this long: it may have gone back to an older program since. */
 #define HELLO_COUNTS_US (3 * HELLO_US)
 
-/* A disk without room for these few bytes holds nothing up: it is tried again with the next look at the time. */
+/* A disk without room for these few bytes holds nothing up: it is tried again with the next look at
+ * the time. */
 static void write_level(struct node *node)
 {
     struct node_identity identity;
@@ -115,7 +116,8 @@ void node_level_maybe_raise(struct node *node)
     if (oracle == NULL || raft_role(order_raft(oracle->order)) != RAFT_LEADER) {
         return;
     }
-    /* Each must have said it again since the last one did: else one may have gone back while another came forward. */
+    /* Each must have said it again since the last one did: else one may have gone back while
+     * another came forward. */
     struct wire_level wanted = wire_level_raised(
         level->in_force,
         (struct wire_level){known_since(node, level->common_since), level->wanted.epoch});
@@ -173,7 +175,8 @@ static void say_hello(struct node *node)
     }
 }
 
-/* LEVEL holds up what is behind it until every group has ordered it. And an oracle that still replays its log may have it there. */
+/* LEVEL holds up what is behind it until every group has ordered it. And an oracle that still
+ * replays its log may have it there. */
 static bool is_good_moment(const struct node *node)
 {
     for (uint32_t i = 0; i < node->member_count; i++) {

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_level: the feature level at a node, and who raises it (wire/level.h, docs/compatibility.md).
  *
- * 1. A node that knows more than is in force says so to the oracle's members, again and again, by HELLO.
- * 2. The oracle's leader orders LEVEL when all nodes have just said so; a cluster without an epoch gets one by it.
- * 3. A node takes the level from its members or from its peers, whoever is first, and writes it into its directory.
+ * 1. A node that knows more than is in force says so to the oracle's members, again and again, by
+ *    HELLO.
+ * 2. The oracle's leader orders LEVEL when all nodes have just said so; a cluster without an epoch
+ *    gets one by it.
+ * 3. A node takes the level from its members or from its peers, whoever is first, and writes it
+ *    into its directory.
  *
  * Threads. The node's own. */
 #ifndef KV_NODE_NODE_LEVEL_H
@@ -28,7 +31,8 @@ struct node_level {
     kv_message_id id;         /* of that LEVEL */
 };
 
-/* This level has been ordered in the node's cluster. The node fails if it is one that it does not know, or of another epoch. */
+/* This level has been ordered in the node's cluster. The node fails if it is one that it does not
+ * know, or of another epoch. */
 void node_level_learn(struct node *node, struct wire_level level);
 
 /* Learn what the members have been given; before a checkpoint of theirs is written. */

@@ -65,7 +65,8 @@ enum status node_links_open(struct node *node, struct node_error *error)
         snprintf(error->text, sizeof error->text, "cannot listen on %s: %s", settings.listen, why);
     }
     for (uint32_t i = 0; i < node->config->node_count && status == STATUS_OK; i++) {
-        /* The file may know of a move that the directory does not; if it is wrong, that node says so [N3]. */
+        /* The file may know of a move that the directory does not; if it is wrong, that node says
+         * so [N3]. */
         const struct node_config_node *peer =
             node_config_find(node->settings.config, node->config->nodes[i].node);
         peer = peer != NULL ? peer : &node->config->nodes[i];
@@ -194,7 +195,8 @@ void node_links_read_files(struct node *node)
     }
 }
 
-/* An endpoint that stands for all addresses is one of this machine, and the asker has just found a way to that. */
+/* An endpoint that stands for all addresses is one of this machine, and the asker has just found a
+ * way to that. */
 static const char *reachable_form(struct node *node, struct node_link *link)
 {
     struct names_endpoint given;

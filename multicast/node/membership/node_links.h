@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_links: where a node listens, where its peers are, and what its members hear of the links to them (docs/links.md).
+/* node_links: where a node listens, where its peers are, and what its members hear of the links to
+ * them (docs/links.md).
  *
- * The cluster file is read again when it changes: an endpoint that differs from the version before takes effect at once.
+ * The cluster file is read again when it changes: an endpoint that differs from the version before
+ * takes effect at once.
  *
  * Threads. The node's own. Inputs are borrowed until the call returns. */
 #ifndef KV_NODE_NODE_LINKS_H
@@ -22,7 +24,8 @@ struct node_links {
     } of[KV_NODES_MAX + 1];
 };
 
-/* Listen, and connect to the nodes of the configuration. Statuses of net_server_open and net_server_connect. */
+/* Listen, and connect to the nodes of the configuration. Statuses of net_server_open and
+ * net_server_connect. */
 KV_MUST_CHECK enum status node_links_open(struct node *node, struct node_error *error);
 
 /* A node is at this endpoint from now on; "": it is gone. A failure changes nothing. */
@@ -38,7 +41,8 @@ void node_links_read_files(struct node *node);
  * of that waiting. */
 void node_links_note_crowds(struct node *node);
 
-/* The nodes as the sender of the last frame can reach them; returns how many. Valid until the next call. */
+/* The nodes as the sender of the last frame can reach them; returns how many. Valid until the next
+ * call. */
 uint32_t node_links_welcome(struct node *node, struct wire_node ret[KV_NODES_MAX]);
 
 /* How many peers are not connected. */

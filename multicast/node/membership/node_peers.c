@@ -6,14 +6,16 @@
 
 #include "multicast/node/node_internal.h"
 
-/* Between two looks at the time, writes of the file, and greetings that nobody has asked for: a killed node forgets no more than this of
- * what it has seen, and a busy one does not feel it. */
+/* Between two looks at the time, writes of the file, and greetings that nobody has asked for: a
+ * killed node forgets no more than this of what it has seen, and a busy one does not feel it. */
 #define TICK_US 20000
 
-/* Peers are waited for this long behind the first one: longer than a link takes to come back, shorter than the first election. */
+/* Peers are waited for this long behind the first one: longer than a link takes to come back,
+ * shorter than the first election. */
 #define GREETINGS_US 750000
 
-/* For so long a node without a cluster id ticks even when it is idle, so that it bootstraps soon. */
+/* For so long a node without a cluster id ticks even when it is idle, so that it bootstraps
+ * soon. */
 #define BEGIN_US 2000000
 
 /* Between two greetings that only tell how far the log has come. */
@@ -254,7 +256,8 @@ bool node_peers_on_frame(struct node *node, const struct wire_frame_reader *fram
     }
     if (frame->epoch.value != epoch_of(node).value) {
         maybe_greet(node, frame->from);
-        /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory now. */
+        /* Who has never had the epoch has not heard of it yet. Who had it runs on another directory
+         * now. */
         return peers->witness.started && frame->epoch.value == 0 &&
                peers->witness.peers[frame->from.value].stamp.start == 0 &&
                node_origin_hears(node, frame->from);

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_peers: whom a node believes, and whether it may be believed itself (docs/storage.md).
  *
- * 1. Frames of another epoch are dropped. A node ends when most nodes of its cluster file are of another one.
- * 2. A node without an epoch takes that of a peer's GREETING, if its directory is empty or the one that the peer knows.
- * 3. A node with an epoch hears nothing but greetings until all peers have told what they last saw of it, or have had the time to. That
- *    decides whether its members take part or are doubted (node_witness.h, node_doubt.h).
- * 4. Frames to a peer are stamped only behind its greeting: a stamp takes the place of what it remembers.
+ * 1. Frames of another epoch are dropped. A node ends when most nodes of its cluster file are of
+ *    another one.
+ * 2. A node without an epoch takes that of a peer's GREETING, if its directory is empty or the one
+ *    that the peer knows.
+ * 3. A node with an epoch hears nothing but greetings until all peers have told what they last saw
+ *    of it, or have had the time to. That decides whether its members take part or are doubted
+ *    (node_witness.h, node_doubt.h).
+ * 4. Frames to a peer are stamped only behind its greeting: a stamp takes the place of what it
+ *    remembers.
  *
  * Threads. The node's own. */
 #ifndef KV_NODE_NODE_PEERS_H

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* node_witness: see the header. Saved as msgpack:
  *
- *   tag  doubted  [start, synced ...]  [node, tag, start, synced ...]  [group, index, term ...]  XXH3-64 of all before */
+ *   tag  doubted  [start, synced ...]  [node, tag, start, synced ...]  [group, index, term ...]
+ *   XXH3-64 of all before */
 #include "multicast/node/membership/node_witness.h"
 
 #include <string.h>
@@ -133,8 +134,8 @@ enum node_noted node_witness_note(struct node_witness *witness, kv_node_id peer,
                                   struct node_seen heard)
 {
     struct node_seen *seen = &witness->peers[peer.value];
-    /* Starts are named by the wall clock, which may be behind on the machine with a new disk. A frame
-     * of the known start is a late one of the old disk. */
+    /* Starts are named by the wall clock, which may be behind on the machine with a new disk. A
+     * frame of the known start is a late one of the old disk. */
     const bool new_disk =
         seen->tag.value != heard.tag.value && seen->stamp.start != heard.stamp.start;
     if (heard.stamp.start > seen->stamp.start || (heard.stamp.start != 0 && new_disk)) {

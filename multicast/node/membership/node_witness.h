@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_witness: what a node remembers of itself and of the others, so that one that runs on an older copy of its directory is noticed
- * (docs/storage.md). Pure; node_peers.c keeps it in the file PEERS.
+/* node_witness: what a node remembers of itself and of the others, so that one that runs on an
+ * older copy of its directory is noticed (docs/storage.md). Pure; node_peers.c keeps it in the file
+ * PEERS.
  *
- * Every promise of a node (a vote, an acknowledgement) is in its log before it leaves, in a frame whose stamp says how far the log is
- * synced and in which start of the node. Peers remember the last stamp and tell it back. A directory that does not know that start, or had not
- * come as far in it, has lost promises.
+ * Every promise of a node (a vote, an acknowledgement) is in its log before it leaves, in a frame
+ * whose stamp says how far the log is synced and in which start of the node. Peers remember the
+ * last stamp and tell it back. A directory that does not know that start, or had not come as far in
+ * it, has lost promises.
  *
  * All of it is evidence only: what is lost of it makes a copy go unnoticed, and accuses nobody. */
 #ifndef KV_NODE_NODE_WITNESS_H
@@ -18,8 +20,8 @@
 struct node_witness {
     wire_tag tag; /* of the directory */
     uint32_t start_count;
-    struct wire_stamp starts
-        [NODE_WITNESS_STARTS]; /* oldest first, each with where it ended; 0: that is not known yet */
+    /* Oldest first, each with where it ended; 0: that is not known yet. */
+    struct wire_stamp starts[NODE_WITNESS_STARTS];
     struct node_seen {
         wire_tag tag;            /* 0: never */
         struct wire_stamp stamp; /* 0: only as a founder, before the cluster had an id */
@@ -34,14 +36,16 @@ struct node_witness {
     bool started;    /* the last of `starts` is the present one */
 };
 
-/* Go on from what node_witness_save gave, with a log that is synced up to here. Other bytes, or those of another directory: from nothing. */
+/* Go on from what node_witness_save gave, with a log that is synced up to here. Other bytes, or
+ * those of another directory: from nothing. */
 void node_witness_init(struct node_witness *witness, wire_tag tag, uint64_t synced, kv_slice saved);
 
-/* Append it. What stands behind these bytes does not disturb, so a file can be written over in place. */
+/* Append it. What stands behind these bytes does not disturb, so a file can be written over in
+ * place. */
 void node_witness_save(const struct node_witness *witness, struct kv_buffer *ret);
 
-/* The node begins to take part. Returns the name of this start: at least `at_least`, and above all before. It must be saved durably before
- * a stamp has it. */
+/* The node begins to take part. Returns the name of this start: at least `at_least`, and above all
+ * before. It must be saved durably before a stamp has it. */
 uint64_t node_witness_start(struct node_witness *witness, uint64_t at_least);
 
 enum node_noted { NODE_NOTED_NOTHING, NODE_NOTED_PROGRESS, NODE_NOTED_START };
@@ -65,7 +69,8 @@ enum node_copy node_witness_judge(const struct node_witness *witness, struct nod
  * gets a higher name, which is returned and must be saved as above; 0: that is not needed. */
 uint64_t node_witness_rename(struct node_witness *witness, struct node_seen seen);
 
-/* An older copy has been dealt with: peers that come later with the same story are not listened to. */
+/* An older copy has been dealt with: peers that come later with the same story are not listened
+ * to. */
 void node_witness_forget_starts(struct node_witness *witness);
 
 #endif

@@ -318,7 +318,8 @@ static enum status append(struct node *node, const struct node_member *member,
     return log_append(node->log, &record);
 }
 
-/* A hard state that stands in front is written again: the last one of each member is always behind it. */
+/* A hard state that stands in front is written again: the last one of each member is always behind
+ * it. */
 static enum status move_hard_state(struct node *node, struct node_member *member, uint64_t first)
 {
     if (member->retention.hard_state >= first || member->retention.hard_state == 0) {

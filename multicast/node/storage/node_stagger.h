@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* node_stagger: the members of a group count the same log, and would all write their checkpoints at the same time. Each gets its own
- * part of the period instead, so that a majority is undisturbed. Pure. */
+/* node_stagger: the members of a group count the same log, and would all write their checkpoints at
+ * the same time. Each gets its own part of the period instead, so that a majority is undisturbed.
+ * Pure. */
 #ifndef MULTICAST_NODE_NODE_STAGGER_H
 #define MULTICAST_NODE_NODE_STAGGER_H
 
@@ -18,8 +19,9 @@ static inline uint64_t node_stagger_lead(const struct wire_config *members, kv_n
     return 0;
 }
 
-/* Whether a member's moment has come in the `since` bytes of log behind its last checkpoint, which had `before` in front of it. A
- * checkpoint that was late, or asked for, does not shift the later ones. */
+/* Whether a member's moment has come in the `since` bytes of log behind its last checkpoint, which
+ * had `before` in front of it. A checkpoint that was late, or asked for, does not shift the later
+ * ones. */
 static inline bool node_stagger_is_due(uint64_t lead, uint64_t period, uint64_t before,
                                        uint64_t since)
 {

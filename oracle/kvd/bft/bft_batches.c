@@ -32,7 +32,8 @@ _Static_assert((int)BFT_MODE_ORDER == TURNS_ORDER && (int)BFT_MODE_DECLARED == T
 
 /* ---- Plans ---- */
 
-/* [rule 31] Mode `verify` would let the leader choose results. Files come from the settings alone. */
+/* [rule 31] Mode `verify` would let the leader choose results. Files come from the settings
+ * alone. */
 static struct wire_plan plan_of(const struct bft_policy *policy, kv_slice proposed)
 {
     struct wire_plan plan;
@@ -236,7 +237,8 @@ static kv_timestamp strike_of(const struct bft_store *store)
     return (kv_timestamp){{store->index}, BFT_PARTITION};
 }
 
-/* [rules 33, 34] Why the calls of this entry must not run. A local failure never decides an answer. */
+/* [rules 33, 34] Why the calls of this entry must not run. A local failure never decides an
+ * answer. */
 static enum bft_hold find_hold(struct bft_store *store)
 {
     struct bft_shared *shared = &store->mark.shared;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_calls: what a client's call does to the store [rule 1 of docs/protocol/bft.md].
  *
- * A Byzantine leader may have put anything into the log. A command that would wait in a queue of the engine is refused before it gets there. */
+ * A Byzantine leader may have put anything into the log. A command that would wait in a queue of
+ * the engine is refused before it gets there. */
 #include <endian.h>
 #include <stdlib.h>
 
@@ -134,7 +135,8 @@ static bool has_newer_form(const struct wire_command *command)
 }
 
 /* [rule 22] A command that a session was once refused must always be refused. Otherwise a Byzantine
- * replica could replay one that its client believes was never executed. So only sessions that were opened after the first settings get the newer commands. */
+ * replica could replay one that its client believes was never executed. So only sessions that were
+ * opened after the first settings get the newer commands. */
 static bool is_served(const struct bft_store *store, const struct bft_call *call)
 {
     const struct wire_command *command = &store->command;
@@ -175,7 +177,8 @@ static void deliver_call(struct bft_store *store, const struct bft_call *call,
     }
 }
 
-/* [rule 30] The engine only records that the command was executed, and only those that succeeded. */
+/* [rule 30] The engine only records that the command was executed, and only those that
+ * succeeded. */
 static void execute_lease(struct bft_store *store, const struct bft_call *call,
                           struct bft_answer *ret)
 {

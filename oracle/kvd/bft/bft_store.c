@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bft_store: digests, checkpoints and snapshots of a BFT store.
  *
- * The mark of a checkpoint (state.h) is that of bft_mark.h, followed by the certificate. A snapshot is that of
- * state_image.h, followed by its checksum. */
+ * The mark of a checkpoint (state.h) is that of bft_mark.h, followed by the certificate. A snapshot
+ * is that of state_image.h, followed by its checksum. */
 #include <endian.h>
 #include <stdio.h>
 
@@ -12,7 +12,8 @@
 #include "partition/bft/bft_fact.h"
 #include "partition/kv/kv_machine.h"
 
-/* How often one process runs the replica. If the state comes out wrong so often, the program or the machine is faulty. */
+/* How often one process runs the replica. If the state comes out wrong so often, the program or the
+ * machine is faulty. */
 #define LIVES_MAX 4
 
 static void count_row(void *context, const struct kv_map_row *row, bool comes)

@@ -79,7 +79,8 @@ enum status bft_store_execute(void *state, bft_digest client, const struct bft_c
 bool bft_store_collect(void *state, bft_digest client, struct bft_answer *ret);
 void bft_store_configure(void *state);
 
-/* Give a call to the engine, with the next timestamp; or store->command, in the partition's name. */
+/* Give a call to the engine, with the next timestamp; or store->command, in the partition's
+ * name. */
 void bft_deliver(struct bft_store *store, const struct bft_call *call);
 void bft_deliver_own(struct bft_store *store);
 

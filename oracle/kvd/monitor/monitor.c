@@ -15,7 +15,8 @@
 /* Between two copies of the facts: no scraper and no eye is faster. */
 #define PUBLISH_US 200000
 
-/* Without a turn for so long a node has lost its leaderships; and after the second time it is no mere slow sync. */
+/* Without a turn for so long a node has lost its leaderships; and after the second time it is no
+ * mere slow sync. */
 #define UNREADY_US (3 * NODE_ELECTION_TIMEOUT_US)
 #define DEAD_US    (30 * NODE_ELECTION_TIMEOUT_US)
 
@@ -42,7 +43,8 @@ static void on_log(struct node_observer *self, enum node_severity severity, cons
     free(copy);
 }
 
-/* The protocol of sd_notify(3), which is one datagram. It does not wait for a quorum: the first node of a cluster would never start. */
+/* The protocol of sd_notify(3), which is one datagram. It does not wait for a quorum: the first
+ * node of a cluster would never start. */
 static void tell_service_manager(void)
 {
     static const char ready[] = "READY=1";
@@ -78,7 +80,8 @@ static void on_first_turn(const struct monitor *monitor, struct node *node)
     tell_service_manager();
 }
 
-/* The doctor judges the syncs of the last one or two periods that had any, but none that are old. */
+/* The doctor judges the syncs of the last one or two periods that had any, but none that are
+ * old. */
 #define SYNC_PERIOD_US UINT64_C(5000000)
 #define SYNC_OLD_US    UINT64_C(60000000)
 

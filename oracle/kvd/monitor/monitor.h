@@ -1,19 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* monitor: what kvd shows of itself: metrics, health and the status page over HTTP, its log, slow commands, traces (docs/operations.md).
+/* monitor: what kvd shows of itself: metrics, health and the status page over HTTP, its log, slow
+ * commands, traces (docs/operations.md).
  *
- * Model. The node's thread counts into atomic words, and copies its facts out a few times a second if nobody reads them just then. Threads
- * of HTTP read only those two. So the node never waits for a scrape, and a scrape is answered while the node hangs.
+ * Model. The node's thread counts into atomic words, and copies its facts out a few times a second
+ * if nobody reads them just then. Threads of HTTP read only those two. So the node never waits for
+ * a scrape, and a scrape is answered while the node hangs.
  *
- * An admin's questions come over the node's links (INSPECT), as JSON objects, and so go the answers:
+ * An admin's questions come over the node's links (INSPECT), as JSON objects, and so go the
+ * answers:
  *
  *   {"ask":"report", "slow":ROWS}                  histograms, slow commands, settings, clock
  *   {"ask":"log", "level":WORD, "slow_ms":N}       change what is given, and tell both
- *   {"ask":"trace", "key":HEX}                     begin to follow commands on this key for this connection; without it, tell what was seen
+ *   {"ask":"trace", "key":HEX}                     begin to follow commands on this key for this
+ *                                                  connection; without it, tell what was seen
  *   {"ask":"untrace"}
- *   {"ask":"compact", "begin":true}                compact all replicas; without "begin", only tell how far that is
+ *   {"ask":"compact", "begin":true}                compact all replicas; without "begin", only tell
+ *                                                  how far that is
  *   {"ask":"upgrade"}                              stop holding the feature level back
  *
- * Threads. Made and destroyed by the node's thread, with the signals blocked that other threads must not take. */
+ * Threads. Made and destroyed by the node's thread, with the signals blocked that other threads
+ *          must not take. */
 #ifndef ORACLE_MONITOR_MONITOR_H
 #define ORACLE_MONITOR_MONITOR_H
 

@@ -8,7 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Scrapers, probes and a few browsers; well within the descriptors that the node's links leave free. More are closed at once. */
+/* Scrapers, probes and a few browsers; well within the descriptors that the node's links leave
+ * free. More are closed at once. */
 #define CONNECTIONS_MAX 24
 
 /* Of a connection on which nothing moves. */
@@ -35,7 +36,8 @@ static bool parse(const char *address, const char *suffix, struct names_endpoint
            names_parse(text, ret);
 }
 
-/* A foreign site can point its own name at 127.0.0.1 and read from there in a visitor's browser; it cannot change the Host. */
+/* A foreign site can point its own name at 127.0.0.1 and read from there in a visitor's browser; it
+ * cannot change the Host. */
 static bool is_local_host(const char *host)
 {
     struct names_endpoint endpoint;
@@ -67,7 +69,8 @@ static enum MHD_Result send_reply(struct MHD_Connection *connection,
     return result;
 }
 
-/* It answers as soon as the head is there, so no body is read and the connection is closed: an idle one holds no thread. */
+/* It answers as soon as the head is there, so no body is read and the connection is closed: an idle
+ * one holds no thread. */
 static enum MHD_Result request_cb(void *context, struct MHD_Connection *connection,
                                   const char *path, const char *method, const char *version,
                                   const char *upload, size_t *upload_size, void **request)

@@ -29,7 +29,8 @@ struct monitor_http {
     struct MHD_Daemon *daemon;
 };
 
-/* Listen on HOST:PORT. INVALID: that is no address. NETWORK: *ret_why says why it cannot be used. */
+/* Listen on HOST:PORT. INVALID: that is no address. NETWORK: *ret_why says why it cannot be
+ * used. */
 enum status monitor_http_open(struct monitor_http *http, const char *address, const char **ret_why);
 
 /* Waits for the connections' threads. It may be closed already, and can be opened again. */

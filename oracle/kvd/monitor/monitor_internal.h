@@ -80,7 +80,8 @@ void monitor_snapshot(struct monitor *monitor, struct monitor_snapshot *ret);
 /* Why the node is not alive, or not ready, as a fixed text; NULL: it is. */
 const char *monitor_why_dead(const struct monitor_snapshot *snapshot);
 const char *monitor_why_unready(const struct monitor_snapshot *snapshot);
-/* HTTP knows no users, so on a closed node numbers of keys are shown only at an address that the operator has chosen. */
+/* HTTP knows no users, so on a closed node numbers of keys are shown only at an address that the
+ * operator has chosen. */
 bool monitor_shows_counts(const struct monitor *monitor, const struct node_facts *facts);
 /* Group, command and times, as a new object; not the key. */
 json_t *monitor_slow_json(const struct monitor_slow *slow);
@@ -92,7 +93,8 @@ enum status monitor_listen(struct monitor *monitor, struct node_error *error);
 void monitor_write_metrics(const struct monitor *monitor, const struct monitor_snapshot *snapshot,
                            FILE *out);
 
-/* monitor_page.c: blocks for some seconds at most. False: the nodes could not be asked, and nothing is written. */
+/* monitor_page.c: blocks for some seconds at most. False: the nodes could not be asked, and nothing
+ * is written. */
 bool monitor_write_view(struct monitor *monitor, const struct node_facts *facts, FILE *out);
 void monitor_page_close(struct monitor_page *page);
 

@@ -9,7 +9,8 @@
 
 #include "multicast/node/node_observer.h"
 
-/* "text" (the default), "logfmt" or "json"; and "error", "warn", "info" (the default) or "debug". False: no such word; nothing has changed. */
+/* "text" (the default), "logfmt" or "json"; and "error", "warn", "info" (the default) or "debug".
+ * False: no such word; nothing has changed. */
 bool monitor_log_set_format(const char *word);
 bool monitor_log_set_level(const char *word);
 void monitor_log_set_node(uint32_t node);

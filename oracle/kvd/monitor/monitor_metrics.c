@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* monitor_metrics: Prometheus' text format 0.0.4. A name that ends in _total is a counter, any other number a gauge. */
+/* monitor_metrics: Prometheus' text format 0.0.4. A name that ends in _total is a counter, any
+ * other number a gauge. */
 #include <inttypes.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -90,7 +91,8 @@ static void write_number(FILE *out, const char *name, double value, const char *
     fprintf(out, "%s %.16g\n", name, value);
 }
 
-/* The count is the sum of the buckets as they were read, so the two agree while the node goes on counting. */
+/* The count is the sum of the buckets as they were read, so the two agree while the node goes on
+ * counting. */
 static void write_latency(FILE *out, const char *name, const char *labels,
                           const struct latency *latency)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* monitor_page: the data of the status page. A thread of HTTP asks all nodes as a client does, and only while somebody looks. */
+/* monitor_page: the data of the status page. A thread of HTTP asks all nodes as a client does, and
+ * only while somebody looks. */
 #include "oracle/kvd/monitor/monitor_internal.h"
 
 /* However many look, the nodes are not asked more often. */
@@ -57,7 +58,8 @@ bool monitor_write_view(struct monitor *monitor, const struct node_facts *facts,
     if (kv_now_us() > page->viewed_us + VIEW_FRESH_US || page->security != facts->security) {
         refresh(monitor, facts);
     }
-    /* Names of keys are for those who could as well ask the store: anybody on the machine of an open cluster. */
+    /* Names of keys are for those who could as well ask the store: anybody on the machine of an
+     * open cluster. */
     if (!monitor->http.loopback || facts->security != NODE_SECURITY_NONE ||
         !json_is_true(json_object_get(page->view, "open"))) {
         hide(page->view, "locks", "key");

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* monitor_trace: where the commands on one key pass in this node.
  *
- * Commands carry no flag for it, which would stand in logs. A command is known by its key where its body is at hand, and by its id from
- * there on. A trace ends by itself when nobody asks for it any more. */
+ * Commands carry no flag for it, which would stand in logs. A command is known by its key where its
+ * body is at hand, and by its id from there on. A trace ends by itself when nobody asks for it any
+ * more. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <string.h>
@@ -10,7 +11,8 @@
 #include "multicast/base/clock.h"
 #include "oracle/kvd/monitor/monitor_internal.h"
 
-/* Of one trace; later ones are not followed. On a busy key others get ahead of the command that is meant, by what is in flight. */
+/* Of one trace; later ones are not followed. On a busy key others get ahead of the command that is
+ * meant, by what is in flight. */
 #define COMMANDS_MAX 512
 #define EVENTS_MAX   4096
 

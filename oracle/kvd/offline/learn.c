@@ -4,7 +4,8 @@
  * 1. META of the log says whose it is.
  * 2. The mark of a checkpoint says who the members of its group are.
  * 3. Its state can be read with one number of partitions only.
- * 4. Without any checkpoint, a log that has been used tells by the groups that have a directory: all got one at the first start. */
+ * 4. Without any checkpoint, a log that has been used tells by the groups that have a directory:
+ *    all got one at the first start. */
 #include "oracle/kvd/offline/learn.h"
 
 #include <stdio.h>
@@ -105,7 +106,8 @@ static void look_at(const char *path, kv_group_id group, uint32_t partitions,
     store_lmdb_close(&lmdb);
 }
 
-/* Without a checkpoint that says it: the groups that were here when the node was first started, if it was ever used. */
+/* Without a checkpoint that says it: the groups that were here when the node was first started, if
+ * it was ever used. */
 static uint32_t partitions_of_names(const char *directory, const struct node_config *config,
                                     kv_node_id self, kv_group_set here)
 {

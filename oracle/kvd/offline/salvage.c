@@ -198,7 +198,8 @@ static enum status write_file(struct salvage *salvage, const char *file, const c
     return status;
 }
 
-/* Of members that are gathered. Returns the exit status; the reason of another one than 0 is in salvage->error. */
+/* Of members that are gathered. Returns the exit status; the reason of another one than 0 is in
+ * salvage->error. */
 static int make_backup(struct salvage *salvage, const char *file, const char *scratch)
 {
     kv_group_set losing = {0};

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* salvage: a backup from what is left of a cluster that has lost a quorum for good. [docs/protocol/elastic.md, "Salvage"] */
+/* salvage: a backup from what is left of a cluster that has lost a quorum for good.
+ * [docs/protocol/elastic.md, "Salvage"] */
 #ifndef ORACLE_KVD_SALVAGE_H
 #define ORACLE_KVD_SALVAGE_H
 
 #include <stdint.h>
 
-/* Read the data directories of stopped nodes, say on stdout what is lost, ask on stdin if anything is, and write `file`. Returns the exit
- * status, as kvctl has them: 0; 1 it has failed; 4 the loss was not agreed to. */
+/* Read the data directories of stopped nodes, say on stdout what is lost, ask on stdin if anything
+ * is, and write `file`. Returns the exit status, as kvctl has them: 0; 1 it has failed; 4 the loss
+ * was not agreed to. */
 int salvage_run(const char *file, char *const *directories, uint32_t count);
 
 #endif

@@ -55,8 +55,8 @@ void salvage_member_close(struct salvage_member *member)
     }
 }
 
-/* It has no patience, and so never vetoes: the survivor may lack the PLACE of a command that another
- * group has applied. */
+/* It has no patience, and so never vetoes: the survivor may lack the PLACE of a command that
+ * another group has applied. */
 static struct order *new_order(struct salvage *salvage, kv_group_id group,
                                const struct wire_config *founders)
 {

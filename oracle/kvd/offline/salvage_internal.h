@@ -3,7 +3,8 @@
  *
  * 1. salvage_gather.c takes of each group the member that Raft would elect.
  * 2. salvage_settle.c lets each lead a group of one, and tell the others what it still knows.
- * 3. salvage_mend.c gives each key one owner, and makes stubs and the oracle's map agree with that. */
+ * 3. salvage_mend.c gives each key one owner, and makes stubs and the oracle's map agree with
+ *    that. */
 #ifndef ORACLE_KVD_SALVAGE_INTERNAL_H
 #define ORACLE_KVD_SALVAGE_INTERNAL_H
 
@@ -46,7 +47,8 @@ struct salvage {
 /* These two leave the reason of a failure in salvage->error. */
 KV_MUST_CHECK enum status salvage_gather(struct salvage *salvage, const char *directory);
 
-/* From here on the member's checkpoint is a copy in `scratch`; a group without a member gets an empty one. */
+/* From here on the member's checkpoint is a copy in `scratch`; a group without a member gets an
+ * empty one. */
 KV_MUST_CHECK enum status salvage_copy(struct salvage *salvage, kv_group_id group,
                                        const char *scratch);
 void salvage_member_close(struct salvage_member *member);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* salvage_mend: P1 from the rows alone, for states that are not of one moment. It reaches into the machines: no command may do this. */
+/* salvage_mend: P1 from the rows alone, for states that are not of one moment. It reaches into the
+ * machines: no command may do this. */
 #include <string.h>
 #include <sys/param.h>
 

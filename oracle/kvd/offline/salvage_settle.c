@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* salvage_settle: the cores of all groups in one process, with a clock and a network of its own. Nothing new is begun. */
+/* salvage_settle: the cores of all groups in one process, with a clock and a network of its own.
+ * Nothing new is begun. */
 #include <sys/param.h>
 
 #include "multicast/wire/codec.h"
@@ -8,7 +9,8 @@
 #include "partition/calls/calls_modules.h"
 #include "partition/calls/calls_run.h"
 
-/* It ends when nothing has moved for longer than any retry waits, and any mark holds commands back. */
+/* It ends when nothing has moved for longer than any retry waits, and any mark holds commands
+ * back. */
 #define QUIET_US (UINT64_C(30) * 1000 * 1000)
 #define ROUND_US 20000
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* permit: role and prefixes (command/rights.h); whose lock, session or client it is; and what the audit says. */
+/* permit: role and prefixes (command/rights.h); whose lock, session or client it is; and what the
+ * audit says. */
 #include "oracle/kvd/replica/permit.h"
 
 #include <stdio.h>
@@ -7,7 +8,8 @@
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/rights.h"
 
-/* The client whose own a command ends or renews; none: it does no such thing. All of them go to the oracle first. */
+/* The client whose own a command ends or renews; none: it does no such thing. All of them go to the
+ * oracle first. */
 static kv_session_id concerned(const struct machine *oracle, const struct wire_command *command)
 {
     if (command->op == WIRE_OP_SESSION_CLOSE ||
@@ -50,7 +52,8 @@ void permit_judge(struct node_permit *permit, const struct machine *oracle,
     permit->forbidden = of_another && permit->user->role < WIRE_USER_ADMIN
                             ? "the lock, session or client belongs to another user"
                             : wire_command_forbidden(command, permit->user);
-    /* Clients from before the store was closed seem to be another's: their many unlocks are no deeds. */
+    /* Clients from before the store was closed seem to be another's: their many unlocks are no
+     * deeds. */
     if (wire_command_needs(command) == WIRE_USER_ADMIN ||
         (of_another && command->op == WIRE_OP_SESSION_CLOSE)) {
         name_deed(command, permit->deed);

@@ -6,7 +6,8 @@
 #include "multicast/node/auth/node_permit.h"
 #include "partition/engine/machine.h"
 
-/* `oracle`: its machine, if the request has come to it, else NULL. `command` is scratch; a new body is made in `room`. */
+/* `oracle`: its machine, if the request has come to it, else NULL. `command` is scratch; a new body
+ * is made in `room`. */
 void permit_judge(struct node_permit *permit, const struct machine *oracle,
                   struct wire_command *command, struct kv_buffer *room);
 

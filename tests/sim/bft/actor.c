@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* actor: the driver of a simulated replica, as bft.h describes it. Liars run it too, between their lies. */
+/* actor: the driver of a simulated replica, as bft.h describes it. Liars run it too, between their
+ * lies. */
 #include "tests/sim/bft/world.h"
 
 void actor_crash(struct world *world, struct actor *actor)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* liar: has its counter's functions, the network, and everything that anybody has ever signed or sent. */
+/* liar: has its counter's functions, the network, and everything that anybody has ever signed or
+ * sent. */
 #include "tests/sim/bft/world.h"
 
 struct liar {
@@ -24,7 +25,8 @@ static struct bft_position some_mark(const struct liar *liar)
     return mark;
 }
 
-/* Of kind NONE if the counter refuses. A lying machine sets a copy of its counter to `last` first. */
+/* Of kind NONE if the counter refuses. A lying machine sets a copy of its counter to `last`
+ * first. */
 static struct attestation obtain(const struct liar *liar, enum attestation_kind kind,
                                  struct bft_position mark, struct bft_position last)
 {
@@ -66,7 +68,8 @@ static void tell(const struct liar *liar, const struct bft_message *message)
     tell_bytes(liar, &frame);
 }
 
-/* Any of those that there are of a kind in a term, by one replica or by BFT_NOBODY in particular. */
+/* Any of those that there are of a kind in a term, by one replica or by BFT_NOBODY in
+ * particular. */
 static struct attestation pick(const struct liar *liar, enum attestation_kind kind, uint64_t term,
                                uint32_t replica)
 {
@@ -138,7 +141,8 @@ static void fill_blocks(struct world *world, struct bft_position mark, struct bf
     }
 }
 
-/* Junk; or the operator's CONFIG or settings, old ones, or some of the liar's making. Returns its digest. */
+/* Junk; or the operator's CONFIG or settings, old ones, or some of the liar's making. Returns its
+ * digest. */
 static bft_digest invent(const struct liar *liar, struct bft_position parent)
 {
     struct world *world = liar->world;
@@ -198,7 +202,8 @@ static void lie_of_votes(const struct liar *liar)
     tell(liar, &message);
 }
 
-/* What a lying machine claims to have appended in a term that it was to lead: a branch beside the start that was opened. */
+/* What a lying machine claims to have appended in a term that it was to lead: a branch beside the
+ * start that was opened. */
 static struct attestation invent_past(struct liar liar, uint64_t term)
 {
     liar.term = term;
@@ -266,7 +271,8 @@ static void lie_of_notes(const struct liar *liar)
                        (struct bft_position){.term = liar->term + 1 + draw(liar->world, 3)})});
 }
 
-/* All liars of all times tell the same two lies about an epoch, so that their attestations add up. */
+/* All liars of all times tell the same two lies about an epoch, so that their attestations add
+ * up. */
 static void lie_of_state(const struct liar *liar)
 {
     struct world *world = liar->world;
@@ -302,7 +308,8 @@ static void lie_of_answer(const struct liar *liar)
         collect(liar, ATTESTATION_ANSWERS,
                 bft_answers_mark(crypto, &list, 1, bft_leaf(crypto, reply.client, reply.answers)),
                 list.faults + 1);
-    /* [C3] Where counters lie, a client is safe if it has seen the new list, or when the old one has ended. */
+    /* [C3] Where counters lie, a client is safe if it has seen the new list, or when the old one
+     * has ended. */
     const bool has_seen = world->machine && chance(world, 500);
     belief.list = world->lists[has_seen ? world->epoch : 0];
     require(world,

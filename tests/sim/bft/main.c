@@ -12,7 +12,8 @@
 #include "tests/sim/bft/world.h"
 #include "tests/sim/sim_command.h"
 
-/* Memory that stays with the process between seeds: getting it again would cost more than the runs. */
+/* Memory that stays with the process between seeds: getting it again would cost more than the
+ * runs. */
 #define KEPT_BYTES (32 * 1024 * 1024)
 
 /* Within which each planted bug must be found. */

@@ -6,7 +6,8 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-/* Rounds of the time of faults; and of healing, enough for every replica to lead twice with the longest patience. */
+/* Rounds of the time of faults; and of healing, enough for every replica to lead twice with the
+ * longest patience. */
 #define ROUNDS         36
 #define HEALING_ROUNDS 800
 #define ROUND_US       400000

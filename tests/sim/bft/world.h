@@ -1,11 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* world: replicas of a BFT log, some of which lie, their counters and disks, an operator and a network; all from one seed.
+/* world: replicas of a BFT log, some of which lie, their counters and disks, an operator and a
+ * network; all from one seed.
  *
- * We check: all that a quorum has attested is on one chain, and honest replicas commit nothing else; nothing stands behind a CONFIG in its
- *   epoch; no false state is taken over, no false answer believed, no honest replica accused; only the operator's newest settings count; ticks never outrun a correct clock; a replaced replica is sent no data; and when the network is whole and the liars
- *   fall silent, one more request gets to every honest replica.
- * We break: messages are lost, doubled, reordered, damaged and replayed; links are cut one way; replicas die between any two writes; counter files are rolled back;
- *   liars know everything and sign what their counters allow, or anything where a machine lies; the attacker moves on with the epochs. */
+ * We check: all that a quorum has attested is on one chain, and honest replicas commit nothing
+ *   else; nothing stands behind a CONFIG in its epoch; no false state is taken over, no false
+ *   answer believed, no honest replica accused; only the operator's newest settings count; ticks
+ *   never outrun a correct clock; a replaced replica is sent no data; and when the network is whole
+ *   and the liars fall silent, one more request gets to every honest replica.
+ * We break: messages are lost, doubled, reordered, damaged and replayed; links are cut one way;
+ *   replicas die between any two writes; counter files are rolled back; liars know everything and
+ *   sign what their counters allow, or anything where a machine lies; the attacker moves on with
+ *   the epochs. */
 #ifndef KV_SIM_BFT_WORLD_H
 #define KV_SIM_BFT_WORLD_H
 

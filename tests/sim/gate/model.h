@@ -25,8 +25,9 @@ enum redis_model_key {
     MODEL_KEYS = MODEL_FILE + REDIS_MODEL_FILES
 };
 
-/* X(NAME, "form") A form has a letter for each argument: k key, o other key, n number, 0 and z the integers 0 and
- * -1, e the elements, s the elements with the score 0 each, L and R the words LEFT and RIGHT. */
+/* X(NAME, "form") A form has a letter for each argument: k key, o other key, n number, 0 and z the
+ * integers 0 and -1, e the elements, s the elements with the score 0 each, L and R the words LEFT
+ * and RIGHT. */
 #define REDIS_MODEL_VERBS(X)                                                                       \
     X(LPUSH, "ke")                                                                                 \
     X(RPUSH, "ke")                                                                                 \
@@ -59,8 +60,8 @@ enum redis_model_verb {
 #undef X
 };
 
-/* EXPIRY deletes its key if that still has the expiry time of the PEXPIRE with the same `first`. COPY
- * is an export or an import: it overwrites `other` if `key` exists. */
+/* EXPIRY deletes its key if that still has the expiry time of the PEXPIRE with the same `first`.
+ * COPY is an export or an import: it overwrites `other` if `key` exists. */
 struct redis_model_command {
     enum redis_model_verb verb;
     enum redis_model_key key, other;

@@ -101,7 +101,8 @@ OS_WRAP(node_keep_look, void, (struct node * node), (node))
     }
 }
 
-/* With --decisions the cores tell theirs, without the calls of the clock that would change the run. */
+/* With --decisions the cores tell theirs, without the calls of the clock that would change the
+ * run. */
 OS_WRAP(node_set_debug, void, (struct node * node, bool on), (node, on))
 {
     __real_node_set_debug(node, on || world.tells_decisions);
@@ -140,7 +141,8 @@ OS_WRAP(node_outbox_take_local, bool,
 }
 
 /* For each node: its highest incarnation, and whether a later one was ever named lower. That takes
- * a new disk, a clock that went back, and no peer who remembers; an absent one may then accuse it. */
+ * a new disk, a clock that went back, and no peer who remembers; an absent one may then accuse
+ * it. */
 static struct {
     uint64_t highest;
     bool went_back;

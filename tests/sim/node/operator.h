@@ -13,7 +13,8 @@
 /* Whether `kvctl status` exits with 0. */
 bool operator_sees_health(void);
 
-/* After that: clients are served, even without one node whose groups have three replicas or more. */
+/* After that: clients are served, even without one node whose groups have three replicas or
+ * more. */
 void operator_probe_without_one(void);
 
 /* Start kvctl against the nodes that are enabled now. */
@@ -25,7 +26,8 @@ void operator_insist(const char *command);
 /* The same; a repetition may also end with this status. */
 void operator_insist_or(const char *command, enum kvctl_exit done_before);
 
-/* Wait until `kvctl status` exits with 0. If it takes long, faults are repaired, and then it must. */
+/* Wait until `kvctl status` exits with 0. If it takes long, faults are repaired, and then it
+ * must. */
 void operator_await_health(void);
 
 /* Repair all faults, and wait for health. */

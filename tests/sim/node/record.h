@@ -7,7 +7,8 @@
 #include "multicast/base/ids.h"
 #include "tests/sim/node/os.h"
 
-/* Record what this process asks of the library from now on, except scans and calls; or stop that. */
+/* Record what this process asks of the library from now on, except scans and calls; or stop
+ * that. */
 void record_process(const struct os_process *process);
 void record_stop(void);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* transactions: the profile of that name. A few clients use MGETs, scans, snapshots, list-then-watch, interactive
- * transactions and ranges on six keys, with hardly a pause, beside locks, moves, a new partition
- * and faults. serial.h judges what they saw, and a watch from the beginning judges their watches. */
+/* transactions: the profile of that name. A few clients use MGETs, scans, snapshots,
+ * list-then-watch, interactive transactions and ranges on six keys, with hardly a pause, beside
+ * locks, moves, a new partition and faults. serial.h judges what they saw, and a watch from the
+ * beginning judges their watches. */
 #ifndef KV_SIM_NODE_TRANSACTIONS_H
 #define KV_SIM_NODE_TRANSACTIONS_H
 

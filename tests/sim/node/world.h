@@ -109,7 +109,8 @@ void hosts_begin(void);
 /* The host of the running process, or NULL. */
 struct host *hosts_own(void);
 
-/* Have the service manager keep kvd running; or end it, by SIGTERM or SIGKILL, and wait for that. */
+/* Have the service manager keep kvd running; or end it, by SIGTERM or SIGKILL, and wait for
+ * that. */
 void host_enable(struct host *host);
 void host_disable(struct host *host, bool gracefully);
 
@@ -197,7 +198,8 @@ void clients_let_run(kv_client *client, uint64_t us);
 /* Calls of procedures may begin. */
 void clients_allow_calls(void);
 
-/* In a healthy cluster: every client that can know a node has to succeed once more. Then they end. */
+/* In a healthy cluster: every client that can know a node has to succeed once more. Then they
+ * end. */
 void clients_finish(void);
 void clients_kill(void);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whichever allocation of the library fails, the program goes on, and is told the truth about its operations. */
+/* Whichever allocation of the library fails, the program goes on, and is told the truth about its
+ * operations. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* command_equal: compares commands and answers field by field, written out so that a field the codec forgets shows. */
+/* command_equal: compares commands and answers field by field, written out so that a field the
+ * codec forgets shows. */
 #include "tests/support/command_random.h"
 
 #define SAME(field)           (a->field == b->field)

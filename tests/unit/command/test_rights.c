@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of users, and who may do what. The table in docs/reference/permissions.md is made here, of every message, operation, guard and step that
- * there is: a new one fails the test until the page has it. */
+/* The table of users, and who may do what. The table in docs/reference/permissions.md is made here,
+ * of every message, operation, guard and step that there is: a new one fails the test until the
+ * page has it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the engines of a cluster do with vetoed and passed messages. [isolation.md, I8 to I11, I16] */
+/* What the engines of a cluster do with vetoed and passed messages. [isolation.md, I8 to I11,
+ * I16] */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -87,7 +88,8 @@ static void a_vetoed_revoke_is_sent_again_under_another_id(void **state)
     assert_string_equal(value_at(together, B, 2), "free");
 }
 
-/* Clients that registered between the two BIRTHs do not know the partition either. [elastic.md, B8] */
+/* Clients that registered between the two BIRTHs do not know the partition either.
+ * [elastic.md, B8] */
 static void each_birth_shuts_out_the_clients_before_it(void **state)
 {
     struct together *together = *state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The file layer: a file that is replaced has the old bytes or the new ones, whole, whatever fails and whenever the power goes (F2); a
- * failure is told as what it means. */
+/* The file layer: a file that is replaced has the old bytes or the new ones, whole, whatever fails
+ * and whenever the power goes (F2); a failure is told as what it means. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What kvctl does about locks: those of others in the way of a command, and its own while a command runs. */
+/* What kvctl does about locks: those of others in the way of a command, and its own while a command
+ * runs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>

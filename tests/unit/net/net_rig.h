@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* net_rig: up to three servers and a client on the loopback, all driven by the test's thread. What goes wrong fails the test. */
+/* net_rig: up to three servers and a client on the loopback, all driven by the test's thread. What
+ * goes wrong fails the test. */
 #ifndef KV_TESTS_NET_RIG_H
 #define KV_TESTS_NET_RIG_H
 
@@ -16,7 +17,8 @@ uint64_t now_us(void);
 kv_slice text(const char *words);
 void assert_frame(kv_slice frame, const char *words);
 
-/* Links move only in the calls of their owner: all but `awaited`, whose frames the test wants, receive. */
+/* Links move only in the calls of their owner: all but `awaited`, whose frames the test wants,
+ * receive. */
 void step(const void *awaited);
 
 /* The first one is not driven. */

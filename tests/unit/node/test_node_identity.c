@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A data directory knows what it was made for: it is compared before anything else, and what it says counts. */
+/* A data directory knows what it was made for: it is compared before anything else, and what it
+ * says counts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

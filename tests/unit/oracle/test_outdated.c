@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands of clients whose directory is of yesterday, at moments that the simulator hardly ever hits. */
+/* Commands of clients whose directory is of yesterday, at moments that the simulator hardly ever
+ * hits. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

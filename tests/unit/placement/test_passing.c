@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The classes of isolation.md, I13. They decide what replicas deliver, so they are part of a feature
- * level: a change here needs a new one. */
+/* The classes of isolation.md, I13. They decide what replicas deliver, so they are part of a
+ * feature level: a change here needs a new one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

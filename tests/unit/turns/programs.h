@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* programs: random calls that take nested locks, share them, wait and signal. What a call does next depends on what it has read, so any
- * difference in who had a lock first shows in the digest. */
+/* programs: random calls that take nested locks, share them, wait and signal. What a call does next
+ * depends on what it has read, so any difference in who had a lock first shows in the digest. */
 #ifndef TESTS_UNIT_TURNS_PROGRAMS_H
 #define TESTS_UNIT_TURNS_PROGRAMS_H
 

@@ -13,7 +13,8 @@ enum { SEEDS = 2000 };
 
 enum planted planted;
 
-/* Two who share a lock wait for the same third one, who waits for one that runs. Random programs hardly ever come to that. */
+/* Two who share a lock wait for the same third one, who waits for one that runs. Random programs
+ * hardly ever come to that. */
 static bool turn_waits_behind_two_readers(void)
 {
     static struct turns_lock locks[3];

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The runner gives one result whatever the timing [U1-U7], and the choice finds the cheapest setting [A2]. */
+/* The runner gives one result whatever the timing [U1-U7], and the choice finds the cheapest
+ * setting [A2]. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
