@@ -62,9 +62,8 @@ json_t *kvctl_position_list_json(const kv_watch_position *positions, uint32_t co
 json_t *kvctl_change_json(enum kvctl_encoding encoding, const kv_change *change)
 {
     const bool gap = change->kind == KV_CHANGE_GAP;
-    json_t *json = kvctl_event_json(gap                             ? "gap"
-                                    : change->kind == KV_CHANGE_PUT ? "put"
-                                                                    : "deleted");
+    const char *name = change->kind == KV_CHANGE_PUT ? "put" : "deleted";
+    json_t *json = kvctl_event_json(gap ? "gap" : name);
     json_object_set_new(json, "group", json_integer(change->group));
     json_object_set_new(json, "index", json_integer((json_int_t)change->index));
     if (gap) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* change: what a watch tells, as text and JSON, the same for kvctl watch and the doors of kvgate. The caller frees what he gets. */
+/* change: what a watch tells, as text and JSON, the same for kvctl watch and the doors of kvgate.
+ * The caller frees what he gets. */
 #ifndef CLIENT_KVCTL_CHANGE_H
 #define CLIENT_KVCTL_CHANGE_H
 

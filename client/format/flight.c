@@ -8,7 +8,8 @@
 #include "client/format/input.h"
 #include "client/format/range_answer.h"
 
-/* Of the rows of one answer, beyond which a scan takes no further page: the answer is held whole. */
+/* The size of the rows of one answer, beyond which a scan takes no further page: the answer is held
+ * whole. */
 #define SCAN_BYTES_MAX (16 * 1024 * 1024)
 
 /* What an answer needs of its request. */
@@ -66,7 +67,7 @@ static uint32_t remove_reserved(struct flight *flight, const kv_result *page, js
     return (uint32_t)json_array_size(rows);
 }
 
-/* False: the scan ends with this page, whose "more" says whether there are rows behind it. `kept`
+/* False: the scan ends with this page, whose "more" says whether there are further rows. `kept`
  * of the page's rows are in the answer. */
 static bool ask_next_page(struct flight *flight, const kv_result *page, uint32_t kept)
 {
@@ -116,7 +117,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
     json_t *json = kvctl_answer_json(flight->code, status, result, KVCTL_ENCODING_UTF8, true);
     if (flight->code == KV_OP_SCAN) {
         const uint32_t kept = status == KV_OK ? remove_reserved(flight, result, json) : 0;
-        flight->pages = json = kvctl_pages_join(flight->pages, json);
+        json = kvctl_pages_join(flight->pages, json);
+        flight->pages = json;
         if (status == KV_OK && ask_next_page(flight, result, kept)) {
             return;
         }
@@ -199,7 +201,9 @@ kv_slice kvctl_line_of_pipe(kv_slice line)
     if (text.size == 1 && (text.data[0] == '[' || text.data[0] == ']')) {
         text.size = 0;
     }
-    text.size -= text.size > 1 && text.data[0] == '{' && text.data[text.size - 1] == ',';
+    if (text.size > 1 && text.data[0] == '{' && text.data[text.size - 1] == ',') {
+        text.size--;
+    }
     return text;
 }
 

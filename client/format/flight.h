@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* flight: a JSON request on its way to its answer, the same for kvctl pipe and the doors of kvgate. In the thread of the client. */
+/* flight: a JSON request on its way to its answer, the same for kvctl pipe and the doors of kvgate.
+ * In the thread of the client. */
 #ifndef CLIENT_KVCTL_FLIGHT_H
 #define CLIENT_KVCTL_FLIGHT_H
 
@@ -8,8 +9,8 @@
 /* Takes the answer. `in_doubt`: a write may have been executed. */
 typedef void (*kvctl_landed)(void *context, kv_status status, bool in_doubt, json_t *answer);
 
-/* `landed` is called once, perhaps at once; the operation is not needed any more. False: the client is busy, and something in flight will
- * make room. */
+/* `landed` is called once, perhaps at once; the operation is not needed any more. False: the client
+ * is busy, and something in flight will make room. */
 bool kvctl_flight_start(kv_client *client, struct kvctl_operation *operation, kvctl_landed landed,
                         void *context);
 

@@ -37,7 +37,8 @@ bool kvctl_input_assume(struct kvctl_input *input, const char *encoding)
     return input->converts;
 }
 
-/* As early as it can be: who sends a short line may wait for its answer. */
+/* Decide on the encoding as early as possible: the sender of a short line may wait for its
+ * answer. */
 static void maybe_decide(struct kvctl_input *input, bool last)
 {
     const struct kv_buffer *first = &input->pending;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* input: a text that a person has saved, as UTF-8. Editors and shells of Windows write UTF-16; it is known by its byte order mark, or by
- * the zeros in its first character. Everything else passes as it is. Values (@FILE) are bytes, and do not come here.
+/* input: a text that a person has saved, as UTF-8. Editors and shells of Windows write UTF-16; it
+ * is known by its byte order mark, or by the zeros in its first character. Everything else passes
+ * as it is. Values (@FILE) are bytes, and do not come here.
  *
  * Ownership. Bytes are borrowed; an input is closed by its user. Threads: one at a time. */
 #ifndef KVCTL_INPUT_H
@@ -25,14 +26,16 @@ struct kvctl_input {
  * know it. */
 bool kvctl_input_assume(struct kvctl_input *input, const char *encoding);
 
-/* Take the next bytes, and append what they complete to *text. False: they are not input->encoding; take no more then. */
+/* Take the next bytes, and append what they complete to *text. False: they are not input->encoding;
+ * take no more then. */
 bool kvctl_input_take(struct kvctl_input *input, kv_slice bytes, bool last, struct kv_buffer *text);
 void kvctl_input_close(struct kvctl_input *input);
 
-/* The same for a whole text, in place. NULL, or the encoding that it fails to be. */
+/* Convert a whole text in place. Returns NULL, or the encoding in which the text is invalid. */
 const char *kvctl_input_whole(struct kv_buffer *text);
 
-/* Bytes of a byte order mark in front of a line, or 0. Any line may have one: files are put together. */
+/* Bytes of a byte order mark in front of a line, or 0. Any line may have one: files are put
+ * together. */
 size_t kvctl_input_mark(const char *line, size_t size);
 
 #endif

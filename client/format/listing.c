@@ -19,7 +19,9 @@ kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client, k
     kv_status status = kv_snapshot_open(client, prefix, kv_bytes_of(end.data, end.size),
                                         KV_SNAPSHOT_FOR_WATCH, &listing->snapshot);
     kv_buffer_close(&end);
-    status = status == KV_OK ? kv_snapshot_watch(listing->snapshot, prefix, ret) : status;
+    if (status == KV_OK) {
+        status = kv_snapshot_watch(listing->snapshot, prefix, ret);
+    }
     if (status == KV_OK) {
         listing->active = true;
         listing->watch = *ret;

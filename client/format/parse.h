@@ -20,10 +20,10 @@ bool kvctl_policy_parse(const char *text, kv_policy *ret);
  * refused. */
 bool kvctl_time_parse(const char *text, uint64_t *ret_ms);
 
-/* The same up to KVCTL_TTL_MS_MAX. */
+/* As kvctl_time_parse, up to KVCTL_TTL_MS_MAX. */
 bool kvctl_ttl_parse(const char *text, uint64_t *ret_ms);
 
-/* "1732700000000.1". */
+/* A token such as "1732700000000.1". */
 bool kvctl_token_parse(const char *text, kv_token *ret);
 
 /* A decimal number without sign, at most max. */

@@ -5,7 +5,7 @@
 #include <locale.h>
 #include <wchar.h>
 
-/* These turn the rest of a line around. */
+/* These characters change the writing direction of the rest of a line. */
 static bool sets_direction(wchar_t character)
 {
     return (character >= 0x202a && character <= 0x202e) ||

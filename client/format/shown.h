@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* shown: bytes as a person may see them. What is printable UTF-8 stays; what a terminal would obey, and what is no text, is written as in
- * the encoding "escape". The user's locale plays no part. For one thread; nothing fails. */
+/* shown: bytes as a person may see them. What is printable UTF-8 stays; what a terminal would obey,
+ * and what is no text, is written as in the encoding "escape". The user's locale plays no part. For
+ * one thread; nothing fails. */
 #ifndef KVCTL_SHOWN_H
 #define KVCTL_SHOWN_H
 
@@ -15,7 +16,8 @@ enum kvctl_shown {
 /* Append to *text. Returns the columns that it takes. */
 size_t kvctl_show(enum kvctl_shown how, kv_bytes bytes, struct kv_buffer *text);
 
-/* Append a key or value for a table or a message: in the encoding, and with utf8 as KVCTL_SHOWN_EXACT. */
+/* Append a key or value for a table or a message: in the encoding, and with utf8 as
+ * KVCTL_SHOWN_EXACT. */
 void kvctl_show_encoded(enum kvctl_encoding encoding, kv_bytes bytes, struct kv_buffer *text);
 
 #endif

@@ -255,7 +255,7 @@ static void listen_at_doors(struct program *program)
     }
 }
 
-/* Their threads take no signals, so no call of theirs is interrupted. */
+/* The listeners' threads block signals, so that none of their calls is interrupted. */
 static void open_doors(struct program *program, struct ev_loop *loop)
 {
     const char **options = program->options;
@@ -356,8 +356,8 @@ int main(int argc, char **argv)
     }
     read_options(&program, argc, argv);
     make_gate(&program);
-    if (getrlimit(RLIMIT_NOFILE, &descriptors) ==
-        0) { /* the usual 1024 are for programs that use select */
+    /* The usual limit of 1024 descriptors is for programs that use select. */
+    if (getrlimit(RLIMIT_NOFILE, &descriptors) == 0) {
         descriptors.rlim_cur = descriptors.rlim_max;
         (void)setrlimit(RLIMIT_NOFILE, &descriptors);
     }

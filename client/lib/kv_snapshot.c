@@ -95,7 +95,7 @@ static void ask(kv_snapshot *snapshot, uint32_t group, bool leader, uint64_t unt
     }
 }
 
-/* The first failure of a partition; a lost view goes before others. */
+/* Returns the first failure of a partition. A lost view takes precedence over other failures. */
 static kv_status await_replies(kv_snapshot *snapshot)
 {
     kv_status status = KV_OK;
@@ -122,12 +122,13 @@ static void ask_view(kv_snapshot *snapshot, uint32_t group, int64_t bits, uint64
     ask(snapshot, group, (bits & (WIRE_VIEW_CLOSE | WIRE_VIEW_RESUME)) == 0, until_us);
 }
 
-/* CLOSE or RESUME. If it is lost, a timer of the node does the same. */
+/* Send CLOSE or RESUME for all views. If a request is lost, its node's timer does the same. */
 static void tell_all(kv_snapshot *snapshot, int64_t bits)
 {
     char error[KV_ERROR_BYTES_MAX];
     memcpy(error, snapshot->client->error, sizeof error);
-    for (uint32_t g = bits == WIRE_VIEW_CLOSE; g <= snapshot->count; g++) {
+    const uint32_t first = bits == WIRE_VIEW_CLOSE ? 1 : 0; /* the oracle has no view to close */
+    for (uint32_t g = first; g <= snapshot->count; g++) {
         if (snapshot->views[g].node.value != 0) {
             ask_view(snapshot, g, bits, kv_now_us() + BRIEF_US);
         }
@@ -211,9 +212,10 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t until_us)
         const struct round round = judge_round(snapshot);
         asks_oracle = asks_oracle && snapshot->replies[0].status == KV_OK;
         forget_replies(snapshot);
-        const uint64_t gap_us = round.wait_us > 0       ? round.wait_us
-                                : number > ROUNDS_EAGER ? ROUND_GAP_US
-                                                        : 0;
+        uint64_t gap_us = round.wait_us;
+        if (gap_us == 0 && number > ROUNDS_EAGER) {
+            gap_us = ROUND_GAP_US;
+        }
         if (status == KV_OK && !round.stable && kv_now_us() + gap_us >= until_us) {
             status = KV_UNAVAILABLE;
             kv_set_error(snapshot->client,
@@ -260,6 +262,17 @@ static void make_name(kv_snapshot *snapshot)
     sodium_bin2base64(snapshot->name + 1, sizeof snapshot->name - 1, bytes, size, NAME_ENCODING);
 }
 
+static bool read_bound(struct kv_le_reader *reader, uint8_t room[KV_KEY_BYTES_MAX], kv_slice *ret)
+{
+    const uint16_t size = kv_le_read_u16(reader);
+    const void *data = kv_le_read_bytes(reader, size);
+    if (reader->failed || size > KV_KEY_BYTES_MAX) {
+        return false;
+    }
+    *ret = keep_bound(room, data, size);
+    return true;
+}
+
 static bool read_name(kv_snapshot *snapshot, const char *name)
 {
     uint8_t bytes[NAME_BYTES_MAX];
@@ -270,14 +283,9 @@ static bool read_name(kv_snapshot *snapshot, const char *name)
     }
     struct kv_le_reader reader = {kv_slice_of(bytes, size), false};
     snapshot->flags = kv_le_read_u8(&reader);
-    for (size_t i = 0; i < 2; i++) {
-        const uint16_t bound = kv_le_read_u16(&reader);
-        const void *data = kv_le_read_bytes(&reader, bound);
-        if (reader.failed || bound > KV_KEY_BYTES_MAX) {
-            return false;
-        }
-        *(i == 0 ? &snapshot->range.from : &snapshot->range.to) =
-            keep_bound(i == 0 ? snapshot->from : snapshot->to, data, bound);
+    if (!read_bound(&reader, snapshot->from, &snapshot->range.from) ||
+        !read_bound(&reader, snapshot->to, &snapshot->range.to)) {
+        return false;
     }
     bool sound = snapshot->flags <= KV_SNAPSHOT_FOR_WATCH;
     while (sound && !kv_le_reader_is_done(&reader) && snapshot->count + 1 < KV_GROUPS_MAX) {
@@ -291,7 +299,7 @@ static bool read_name(kv_snapshot *snapshot, const char *name)
     return sound && kv_le_reader_is_done(&reader) && snapshot->count > 0;
 }
 
-/* A snapshot without views, of a cluster that has been found. */
+/* Find the cluster, and allocate a snapshot that has no views yet. */
 static kv_status begin(kv_client *client, uint64_t until_us, kv_snapshot **ret)
 {
     if (client->sealed != NULL) {
@@ -319,7 +327,9 @@ kv_status kv_snapshot_open(kv_client *client, kv_bytes from, kv_bytes to, unsign
     }
     const uint64_t until_us = kv_instant_add(kv_now(), client->timeout_ms * 1000).us;
     kv_status status = kv_check_op(client, &(kv_op){.code = KV_OP_SCAN, .from = from, .to = to});
-    status = status == KV_OK ? begin(client, until_us, ret) : status;
+    if (status == KV_OK) {
+        status = begin(client, until_us, ret);
+    }
     if (status != KV_OK) {
         return status;
     }
@@ -392,7 +402,7 @@ struct lookup {
     struct wire_row rows[];
 };
 
-/* NULL: there is no memory. */
+/* Returns NULL if there is no memory. */
 static struct lookup *lookup_new(kv_client *client, uint32_t count)
 {
     const size_t key_bytes = sizeof(struct wire_row) + sizeof(uint8_t) + sizeof(bool);
@@ -450,9 +460,13 @@ static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool beli
     for (uint32_t g = 1; g <= snapshot->count && status == KV_OK; g++) {
         kv_result *result = snapshot->replies[g].result;
         for (uint32_t i = 0, row = 0; i < lookup->count; i++) {
-            if (is_asked(lookup, i, g, believed) && result->rows[row++].present) {
-                lookup->rows[i] = result->rows[row - 1];
+            if (!is_asked(lookup, i, g, believed)) {
+                continue;
             }
+            if (result->rows[row].present) {
+                lookup->rows[i] = result->rows[row];
+            }
+            row++;
         }
         KV_ASSERT(lookup->kept_count < sizeof lookup->kept / sizeof(kv_result *));
         lookup->kept[lookup->kept_count++] = result;
@@ -483,11 +497,15 @@ static kv_status read_keys(kv_snapshot *snapshot, const kv_op *op, struct lookup
     for (uint32_t i = 0; i < lookup->count; i++) {
         lookup->sought[i] = !lookup->rows[i].present;
     }
-    status = status == KV_OK ? look_up(snapshot, lookup, /* believed */ false) : status;
+    if (status == KV_OK) {
+        status = look_up(snapshot, lookup, /* believed */ false);
+    }
     if (status != KV_OK) {
         return status;
     }
-    snapshot->touched_us = lookup->touches ? now_us : snapshot->touched_us;
+    if (lookup->touches) {
+        snapshot->touched_us = now_us;
+    }
     return kv_give_rows(client, op->code,
                         &(kv_result){.count = lookup->count, .rows = lookup->rows}, ret);
 }

@@ -13,7 +13,7 @@
 /* A read without the log fetches the earlier values again; above this many bytes it is ordered. */
 #define REREAD_BYTES_MAX 65536
 
-/* Pauses of kv_transact. */
+/* The longest pause before the first retry of kv_transact; it doubles until it passes the limit. */
 #define RETRY_US     1000
 #define RETRY_US_MAX 200000
 
@@ -30,7 +30,7 @@ struct tx_key {
 };
 
 struct tx_range {
-    bool deletes; /* else it was read */
+    bool deletes; /* the transaction deletes the range; otherwise it has read it */
     struct wire_range range;
     uint8_t digest[WIRE_DIGEST_BYTES];
     uint8_t from[KV_KEY_BYTES_MAX], to[KV_KEY_BYTES_MAX];
@@ -48,7 +48,7 @@ struct kv_tx {
     uint32_t ttl_ms;
     kv_token session;
 
-    /* Of the call that runs. */
+    /* The state of the kv_tx_execute or kv_tx_commit that is running. */
     const kv_op *op;
     kv_result **ret;
     kv_status status;
@@ -56,7 +56,7 @@ struct kv_tx {
     uint32_t fetched_count;
     kv_result *fetched[KV_TXN_STEPS_MAX + 2]; /* that `rows` borrow from */
 
-    /* Only what the counts cover is ever set. */
+    /* These arrays are not cleared: only the elements below their counts are ever set. */
     struct tx_key *keys[KV_TXN_STEPS_MAX]; /* ascending */
     struct tx_range ranges[WIRE_RANGES_MAX];
     struct wire_row rows[KV_COMMAND_KEYS_MAX];
@@ -79,7 +79,7 @@ static kv_slice name_of(const struct tx_key *key)
     return kv_slice_of(key->bytes, key->size);
 }
 
-/* ---- What it has read and written ---- */
+/* ---- What the transaction has read and written ---- */
 
 /* The place of the first key that is not below this one. */
 static uint32_t place_of(const kv_tx *tx, kv_slice key)
@@ -125,7 +125,8 @@ static struct tx_key *add(kv_tx *tx, kv_slice key)
     struct tx_key *added = kv_alloc_zero(1, sizeof *added + key.size);
     added->size = key.size;
     memcpy(added->bytes, key.data, key.size);
-    memmove(&tx->keys[at + 1], &tx->keys[at], (tx->key_count++ - at) * sizeof(struct tx_key *));
+    memmove(&tx->keys[at + 1], &tx->keys[at], (tx->key_count - at) * sizeof(struct tx_key *));
+    tx->key_count++;
     tx->keys[at] = added;
     return added;
 }
@@ -143,29 +144,44 @@ static bool touch(kv_slice to, kv_slice from)
     return to.size > 0 && kv_slice_equal(to, from);
 }
 
+/* The range of the same kind that ends where this one begins, or the reverse. NULL: there is
+ * none. */
+static struct tx_range *find_neighbour(kv_tx *tx, struct wire_range range, bool deletes)
+{
+    for (struct tx_range *kept = tx->ranges; kept < tx->ranges + tx->range_count; kept++) {
+        if (kept->deletes == deletes &&
+            (touch(kept->range.to, range.from) || touch(range.to, kept->range.from))) {
+            return kept;
+        }
+    }
+    return NULL;
+}
+
 /* Pages that follow each other make one guard, because digests add up. An empty range has no keys
  * to guard or delete, and joining one whose bounds are reversed would shrink its neighbour. */
 static kv_status add_range(kv_tx *tx, struct wire_range range, bool deletes,
                            struct wire_digest digest)
 {
-    struct tx_range *kept = tx->ranges;
     if (wire_range_is_empty(range)) {
         return KV_OK;
     }
-    for (; kept < tx->ranges + tx->range_count; kept++) {
-        const bool after = touch(kept->range.to, range.from);
-        if (kept->deletes == deletes && (after || touch(range.to, kept->range.from))) {
-            *(after ? &range.from : &range.to) = after ? kept->range.from : kept->range.to;
-            wire_digest_add(&digest, wire_digest_read(kept->digest));
-            break;
+    struct tx_range *kept = find_neighbour(tx, range, deletes);
+    if (kept != NULL) {
+        if (touch(kept->range.to, range.from)) {
+            range.from = kept->range.from;
+        } else {
+            range.to = kept->range.to;
         }
-    }
-    if (kept == tx->ranges + tx->range_count) {
-        if (tx->range_count >= kv_ranges_max(tx->client) || is_full(tx)) {
-            return too_large(tx);
+        wire_digest_add(&digest, wire_digest_read(kept->digest));
+    } else if (tx->range_count >= kv_ranges_max(tx->client) || is_full(tx)) {
+        return too_large(tx);
+    } else {
+        kept = &tx->ranges[tx->range_count++];
+        if (deletes) {
+            tx->writes++;
+        } else {
+            tx->guards++;
         }
-        tx->range_count++;
-        *(deletes ? &tx->writes : &tx->guards) += 1;
     }
     kept->deletes = deletes;
     kept->range.from = keep_bound(kept->from, range.from);
@@ -207,7 +223,9 @@ static kv_status note_read(kv_tx *tx, kv_slice key, kv_bytes version, size_t val
     if (is_full(tx)) {
         return too_large(tx);
     }
-    known = known != NULL ? known : add(tx, key);
+    if (known == NULL) {
+        known = add(tx, key);
+    }
     known->read = true;
     known->version_size = (uint8_t)version.size;
     if (version.size > 0) {
@@ -243,7 +261,7 @@ static kv_status fetch(kv_tx *tx, kv_op op, const kv_result **ret)
     return status;
 }
 
-/* The same for client->command. */
+/* As fetch, for client->command. */
 static kv_status fetch_command(kv_tx *tx, kv_policy policy, const kv_result **ret)
 {
     kv_result **kept = next_fetched(tx);
@@ -381,13 +399,15 @@ static kv_status get(kv_tx *tx, const kv_bytes *keys, uint32_t count)
 
 static void unwrite(kv_tx *tx, struct tx_key *key)
 {
-    tx->writes -= key->write != TX_UNWRITTEN;
+    if (key->write != TX_UNWRITTEN) {
+        tx->writes--;
+    }
     tx->written_bytes -= key->value.size;
     key->write = TX_UNWRITTEN;
     kv_buffer_clear(&key->value);
 }
 
-/* value NULL: delete it. */
+/* Buffer a put, or with the value NULL a delete. */
 static kv_status set(kv_tx *tx, kv_slice name, const kv_bytes *value)
 {
     struct tx_key *key = find(tx, name);
@@ -398,7 +418,9 @@ static kv_status set(kv_tx *tx, kv_slice name, const kv_bytes *value)
     if (is_full(tx) || tx->written_bytes > KV_BODY_BYTES_MAX) {
         return too_large(tx);
     }
-    key = key != NULL ? key : add(tx, name);
+    if (key == NULL) {
+        key = add(tx, name);
+    }
     key->write = value == NULL ? TX_DELETE : TX_PUT;
     tx->writes++;
     if (value != NULL) {
@@ -422,9 +444,11 @@ static kv_status write_keys(kv_tx *tx, const kv_op *op)
         tx->ttl_ms = op->ttl_ms;
         tx->session = op->session;
     }
-    for (uint32_t i = 0; i < (several ? op->count : 1) && status == KV_OK; i++) {
-        const kv_bytes *value = !puts ? NULL : several ? &op->values[i] : &op->value;
-        status = set(tx, slice_of(several ? op->keys[i] : op->key), value);
+    if (!several) {
+        return set(tx, slice_of(op->key), puts ? &op->value : NULL);
+    }
+    for (uint32_t i = 0; i < op->count && status == KV_OK; i++) {
+        status = set(tx, slice_of(op->keys[i]), puts ? &op->values[i] : NULL);
     }
     return status;
 }
@@ -460,37 +484,74 @@ static struct wire_range through(const struct page *page, kv_slice key,
                                              : (struct wire_range){{0}, wire_key_after(key, room)});
 }
 
+/* The keys that a merge has yet to pass, in the order of its page. */
+struct merging {
+    bool reverse;
+    const struct wire_row *stored, *stored_end;
+    uint32_t own_low, own_high; /* places in tx->keys */
+};
+
+/* Take the next key off one side or both. *ret_stored is its row in the store, or NULL. */
+static kv_slice take_next_key(const kv_tx *tx, struct merging *rest,
+                              const struct wire_row **ret_stored)
+{
+    *ret_stored = NULL;
+    if (rest->own_low >= rest->own_high) {
+        *ret_stored = rest->stored++;
+        return (*ret_stored)->key;
+    }
+    const kv_slice own = name_of(tx->keys[rest->reverse ? rest->own_high - 1 : rest->own_low]);
+    int order = 1; /* negative: the stored key comes first */
+    if (rest->stored != rest->stored_end) {
+        order = rest->reverse ? kv_slice_compare(own, rest->stored->key)
+                              : kv_slice_compare(rest->stored->key, own);
+    }
+    if (order >= 0 && rest->reverse) {
+        rest->own_high--;
+    } else if (order >= 0) {
+        rest->own_low++;
+    }
+    if (order > 0) {
+        return own;
+    }
+    *ret_stored = rest->stored++;
+    return (*ret_stored)->key;
+}
+
 /* Fill tx->rows from the stored rows and the own keys within `covered`. Returns the last key that
  * it has passed if the limit has stopped it, else nothing; *digest covers the stored rows so
  * far. */
 static kv_slice merge(kv_tx *tx, struct page *page, const kv_result *stored,
                       struct wire_range covered, struct wire_digest *digest)
 {
-    const uint32_t first = place_of(tx, covered.from);
-    const uint32_t end = covered.to.size == 0 ? tx->key_count : place_of(tx, covered.to);
+    struct merging rest = {
+        .reverse = page->reverse,
+        .stored = stored->rows,
+        .stored_end = stored->count == 0 ? stored->rows : stored->rows + stored->count,
+        .own_low = place_of(tx, covered.from),
+        .own_high = covered.to.size == 0 ? tx->key_count : place_of(tx, covered.to)};
     kv_slice last = {0};
     page->count = 0;
-    for (uint32_t s = 0, o = 0; s < stored->count || first + o < end;) {
+    while (rest.stored != rest.stored_end || rest.own_low < rest.own_high) {
         if (page->count == page->limit) {
             return last;
         }
-        const kv_slice own =
-            first + o < end ? name_of(tx->keys[page->reverse ? end - 1 - o : first + o]) : last;
-        const int order = s == stored->count ? 1
-                          : first + o >= end ? -1
-                          : page->reverse    ? kv_slice_compare(own, stored->rows[s].key)
-                                             : kv_slice_compare(stored->rows[s].key, own);
         struct wire_row *row = &tx->rows[page->count];
-        last = order <= 0 ? stored->rows[s].key : own;
-        if (!is_overlaid(tx, last, row) && order <= 0) {
-            *row = stored->rows[s];
+        const struct wire_row *stored_row;
+        last = take_next_key(tx, &rest, &stored_row);
+        const bool overlaid = is_overlaid(tx, last, row);
+        if (stored_row != NULL) {
+            wire_digest_add_row(digest, last, stored_row->stat);
         }
-        if (order <= 0) {
-            wire_digest_add_row(digest, last, stored->rows[s++].stat);
+        if (stored_row != NULL && !overlaid) {
+            *row = *stored_row;
         }
-        o += order >= 0;
-        row->value.size = tx->op->code == KV_OP_KEYS ? 0 : row->value.size;
-        page->count += row->present;
+        if (tx->op->code == KV_OP_KEYS) {
+            row->value.size = 0;
+        }
+        if (row->present) {
+            page->count++;
+        }
     }
     return (kv_slice){0};
 }
@@ -498,10 +559,8 @@ static kv_slice merge(kv_tx *tx, struct page *page, const kv_result *stored,
 /* [SN12, SN14] Read a page, guard what it covers, and check that with all earlier reads. */
 static kv_status read_page(kv_tx *tx, struct page *page)
 {
-    const bool values = tx->op->code == KV_OP_SCAN || page->reverse;
-    const kv_op op = {.code = page->reverse ? KV_OP_SCAN_REVERSE
-                              : values      ? KV_OP_SCAN
-                                            : KV_OP_KEYS,
+    const kv_op_code code = tx->op->code == KV_OP_COUNT ? KV_OP_KEYS : tx->op->code;
+    const kv_op op = {.code = code,
                       .from = bytes_of(page->rest.from),
                       .to = bytes_of(page->rest.to),
                       .limit = page->limit};
@@ -518,11 +577,16 @@ static kv_status read_page(kv_tx *tx, struct page *page)
     struct wire_range covered =
         stored->more ? through(page, stored->rows[stored->count - 1].key, room) : page->rest;
     const kv_slice cut = merge(tx, page, stored, covered, &digest);
-    covered = cut.size > 0 ? through(page, cut, room) : covered;
+    if (cut.size > 0) {
+        covered = through(page, cut, room);
+    }
     page->more = stored->more || cut.size > 0;
     status = add_range(tx, covered, /* deletes */ false, digest);
-    *(page->reverse ? &page->rest.to : &page->rest.from) =
-        keep_bound(page->bound, page->reverse ? covered.from : covered.to);
+    if (page->reverse) {
+        page->rest.to = keep_bound(page->bound, covered.from);
+    } else {
+        page->rest.from = keep_bound(page->bound, covered.to);
+    }
     return status == KV_OK ? run_guarded(tx, (kv_op){0}, &checked) : status;
 }
 
@@ -612,7 +676,7 @@ static void work(kv_client *client, void *context)
     tx->status = tx->op != NULL ? execute(tx) : commit(tx);
 }
 
-/* op NULL: commit. */
+/* Run an operation of the transaction, or with `op` NULL its commit. */
 static kv_status call(kv_tx *tx, const kv_op *op, kv_result **ret)
 {
     if (tx->failure != KV_OK) {
@@ -690,10 +754,13 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
     if (client == NULL || body == NULL || client->in_callback) {
         return KV_INVALID;
     }
-    timeout_ms = timeout_ms == 0 ? client->timeout_ms : timeout_ms;
+    if (timeout_ms == 0) {
+        timeout_ms = client->timeout_ms;
+    }
     const uint64_t until_us =
         timeout_ms > UINT32_MAX ? UINT64_MAX : kv_now_us() + timeout_ms * 1000;
-    for (uint64_t pause_us = RETRY_US;; pause_us += pause_us < RETRY_US_MAX ? pause_us : 0) {
+    uint64_t pause_us = RETRY_US;
+    for (;;) {
         kv_tx *tx = NULL;
         kv_status status = kv_tx_begin(client, &tx);
         if (status != KV_OK) {
@@ -701,7 +768,7 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
         }
         status = body(tx, context);
         if (tx->failure != KV_OK || (status == KV_OK && !tx->ended)) {
-            status = kv_tx_commit(tx); /* a failure goes before what the body made of it */
+            status = kv_tx_commit(tx); /* its failure overrides the status of the body */
         }
         const bool again = is_transient(tx->failure);
         kv_tx_free(&tx);
@@ -710,5 +777,8 @@ kv_status kv_transact(kv_client *client, kv_status (*body)(kv_tx *tx, void *cont
             return status;
         }
         kv_run_for(client, delay_us);
+        if (pause_us < RETRY_US_MAX) {
+            pause_us *= 2;
+        }
     }
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* account: HTTP brings the password with each request, and checking one takes 0.1 s and 64 MiB. So one is checked at a time, and a good
- * one is known again by a keyed hash. Idle clients are a stack, so that the one with living connections is used again. */
+/* account: HTTP brings the password with each request, and checking one takes 0.1 s and 64 MiB. So
+ * one is checked at a time, and a good one is known again by a keyed hash. Idle clients are a
+ * stack, so that the one with living connections is used again. */
 #include "client/gate/access/account.h"
 
 #include <pthread.h>
@@ -14,10 +15,10 @@
 #include "client/lib/kv_users.h"
 #include "multicast/base/assert.h"
 
-/* Each has connections and a session at the nodes; a burst beyond it pays for new ones. */
+/* Each idle client has connections and a session at the nodes. A larger burst opens new ones. */
 #define IDLE_CLIENTS_MAX 64
 
-/* Between two reviews of the accounts, and the longest that one takes. */
+/* The pause between two reviews of the accounts, and the timeout of a review. */
 #define REVIEW_PAUSE_MS   200
 #define REVIEW_TIMEOUT_MS 2000
 
@@ -43,7 +44,7 @@ struct gate_account {
     uint32_t idle_count;
 };
 
-/* One for each password that a user has had and used: only admins make it grow. */
+/* There is an account for each password that a user has used, so only admins make the list grow. */
 struct gate_accounts {
     _Atomic(struct gate_account *) first;
     pthread_mutex_t checking; /* and adding */
@@ -102,7 +103,9 @@ static void review(struct gate_account *account, const struct wire_users *users)
     for (uint32_t i = 0; i < user->prefix_count; i++) {
         rights = XXH3_64bits_withSeed(user->prefixes[i].data, user->prefixes[i].size, rights);
     }
-    account->gate->accounts->changes += rights != account->rights;
+    if (rights != account->rights) {
+        account->gate->accounts->changes++;
+    }
     account->rights = rights;
     account->admin = user->role == WIRE_USER_ADMIN;
     account->reader = user->role == WIRE_USER_READER;
@@ -293,14 +296,16 @@ kv_status gate_account_take(struct gate_account *account, kv_client **ret)
         return KV_REFUSED;
     }
     pthread_mutex_lock(&account->mutex);
-    kv_client *idle = *ret = account->idle_count > 0 ? account->idle[--account->idle_count] : NULL;
-    const kv_status status = idle != NULL     ? KV_OK
-                             : account->ended ? KV_REFUSED
-                                              : open_client(account, ret);
+    kv_client *idle = account->idle_count > 0 ? account->idle[--account->idle_count] : NULL;
+    kv_status status = KV_OK;
+    *ret = idle;
+    if (idle == NULL) {
+        status = account->ended ? KV_REFUSED : open_client(account, ret);
+    }
     pthread_mutex_unlock(&account->mutex);
     if (idle != NULL) {
-        (void)kv_client_run(idle,
-                            0); /* or it would send into connections that have ended meanwhile */
+        /* Otherwise the client would send into connections that have closed meanwhile. */
+        (void)kv_client_run(idle, 0);
     }
     if (status == KV_OK) {
         kv_scout_guide(account->gate->accounts->scout, *ret);
@@ -354,13 +359,17 @@ static kv_status check_password(const struct gate *gate, const char *name, const
 {
     struct wire_users users = {0};
     kv_status status = gate_account_take(gate->own, &ret->model);
-    status = status != KV_OK ? status : kv_users_fetch(ret->model, &users);
+    if (status == KV_OK) {
+        status = kv_users_fetch(ret->model, &users);
+    }
     if (status == KV_REFUSED) { /* not the user's fault */
         fprintf(stderr, "kvgate: logins require an admin's identity file: %s\n",
                 kv_client_error(ret->model));
         status = KV_UNAVAILABLE;
     }
-    status = status != KV_OK ? status : kv_client_login(ret->model, name, password);
+    if (status == KV_OK) {
+        status = kv_client_login(ret->model, name, password);
+    }
     if (status == KV_OK) {
         snprintf(ret->name, sizeof ret->name, "%s", name);
         ret->generation = kv_login_generation(ret->model);

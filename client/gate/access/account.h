@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* account: who somebody is, for all doors, and the clients of the store that work in his name.
+/* account: a user's identity, for all listeners, and the clients of the store that act as that
+ * user.
  *
- * The gate decides nothing about keys: the nodes hold each client to its user. Clients of those without a name have no key, so a cluster
- * that is closed, or is closed later, refuses them whatever the gate believes.
+ * The gateway decides nothing about keys: the nodes restrict each client to its user. The clients
+ * for anonymous access have no certificate, so a cluster that has mutual TLS, or gets it later,
+ * refuses them whatever the gateway believes.
  *
  * A thread compares the accounts with the cluster's users five times a second, so a change reaches
  * what the gateway decides itself, and what is waiting, within a second. [gate.md, R22]
@@ -17,27 +19,33 @@
  * was not executed. After that it is abandoned. */
 #define GATE_REVOKED_GRACE_US 300000
 
-/* Set gate->accounts and gate->own; and gate->anonymous, if `open` and the gate has no key, which is for closed clusters. */
+/* Set gate->accounts and gate->own. Also set gate->anonymous, if `open` and the gateway has no
+ * certificate. */
 void gate_accounts_open(struct gate *gate, bool open);
 
 /* When gate->stopping is set and all clients are back. */
 void gate_accounts_close(struct gate *gate);
 
-/* Blocks, unless name and password (NULL: it is not checked) have been good before and their account is valid still.
- * KV_REFUSED: they are wrong. KV_BUSY: others' passwords were checked for the whole timeout, or there is no memory for the check. Failures of the store. */
+/* Log a user in. This blocks, unless the name and password have been accepted before and their
+ * account is still valid. A NULL password is not checked.
+ *
+ * KV_REFUSED  the name or password is wrong.
+ * KV_BUSY     other passwords were checked for the whole timeout, or memory is short.
+ * Any other status is a failure of the store. */
 kv_status gate_login(const struct gate *gate, const char *name, const char *password,
                      struct gate_account **ret);
 
-/* False for NULL, and once the cluster has turned one of its clients away: the user was removed, or has another password. */
+/* An account is invalid if it is NULL, and once the cluster has turned one of its clients away: the
+ * user was removed, or has another password. */
 bool gate_account_is_valid(const struct gate_account *account);
 
-/* The same, by what this client of it has heard. */
+/* As gate_account_is_valid, after taking in what this client of the account has heard. */
 bool gate_account_check(struct gate_account *account, const kv_client *client);
 
 /* Grows whenever an account ends or its rights change. */
 uint64_t gate_accounts_changes(const struct gate *gate);
 
-/* On an open cluster everybody is one. */
+/* In a cluster without TLS everybody is an admin. */
 bool gate_account_is_admin(const struct gate_account *account);
 
 /* Whether its role allows no writes. */
@@ -52,11 +60,11 @@ bool gate_account_reads_messages(const struct gate_account *account);
 /* False: the cluster has not answered lately, so the rights may have changed unnoticed. */
 bool gate_account_is_fresh(const struct gate_account *account);
 
-/* A client for the caller alone, until he gives it back without a watch or anything in flight. Never waits. KV_REFUSED: the account is
- * not valid. Statuses of kv_client_open. */
+/* Lend the caller a client, which must be given back without a watch or anything in flight. Never
+ * waits. KV_REFUSED: the account is not valid. Statuses of kv_client_open. */
 kv_status gate_account_take(struct gate_account *account, kv_client **ret);
 
-/* NULL inside is fine; sets it to NULL. */
+/* Give a client back. *client may be NULL, and is set to NULL. */
 void gate_account_give(struct gate_account *account, kv_client **client);
 
 #endif

@@ -83,9 +83,10 @@ void gate_address_of(int socket, bool peer, char ret[GATE_ADDRESS_BYTES])
     struct sockaddr_storage address = {0};
     socklen_t size = sizeof address;
     char host[GATE_ADDRESS_BYTES / 2], port[sizeof "65535"];
-    if ((peer ? getpeername : getsockname)(socket, (struct sockaddr *)&address, &size) != 0 ||
-        getnameinfo((struct sockaddr *)&address, size, host, sizeof host, port, sizeof port,
-                    NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
+    struct sockaddr *any = (struct sockaddr *)&address;
+    const int failed = peer ? getpeername(socket, any, &size) : getsockname(socket, any, &size);
+    if (failed != 0 || getnameinfo(any, size, host, sizeof host, port, sizeof port,
+                                   NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
         snprintf(ret, GATE_ADDRESS_BYTES, "?");
     } else {
         snprintf(ret, GATE_ADDRESS_BYTES, address.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host,

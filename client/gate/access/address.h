@@ -7,7 +7,8 @@
 
 #define GATE_ADDRESS_BYTES 128
 
-/* A socket that listens and does not block; port 0: any. -1: *ret_error is a fixed text that says why not. Unless `anywhere`, only loopback is taken. */
+/* A socket that listens and does not block; port 0: any. -1: *ret_error is a fixed text that says
+ * why not. Unless `anywhere`, only loopback is taken. */
 int gate_listen(const char *address, bool anywhere, const char **ret_error);
 
 /* The address of a socket, or of its other end, in numbers; "?" if it has none. */

@@ -20,7 +20,7 @@
 /* Freed JSON values stay in one arena of malloc, where other threads cannot use them. */
 #define TRIMMED_BYTES_MIN (8 * GATE_MIB)
 
-/* In one request. The largest transaction has about 12,000. */
+/* JSON values in one request. The largest transaction has about 12,000. */
 #define VALUES_MAX 65536
 
 /* A JSON value without its text; an empty object is the largest. */
@@ -30,7 +30,7 @@
 #define PARSING_COPIES 7
 #define FLYING_COPIES  4
 
-/* Of one answer. Each is an array of two strings or {"hex": ...} objects. */
+/* Rows of one answer. Each is an array of two strings or {"hex": ...} objects. */
 #define SCAN_ROWS_MAX 100000
 #define ROW_BYTES     (3 * VALUE_BYTES)
 
@@ -55,7 +55,10 @@ static bool try_add(struct gate_share *share, size_t bytes, size_t ceiling)
 
 static size_t ceiling_of(size_t bytes, size_t medium)
 {
-    return bytes <= TINY_BYTES ? GATE_BUDGET_BYTES : bytes <= MEDIUM_BYTES ? medium : LARGE_CEILING;
+    if (bytes <= TINY_BYTES) {
+        return GATE_BUDGET_BYTES;
+    }
+    return bytes <= MEDIUM_BYTES ? medium : LARGE_CEILING;
 }
 
 /* The client, which may be NULL, is run meanwhile. */
@@ -112,7 +115,9 @@ static size_t count_reads(const kv_step *steps, uint32_t count)
 {
     size_t reads = 0;
     for (uint32_t i = 0; i < count; i++) {
-        reads += steps[i].code == KV_STEP_GET;
+        if (steps[i].code == KV_STEP_GET) {
+            reads++;
+        }
     }
     return reads;
 }
@@ -160,9 +165,13 @@ static size_t count_values(kv_slice line)
     bool in_string = false;
     for (size_t i = 0; i < line.size; i++) {
         const uint8_t c = line.data[i];
-        i += in_string && c == '\\';
+        if (in_string && c == '\\') {
+            i++;
+        }
         in_string = in_string != (c == '"');
-        count += !in_string && (c == ',' || c == '[' || c == '{');
+        if (!in_string && (c == ',' || c == '[' || c == '{')) {
+            count++;
+        }
     }
     return count;
 }

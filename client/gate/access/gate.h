@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* gate: what the doors of kvgate share (docs/gate.md). It keeps nothing that a kill could lose.
  *
- *   redis/    the Redis protocol and its commands, pure
- *   batch/    runs those commands on the store
- *   door/     connections of the Redis protocol, on the main thread
- *   http/     HTTP, a thread for each connection
- *   zeromq.c  JSON over ZeroMQ, on a thread of its own */
+  *   redis/   the Redis protocol, on the main thread
+ *   http/    HTTP, with a thread for each connection
+ *   zeromq/  JSON over ZeroMQ, on a thread of its own */
 #ifndef CLIENT_GATE_GATE_H
 #define CLIENT_GATE_GATE_H
 
@@ -39,7 +37,7 @@ struct gate {
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;
     struct gate_account *own;       /* with the gate's key: never for a user's command */
-    struct gate_account *anonymous; /* of those who give no name; NULL: they are not served */
+    struct gate_account *anonymous; /* for clients that do not log in; NULL: refuse them */
     atomic_bool stopping;
     atomic_size_t reserved_bytes; /* budget.h */
     struct gate_counters counters;

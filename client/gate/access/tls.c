@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tls: GnuTLS takes one record at a time from the socket, so nothing waits in it that the loop would not see. */
+/* tls: GnuTLS takes one record at a time from the socket, so nothing waits in it that the loop
+ * would not see. */
 #include "client/gate/access/tls.h"
 
 #include <errno.h>
@@ -34,10 +35,13 @@ bool gate_tls_load(struct gate_tls *tls, const char *certificate, const char *ke
     const gnutls_datum_t chain = {tls->certificate.data, (unsigned)tls->certificate.size - 1},
                          secret = {tls->key.data, (unsigned)tls->key.size - 1};
     int code = gnutls_certificate_allocate_credentials(&tls->credentials);
-    code = code < 0 ? code
-                    : gnutls_certificate_set_x509_key_mem(tls->credentials, &chain, &secret,
-                                                          GNUTLS_X509_FMT_PEM);
-    code = code < 0 ? code : gnutls_priority_init(&tls->priorities, GATE_TLS_PRIORITIES, NULL);
+    if (code >= 0) {
+        code = gnutls_certificate_set_x509_key_mem(tls->credentials, &chain, &secret,
+                                                   GNUTLS_X509_FMT_PEM);
+    }
+    if (code >= 0) {
+        code = gnutls_priority_init(&tls->priorities, GATE_TLS_PRIORITIES, NULL);
+    }
     if (code < 0) {
         (void)file_fail(error, STATUS_INVALID, "%s with %s: %s", certificate, key,
                         gnutls_strerror(code));

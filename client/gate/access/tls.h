@@ -33,7 +33,8 @@ struct gate_stream {
 bool gate_stream_open(struct gate_stream *stream, int socket, const struct gate_tls *tls);
 void gate_stream_close(struct gate_stream *stream);
 
-/* As recv, with room for 16 KiB at least; it also makes the handshake. As send; what was not taken must be given again. */
+/* As recv, with room for 16 KiB at least; it also makes the handshake. As send; what was not taken
+ * must be given again. */
 ssize_t gate_stream_receive(struct gate_stream *stream, void *bytes, size_t room);
 ssize_t gate_stream_send(struct gate_stream *stream, const uint8_t *bytes, size_t size);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http: which handler gets a request, and what it may cost. A POST needs a type that no form can send, so
- * that a page from elsewhere cannot make a browser send one (http_head.c). */
+/* http: which handler gets a request, and what it may cost. A POST needs a type that no form can
+ * send, so that a page from elsewhere cannot make a browser send one (http_head.c). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,15 +9,16 @@
 #include "client/gate/http/http_internal.h"
 #include "multicast/base/limits.h"
 
-/* Each is a thread; one that is silent for so long is closed. */
+/* Each connection has a thread; one that is silent for so long is closed. */
 #define CONNECTIONS_MAX 2048
 #define SILENCE_S       30
 #define STACK_BYTES     (1024 * 1024)
 
-/* Requests and watches at once: each has a client of the store, with its connections and its session. */
+/* Requests and watches at once: each has a client of the store, with its connections and its
+ * session. */
 #define WORKING_MAX 512
 
-/* Of all requests together. */
+/* The size of the bodies of all requests together. */
 #define BODIES_BYTES_MAX (128 * GATE_MIB)
 
 #define TEXT_BYTES_MAX   256
@@ -131,11 +132,13 @@ static bool find_route(struct http_request *request, const char *method, const c
         }
         if (strcmp(request->head ? "GET" : method, route->method) == 0) {
             request->route = route;
-            return http_decode(path + fixed, &request->key) ||
-                   http_send_bad(
-                       request,
-                       "a % in a key must be followed by two hex digits; write a literal one "
-                       "as %25");
+            if (!http_decode(path + fixed, &request->key)) {
+                http_send_bad(
+                    request, "a % in a key must be followed by two hex digits; write a literal one "
+                             "as %25");
+                return false;
+            }
+            return true;
         }
         size += (size_t)snprintf(methods + size, sizeof methods - size, "%s%s%s",
                                  size == 0 ? "" : ", ", route->method,
@@ -143,24 +146,26 @@ static bool find_route(struct http_request *request, const char *method, const c
     }
     snprintf(methods + size, sizeof methods - size, "%s", all ? ", OPTIONS" : "");
     if (strcmp(path, "*") == 0 && all) {
-        return http_send(request, MHD_HTTP_NO_CONTENT, http_response("text/plain", (kv_slice){0}));
+        http_send(request, MHD_HTTP_NO_CONTENT, http_response("text/plain", (kv_slice){0}));
+        return false;
     }
     if (size == 0) {
-        return http_send(request, MHD_HTTP_NOT_FOUND,
-                         http_error("NO_ROUTE", "GET / lists the routes"));
+        http_send(request, MHD_HTTP_NOT_FOUND, http_error("NO_ROUTE", "GET / lists the routes"));
+        return false;
     }
     if (!all) {
-        return http_send(
-            request, MHD_HTTP_METHOD_NOT_ALLOWED,
-            http_with(http_error("NO_ROUTE", "this method is not allowed for this path"), "Allow",
-                      methods));
+        http_send(request, MHD_HTTP_METHOD_NOT_ALLOWED,
+                  http_with(http_error("NO_ROUTE", "this method is not allowed for this path"),
+                            "Allow", methods));
+        return false;
     }
     struct MHD_Response *response =
         http_with(http_response("text/plain", (kv_slice){0}), "Allow", methods);
     http_with(response, "Access-Control-Allow-Methods", methods);
     http_with(response, "Access-Control-Allow-Headers",
               "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID");
-    return http_send(request, MHD_HTTP_NO_CONTENT, response);
+    http_send(request, MHD_HTTP_NO_CONTENT, response);
+    return false;
 }
 
 /* A misspelt ttl that was passed over would keep a key for ever. */
@@ -181,11 +186,14 @@ static enum MHD_Result check_parameter_cb(void *context, enum MHD_ValueKind kind
     const bool good =
         name[0] == '\0' || (*known != NULL && first && value != NULL && http_decode(value, &bytes));
     kv_buffer_close(&bytes);
+    if (good) {
+        return MHD_YES;
+    }
+    const char *why = first ? "needs a percent-encoded value" : "is given twice";
     snprintf(text, sizeof text, "the parameter \"%.60s\" %s", name,
-             *known == NULL ? "is unknown"
-             : !first       ? "is given twice"
-                            : "needs a percent-encoded value");
-    return good || http_send_bad(request, text) ? MHD_YES : MHD_NO;
+             *known == NULL ? "is unknown" : why);
+    http_send_bad(request, text);
+    return MHD_NO;
 }
 
 static bool has_type(const struct http_request *request, const char *wanted)
@@ -210,11 +218,11 @@ static bool meets_preconditions(struct http_request *request)
         (wanted[0] == '*' && strcmp(request->route->method, "GET") == 0)) {
         return true;
     }
-    return http_send(
-        request, MHD_HTTP_PRECONDITION_FAILED,
-        http_error("MISMATCH",
-                   "If-Match works only for /v1/keys/KEY; use guards in a transaction; not "
-                   "executed"));
+    http_send(request, MHD_HTTP_PRECONDITION_FAILED,
+              http_error("MISMATCH",
+                         "If-Match works only for /v1/keys/KEY; use guards in a transaction; not "
+                         "executed"));
+    return false;
 }
 
 static bool is_well_formed(struct http_request *request)
@@ -222,16 +230,18 @@ static bool is_well_formed(struct http_request *request)
     const char *length = http_header(request, "Content-Length");
     char text[TEXT_BYTES_MAX];
     if (length != NULL && strtoull(length, NULL, 10) > request->route->body_bytes_max) {
-        return http_send(request, MHD_HTTP_CONTENT_TOO_LARGE,
-                         http_error("TOO_LARGE", too_large_text(request, text)));
+        http_send(request, MHD_HTTP_CONTENT_TOO_LARGE,
+                  http_error("TOO_LARGE", too_large_text(request, text)));
+        return false;
     }
     if (!http_body_is_plain(request)) {
         return false;
     }
     if (strcmp(request->route->method, "POST") == 0 && !has_type(request, "application/json") &&
         !has_type(request, "application/x-ndjson") && !has_type(request, "application/jsonl")) {
-        return http_send(request, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
-                         http_error("BAD_REQUEST", "a POST needs Content-Type: application/json"));
+        http_send(request, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
+                  http_error("BAD_REQUEST", "a POST needs Content-Type: application/json"));
+        return false;
     }
     if (needs_login(request->route)) { /* monitors add parameters of their own */
         MHD_get_connection_values(request->connection, MHD_GET_ARGUMENT_KIND, check_parameter_cb,
@@ -283,7 +293,9 @@ static void give_client(struct http_request *request)
         kv_client_close(&request->client);
     }
     gate_account_give(request->account, &request->client);
-    request->http->working -= request->working;
+    if (request->working) {
+        request->http->working--;
+    }
     request->working = false;
 }
 
@@ -308,15 +320,25 @@ static void handle(struct http_request *request)
     }
 }
 
+/* Each check that fails sends the response. */
 static void admit(struct http_request *request, const char *method, const char *target,
                   const char *version)
 {
     kv_slice authority;
     const char *path = path_of(target, &authority);
-    (void)(http_head_is_sound(request, version) &&
-           (is_probe(path) || http_is_from_here(request, authority)) &&
-           find_route(request, method, path) &&
-           (!needs_login(request->route) || http_find_account(request)) && is_well_formed(request));
+    if (!http_head_is_sound(request, version)) {
+        return;
+    }
+    if (!is_probe(path) && !http_is_from_here(request, authority)) {
+        return;
+    }
+    if (!find_route(request, method, path)) {
+        return;
+    }
+    if (needs_login(request->route) && !http_find_account(request)) {
+        return;
+    }
+    (void)is_well_formed(request);
 }
 
 /* Called with the head, with each piece of the body, and at its end. */
@@ -327,7 +349,8 @@ static enum MHD_Result request_cb(void *context, struct MHD_Connection *connecti
     struct http *http = context;
     struct http_request *request = *state;
     if (request == NULL) {
-        request = *state = kv_alloc(sizeof *request);
+        request = kv_alloc(sizeof *request);
+        *state = request;
         *request = (struct http_request){.http = http,
                                          .gate = http->gate,
                                          .connection = connection,

@@ -7,7 +7,8 @@
 
 struct http;
 
-/* Takes a socket that listens; the gate is borrowed until it is destroyed. NULL: libmicrohttpd has not started. */
+/* Takes a socket that listens; the gate is borrowed until it is destroyed. NULL: libmicrohttpd has
+ * not started. */
 struct http *http_new(struct gate *gate, int listener);
 
 /* When gate->stopping is set. Waits for requests that are under way; NULL inside is fine. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http_exchange: what a request says, and responses. Nothing of a user's goes into a header, and no body is ever a page. */
+/* http_exchange: what a request says, and responses. Nothing of a user's goes into a header, and no
+ * body is ever a page. */
 #include <gnutls/gnutls.h>
 #include <poll.h>
 #include <stdio.h>
@@ -11,8 +12,8 @@
 
 #define STREAM_PIECE_BYTES (16 * 1024)
 
-/* After a refusal in the middle of a body: closing at once would reset the connection, and the client
- * could lose the response [RFC 9112, 9.6]. So much more is read, for so long at most. */
+/* After a refusal in the middle of a body: closing at once would reset the connection, and the
+ * client could lose the response [RFC 9112, 9.6]. So much more is read, for so long at most. */
 #define LINGER_BYTES_MAX       (2 * 1024 * 1024)
 #define LINGER_MS              1000
 
@@ -81,11 +82,11 @@ struct MHD_Response *http_error(const char *name, const char *text)
     return http_json(error_json("failed", name, kvctl_text_json("%s", text)));
 }
 
-bool http_send(struct http_request *request, unsigned code, struct MHD_Response *response)
+void http_send(struct http_request *request, unsigned code, struct MHD_Response *response)
 {
     request->answered = true;
     if (response == NULL) {
-        return false;
+        return;
     }
     http_with(response, "X-Content-Type-Options", "nosniff");
     http_with(response, "Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'");
@@ -100,23 +101,21 @@ bool http_send(struct http_request *request, unsigned code, struct MHD_Response 
     }
     MHD_queue_response(request->connection, code, response);
     MHD_destroy_response(response);
-    return false;
 }
 
-bool http_send_bad(struct http_request *request, const char *text)
+void http_send_bad(struct http_request *request, const char *text)
 {
-    return http_send(request, MHD_HTTP_BAD_REQUEST, http_error("BAD_REQUEST", text));
+    http_send(request, MHD_HTTP_BAD_REQUEST, http_error("BAD_REQUEST", text));
 }
 
-bool http_send_busy(struct http_request *request, const char *text)
+void http_send_busy(struct http_request *request, const char *text)
 {
-    return http_send(request, MHD_HTTP_SERVICE_UNAVAILABLE,
-                     http_error(kv_status_name(KV_BUSY), text));
+    http_send(request, MHD_HTTP_SERVICE_UNAVAILABLE, http_error(kv_status_name(KV_BUSY), text));
 }
 
-bool http_send_unmet(struct http_request *request)
+void http_send_unmet(struct http_request *request)
 {
-    return http_send(
+    http_send(
         request, MHD_HTTP_PRECONDITION_FAILED,
         http_error("MISMATCH", "the If-Match or If-None-Match condition failed; not executed"));
 }
@@ -174,7 +173,11 @@ void http_interrupt(struct http_request *request, unsigned code, const char *nam
 
 bool http_reserve(struct http_request *request, size_t bytes)
 {
-    return gate_share_add(&request->share, bytes) || http_send_busy(request, GATE_NO_ROOM);
+    if (!gate_share_add(&request->share, bytes)) {
+        http_send_busy(request, GATE_NO_ROOM);
+        return false;
+    }
+    return true;
 }
 
 void http_run(struct http_request *request)
@@ -324,7 +327,8 @@ static ssize_t stream_cb(void *context, uint64_t position, char *piece, size_t r
         return MHD_CONTENT_READER_END_OF_STREAM;
     }
     while (request->output_sent == output->size) {
-        request->output_sent = output->size = 0;
+        request->output_sent = 0;
+        output->size = 0;
         while (!http_writer_is_empty(&request->writer) && output->size < STREAM_PIECE_BYTES) {
             http_writer_next(&request->writer, request->watch != NULL ? "\n\n" : "\n", output);
         }
@@ -354,8 +358,8 @@ void http_send_stream(struct http_request *request, const char *type,
 {
     request->more = more;
     struct MHD_Response *response = stream_of(request, MHD_SIZE_UNKNOWN, type);
-    if (request->head &&
-        response != NULL) { /* or libmicrohttpd would send a last chunk as its body */
+    /* Otherwise libmicrohttpd would send a last chunk as the body of a HEAD response. */
+    if (request->head && response != NULL) {
         MHD_set_response_options(response, MHD_RF_HTTP_VERSION_1_0_ONLY, MHD_RO_END);
     }
     /* Otherwise nginx holds events back until its buffer is full. */

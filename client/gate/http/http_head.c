@@ -2,8 +2,8 @@
 /* http_head: the rules of RFC 9110 and 9112 for a request's head that libmicrohttpd leaves to us.
  *
  * A page from elsewhere must not drive this listener through a browser. So a request that names
- * another origin is refused, and the Host must be loopback or allowed by name: otherwise a name server
- * could make that page's origin ours. With TLS the certificate sees to that. */
+ * another origin is refused, and the Host must be loopback or allowed by name: otherwise a name
+ * server could make that page's origin ours. With TLS the certificate sees to that. */
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 
 #define BLANKS " \t"
 
-/* Of "name:password", with a NUL. A whole head has 32 KiB. */
+/* The size of "name:password", with a NUL. A whole head has 32 KiB. */
 #define CREDENTIALS_BYTES_MAX (24 * 1024)
 
 struct field {
@@ -32,7 +32,10 @@ static enum MHD_Result join_cb(void *context, enum MHD_ValueKind kind, const cha
         while (size > 0 && strchr(BLANKS, value[size - 1]) != NULL) {
             size--;
         }
-        kv_buffer_append(field->values, ",", field->count++ > 0);
+        if (field->count > 0) {
+            kv_buffer_append(field->values, ",", 1);
+        }
+        field->count++;
         kv_buffer_append(field->values, value, size);
     }
     return MHD_YES;
@@ -54,10 +57,11 @@ static enum MHD_Result check_name_cb(void *request, enum MHD_ValueKind kind, con
                                      const char *value)
 {
     (void)kind, (void)value;
-    return strpbrk(name, BLANKS) == NULL ||
-                   http_send_bad(request, "a header name cannot contain spaces")
-               ? MHD_YES
-               : MHD_NO;
+    if (strpbrk(name, BLANKS) != NULL) {
+        http_send_bad(request, "a header name cannot contain spaces");
+        return MHD_NO;
+    }
+    return MHD_YES;
 }
 
 /* A proxy in front could see the end of the body elsewhere than we do [RFC 9112, 6]. */
@@ -66,12 +70,13 @@ static bool is_framed(struct http_request *request, struct kv_buffer *text)
     const char *length = http_field(request, "Content-Length", text);
     const bool has_length = length != NULL;
     if (has_length && strchr(length, ',') != NULL) {
-        return http_send_bad(request, "a request can have only one Content-Length");
+        http_send_bad(request, "a request can have only one Content-Length");
+        return false;
     }
     const char *coding = http_field(request, "Transfer-Encoding", text);
     if (coding != NULL && has_length) {
-        return http_send_bad(request,
-                             "a request cannot have both Content-Length and Transfer-Encoding");
+        http_send_bad(request, "a request cannot have both Content-Length and Transfer-Encoding");
+        return false;
     }
     /* libmicrohttpd compares the untrimmed value. */
     if (coding != NULL && (strcasecmp(coding, "chunked") != 0 ||
@@ -79,9 +84,9 @@ static bool is_framed(struct http_request *request, struct kv_buffer *text)
         const char *last = strrchr(coding, ',');
         const bool ends_chunked =
             last != NULL && strcasecmp(last + 1 + strspn(last + 1, BLANKS), "chunked") == 0;
-        return http_send(
-            request, ends_chunked ? MHD_HTTP_NOT_IMPLEMENTED : MHD_HTTP_BAD_REQUEST,
-            http_error("BAD_REQUEST", "the only supported Transfer-Encoding is chunked"));
+        http_send(request, ends_chunked ? MHD_HTTP_NOT_IMPLEMENTED : MHD_HTTP_BAD_REQUEST,
+                  http_error("BAD_REQUEST", "the only supported Transfer-Encoding is chunked"));
+        return false;
     }
     return true;
 }
@@ -134,7 +139,7 @@ static bool is_listed(const char *hosts, const char *host)
               host[size + 1 + strspn(host + size + 1, "0123456789")] == '\0'))) {
             return true;
         }
-        hosts += size + (hosts[size] == ',');
+        hosts += hosts[size] == ',' ? size + 1 : size;
     }
     return false;
 }
@@ -147,27 +152,28 @@ bool http_is_from_here(struct http_request *request, kv_slice authority)
     struct kv_buffer text = {0};
     kv_buffer_append(&text, authority.data, authority.size);
     kv_buffer_append(&text, "", 1);
-    /* No browser leaves it out. */
+    /* A request without a Host is allowed, because no browser sends one. */
     const char *host =
         authority.data != NULL ? (const char *)text.data : http_field(request, "Host", &text);
     const bool allowed = host == NULL || gate_is_loopback(host) || is_listed(gate->hosts, host) ||
                          (gate->tls != NULL && gate->hosts == NULL);
     kv_buffer_close(&text);
     if (!allowed) {
-        return http_send(
+        http_send(
             request, MHD_HTTP_FORBIDDEN,
             http_error(
                 "FORBIDDEN",
                 "the Host must be localhost, a loopback address, or named by kvgate --allow-host"));
+        return false;
     }
     /* Scripts and images come without an Origin. */
     if (origin != NULL
             ? gate->origin == NULL || strcmp(origin, gate->origin) != 0
             : site != NULL && strcmp(site, "none") != 0 && strcmp(site, "same-origin") != 0) {
-        return http_send(
-            request, MHD_HTTP_FORBIDDEN,
-            http_error("FORBIDDEN",
-                       "cross-origin requests are refused; see kvgate --allow-origin"));
+        http_send(request, MHD_HTTP_FORBIDDEN,
+                  http_error("FORBIDDEN",
+                             "cross-origin requests are refused; see kvgate --allow-origin"));
+        return false;
     }
     return true;
 }
@@ -200,9 +206,12 @@ bool http_find_account(struct http_request *request)
     /* Other schemes are meant for a proxy in front. */
     const bool basic = given != NULL && strcspn(given, BLANKS) == scheme &&
                        strncasecmp(given, "Basic", scheme) == 0;
-    const kv_status status = basic ? log_in(request, given + scheme)
-                             : gate_account_is_valid(request->account) ? KV_OK
-                                                                       : KV_REFUSED;
+    kv_status status = KV_OK;
+    if (basic) {
+        status = log_in(request, given + scheme);
+    } else if (!gate_account_is_valid(request->account)) {
+        status = KV_REFUSED;
+    }
     kv_buffer_close(&text);
     if (status == KV_BUSY) {
         http_send_busy(request,

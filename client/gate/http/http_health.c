@@ -31,7 +31,9 @@ static kv_status probe(const struct gate *gate)
                       .deadline_us = kv_now_us() + PROBE_TIMEOUT_US};
     kv_client *client = NULL;
     kv_status status = gate_account_take(gate->own, &client);
-    status = status != KV_OK ? status : kv_execute(client, &op, NULL);
+    if (status == KV_OK) {
+        status = kv_execute(client, &op, NULL);
+    }
     if (client != NULL && kv_client_is_orphaned(client)) {
         kv_client_close(&client);
     }
@@ -50,11 +52,15 @@ void http_on_readyz(struct http_request *request)
     }
     const kv_status status = http->probed;
     pthread_mutex_unlock(&http->probing);
-    send_text(request, status == KV_OK ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
-              status == KV_OK ? "ok\n"
-              : status == KV_REFUSED
-                  ? "not ready: the cluster refuses the gateway's certificate, or it has none\n"
-                  : "not ready: the cluster does not answer\n");
+    if (status == KV_OK) {
+        send_text(request, MHD_HTTP_OK, "ok\n");
+    } else if (status == KV_REFUSED) {
+        send_text(request, MHD_HTTP_SERVICE_UNAVAILABLE,
+                  "not ready: the cluster refuses the gateway's certificate, or it has none\n");
+    } else {
+        send_text(request, MHD_HTTP_SERVICE_UNAVAILABLE,
+                  "not ready: the cluster does not answer\n");
+    }
 }
 
 static void add_head(struct kv_buffer *text, const char *name, const char *type, const char *help)

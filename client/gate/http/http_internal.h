@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* http_internal: what http.c, which admits and routes requests, shares with their handlers.
  *
- * A connection has a thread, and a request a client of the store, so a handler just waits. It sends one response. */
+ * A connection has a thread, and a request a client of the store, so a handler just waits. It sends
+ * one response. */
 #ifndef CLIENT_GATE_HTTP_HTTP_INTERNAL_H
 #define CLIENT_GATE_HTTP_HTTP_INTERNAL_H
 
@@ -43,7 +44,7 @@ struct http_request {
     bool head;             /* the method is HEAD */
     bool answered;
 
-    /* Of a response that is made while it is sent. */
+    /* The state of a response that is made while it is sent. */
     bool (*more)(struct http_request *request); /* false: there is no more; may be NULL */
     struct kv_buffer output; /* `more` adds to these two; this one is sent first */
     struct http_writer writer;
@@ -72,29 +73,32 @@ bool http_body_is_plain(struct http_request *request);
 
 /* ---- http_exchange.c ---- */
 
-/* NULL: it has none. */
+/* NULL: the request has no such header. */
 const char *http_header(const struct http_request *request, const char *name);
 
-/* Append the bytes of percent-encoded text, with a NUL behind them that does not count. False: it is none. */
+/* Append the bytes of percent-encoded text, and a NUL that does not count. False: the encoding is
+ * invalid. */
 bool http_decode(const char *text, struct kv_buffer *ret);
 
-/* The same of a parameter of the query. False: it has none. */
+/* Decode a parameter of the query in the same way. False: the query does not have it. */
 bool http_parameter(const struct http_request *request, const char *name, struct kv_buffer *ret);
 
-/* Of a copy of the bytes; of JSON, which is freed. NULL without memory, which http_send takes. */
+/* A response with a copy of the bytes, or with JSON, which is freed. It is NULL if there is no
+ * memory; http_send accepts that. */
 struct MHD_Response *http_response(const char *type, kv_slice bytes);
 struct MHD_Response *http_json(json_t *json);
 struct MHD_Response *http_error(const char *name, const char *text);
 struct MHD_Response *http_with(struct MHD_Response *response, const char *header,
                                const char *value);
 
-/* Takes the response. Always false, for those who give up with it. */
-bool http_send(struct http_request *request, unsigned code, struct MHD_Response *response);
-bool http_send_bad(struct http_request *request, const char *text);
-bool http_send_busy(struct http_request *request, const char *text);
-bool http_send_unmet(struct http_request *request);
+/* Send and free the response. */
+void http_send(struct http_request *request, unsigned code, struct MHD_Response *response);
+void http_send_bad(struct http_request *request, const char *text);
+void http_send_busy(struct http_request *request, const char *text);
+void http_send_unmet(struct http_request *request);
 
-/* While the body is arriving. The caller then has libmicrohttpd close the connection. */
+/* Refuse a request while its body is arriving. The caller then has libmicrohttpd close the
+ * connection. */
 void http_interrupt(struct http_request *request, unsigned code, const char *name,
                     const char *text);
 

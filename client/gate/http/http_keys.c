@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http_keys: a key as a resource. Its ETag is its version, and a precondition is a guard of the same transaction [RFC 9110, 13]. */
+/* http_keys: a key as a resource. Its ETag is its version, and a precondition is a guard of the
+ * same transaction [RFC 9110, 13]. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -13,7 +14,7 @@
 /* Copies of a value: in the client's frame, as a result or command, and in the response. */
 #define VALUE_COPIES 3
 
-/* Of a write whose preconditions are not guards, while others keep changing the key. */
+/* Tries of a write whose preconditions are not guards, while others keep changing the key. */
 #define TRIES_MAX 16
 
 static kv_step step_of(const struct http_request *request, kv_step_code code)
@@ -28,7 +29,7 @@ static void etag_of(kv_bytes version, char ret[ETAG_BYTES])
     memcpy(ret + 2 * version.size, "\"", sizeof "\"");
 }
 
-/* With what the last row, of a STAT, says. */
+/* Send a response with the ETag and expiry time of the result's last row, which is a STAT's. */
 static void send_described(struct http_request *request, unsigned code,
                            struct MHD_Response *response, const kv_result *result)
 {
@@ -42,8 +43,8 @@ static void send_described(struct http_request *request, unsigned code,
     http_send(request, code, http_with(response, "ETag", text));
 }
 
-/* Whether a list of entity tags has this one. A weak tag counts only in a weak comparison. A tag may
- * lack its quotes, which a shell takes away. */
+/* Whether a list of entity tags has this one. A weak tag counts only in a weak comparison. A tag
+ * may lack its quotes, which a shell takes away. */
 static bool names_etag(const char *list, const char *etag, bool weakly)
 {
     const size_t digits = strlen(etag) - strlen("\"\"");
@@ -90,7 +91,7 @@ static void conditions_close(struct conditions *conditions)
 /* A read that takes longer is taken to wait for a lock or a leader. */
 #define QUICK_READ_US 250000
 
-/* So that a browser shows what it can. */
+/* Text is served as text, so that a browser shows it. */
 static const char *type_of(kv_bytes value)
 {
     json_t *text = value.size == 0 || memchr(value.data, '\0', value.size) != NULL
@@ -102,8 +103,8 @@ static const char *type_of(kv_bytes value)
 }
 
 /* A read needs room for the largest value. One that waits for a lock or a leader would keep that
- * from other keys, so it gives the room back and waits with its last step alone, which has no value.
- * False: the gateway is out of memory, and has said so. */
+ * from other keys, so it gives the room back and waits with its last step alone, which has no
+ * value. False: the gateway is out of memory, and has said so. */
 static bool read_value(struct http_request *request, kv_op op, kv_status *ret_status,
                        kv_result **ret)
 {
@@ -207,8 +208,8 @@ static bool find_guard(const struct conditions *conditions, uint8_t version[KV_V
            names_etag(wanted, etag, /* weakly */ false);
 }
 
-/* Any others are checked against the key's version, which then guards the write. *ret stays NULL if
- * they do not hold. */
+/* Other preconditions are checked against the key's version, which then guards the write. *ret
+ * stays NULL if they do not hold. */
 static kv_status change_by_version(struct http_request *request,
                                    const struct conditions *conditions, kv_op op, kv_result **ret)
 {
@@ -229,9 +230,11 @@ static kv_status change_by_version(struct http_request *request,
                             !names_etag(conditions->unwanted, etag, /* weakly */ true));
         op.guards = &guard;
         op.guard_count = 1;
-        status = holds                        ? http_execute(request, &op, ret)
-                 : kv_status_in_doubt(status) ? KV_UNAVAILABLE
-                                              : status;
+        if (holds) {
+            status = http_execute(request, &op, ret);
+        } else if (kv_status_in_doubt(status)) {
+            status = KV_UNAVAILABLE;
+        }
         kv_result_free(seen);
         if (!holds || status != KV_OK || kv_result_number(*ret) == 1) {
             return status;
@@ -266,7 +269,11 @@ static bool change(struct http_request *request, const kv_step *steps, uint32_t 
         http_send_failure(request, status, /* wrote */ true);
         return false;
     }
-    return kv_result_number(*ret) == 1 || http_send_unmet(request);
+    if (kv_result_number(*ret) != 1) {
+        http_send_unmet(request);
+        return false;
+    }
+    return true;
 }
 
 /* Seconds, or a time with its unit; 0: none is given. False: it has its response. */
@@ -281,10 +288,13 @@ static bool read_ttl(struct http_request *request, uint64_t *ret_ms)
     *ret_ms = 1000 * seconds;
     const bool good = (plain || kvctl_ttl_parse((const char *)text.data, ret_ms)) && *ret_ms > 0;
     kv_buffer_close(&text);
-    return good ||
-           http_send_bad(request,
-                         "ttl must be a number of seconds, or a duration of up to 49 days such "
-                         "as 500ms or 5m");
+    if (!good) {
+        http_send_bad(request,
+                      "ttl must be a number of seconds, or a duration of up to 49 days such "
+                      "as 500ms or 5m");
+        return false;
+    }
+    return true;
 }
 
 static struct MHD_Response *done(void)

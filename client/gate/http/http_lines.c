@@ -7,13 +7,14 @@
 #include "client/format/change.h"
 #include "client/format/input.h"
 
-/* Of one pipe: their answers are held until the reader takes them. */
+/* Operations in flight for one pipe. Their answers are held until the reader takes them. */
 #define PIPE_OUTSTANDING_MAX 64
 
 /* Copies of a body in UTF-16 while it is converted. */
 #define DECODING_COPIES 2
 
-/* A quiet watch says where it is: proxies keep the connection, and a watcher that has gone is noticed. */
+/* A quiet watch says where it is: proxies keep the connection, and a watcher that has gone is
+ * noticed. */
 #define WATCH_QUIET_MS 5000
 
 /* Copies of a changed value: in the client's frame, in the watch, and two in hex. */
@@ -21,9 +22,10 @@
 
 /* Changes that are collected while rows are listed; and with one more change and a page. */
 #define LISTING_BUFFER_BYTES ((size_t)2 * 1024 * 1024)
-#define LISTING_BYTES        (LISTING_BUFFER_BYTES + KV_VALUE_BYTES_MAX + (size_t)2 * KV_SCAN_BYTES_MAX)
+#define LISTING_PAGE_BYTES   ((size_t)2 * KV_SCAN_BYTES_MAX)
+#define LISTING_BYTES        (LISTING_BUFFER_BYTES + KV_VALUE_BYTES_MAX + LISTING_PAGE_BYTES)
 
-/* With a client that has nothing in flight, and so is not busy. */
+/* The request's client has nothing in flight, so it cannot be busy. */
 void http_fly(struct http_request *request, struct kvctl_operation *operation, kvctl_landed landed)
 {
     (void)kvctl_flight_start(request->client, operation, landed, request);
@@ -43,11 +45,14 @@ static bool decode_body(struct http_request *request)
     const bool decoded = kvctl_input_whole(&request->body) == NULL;
     http_count_body(request, request->body.size);
     gate_share_set(&request->share, 0);
-    return decoded ||
-           http_send_bad(request, "the body is not valid in the text encoding that it starts with");
+    if (!decoded) {
+        http_send_bad(request, "the body is not valid in the text encoding that it starts with");
+        return false;
+    }
+    return true;
 }
 
-/* `fields`: what to say of one that has others. */
+/* `fields` is the error for a request that has unknown fields. */
 static void on_operation(struct http_request *request, kv_op_code code, const char *fields)
 {
     struct kvctl_operation operation = {0};
@@ -183,7 +188,7 @@ static void add_text(struct http_request *request, const char *text)
 static void add_event(struct http_request *request, json_t *data)
 {
     json_t *positions = kvctl_listing_positions(&request->listing, request->watch);
-    if (positions != NULL) { /* who loses the connection among the rows must list again */
+    if (positions != NULL) { /* a watcher that is cut off among the rows lists again */
         add_text(request, "id: ");
         add_text(request, json_string_value(positions));
         add_text(request, "\n");
@@ -261,8 +266,12 @@ void http_on_watch(struct http_request *request)
     kv_watch_position positions[KV_GROUPS_MAX];
     uint32_t count = 0;
     const char *last = http_header(request, "Last-Event-ID");
-    last = last != NULL && last[0] == '\0' ? NULL : last;
-    last = last == NULL && http_parameter(request, "from", &from) ? (const char *)from.data : last;
+    if (last != NULL && last[0] == '\0') {
+        last = NULL;
+    }
+    if (last == NULL && http_parameter(request, "from", &from)) {
+        last = (const char *)from.data;
+    }
     (void)http_parameter(request, "prefix", &prefix);
     bool lists = false, all = false;
     if (last != NULL && !kvctl_positions_parse(last, positions, &count)) {
@@ -270,7 +279,7 @@ void http_on_watch(struct http_request *request)
     } else if (http_flag(request, "list", &lists) && http_flag(request, "all", &all) &&
                (!lists || last != NULL || http_reserve(request, LISTING_BYTES))) {
         const kv_bytes watched = kv_bytes_of(prefix.data, prefix.size);
-        lists = lists && last == NULL; /* who resumes has had the rows */
+        lists = lists && last == NULL; /* a watcher that resumes has had the rows */
         request->skips_reserved = !all && prefix.size == 0;
         request->flying_bytes = lists ? LISTING_BYTES : 0;
         const kv_status status =

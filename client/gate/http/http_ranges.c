@@ -19,7 +19,11 @@ bool http_flag(struct http_request *request, const char *name, bool *ret)
     *ret = strcasecmp(word, "true") == 0 || strcmp(word, "1") == 0;
     const bool known = *ret || strcasecmp(word, "false") == 0 || strcmp(word, "0") == 0;
     kv_buffer_close(&text);
-    return known || http_send_bad(request, "reverse, count, list and all must be true or false");
+    if (!known) {
+        http_send_bad(request, "reverse, count, list and all must be true or false");
+        return false;
+    }
+    return true;
 }
 
 /* The part of the prefix between `from` and `to`; it borrows from the texts. */
@@ -85,7 +89,8 @@ static kv_status read_cluster(void *request, const kv_op *op, kv_result **ret)
     return http_execute(request, op, ret);
 }
 
-/* One page or count. `name` is that of a snapshot, "new", or NULL; a count always has a snapshot. */
+/* One page or count. `name` is that of a snapshot, "new", or NULL; a count always has a
+ * snapshot. */
 static void send_page(struct http_request *request, const kv_op *op, const char *name, bool all)
 {
     const bool skips = !all && kvctl_skips_reserved(op->from);
@@ -139,7 +144,11 @@ static void list(struct http_request *request, struct kv_buffer texts[TEXTS])
     if (!http_reserve(request, gate_answer_bytes(&op))) {
         return;
     }
-    op.code = count ? KV_OP_COUNT : reverse ? KV_OP_SCAN_REVERSE : KV_OP_SCAN;
+    if (count) {
+        op.code = KV_OP_COUNT;
+    } else if (reverse) {
+        op.code = KV_OP_SCAN_REVERSE;
+    }
     if (plain) {
         http_fly(request, &(struct kvctl_operation){.op = op, .all = all}, on_listed);
     } else {
@@ -182,11 +191,13 @@ void http_on_delete_range(struct http_request *request)
     struct kv_buffer texts[TEXTS] = {0};
     const kv_op op = range_of(request, texts);
     bool all = false;
-    if (http_flag(request, "all", &all) &&
-        (all || op.from.size > 0 || op.to.size > 0 ||
-         http_send_bad(request,
-                       "an empty prefix matches all keys; add all=true if you mean that"))) {
-        delete_range(request, &op);
+    if (http_flag(request, "all", &all)) {
+        if (all || op.from.size > 0 || op.to.size > 0) {
+            delete_range(request, &op);
+        } else {
+            http_send_bad(request,
+                          "an empty prefix matches all keys; add all=true if you mean that");
+        }
     }
     close_texts(texts);
 }
@@ -197,7 +208,9 @@ kv_status http_get_at(struct http_request *request, const char *name, kv_result 
     kv_snapshot *snapshot = NULL;
     kv_status status = kv_snapshot_attach(request->client, name, &snapshot);
     *ret = NULL;
-    status = status == KV_OK ? kv_snapshot_execute(snapshot, &op, ret) : status;
+    if (status == KV_OK) {
+        status = kv_snapshot_execute(snapshot, &op, ret);
+    }
     kv_snapshot_detach(&snapshot);
     return status;
 }

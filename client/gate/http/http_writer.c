@@ -80,7 +80,9 @@ static void continue_frame(struct http_writer *writer, struct kv_buffer *text)
 
 void http_writer_add(struct http_writer *writer, json_t *json)
 {
-    writer->queue = writer->queue == NULL ? json_array() : writer->queue;
+    if (writer->queue == NULL) {
+        writer->queue = json_array();
+    }
     (void)json_array_append_new(writer->queue, json);
 }
 

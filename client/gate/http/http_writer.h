@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* http_writer: JSON as text, a piece at a time. The text of a value can be six times its size, and a
- * slow reader would keep all of it in memory. The bytes are those of JSON_COMPACT. One thread. */
+/* http_writer: JSON as text, a piece at a time. The text of a value can be six times its size, and
+ * a slow reader would keep all of it in memory. The bytes are those of JSON_COMPACT. One thread. */
 #ifndef CLIENT_GATE_HTTP_HTTP_WRITER_H
 #define CLIENT_GATE_HTTP_HTTP_WRITER_H
 

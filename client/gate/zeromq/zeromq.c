@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zeromq: the last frame of a message is the request; the frames before it come back in front of the answer, as REQ and brokers expect.
+/* zeromq: the last frame of a message is the request; the frames before it come back in front of
+ * the answer, as REQ and brokers expect.
  *
- * A watch has a client of its own, and takes the next change only when the last one could be sent. Answers cannot wait like that: those
- * to a peer that has ANSWERS_MAX unread are lost, as ROUTER has it. */
+ * A watch has a client of its own, and takes the next change only when the last one could be sent.
+ * Answers cannot wait like that: those to a peer that has ANSWERS_MAX unread are lost, as ROUTER
+ * has it. */
 #include "client/gate/zeromq/zeromq.h"
 
 #include <errno.h>
@@ -18,22 +20,25 @@
 #include "client/format/flight.h"
 #include "client/format/reserved.h"
 
-/* In flight for all peers; and taken in one turn, as changes of one watch are. */
+/* Operations in flight for all peers; and the requests, or a watch's changes, that one iteration
+ * takes. */
 #define OUTSTANDING_MAX 512
 
-/* What libzmq holds for one peer, in messages: room for a DEALER that sends some thousands before it reads. */
+/* What libzmq holds for one peer, in messages: room for a DEALER that sends some thousands before
+ * it reads. */
 #define REQUESTS_MAX 64
 #define ANSWERS_MAX  10000
 
-/* Of all answers that libzmq holds; beyond it a large one is replaced by an error. */
+/* The size of all answers that libzmq holds; beyond it a large one is replaced by an error. */
 #define HELD_BYTES_MAX  (256 * 1024 * 1024)
 #define SMALL_BYTES_MAX 1024
 
-/* In front of a request: a few brokers' identities. */
+/* The frames in front of a request: a few brokers' identities. */
 #define ENVELOPE_FRAMES_MAX      8
 #define ENVELOPE_FRAME_BYTES_MAX 255
 
-/* Each is a client of the store. A quiet one says where it is, by which a watcher that has gone is noticed. */
+/* Each watch has a client of the store. A quiet watch sends its position, which also shows whether
+ * its peer has gone. */
 #define WATCHES_MAX    256
 #define WATCH_QUIET_US 5000000
 
@@ -65,7 +70,7 @@ struct zeromq_door {
     struct watcher *watchers[WATCHES_MAX];
 };
 
-/* On a thread of libzmq. */
+/* libzmq calls this on one of its own threads. */
 static void sent_cb(void *text, void *door)
 {
     ((struct zeromq_door *)door)->held_bytes -= strlen(text);
@@ -167,7 +172,8 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
     if (door->watcher_count == WATCHES_MAX) {
         return KV_BUSY;
     }
-    struct watcher *watcher = door->watchers[door->watcher_count++] = kv_alloc(sizeof *watcher);
+    struct watcher *watcher = kv_alloc(sizeof *watcher);
+    door->watchers[door->watcher_count++] = watcher;
     *watcher =
         (struct watcher){.to = *from, .id = json_incref(operation->id), .told_us = kv_now_us()};
     const bool valid =
@@ -178,10 +184,10 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
     watcher->skips_reserved = !all && prefix.size == 0;
     kv_status status =
         valid ? gate_account_take(door->gate->anonymous, &watcher->client) : KV_INVALID;
-    status = status != KV_OK
-                 ? status
-                 : kv_watch_open(watcher->client, kv_bytes_of(prefix.data, prefix.size), positions,
-                                 count, door->gate->timeout_ms, &watcher->watch);
+    if (status == KV_OK) {
+        status = kv_watch_open(watcher->client, kv_bytes_of(prefix.data, prefix.size), positions,
+                               count, door->gate->timeout_ms, &watcher->watch);
+    }
     if (status == KV_OK) {
         json_object_set_new(json, "positions", kvctl_positions_json(watcher->watch));
     } else {
@@ -246,7 +252,7 @@ static json_t *next_event(struct watcher *watcher)
     return event;
 }
 
-/* Returns whether it has more at once. It may be removed. */
+/* Returns whether the watcher has more events ready. This may remove the watcher. */
 static bool turn_watcher(struct zeromq_door *door, uint32_t i)
 {
     struct watcher *watcher = door->watchers[i];
@@ -255,7 +261,9 @@ static bool turn_watcher(struct zeromq_door *door, uint32_t i)
         return false;
     }
     for (uint32_t count = 0; count < OUTSTANDING_MAX; count++) {
-        watcher->unsent = watcher->unsent != NULL ? watcher->unsent : next_event(watcher);
+        if (watcher->unsent == NULL) {
+            watcher->unsent = next_event(watcher);
+        }
         const int failure =
             watcher->unsent == NULL ? EAGAIN : send_json(&watcher->to, watcher->unsent);
         if (failure != 0) {
@@ -321,7 +329,9 @@ static bool receive(struct zeromq_door *door)
 static zmq_pollitem_t item_of(kv_client *client, int *wait_ms)
 {
     const int ms = kv_client_timeout_ms(client);
-    *wait_ms = ms >= 0 && ms < *wait_ms ? ms : *wait_ms;
+    if (ms >= 0 && ms < *wait_ms) {
+        *wait_ms = ms;
+    }
     return (zmq_pollitem_t){.fd = kv_client_fd(client), .events = ZMQ_POLLIN};
 }
 
@@ -337,7 +347,9 @@ static void *run_thread(void *context)
         }
         (void)kv_client_run(door->client, 0);
         for (uint32_t i = door->watcher_count; i-- > 0;) {
-            wait_ms = turn_watcher(door, i) ? 0 : wait_ms;
+            if (turn_watcher(door, i)) {
+                wait_ms = 0;
+            }
         }
         for (uint32_t i = 0; i < door->watcher_count; i++) {
             if (door->watchers[i]->unsent == NULL) {
@@ -362,7 +374,8 @@ static bool bind_socket(struct zeromq_door *door, int listener)
     char address[sizeof "tcp://" + GATE_ADDRESS_BYTES] = "tcp://";
     door->context = zmq_ctx_new();
     door->socket = zmq_socket(door->context, ZMQ_ROUTER);
-    /* With a domain libzmq refuses ZMTP before 3.0, for which it would take the bytes that a page makes a browser send. */
+    /* With a domain libzmq refuses ZMTP before 3.0, for which it would take the bytes that a page
+     * makes a browser send. */
     bool good = zmq_setsockopt(door->socket, ZMQ_ZAP_DOMAIN, "kvgate", strlen("kvgate")) == 0 &&
                 zmq_setsockopt(door->socket, ZMQ_MAXMSGSIZE, &most, sizeof most) == 0;
     for (size_t i = 0; i < sizeof options / sizeof options[0] && good; i++) {

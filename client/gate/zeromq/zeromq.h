@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zeromq: the door for ZeroMQ programs (docs/gate.md): a ROUTER whose messages are the JSON lines of kvctl pipe, on a thread of its own. */
+/* zeromq: the door for ZeroMQ programs (docs/gate.md): a ROUTER whose messages are the JSON lines
+ * of kvctl pipe, on a thread of its own. */
 #ifndef CLIENT_GATE_ZEROMQ_H
 #define CLIENT_GATE_ZEROMQ_H
 
@@ -7,7 +8,8 @@
 
 struct zeromq_door;
 
-/* Takes a socket that listens; the gate is borrowed until it is destroyed. NULL: libzmq, or a client, could not be started. */
+/* Takes a socket that listens; the gate is borrowed until it is destroyed. NULL: libzmq, or a
+ * client, could not be started. */
 struct zeromq_door *zeromq_door_new(struct gate *gate, int listener);
 
 /* When gate->stopping is set. NULL inside is fine. */

@@ -166,12 +166,12 @@ OS_WRAP(kv_submit, kv_status, (kv_client * client, const kv_op *op, kv_done done
     return __real_kv_submit(client, op, done, context);
 }
 
-/* Only sweepers that have work execute TXNs, and those with guards change a record. */
+/* Only sweepers that have work execute TXNs, and those that wait for no lock change a record. */
 OS_WRAP(kv_execute, kv_status, (kv_client * client, const kv_op *op, kv_result **ret),
         (client, op, ret))
 {
     const bool sweeps = own_gateway() != NULL && (op->code == KV_OP_TXN || op->code == KV_OP_KEYS);
-    const bool changes_record = sweeps && op->guard_count > 0;
+    const bool changes_record = sweeps && op->no_wait;
     if (changes_record) {
         os_count(COUNT_GATE_RECORDS);
     }

@@ -31,12 +31,12 @@ mutate(client/gate/redis/batch/commit.c
   "redis_collection_litter(items);"
   "if (!PLANTED(R35_LEFTOVERS_UNNOTED)) { @OLD@ }")
 mutate(client/gate/redis/batch/commit.c
-  "batch->commit.staged_count += batch->commit.staged_row == NULL;"
+  "const bool has_record = items->born && !begins_collection;"
   "@OLD@ if (PLANTED(R35_RECORD_NOT_REWRITTEN) && !items->born) { steps++; }")
 
 mutate(client/gate/redis/server/sweeper.c
-  ".guard_count = 1 + revokes,"
-  ".guard_count = PLANTED(R36_REVOCATION_UNGUARDED) && revokes ? 0 : 1 + (uint32_t)revokes,")
+  ".guard_count = revokes ? 2 : 1,"
+  ".guard_count = !revokes ? 1 : PLANTED(R36_REVOCATION_UNGUARDED) ? 0 : 2,")
 mutate(client/gate/redis/server/sweeper.c
   "change_record(generation, KV_STEP_PUT, dead, /* revokes */ true)"
   "(PLANTED(R36_NO_REVOCATION) || @OLD@)")
@@ -45,7 +45,7 @@ mutate(client/gate/redis/server/sweeper.c
   "@OLD@ && !PLANTED(R36_LATER_EPOCHS)")
 
 mutate(client/gate/redis/batch/round.c
-  "batch->scattered = batch->has_guessed = true;"
+  "batch->scattered = true; batch->has_guessed = true;"
   "@OLD@ batch->scattered = !PLANTED(R38_NO_CONFIRMATION);")
 
 mutate(client/kvctl/data/import_paged.c

@@ -24,7 +24,7 @@ struct gate_key {
     kv_slice key;
     void *copy; /* owns the bytes of one that a script has found */
     bool needs_value;
-    bool used;             /* it is declared, or this run of the scripts has named it */
+    bool used;             /* declared, or named by this run of the scripts */
     const kv_result *read; /* NULL: it is guessed */
     uint32_t row;
     struct kv_buffer guess; /* recent.c; empty: it is guessed to be absent */
@@ -86,11 +86,11 @@ struct gate_batch {
     uint32_t weight; /* a bundle's steps, a round's keys */
     size_t bytes;
     bool writes, browses, scripts; /* one of its tasks does */
-    /* A round's. */
+    /* The rest is used only by rounds. */
     struct redis_view view;
     struct gate_key *keys; /* in the order of the view's entries */
     uint32_t key_count, key_capacity;
-    uint32_t tries, misses; /* that have failed; the latter only because of guesses */
+    uint32_t tries, misses; /* failed tries; misses have failed only by their guesses */
     struct kv_buffer reads; /* of kv_result *, which the keys borrow */
     size_t read_bytes;
     struct gate_seat seat;
@@ -101,8 +101,8 @@ struct gate_batch {
     kv_token lock;
     uint32_t locked_count; /* it covers the first so many keys */
     struct gate_fetch fetch;
-    uint64_t missed_versions; /* a hash of those with which a page was last missing */
-    /* Where its computation is. */
+    uint64_t missed_versions; /* a hash of the versions with which a page was last missing */
+    /* The task and call that the round is computing. */
     struct gate_task *task;
     struct redis_call *call;
     size_t reply_bytes;
@@ -136,10 +136,10 @@ void gate_round_begin(struct gate_batch *batch);
 /* Read again, after a try that has changed nothing and ended with this status. */
 void gate_round_retry(struct gate_batch *batch, kv_status status);
 
-/* The same, after a try that may have failed because of its guesses. */
+/* Retry after a try that may have failed because of its guesses. */
 void gate_round_retry_guessed(struct gate_batch *batch);
 
-/* The same, with rows that a failed commit has read in the form of gate_round_add_reads. */
+/* Retry on rows that a failed commit has read in the form of gate_round_add_reads. */
 void gate_round_retry_on(struct gate_batch *batch, kv_result *rows);
 
 /* Whether a key of this try was not read. */
@@ -158,15 +158,15 @@ void gate_round_go_on(struct gate_batch *batch);
 /* The computation is over, or the pager has left it. */
 void gate_round_conclude(struct gate_batch *batch);
 
-/* False: the view has all keys of a script's call, some perhaps as guesses. Otherwise they are read,
- * and gate_script_go_on follows unless the round starts over. */
+/* False: the view has all keys of a script's call, some perhaps as guesses. Otherwise they are
+ * read, and gate_script_go_on follows unless the round starts over. */
 bool gate_round_discover(struct gate_batch *batch, const struct redis_call *call);
 void gate_round_close(struct gate_batch *batch);
 
 /* Write the sealed view. */
 void gate_commit_begin(struct gate_batch *batch);
 
-/* Run batch->call. False: it has its reply already. */
+/* Start the script of batch->call. False: the call has its reply already. */
 bool gate_script_start(struct gate_batch *batch);
 void gate_script_go_on(struct gate_batch *batch);
 
@@ -179,7 +179,8 @@ void gate_script_forget(struct gate_batch *batch);
 
 /* ---- recent.c ---- */
 
-/* After a commit, which has a STAT row for each key from `first_row` on; stats NULL: it has none. */
+/* After a commit, which has a STAT row for each key from `first_row` on; stats NULL: it has
+ * none. */
 void gate_recent_note(struct gate_batch *batch, const kv_result *stats, uint32_t first_row);
 
 /* Whether every key has a fresh guess now. */
@@ -193,7 +194,7 @@ void gate_recent_add_entry(struct redis_view *view, const struct gate_key *key);
 
 /* ---- queue.c ---- */
 
-/* The cluster's limits: of guards and steps in a TXN, and of a round's keys. */
+/* The cluster's limits on the number of guards and steps in a TXN, and of a round's keys. */
 uint32_t gate_queue_steps_max(const struct gate_queue *queue);
 uint32_t gate_queue_keys_max(const struct gate_queue *queue);
 
@@ -205,16 +206,19 @@ void gate_batch_continue(struct gate_batch *batch, enum gate_phase phase);
 void gate_batch_submit(struct gate_batch *batch, enum gate_phase phase, const kv_op *op,
                        kv_done done);
 
-/* Each of these ends a running batch. Its tasks have their replies; */
+/* ---- Each of these ends a running batch. ---- */
+
+/* Its tasks have their replies. */
 void gate_batch_finish(struct gate_batch *batch);
 
-/* they get the error of a status; */
+/* Its tasks get the error for a status. */
 void gate_batch_fail(struct gate_batch *batch, kv_status status, bool wrote);
 
-/* nothing was done, and they are computed key by key; */
+/* Nothing was executed, and its tasks go back to the queue to run in rounds. */
 void gate_batch_compute(struct gate_batch *batch);
 
-/* nothing was done because of one of them: they go one by one, and who is alone gets the error. */
+/* One of its tasks has kept all from executing. They go back to the queue to run one by one; a task
+ * that was alone gets the error. */
 void gate_batch_split(struct gate_batch *batch, const char *error);
 
 #endif

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* bundle: direct tasks as one MGET, or one TXN. [gate.md, R14]
  *
- * Strangers share it, so it never waits long for a lock on one of its keys; and if a step cannot be done, none was. Then its tasks are
- * computed, and each waits, or fails, for itself. */
+ * Unrelated clients share a bundle, so it never waits long for a lock on one of its keys. If one
+ * step cannot be executed, none is. Its tasks then run in rounds, where each waits or fails on its
+ * own. */
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/batch/direct.h"
 
-/* A read cannot be told not to wait for a lock without going through the log: it is given up after this time instead. */
+/* A read with no_wait would go through the log. So a shared read that waits for a lock is given up
+ * after this time instead. */
 #define SHARED_READ_US 250000
 
 static bool is_mget(const struct gate_batch *batch)
@@ -19,7 +21,8 @@ static bool is_shared_read(const struct gate_batch *batch)
     return !batch->writes && batch->task_count > 1;
 }
 
-/* False: it has too many keys for a round, and has come back alone. */
+/* Whether the bundle's tasks could run in another way. A task that was split off alone cannot, if
+ * it has too many keys for a round. */
 static bool has_other_way(const struct gate_batch *batch)
 {
     const struct gate_task *task = TAILQ_FIRST(&batch->tasks);
@@ -85,7 +88,8 @@ static bool is_too_large(const kv_result *result)
     return bytes > REDIS_REPLY_BYTES_MAX;
 }
 
-/* EXISTS travels as an MGET, which is cheapest for small values. Large ones must not make it fail. */
+/* EXISTS travels as an MGET, which is cheapest for small values. Large ones must not make it
+ * fail. */
 static bool can_omit_values(const struct gate_batch *batch)
 {
     const struct redis_call *call = TAILQ_FIRST(&batch->tasks)->calls;

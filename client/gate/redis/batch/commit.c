@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* commit: writes what a round has computed. [gate.md, R7, R33, R35]
  *
- * Usually one TXN has the guards, the values, the new pages and the deletions of the old ones. If that
- * is too much, or the round has a lock, whose token covers no page, the commit is staged: the new
- * pages go first, in TXNs that change nothing anybody sees, and the old ones are left to the sweeper. */
+ * Usually one TXN has the guards, the values, the new pages and the deletions of the old ones. If
+ * that is too much, or the round has a lock, whose token covers no page, the commit is staged: the
+ * new pages go first, in TXNs that change nothing anybody sees, and the old ones are left to the
+ * sweeper. */
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/pages/record.h"
 #include "multicast/base/assert.h"
 
-/* Of one TXN with pages, and of all staged pages. */
+/* The size of one TXN with pages, and of all of a commit's staged pages. */
 #define TXN_BYTES_MAX    (3 * 1024 * 1024)
 #define STAGED_BYTES_MAX ((size_t)256 * 1024 * 1024)
 
@@ -22,7 +23,7 @@
 /* An expiry time, in Unix ms, that every command has passed. */
 #define LONG_AGO_MS 1
 
-/* NULL: the commit writes no head for this key. */
+/* The collection whose head the commit writes for key i, or NULL. */
 static struct redis_collection *paged_at(const struct gate_batch *batch, uint32_t i)
 {
     const struct redis_entry *entry = &batch->view.entries[i];
@@ -213,7 +214,8 @@ static void send_write(struct gate_batch *batch)
         *end++ = (kv_step){.code = KV_STEP_STAT, .key = gate_bytes(view->entries[i].key)};
     }
     const kv_step *last = batch->commit.reads_back ? gate_round_add_reads(batch, 0, end) : end;
-    /* R19: one that waited for a lock would count with a time from before it. The next read does the waiting. */
+    /* R19: a commit that waited for a lock would keep its older timestamp. So it fails instead, and
+     * the next read waits. */
     const kv_op op = {.code = KV_OP_TXN,
                       .guards = guards,
                       .guard_count = (uint32_t)(steps - guards),
@@ -243,44 +245,58 @@ static void on_staged(void *context, kv_status status, kv_result *result)
     }
 }
 
-/* Each TXN also writes the record, so that a sweeper looks at its pages however late it arrives. */
-static void stage(struct gate_batch *batch)
+/* Go to the next collection that has pages or a new record to stage. False: there is none. */
+static bool find_collection_to_stage(struct gate_batch *batch)
 {
-    const bool begins = batch->commit.staged_row == NULL;
-    for (; batch->commit.staged_row == NULL && batch->commit.staged_count < batch->view.count;
-         batch->commit.staged_count++) {
-        const struct redis_collection *next = paged_at(batch, batch->commit.staged_count);
-        if (next != NULL && (next->born || next->home.written.count > 0)) {
-            batch->commit.staged_row = next->home.written.first;
-            break;
+    struct gate_commit *commit = &batch->commit;
+    for (; commit->staged_count < batch->view.count; commit->staged_count++) {
+        const struct redis_collection *items = paged_at(batch, commit->staged_count);
+        if (items != NULL && (items->born || items->home.written.count > 0)) {
+            commit->staged_row = items->home.written.first;
+            return true;
         }
     }
-    if (batch->commit.staged_count == batch->view.count) {
+    return false;
+}
+
+/* Each staging TXN also writes the record, so that a sweeper looks at its pages however late it
+ * arrives. */
+static void stage(struct gate_batch *batch)
+{
+    struct gate_commit *commit = &batch->commit;
+    const bool begins_collection = commit->staged_row == NULL;
+    if (begins_collection && !find_collection_to_stage(batch)) {
         send_write(batch);
         return;
     }
-    const struct redis_collection *items = paged_at(batch, batch->commit.staged_count);
-    KV_ASSERT(batch->commit.staged && items != NULL);
+    const struct redis_collection *items = paged_at(batch, commit->staged_count);
+    KV_ASSERT(commit->staged && items != NULL);
     kv_step *guard = batch->queue->steps, *steps = guard + 1, *end = steps;
-    *guard = record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, batch->commit.staged_ms);
-    *end++ = items->born ? kv_step_of(KV_STEP_PUT, guard->key, guard->value)
-                         : record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);
-    for (size_t bytes = 0; batch->commit.staged_row != NULL && end < guard + KV_BATCH_KEYS_MAX &&
-                           bytes < TXN_BYTES_MAX - KV_VALUE_BYTES_MAX;
-         batch->commit.staged_row = batch->commit.staged_row->next) {
-        const struct redis_row *row = batch->commit.staged_row;
+    *guard = record_step(batch, items, KV_GUARD_EQ, GATE_RECORD_STAGING, commit->staged_ms);
+    if (items->born) {
+        *end++ = kv_step_of(KV_STEP_PUT, guard->key, guard->value);
+    } else {
+        *end++ = record_step(batch, items, KV_STEP_PUT, GATE_RECORD_LIVE, 0);
+    }
+    size_t bytes = 0;
+    while (commit->staged_row != NULL && end < guard + KV_BATCH_KEYS_MAX &&
+           bytes < TXN_BYTES_MAX - KV_VALUE_BYTES_MAX) {
+        const struct redis_row *row = commit->staged_row;
         KV_ASSERT(redis_is_own_key(row->name)); /* no client sees it */
         *end++ = kv_step_of(KV_STEP_PUT, gate_bytes(row->name), gate_bytes(row->bytes));
         bytes += row->name.size + row->bytes.size;
+        commit->staged_row = row->next;
     }
-    batch->commit.staged_count += batch->commit.staged_row == NULL;
-    gate_batch_submit(batch, GATE_PHASE_STAGING,
-                      &(kv_op){.code = KV_OP_TXN,
-                               .guards = guard,
-                               .guard_count = items->born && !begins,
-                               .steps = steps,
-                               .step_count = (uint32_t)(end - steps)},
-                      on_staged);
+    if (commit->staged_row == NULL) {
+        commit->staged_count++;
+    }
+    const bool has_record = items->born && !begins_collection; /* a sweeper may have revoked it */
+    const kv_op op = {.code = KV_OP_TXN,
+                      .guards = guard,
+                      .guard_count = has_record ? 1 : 0,
+                      .steps = steps,
+                      .step_count = (uint32_t)(end - steps)};
+    gate_batch_submit(batch, GATE_PHASE_STAGING, &op, on_staged);
 }
 
 void gate_commit_begin(struct gate_batch *batch)
@@ -299,7 +315,7 @@ void gate_commit_begin(struct gate_batch *batch)
         naming_bytes += entry->key.size + NAMING_BYTES;
         if (items != NULL) {
             const size_t count =
-                items->born + items->home.written.count + items->home.dropped.count;
+                (items->born ? 1 : 0) + items->home.written.count + items->home.dropped.count;
             rows += count;
             naming_bytes += count * (entry->key.size + NAMING_BYTES);
             bytes += items->home.written.bytes + items->home.dropped.bytes;
@@ -314,7 +330,7 @@ void gate_commit_begin(struct gate_batch *batch)
     if (!batch->commit.changes && !batch->scattered) {
         gate_batch_finish(batch);
     } else if ((batch->commit.staged || bytes > STAGED_BYTES_MAX) && guessed) {
-        gate_round_retry_guessed(batch); /* too much work for a guess */
+        gate_round_retry_guessed(batch); /* such a write is too costly to risk on a guess */
     } else if (bytes > STAGED_BYTES_MAX) {
         gate_batch_split(batch, "ERR a write can have at most 256 MiB; nothing was changed");
     } else if (batch->lock.clock != 0 && batch->locked_count < batch->key_count) {

@@ -31,13 +31,15 @@ static uint32_t put_pairs(const struct redis_call *call, kv_step *ret)
 /* SETEX key time value, or SET key value EX time; and the same in ms. */
 static uint32_t put_timed(const struct redis_call *call, kv_step *ret)
 {
-    const bool named = call->command->variant != 0;
+    const bool is_setex = call->command->variant != 0;
     const bool seconds =
-        named ? call->command->variant == REDIS_SECONDS : redis_word_is(call, 3, "ex");
-    const kv_slice value = call->words[named ? 3 : 2];
+        is_setex ? call->command->variant == REDIS_SECONDS : redis_word_is(call, 3, "ex");
+    if (!is_setex && (call->count != 5 || (!seconds && !redis_word_is(call, 3, "px")))) {
+        return 0;
+    }
+    const kv_slice value = call->words[is_setex ? 3 : 2];
     int64_t time;
-    if (!(named || (call->count == 5 && (seconds || redis_word_is(call, 3, "px")))) ||
-        redis_is_reserved(value) || !redis_integer_parse(call->words[named ? 2 : 4], &time) ||
+    if (redis_is_reserved(value) || !redis_integer_parse(call->words[is_setex ? 2 : 4], &time) ||
         time <= 0 || time > DIRECT_TIME_MAX) {
         return 0;
     }
@@ -110,7 +112,9 @@ bool gate_direct_reply(struct redis_call *call, const kv_result *result, uint32_
         return ran;
     case REDIS_WAY_DELETE:
         for (uint32_t i = 0; i < redis_key_count(call); i++) {
-            number += kv_result_present(result, row + i);
+            if (kv_result_present(result, row + i)) {
+                number++;
+            }
         }
         redis_integer(&call->reply, number);
         break;

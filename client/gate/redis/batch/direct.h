@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* direct: the frequent commands as steps of the store, with nothing read first. Whatever is unusual about one is left to its function
- * (call.h), and so are all errors. Pure. */
+/* direct: the frequent commands as steps of the store, with nothing read first. Whatever is unusual
+ * about one is left to its function (call.h), and so are all errors. Pure. */
 #ifndef CLIENT_GATE_BATCH_DIRECT_H
 #define CLIENT_GATE_BATCH_DIRECT_H
 
 #include "client/gate/access/gate.h"
 #include "client/gate/redis/commands/call.h"
 
-/* How many steps a call is; 0: it has no keys, or no direct way. They borrow from it. ret NULL: only count. */
+/* How many steps a call is; 0: it has no keys, or no direct way. They borrow from it. ret NULL:
+ * only count. */
 uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret);
 
 /* Reply from the rows of its steps, which begin at `row`. The view is scratch.

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* fetch: turns the pages that a pager wants into MGETs, and their answers into pinned pages. Pure. */
+/* fetch: turns the pages that a pager wants into MGETs, and their answers into pinned pages.
+ * Pure. */
 #ifndef CLIENT_GATE_BATCH_FETCH_H
 #define CLIENT_GATE_BATCH_FETCH_H
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* queue: a pass goes over the waiting tasks in order and puts each into a batch, unless one of its keys is claimed by a batch that it
- * cannot join, or by a task that was passed over. Keys are known by 64-bit hashes: two that collide only wait for each other. */
+/* queue: a pass goes over the waiting tasks in order and puts each into a batch. A task stays
+ * waiting if one of its keys is claimed by a batch that it cannot join, or by an earlier task that
+ * stays waiting. Keys are known by 64-bit hashes; if two collide, their tasks only wait for each
+ * other. */
 #include <stdlib.h>
 #include <xxhash.h>
 
@@ -10,10 +12,11 @@
 #include "client/gate/redis/batch/batch.h"
 #include "multicast/base/assert.h"
 
-/* Under way: a client takes 1024 operations, and the rest is for giving locks back. */
+/* Batches in progress. A client takes 1024 operations, and the rest are for releasing locks. */
 #define BATCHES_MAX 768
 
-/* Of a batch, unless its first task has more: a part of a millisecond at the node, and few to repeat if it fails. */
+/* The size of a batch, unless its first task is larger. A node executes that much within a
+ * millisecond, and little has to be repeated if the batch fails. */
 #define BATCH_TASKS_MAX 256
 #define BATCH_BYTES_MAX (512 * 1024)
 
@@ -23,7 +26,7 @@ struct gate_claim {
     UT_hash_handle hh;
     uint64_t hash;
     uint32_t references;
-    uint64_t passed_over; /* the last pass in which a task with this key was */
+    uint64_t passed_over; /* the last pass that left a task with this key waiting */
     struct gate_batch *batch;
 };
 
@@ -152,7 +155,10 @@ static void ensure_claims(struct gate_queue *queue, struct gate_task *task)
 
 static uint32_t claim_count(const struct gate_task *task)
 {
-    return task->claims == NULL ? 0 : task->key_count + (task->sequence != 0);
+    if (task->claims == NULL) {
+        return 0;
+    }
+    return task->sequence != 0 ? task->key_count + 1 : task->key_count;
 }
 
 static void give_claims(const struct gate_task *task, struct gate_batch *batch)
@@ -181,7 +187,7 @@ static void hash_key(void *task, kv_slice key)
     ((struct gate_task *)task)->key_hash = XXH3_64bits(key.data, key.size);
 }
 
-/* Of a task with one key. */
+/* The hash of the key of a task that has only one. */
 static uint64_t hash_of(struct gate_task *task)
 {
     if (task->key_hash == 0) {
@@ -209,7 +215,9 @@ static void find_lane(void *context, kv_slice key)
 {
     struct visit *visit = context;
     const uint32_t partition = kv_client_partition_of(visit->queue->client, gate_bytes(key));
-    visit->task->lane = visit->count++ == 0 || visit->task->lane == partition ? partition : 0;
+    const bool same_partition = visit->count == 0 || visit->task->lane == partition;
+    visit->task->lane = same_partition ? partition : 0;
+    visit->count++;
 }
 
 void gate_queue_add(struct gate_queue *queue, struct gate_task *task)
@@ -251,7 +259,7 @@ static bool can_join(const struct gate_batch *batch, const struct gate_task *tas
                (batch->kind == GATE_ROUND ? GATE_ROUND_SHARED_MAX : KV_BATCH_KEYS_MAX);
 }
 
-/* NULL: the task has to wait. */
+/* The batch that the task joins, which may be a new one. NULL: the task has to wait. */
 static struct gate_batch *batch_for(struct gate_queue *queue, struct pass *pass,
                                     const struct gate_task *task)
 {
@@ -262,7 +270,9 @@ static struct gate_batch *batch_for(struct gate_queue *queue, struct pass *pass,
             (claim->batch != NULL && batch != NULL && claim->batch != batch)) {
             return NULL;
         }
-        batch = claim->batch != NULL ? claim->batch : batch;
+        if (claim->batch != NULL) {
+            batch = claim->batch;
+        }
     }
     if (batch != NULL) {
         return can_join(batch, task) ? batch : NULL;
@@ -386,7 +396,7 @@ void gate_batch_finish(struct gate_batch *batch)
         queue->options.room->reply_bytes += gate_task_reply_bytes(task);
         end_task(queue, task);
     }
-    if (batch->lock.clock != 0) { /* if this fails, it ends by its ttl */
+    if (batch->lock.clock != 0) { /* if the unlock fails, the lock expires */
         (void)kv_submit(queue->client, &(kv_op){.code = KV_OP_UNLOCK, .token = batch->lock}, NULL,
                         NULL);
     }
@@ -399,7 +409,7 @@ void gate_batch_finish(struct gate_batch *batch)
     queue->ended = batch;
 }
 
-/* In front of all that wait, which came later. */
+/* Return the batch's tasks to the front of the queue, because all waiting tasks came later. */
 static void put_back(struct gate_batch *batch, bool computes)
 {
     struct gate_queue *queue = batch->queue;

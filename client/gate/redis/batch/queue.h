@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* queue: runs tasks on the store, many in one operation. [gate.md, R8, R13, R14]
  *
- * Tasks that share a key take effect in the order in which they were added, unless one is `unordered`; so do tasks of one `sequence`. Of each key one batch is under
- * way, and whoever waits for it joins the next: so a hot key costs one operation for all who want it, and only other clients can make a
- * round fail. A task is executed once or not at all; none is tried again after a doubt.
+ * Tasks that share a key or a `sequence` take effect in the order in which they were added, unless
+ * one is `unordered`. Each key has at most one batch in progress, and the tasks that wait for it
+ * join the next one. So a hot key costs one operation for all its tasks, and only other clients can
+ * make a round fail. A task is executed at most once: none is retried when its outcome is in doubt.
  *
  * One thread. The caller runs the client. */
 #ifndef CLIENT_GATE_BATCH_QUEUE_H
@@ -19,17 +20,17 @@ struct gate_queue;
 /* The variants of commands with REDIS_WAY_SCRIPT: bits. */
 enum { GATE_SCRIPT_BY_SHA = 1, GATE_SCRIPT_READS = 2, GATE_SCRIPT_LOADS = 4 };
 
-/* All of it is borrowed. The functions are called from gate_queue_dispatch, the loop or a callback of
- * the client, and must not call into the queue. */
+/* The queue borrows all of these. The functions are called from gate_queue_dispatch, the loop or a
+ * callback of the client, and must not call into the queue. */
 struct gate_queue_options {
     uint64_t timeout_ms;
     struct ev_loop *loop;
-    struct redis_cache *pages, *scripts; /* the latter: sources by SHA-1 */
+    struct redis_cache *pages, *scripts; /* `scripts` has sources by SHA-1 */
     struct gate_room *room;
     const bool *paging; /* large collections become pages; it may turn true later */
     void (*done)(struct gate_task *task); /* gets each task back, with its replies */
     void *context;
-    void (*on_change)(void *context, kv_slice key); /* a round has given it a new value */
+    void (*on_change)(void *context, kv_slice key); /* a round has written the key */
     const struct redis_command *(*find_command)(void *context, kv_slice name);
     int64_t (*count_subscribers)(void *context, kv_slice channel);
 };
@@ -47,7 +48,7 @@ void gate_queue_add(struct gate_queue *queue, struct gate_task *task);
  * False: `earlier` is already at the store, and `task` has to wait until it is done. */
 bool gate_queue_follow(struct gate_queue *queue, struct gate_task *earlier, struct gate_task *task);
 
-/* Begin what can begin; whether that may be something. */
+/* Start the tasks that can start; and whether a dispatch could start any. */
 void gate_queue_dispatch(struct gate_queue *queue);
 bool gate_queue_has_news(const struct gate_queue *queue);
 

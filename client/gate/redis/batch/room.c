@@ -25,10 +25,14 @@ static bool is_large(const struct gate_seat *seat)
 static void resize(struct gate_room *room, struct gate_seat *seat, size_t bytes)
 {
     KV_ASSERT(room->round_bytes >= seat->bytes);
-    room->large_count -= is_large(seat);
+    if (is_large(seat)) {
+        room->large_count--;
+    }
     room->round_bytes = room->round_bytes - seat->bytes + bytes;
     seat->bytes = bytes;
-    room->large_count += is_large(seat);
+    if (is_large(seat)) {
+        room->large_count++;
+    }
 }
 
 /* Whether the connections can take the largest reply without one of them being closed. */

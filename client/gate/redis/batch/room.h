@@ -2,7 +2,8 @@
 /* room: the memory that Redis connections and rounds may take together. [gate.md, R41]
  *
  * A round reports what it needs as it grows. If that is much and does not fit, the round gives up
- * its memory and waits in line. One large round can always run, so no command fails for lack of room.
+ * its memory and waits in line. One large round can always run, so no command fails for lack of
+ * room.
  *
  * Pure: time is an argument. One thread; all queues of a gateway share one room. */
 #ifndef CLIENT_GATE_BATCH_ROOM_H
@@ -42,7 +43,8 @@ void gate_room_init(struct gate_room *room, uint64_t patience_us);
 /* Whether so many more bytes are within the budget. */
 bool gate_room_fits(const struct gate_room *room, size_t bytes);
 
-/* The seat needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in line. */
+/* The seat needs `bytes` in all. False, only with `may_wait`: it has nothing now, and is in
+ * line. */
 bool gate_room_take(struct gate_room *room, struct gate_seat *seat, size_t bytes, bool may_wait,
                     uint64_t now_us);
 

@@ -6,7 +6,8 @@
  *    ^          \-> done, if nothing has changed: the read was at one moment    |
  *    \------------------ (lock, after some tries) <- somebody else was faster --/
  *
- * A script may name more keys while it runs. Their values are guessed, and the commit checks them. */
+ * A script may name more keys while it runs. Their values are guessed, and the commit checks
+ * them. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -17,12 +18,12 @@
 #include "client/gate/redis/batch/fetch.h"
 #include "multicast/base/assert.h"
 
-/* A lock costs several writes, so it comes late. Under it only a key's end, or a key that a script
- * finds, can make a try fail. */
+/* A lock costs several writes, so a round takes it late. Under the lock, a try fails only if a key
+ * expires or a script finds another key. */
 #define TRIES_UNLOCKED 8
 #define TRIES_MAX      32
 
-/* After so many, the keys that a script finds are read one by one. */
+/* After so many tries, the keys that a script finds are read one by one. */
 #define TRIES_GUESSED_MAX 12
 
 /* How long others wait if the gate dies with a lock, beyond twice the time of the last try. */
@@ -42,15 +43,15 @@ static void on_locked(void *context, kv_status status, kv_result *result)
     if (status == KV_OK) {
         batch->lock = kv_result_token(result);
         batch->locked_count = batch->key_count;
-    } else if (status != KV_REFUSED) { /* a reader cannot lock, and tries on without */
+    } else if (status != KV_REFUSED) { /* a reader may not lock, and retries without */
         gate_batch_fail(batch, status, /* wrote */ false);
         return;
     }
     send_read(batch, 0);
 }
 
-/* A token covers one lock, so one that has to grow is taken anew. It gets in line before the old one
- * is given back. */
+/* A token covers one lock, so a round that has found more keys takes a new lock. It queues for that
+ * before it releases the old one. */
 static void send_lock(struct gate_batch *batch)
 {
     struct gate_queue *queue = batch->queue;
@@ -79,7 +80,8 @@ void gate_round_retry(struct gate_batch *batch, kv_status status)
         batch->lock = (kv_token){0};
         batch->locked_count = 0;
     }
-    if (++batch->tries == TRIES_MAX) {
+    batch->tries++;
+    if (batch->tries == TRIES_MAX) {
         gate_batch_fail(batch, KV_MISMATCH, /* wrote */ false);
     } else if (batch->tries >= TRIES_UNLOCKED && batch->locked_count < batch->key_count) {
         send_lock(batch);
@@ -113,8 +115,9 @@ bool gate_round_has_guesses(const struct gate_batch *batch)
 
 static void send_fetch(struct gate_batch *batch);
 
-/* Another commit has dropped it, unless the heads stay the same. Only an ordered read rules out that
- * one of them has expired, and has been swept. */
+/* A missing page usually means that another commit has replaced it, so the round reads the heads
+ * again. If they have not changed, a head may have expired and its pages been swept, which only an
+ * ordered read shows. If that read also finds the same versions, the collection is corrupt. */
 static void on_page_missing(struct gate_batch *batch)
 {
     uint64_t versions = 1;
@@ -198,7 +201,7 @@ static void advance(struct gate_batch *batch)
     }
 }
 
-/* Those that only earlier runs have named, which would otherwise add up to the limit. */
+/* Drop the keys that only earlier runs of a script have named. They would add up to the limit. */
 static void drop_unused(struct gate_batch *batch)
 {
     uint32_t kept = 0, locked = 0;
@@ -210,7 +213,9 @@ static void drop_unused(struct gate_batch *batch)
             kv_free(batch->keys[i].copy);
             continue;
         }
-        locked += i < batch->locked_count;
+        if (i < batch->locked_count) {
+            locked++;
+        }
         batch->view.entries[kept] = batch->view.entries[i];
         batch->keys[kept++] = batch->keys[i];
     }
@@ -247,7 +252,9 @@ static void proceed(struct gate_batch *batch)
     while (batch->call != NULL && pager->error == NULL &&
            batch->reply_bytes <= REDIS_REPLY_BYTES_MAX) {
         if (batch->call->command->way != REDIS_WAY_SCRIPT) {
-            (void)(redis_key_count(batch->call) > 0 && redis_call_run(batch->call, &batch->view));
+            if (redis_key_count(batch->call) > 0) {
+                (void)redis_call_run(batch->call, &batch->view);
+            }
         } else if (pager->wanted.size > 0) {
             break;
         } else if (gate_script_start(batch)) {
@@ -278,7 +285,8 @@ static void fill_view(struct gate_batch *batch)
     }
 }
 
-/* From the start, on what has been read. The same seed makes it need the same pages. */
+/* Run all calls from the start, on the keys as they were read. Within a try the seed stays, so
+ * random commands need the same pages. */
 static void compute(struct gate_batch *batch)
 {
     redis_view_clear(&batch->view);
@@ -318,7 +326,7 @@ static void begin_try(struct gate_batch *batch)
     batch->view.nonce = kv_prng_next(&batch->queue->view.chance) | 1;
 }
 
-/* Returns whether a key is there although its end has passed by this clock. */
+/* Returns whether a key is present although its expiry time has passed by the gateway's clock. */
 static bool take_read(struct gate_batch *batch, kv_result *read)
 {
     const int64_t own_us = gate_unix_us(), store_us = (int64_t)kv_result_timestamp(read);
@@ -363,7 +371,7 @@ static void continue_with_rows(struct gate_batch *batch, kv_status status, kv_re
 {
     kv_result *read = status == KV_OK ? kv_result_keep(result) : NULL;
     if (status == KV_LOCKED || status == KV_LOCK_LOST) {
-        batch->reads_in_order = false; /* this one waits */
+        batch->reads_in_order = false; /* an unordered read waits for the lock */
         gate_round_retry(batch, status);
     } else if ((status == KV_REFUSED && batch->has_guessed) ||
                (status == KV_TOO_LARGE && (batch->has_guessed || has_read_found_keys(batch)))) {
@@ -371,7 +379,7 @@ static void continue_with_rows(struct gate_batch *batch, kv_status status, kv_re
     } else if (read == NULL) {
         gate_batch_fail(batch, status == KV_OK ? KV_CLOSED : status, /* wrote */ false);
     } else if (take_read(batch, read) && !batch->reads_in_order) {
-        batch->reads_in_order = true; /* R18: only the store may say that it is gone */
+        batch->reads_in_order = true; /* R18: only the store decides that a key has expired */
         if (batch->script.asked == NULL) {
             send_read(batch, 0);
         } else {
@@ -433,7 +441,7 @@ static size_t memory_of(const struct gate_batch *batch)
     return bytes;
 }
 
-/* The holder of a lock goes on, because others wait for it. */
+/* A round that holds a lock does not wait for room, because other rounds wait for that lock. */
 bool gate_round_keeps_room(struct gate_batch *batch)
 {
     const size_t bytes = memory_of(batch);
@@ -473,12 +481,13 @@ kv_step *gate_round_add_reads(const struct gate_batch *batch, uint32_t first, kv
     return step;
 }
 
-/* The keys from `first` on: all of them, or those that a script has just found. */
+/* Read the keys from `first` on: all of them, or those that a script has just found. */
 static void send_read(struct gate_batch *batch, uint32_t first)
 {
-    const bool anew = batch->script.asked == NULL, locked = batch->lock.clock != 0;
+    const bool begins_try = batch->script.asked == NULL;
+    const bool locked = batch->lock.clock != 0;
     kv_step *steps = batch->queue->steps;
-    if (anew) {
+    if (begins_try) {
         begin_try(batch);
     }
     batch->scattered = first > 0;
@@ -493,8 +502,8 @@ static void send_read(struct gate_batch *batch, uint32_t first)
     const kv_op op = {.code = KV_OP_TXN,
                       .steps = steps,
                       .step_count = (uint32_t)(end - steps),
-                      .no_wait = locked ? !anew : batch->reads_in_order,
-                      .token = anew ? batch->lock : (kv_token){0}};
+                      .no_wait = locked ? !begins_try : batch->reads_in_order,
+                      .token = begins_try ? batch->lock : (kv_token){0}};
     gate_batch_submit(batch, GATE_PHASE_READING, &op, on_read);
 }
 
@@ -528,8 +537,8 @@ static void add_key(void *context, kv_slice key)
     }
 }
 
-/* The run may owe its many keys to a guess or to earlier runs. It is refused only if it has named
- * them all, on values of one moment. */
+/* A script may have reached the limit on keys because of a guess or of its earlier runs. It is
+ * refused only if this run has named all the keys, on values of one moment. */
 static void on_too_many_keys(struct gate_batch *batch)
 {
     const uint32_t count = batch->key_count;
@@ -581,8 +590,8 @@ bool gate_round_discover(struct gate_batch *batch, const struct redis_call *call
     return true;
 }
 
-/* The other keys get the row of a STAT in place of a value, which none of their commands looks at.
- * A script may look at any. */
+/* A key whose value no command needs is read by a STAT in place of a GET. A script may need the
+ * value of any key. */
 static void find_needed_values(struct gate_batch *batch)
 {
     const struct gate_task *task;
@@ -617,7 +626,8 @@ void gate_round_begin(struct gate_batch *batch)
     find_needed_values(batch);
     begin_try(batch);
     if (batch->writes && batch->key_count > 0 && gate_recent_guess(batch)) {
-        batch->scattered = batch->has_guessed = true;
+        batch->scattered = true;
+        batch->has_guessed = true;
         batch->view.now_ms = gate_unix_us() / 1000;
         compute(batch);
     } else {

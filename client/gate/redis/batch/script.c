@@ -124,7 +124,7 @@ static bool is_harmless(const struct redis_call *call)
            redis_word_is(call, 0, "time") || redis_word_is(call, 0, "info");
 }
 
-/* False: the call has its reply. */
+/* Whether a script's call has to run on the view. Otherwise it has its reply. */
 static bool admit(struct gate_batch *batch, struct redis_call *call, uint16_t flags)
 {
     const struct gate_queue_options *options = &batch->queue->options;
@@ -132,11 +132,12 @@ static bool admit(struct gate_batch *batch, struct redis_call *call, uint16_t fl
     call->command = command;
     call->context = batch->task->owner;
     if (command == NULL) {
-        return redis_error(&call->reply, "ERR Unknown Redis command called from script");
+        redis_error(&call->reply, "ERR Unknown Redis command called from script");
+        return false;
     }
     if (!redis_call_has_arity(call)) {
-        return redis_error(&call->reply,
-                           "ERR Wrong number of args calling Redis command from script");
+        redis_error(&call->reply, "ERR Wrong number of args calling Redis command from script");
+        return false;
     }
     if (is_harmless(call)) {
         command->run(call);
@@ -152,13 +153,14 @@ static bool admit(struct gate_batch *batch, struct redis_call *call, uint16_t fl
     }
     if (command->keys == REDIS_KEYS_NONE || command->way == REDIS_WAY_SCRIPT ||
         command->way == REDIS_WAY_POP || redis_word_is(call, 0, "watch")) {
-        return redis_error(&call->reply, "ERR This Redis command is not allowed from script");
+        redis_error(&call->reply, "ERR This Redis command is not allowed from script");
+        return false;
     }
     if (redis_command_writes(command) &&
         ((flags & SCRIPT_READ_ONLY) != 0 ||
          (batch->call->command->variant & GATE_SCRIPT_READS) != 0)) {
-        return redis_error(&call->reply,
-                           "ERR Write commands are not allowed from read-only scripts.");
+        redis_error(&call->reply, "ERR Write commands are not allowed from read-only scripts.");
+        return false;
     }
     return redis_call_bind(call, batch->script.database);
 }
@@ -213,8 +215,9 @@ static void on_frame(struct script_run *run, struct script_frame frame, kv_slice
     gate_round_go_on(batch);
 }
 
-/* The other tasks of the round start over without this one. A script that has seen keys of different
- * moments may have looped for that reason, so it gets one more try, in which they are read together. */
+/* The other tasks of the round start over without this one. A script that has seen keys of
+ * different moments may have looped for that reason, so it gets one more try, in which they are
+ * read together. */
 static void on_failure(struct script_run *run, const char *error)
 {
     struct gate_batch *batch = batch_of(run);
@@ -231,7 +234,8 @@ static void on_failure(struct script_run *run, const char *error)
     if (gate_round_has_guesses(batch)) {
         batch->misses = GATE_MISSES_MAX; /* its last try must not depend on a guess */
     }
-    batch->task->failure = batch->scattered && !batch->task->pardoned ? NULL : error;
+    const bool gets_another_try = batch->scattered && !batch->task->pardoned;
+    batch->task->failure = gets_another_try ? NULL : error;
     batch->task->pardoned = true;
     gate_round_retry(batch, KV_MISMATCH);
 }
@@ -242,9 +246,14 @@ static bool read_key_count(struct redis_call *call, int64_t *ret)
         return false;
     }
     if (*ret > call->count - 3) {
-        return redis_error(&call->reply, "ERR Number of keys can't be greater than number of args");
+        redis_error(&call->reply, "ERR Number of keys can't be greater than number of args");
+        return false;
     }
-    return *ret >= 0 || redis_error(&call->reply, "ERR Number of keys can't be negative");
+    if (*ret < 0) {
+        redis_error(&call->reply, "ERR Number of keys can't be negative");
+        return false;
+    }
+    return true;
 }
 
 bool gate_script_start(struct gate_batch *batch)
@@ -267,7 +276,8 @@ bool gate_script_start(struct gate_batch *batch)
         script_sha(source, script->sha);
     } else if (!redis_cache_find(queue->options.scripts, gate_script_sha_at(call, 1, script->sha),
                                  /* pins */ NULL, &source)) {
-        return redis_error(&call->reply, "NOSCRIPT No matching script. Please use EVAL.");
+        redis_error(&call->reply, "NOSCRIPT No matching script. Please use EVAL.");
+        return false;
     }
     wire_pack_bytes(&payload, kv_slice_of(script->sha, SCRIPT_SHA_BYTES));
     wire_pack_bytes(&payload, source);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* task: what takes effect at one moment: a command, or those between MULTI and EXEC. One thread at a time. */
+/* task: what takes effect at one moment: a command, or those between MULTI and EXEC. One thread at
+ * a time. */
 #ifndef CLIENT_GATE_BATCH_TASK_H
 #define CLIENT_GATE_BATCH_TASK_H
 
@@ -8,12 +9,12 @@
 #include "client/gate/access/gate.h"
 #include "client/gate/redis/commands/call.h"
 
-/* Different keys of commands that are computed: reading one takes two steps. libkv refuses a commit
+/* The distinct keys of a round. Reading one takes two steps. libkv refuses a commit
  * with more than KV_TXN_STEPS_MAX guards and steps. */
 #define GATE_ROUND_KEYS_MAX (KV_TXN_STEPS_MAX / 2)
 
-/* The same below WIRE_LEVEL_LARGE, and for tasks that share a round: each key may need a guard and
- * two steps. */
+/* That limit below WIRE_LEVEL_LARGE, and for tasks that share a round: each key may need a guard
+ * and two steps. */
 #define GATE_ROUND_SHARED_MAX (KV_BATCH_KEYS_MAX / 3)
 
 #define GATE_NO_AUTH          "NOAUTH Authentication required."
@@ -26,7 +27,7 @@ struct gate_watched {
 };
 
 struct gate_task {
-    /* Its owner's. The task owns calls and watched keys. */
+    /* Set by its owner. The task owns calls and watched keys. */
     STAILQ_ENTRY(gate_task) in_owner;
     void *owner;
     size_t counted_bytes;
@@ -41,23 +42,23 @@ struct gate_task {
     struct door_waiter *waiter; /* if it may block */
     struct redis_reply instead; /* if not empty, the replies of its calls do not count */
 
-    /* By gate_task_survey. */
+    /* Set by gate_task_survey. */
     bool writes, publishes, browses, scripts;
     bool direct;                    /* it is steps of the store (direct.h) */
     uint32_t key_count, step_count; /* a key counts as often as it is named */
     size_t bytes;
 
-    /* The queue's. */
+    /* Private to the queue. */
     TAILQ_ENTRY(gate_task) in_queue;
     uint64_t written_at;        /* the timestamp of its round's write; 0: there was none */
     uint64_t key_hash;          /* see gate_queue_follow; 0: not computed yet */
     bool placed;                /* it is in a batch, or has been */
     bool alone;                 /* it shares no batch */
     uint32_t lane;              /* the partition of all its keys; 0: several, or not known */
-    uint64_t deadline_us;       /* for beginning */
+    uint64_t deadline_us;       /* by which it must have joined a batch */
     struct gate_claim **claims; /* of its keys and its sequence; NULL: none */
     const char *failure;        /* its script was killed or its client has gone: rounds skip it */
-    bool pardoned;              /* that has happened once */
+    bool pardoned;              /* its script has failed once before */
 };
 
 TAILQ_HEAD(gate_tasks, gate_task);
@@ -74,11 +75,12 @@ void gate_task_destroy(struct gate_task **task);
 void gate_task_each_key(const struct gate_task *task, void (*visit)(void *context, kv_slice key),
                         void *context);
 
-/* Forget all replies: it runs again, or gets another answer. */
+/* Discard all replies of a task that runs again or gets another answer. */
 void gate_task_forget(struct gate_task *task);
 size_t gate_task_reply_bytes(const struct gate_task *task);
 
-/* The error for a status of the store; the client, which may be NULL, says why. `wrote`: of an operation that changes something. */
+/* Append the error for a status of the store. The client, which may be NULL, gives the reason.
+ * `wrote` says that the failed operation was a write. */
 void gate_reply_failure(struct redis_reply *reply, kv_status status, const kv_client *client,
                         bool wrote);
 

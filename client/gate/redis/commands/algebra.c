@@ -38,6 +38,14 @@ static bool open_sources(struct redis_call *call, uint32_t first, struct plan *p
     return true;
 }
 
+static enum aggregate aggregate_at(const struct redis_call *call, uint32_t i)
+{
+    if (redis_word_is(call, i, "min")) {
+        return MIN;
+    }
+    return redis_word_is(call, i, "max") ? MAX : SUM;
+}
+
 static bool read_options(struct redis_call *call, uint32_t i, struct plan *plan)
 {
     const bool weighs = plan->sorted && plan->operation != DIFFERENCE && !plan->counts;
@@ -45,22 +53,23 @@ static bool read_options(struct redis_call *call, uint32_t i, struct plan *plan)
         if (weighs && redis_word_is(call, i, "weights") && i + plan->count < call->count) {
             for (uint32_t source = 0; source < plan->count; source++) {
                 if (!redis_score_parse(call->words[++i], &plan->sources[source].weight)) {
-                    return redis_error(&call->reply, "ERR weight value is not a float");
+                    redis_error(&call->reply, "ERR weight value is not a float");
+                    return false;
                 }
             }
         } else if (weighs && redis_word_is(call, i, "aggregate") &&
                    (redis_word_is(call, i + 1, "sum") || redis_word_is(call, i + 1, "min") ||
                     redis_word_is(call, i + 1, "max"))) {
             i++;
-            plan->aggregate = redis_word_is(call, i, "min")   ? MIN
-                              : redis_word_is(call, i, "max") ? MAX
-                                                              : SUM;
+            plan->aggregate = aggregate_at(call, i);
         } else if (!plan->stores && !plan->counts && redis_word_is(call, i, "withscores")) {
             plan->with_scores = true;
         } else if (!plan->counts || !redis_word_is(call, i, "limit") || ++i == call->count) {
-            return redis_error(&call->reply, REDIS_SYNTAX);
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return false;
         } else if (!redis_integer_parse(call->words[i], &plan->limit) || plan->limit < 0) {
-            return redis_error(&call->reply, "ERR LIMIT can't be negative");
+            redis_error(&call->reply, "ERR LIMIT can't be negative");
+            return false;
         }
     }
     return true;
@@ -93,9 +102,12 @@ static double score_in(const struct source *source, struct redis_item item)
 
 static double combine(const struct plan *plan, double a, double b)
 {
-    const double score = plan->aggregate == SUM   ? a + b
-                         : plan->aggregate == MIN ? fmin(a, b)
-                                                  : fmax(a, b);
+    double score = a + b;
+    if (plan->aggregate == MIN) {
+        score = fmin(a, b);
+    } else if (plan->aggregate == MAX) {
+        score = fmax(a, b);
+    }
     return isnan(score) ? 0 : score;
 }
 
@@ -120,7 +132,9 @@ static void filter(const struct plan *plan, struct redis_collection *result)
     const struct source *const end = plan->sources + plan->count, *lead = plan->sources;
     const bool wanted = plan->operation == INTERSECTION;
     for (const struct source *source = plan->sources; wanted && source < end; source++) {
-        lead = redis_count(source->items) < redis_count(lead->items) ? source : lead;
+        if (redis_count(source->items) < redis_count(lead->items)) {
+            lead = source;
+        }
     }
     for (size_t i = 0; i < redis_count(lead->items) &&
                        (plan->limit == 0 || redis_count(result) < (size_t)plan->limit);
@@ -133,7 +147,9 @@ static void filter(const struct plan *plan, struct redis_collection *result)
                 continue;
             }
             const bool found = redis_item_find(source->items, item.name, &other);
-            item.score = found ? combine(plan, item.score, score_in(source, other)) : item.score;
+            if (found) {
+                item.score = combine(plan, item.score, score_in(source, other));
+            }
             kept = found == wanted;
         }
         if (kept) {
@@ -151,7 +167,11 @@ static void run_algebra(struct redis_call *call)
     }
     struct redis_collection *result = redis_collection_new(&call->view->pager, redis_key(call, 0),
                                                            plan.sorted ? REDIS_SORTED : REDIS_SET);
-    (plan.operation == UNION ? unite : filter)(&plan, result);
+    if (plan.operation == UNION) {
+        unite(&plan, result);
+    } else {
+        filter(&plan, result);
+    }
     const size_t count = redis_count(result);
     if (plan.stores) {
         redis_entry_store(redis_entry(call, 1), result);

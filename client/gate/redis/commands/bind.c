@@ -23,11 +23,14 @@ bool redis_database_at(struct redis_call *call, uint32_t i, uint32_t *ret)
         return false;
     }
     *ret = (uint32_t)number;
-    return (number >= 0 && number < REDIS_DATABASES) ||
-           redis_error(&call->reply, REDIS_NO_DATABASE);
+    if (number < 0 || number >= REDIS_DATABASES) {
+        redis_error(&call->reply, REDIS_NO_DATABASE);
+        return false;
+    }
+    return true;
 }
 
-/* 0: word i is no number of keys that follow. */
+/* Word i as the number of keys that follow it. 0: it is not such a number. */
 static uint32_t count_at(const struct redis_call *call, uint32_t i)
 {
     int64_t count;
@@ -42,17 +45,23 @@ bool redis_key_count_at(struct redis_call *call, uint32_t i, uint32_t *ret)
     const bool sorted = name[0] == 'z' && strcmp(name, "zmpop") != 0;
     int64_t count = 0;
     *ret = count_at(call, i);
-    if (*ret > 0 || (sorted && !redis_integer_at(call, i, &count))) {
-        return *ret > 0;
+    if (*ret > 0) {
+        return true;
     }
-    if (redis_integer_parse(call->words[i], &count) && count > 0) {
-        return redis_error(
-            &call->reply, name[0] == 's' ? "ERR Number of keys can't be greater than number of args"
-                                         : REDIS_SYNTAX);
+    if (sorted && !redis_integer_at(call, i, &count)) {
+        return false;
     }
-    return sorted ? redis_error(&call->reply, "ERR at least 1 input key is needed for '%s' command",
-                                name)
-                  : redis_error(&call->reply, "ERR numkeys should be greater than 0");
+    const bool too_many = redis_integer_parse(call->words[i], &count) && count > 0;
+    if (too_many && name[0] == 's') {
+        redis_error(&call->reply, "ERR Number of keys can't be greater than number of args");
+    } else if (too_many) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+    } else if (sorted) {
+        redis_error(&call->reply, "ERR at least 1 input key is needed for '%s' command", name);
+    } else {
+        redis_error(&call->reply, "ERR numkeys should be greater than 0");
+    }
+    return false;
 }
 
 static struct places places_of_streams(const struct redis_call *call)
@@ -101,7 +110,10 @@ static struct places places_of(const struct redis_call *call)
 
 static uint32_t word_of(struct places places, uint32_t i)
 {
-    return places.leads && i == 0 ? 1 : places.first + (i - places.leads) * places.step;
+    if (!places.leads) {
+        return places.first + i * places.step;
+    }
+    return i == 0 ? 1 : places.first + (i - 1) * places.step;
 }
 
 /* The database of the second key of MOVE and COPY. */
@@ -120,7 +132,7 @@ static bool read_destination(struct redis_call *call, uint32_t *ret)
     return true;
 }
 
-/* NULL, or why it is no key. */
+/* Why a word is not a valid key, or NULL if it is. */
 static const char *key_error(kv_slice key, uint32_t database)
 {
     _Static_assert(KV_KEY_BYTES_MAX == 480 && REDIS_DATABASE_FRONT == 10, "as the texts say");
@@ -137,14 +149,15 @@ static const char *key_error(kv_slice key, uint32_t database)
 static bool store_keys(struct redis_call *call, struct places places, uint32_t destination)
 {
     const bool hints = call->command->way == REDIS_WAY_SCRIPT;
-    const uint32_t count = places.leads + places.count;
+    const uint32_t count = places.leads ? 1 + places.count : places.count;
     size_t bytes = count * sizeof(kv_slice);
     for (uint32_t i = 0; i < count; i++) {
         bytes += REDIS_DATABASE_FRONT + call->words[word_of(places, i)].size + 1;
     }
     kv_slice *keys = kv_alloc(bytes);
     uint8_t *to = (uint8_t *)&keys[count];
-    call->keys = call->stored_keys = keys;
+    call->keys = keys;
+    call->stored_keys = keys;
     call->bytes += bytes;
     for (uint32_t i = 0; i < count; i++) {
         kv_slice *word = &call->words[word_of(places, i)];
@@ -153,12 +166,15 @@ static bool store_keys(struct redis_call *call, struct places places, uint32_t d
         struct redis_name room;
         if (error != NULL && !hints) {
             call->key_count = 0;
-            return redis_error(&call->reply, "%s", error);
+            redis_error(&call->reply, "%s", error);
+            return false;
         }
         if (error == NULL) {
             const kv_slice stored = redis_stored_key(database, *word, &room);
             keys[call->key_count++] = kv_slice_of(to, stored.size);
-            *word = hints ? *word : kv_slice_of(to, stored.size);
+            if (!hints) {
+                *word = kv_slice_of(to, stored.size);
+            }
             to = mempcpy(to, stored.data, stored.size);
             *to++ = '\0';
         }
@@ -174,7 +190,8 @@ bool redis_call_bind(struct redis_call *call, uint32_t database)
     uint32_t destination = database;
     call->database = database;
     if (!redis_call_has_arity(call)) {
-        return redis_wrong_arity(call);
+        redis_wrong_arity(call);
+        return false;
     }
     const struct places places = places_of(call);
     if (command->keys == REDIS_KEYS_MESSAGES) {

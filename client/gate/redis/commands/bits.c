@@ -27,7 +27,7 @@ static uint64_t load_bits(kv_slice bytes, uint64_t offset, uint32_t width)
     return bits;
 }
 
-/* The entry has room for them. Writing the same bits again is no change. */
+/* The entry must have room for the bits. Writing the same bits again is no change. */
 static void store_bits(struct redis_entry *entry, uint64_t offset, uint32_t width, uint64_t bits)
 {
     KV_ASSERT(width >= 1 && width <= 64);
@@ -41,12 +41,13 @@ static void store_bits(struct redis_entry *entry, uint64_t offset, uint32_t widt
     }
 }
 
-/* Make it a string of at least so many bits. False: the call has its error. */
+/* Make the entry a string of at least so many bits. False: the call has its error. */
 static bool ensure_bits(struct redis_call *call, struct redis_entry *entry, uint64_t count)
 {
     const uint64_t size = (count + 7) / 8;
     if (size > KV_VALUE_BYTES_MAX) {
-        return redis_error(&call->reply, REDIS_TOO_LONG);
+        redis_error(&call->reply, REDIS_TOO_LONG);
+        return false;
     }
     if (size > entry->value.bytes.size) {
         (void)redis_value_grow(&entry->value, size);
@@ -64,7 +65,8 @@ static bool offset_at(struct redis_call *call, uint32_t i, uint32_t width, uint6
     int64_t offset;
     if (!redis_integer_parse(kv_slice_of(word.data + scaled, word.size - scaled), &offset) ||
         offset < 0 || offset > UINT32_MAX / (scaled ? width : 1)) {
-        return redis_error(&call->reply, BAD_OFFSET);
+        redis_error(&call->reply, BAD_OFFSET);
+        return false;
     }
     *ret = (uint64_t)offset * (scaled ? width : 1);
     return true;
@@ -94,7 +96,8 @@ static void run_bit(struct redis_call *call)
 
 /* ---- BITCOUNT and BITPOS ---- */
 
-/* As it was given: both ends are included, and count from the end of the string if negative. */
+/* A range as it was given: both ends are included, and count from the end of the string if
+ * negative. */
 struct range {
     int64_t first, last;
     int64_t unit; /* in bits */
@@ -106,17 +109,22 @@ static bool range_at(struct redis_call *call, uint32_t i, struct range *ret)
     const bool in_bits = redis_word_is(call, i + 2, "bit");
     *ret = (struct range){.first = 0, .last = -1, .unit = in_bits ? 1 : 8};
     if (call->count > i + 3) {
-        return redis_error(&call->reply, REDIS_SYNTAX);
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
     }
     if ((call->count > i && !redis_integer_at(call, i, &ret->first)) ||
         (call->count > i + 1 && !redis_integer_at(call, i + 1, &ret->last))) {
         return false;
     }
-    return call->count < i + 3 || in_bits || redis_word_is(call, i + 2, "byte") ||
-           redis_error(&call->reply, REDIS_SYNTAX);
+    if (call->count >= i + 3 && !in_bits && !redis_word_is(call, i + 2, "byte")) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
+    }
+    return true;
 }
 
-/* In bits. As in GETRANGE, an end before the beginning of the string is its first unit. */
+/* The bits that a range selects. As in GETRANGE, an end before the beginning of the string is its
+ * first unit. */
 static struct redis_span span_of(struct range range, kv_slice bytes)
 {
     const int64_t size = (int64_t)bytes.size * 8 / range.unit;
@@ -277,8 +285,9 @@ static bool type_at(struct redis_call *call, uint32_t i, struct field *field)
     if ((!field->is_signed && word.data[0] != 'u') ||
         !redis_integer_parse(kv_slice_of(word.data + 1, word.size - 1), &width) || width < 1 ||
         width > (field->is_signed ? 64 : 63)) {
-        return redis_error(&call->reply, "ERR Invalid bitfield type. Use something like i16 u8. "
-                                         "Note that u64 is not supported but i64 is.");
+        redis_error(&call->reply, "ERR Invalid bitfield type. Use something like i16 u8. "
+                                  "Note that u64 is not supported but i64 is.");
+        return false;
     }
     field->width = (uint32_t)width;
     return true;
@@ -286,9 +295,17 @@ static bool type_at(struct redis_call *call, uint32_t i, struct field *field)
 
 static bool overflow_at(struct redis_call *call, uint32_t i, enum overflow *ret)
 {
-    *ret = redis_word_is(call, i, "sat") ? SATURATE : redis_word_is(call, i, "fail") ? FAIL : WRAP;
-    return *ret != WRAP || redis_word_is(call, i, "wrap") ||
-           redis_error(&call->reply, "ERR Invalid OVERFLOW type specified");
+    if (redis_word_is(call, i, "sat")) {
+        *ret = SATURATE;
+    } else if (redis_word_is(call, i, "fail")) {
+        *ret = FAIL;
+    } else if (redis_word_is(call, i, "wrap")) {
+        *ret = WRAP;
+    } else {
+        redis_error(&call->reply, "ERR Invalid OVERFLOW type specified");
+        return false;
+    }
+    return true;
 }
 
 /* Read the subcommand at word *next into the previous one, and move past it. */
@@ -308,7 +325,8 @@ static bool take_field(struct redis_call *call, uint32_t *next, struct field *fi
     }
     *next += forms[field->action].words;
     if (!redis_word_is(call, i, forms[field->action].name) || *next > call->count) {
-        return redis_error(&call->reply, REDIS_SYNTAX);
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
     }
     if (field->action == OVERFLOW) {
         return overflow_at(call, i + 1, &field->overflow);
@@ -365,7 +383,9 @@ static void run_bitfield(struct redis_call *call)
         if (!take_field(call, &next, &field)) {
             return;
         }
-        count += field.action != OVERFLOW;
+        if (field.action != OVERFLOW) {
+            count++;
+        }
         if (field.action == SET || field.action == INCRBY) {
             written_end = MAX(written_end, field.offset + field.width);
         }

@@ -34,7 +34,9 @@ struct redis_call *redis_call_new(const struct redis_reader *reader)
     *call = (struct redis_call){.bytes = bytes, .count = (uint32_t)count};
     for (size_t i = 0, from = 0; i < count; from += sizes[i++]) {
         call->words[i] = kv_slice_of(to, sizes[i]);
-        to = sizes[i] == 0 ? to : mempcpy(to, reader->bytes.data + from, sizes[i]);
+        if (sizes[i] != 0) {
+            to = mempcpy(to, reader->bytes.data + from, sizes[i]);
+        }
         *to++ = '\0';
     }
     return call;
@@ -85,17 +87,16 @@ bool redis_word_is(const struct redis_call *call, uint32_t i, const char *word)
            strcasecmp(redis_word(call, i), word) == 0;
 }
 
-bool redis_wrong_arity(struct redis_call *call)
+void redis_wrong_arity(struct redis_call *call)
 {
-    return redis_error(&call->reply, "ERR wrong number of arguments for '%s' command",
-                       call->command->name);
+    redis_error(&call->reply, "ERR wrong number of arguments for '%s' command",
+                call->command->name);
 }
 
-bool redis_unknown_subcommand(struct redis_call *call)
+void redis_unknown_subcommand(struct redis_call *call)
 {
-    return redis_error(&call->reply,
-                       "ERR unknown subcommand or wrong number of arguments for '%.128s'",
-                       redis_word(call, 1));
+    redis_error(&call->reply, "ERR unknown subcommand or wrong number of arguments for '%.128s'",
+                redis_word(call, 1));
 }
 
 struct redis_entry *redis_entry(struct redis_call *call, uint32_t i)
@@ -138,7 +139,11 @@ struct redis_collection *redis_items(struct redis_call *call, uint32_t i, enum r
 bool redis_integer_at(struct redis_call *call, uint32_t i, int64_t *ret)
 {
     *ret = 0;
-    return redis_integer_parse(call->words[i], ret) || redis_error(&call->reply, REDIS_NO_INTEGER);
+    if (!redis_integer_parse(call->words[i], ret)) {
+        redis_error(&call->reply, REDIS_NO_INTEGER);
+        return false;
+    }
+    return true;
 }
 
 bool redis_end_at(struct redis_call *call, uint32_t i, int form, bool positive, int64_t *ret_ms)
@@ -150,8 +155,8 @@ bool redis_end_at(struct redis_call *call, uint32_t i, int form, bool positive, 
     if ((positive && time <= 0) ||
         __builtin_mul_overflow(time, (form & REDIS_SECONDS) != 0 ? 1000 : 1, &time) ||
         __builtin_add_overflow(time, (form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms, ret_ms)) {
-        return redis_error(&call->reply, "ERR invalid expire time in '%s' command",
-                           call->command->name);
+        redis_error(&call->reply, "ERR invalid expire time in '%s' command", call->command->name);
+        return false;
     }
     return true;
 }
@@ -162,10 +167,12 @@ bool redis_add_integer(struct redis_call *call, const kv_slice *text, int64_t by
     char digits[sizeof "-9223372036854775808"];
     int64_t sum = 0;
     if (text != NULL && !redis_integer_parse(*text, &sum)) {
-        return redis_error(&call->reply, "%s", wrong);
+        redis_error(&call->reply, "%s", wrong);
+        return false;
     }
     if (__builtin_add_overflow(sum, by, &sum)) {
-        return redis_error(&call->reply, REDIS_OVERFLOW);
+        redis_error(&call->reply, REDIS_OVERFLOW);
+        return false;
     }
     snprintf(digits, sizeof digits, "%" PRId64, sum);
     *ret = redis_pager_keep(&call->view->pager, kv_slice_of_text(digits));
@@ -189,20 +196,27 @@ static bool float_parse(kv_slice text, long double *ret)
 bool redis_float_at(struct redis_call *call, uint32_t i, long double *ret)
 {
     *ret = 0;
-    return float_parse(call->words[i], ret) || redis_error(&call->reply, REDIS_NO_FLOAT);
+    if (!float_parse(call->words[i], ret)) {
+        redis_error(&call->reply, REDIS_NO_FLOAT);
+        return false;
+    }
+    return true;
 }
 
 bool redis_timeout_at(struct redis_call *call, uint32_t i)
 {
     long double seconds;
     if (!float_parse(call->words[i], &seconds)) {
-        return redis_error(&call->reply, "ERR timeout is not a float or out of range");
+        redis_error(&call->reply, "ERR timeout is not a float or out of range");
+        return false;
     }
     if (seconds < 0) {
-        return redis_error(&call->reply, "ERR timeout is negative");
+        redis_error(&call->reply, "ERR timeout is negative");
+        return false;
     }
     if (seconds * 1000 >= (long double)(INT64_MAX - call->view->now_ms)) {
-        return redis_error(&call->reply, "ERR timeout is out of range");
+        redis_error(&call->reply, "ERR timeout is out of range");
+        return false;
     }
     call->wait_ms = (int64_t)ceill(seconds * 1000);
     return true;
@@ -214,16 +228,21 @@ bool redis_add_float(struct redis_call *call, const kv_slice *text, long double 
     char digits[FLOAT_BYTES_MAX];
     long double number = 0;
     if (text != NULL && !float_parse(*text, &number)) {
-        return redis_error(&call->reply, "%s", wrong);
+        redis_error(&call->reply, "%s", wrong);
+        return false;
     }
     if (!isfinite(number + by)) {
-        return redis_error(&call->reply, "ERR increment would produce NaN or Infinity");
+        redis_error(&call->reply, "ERR increment would produce NaN or Infinity");
+        return false;
     }
     size_t size = (size_t)snprintf(digits, sizeof digits, "%.17Lf", number + by);
     while (digits[size - 1] == '0') {
         size--;
     }
-    digits[size - (digits[size - 1] == '.')] = '\0';
+    if (digits[size - 1] == '.') {
+        size--;
+    }
+    digits[size] = '\0';
     *ret = redis_pager_keep(&call->view->pager,
                             kv_slice_of_text(strcmp(digits, "-0") == 0 ? "0" : digits));
     redis_bulk(&call->reply, *ret);

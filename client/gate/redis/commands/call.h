@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* call: a command of Redis with its words, and what commands share.
  *
- * A command on keys is a function of its words and a view that has those keys. It gives one reply, and changes nothing if that is an
- * error. [gate.md, R7] Pure; one thread at a time. */
+ * A command on keys is a function of its words and a view that has those keys. It gives one reply,
+ * and changes nothing if that is an error. [gate.md, R7] Pure; one thread at a time. */
 #ifndef CLIENT_GATE_REDIS_CALL_H
 #define CLIENT_GATE_REDIS_CALL_H
 
@@ -18,7 +18,7 @@
 enum redis_way {
     REDIS_WAY_READ,    /* the values of its keys */
     REDIS_WAY_BROWSE,  /* the items of collections, which may need pages */
-    REDIS_WAY_INSPECT, /* only their ends or versions */
+    REDIS_WAY_INSPECT, /* only their expiry times or versions */
     REDIS_WAY_AWAIT,   /* as BROWSE, and it may block */
     REDIS_WAY_CHANGE,  /* all that, and may change them */
     REDIS_WAY_POP,     /* as CHANGE, and it may block */
@@ -31,14 +31,14 @@ enum redis_way {
     REDIS_WAY_ERRAND   /* a client of its own, on which it blocks */
 };
 
-/* Which of its words are keys. */
+/* Which of a command's words are keys. */
 enum redis_keys {
     REDIS_KEYS_NONE,
     REDIS_KEYS_ONE,
     REDIS_KEYS_TWO,
     REDIS_KEYS_ALL,
     REDIS_KEYS_PAIRS,
-    REDIS_KEYS_SECOND,    /* behind a subcommand */
+    REDIS_KEYS_SECOND,    /* after a subcommand */
     REDIS_KEYS_BUT_FIRST, /* an operator leads */
     REDIS_KEYS_BUT_LAST,  /* a timeout follows */
     REDIS_KEYS_COUNTED,   /* word 1 says how many follow */
@@ -55,7 +55,7 @@ enum { REDIS_SECONDS = 1, REDIS_MILLISECONDS = 2, REDIS_UNIX = 4 };
 
 struct redis_call;
 
-/* Tables of them end with one without a name. */
+/* A table of commands ends with a command without a name. */
 struct redis_command {
     const char *name; /* lower case */
     int arity;        /* words, the name included; negative: at least so many */
@@ -81,29 +81,31 @@ struct redis_call {
     struct redis_reply reply;
     size_t bytes; /* of memory, without the reply */
 
-    /* By redis_call_bind, which also replaces the words that are keys, except those of a script. */
+    /* Set by redis_call_bind, which also replaces the words that are keys, except those of a
+     * script. */
     const kv_slice *keys; /* as stored */
     uint32_t key_count, database;
     void *stored_keys;
 
-    /* Of a command that may block. It never does so itself: it replies with null, and whoever runs it
-     * may run it again. [gate.md, R28] */
+    /* For a command that may block. It never does so itself: it replies with null, and whoever runs
+     * it may run it again. [gate.md, R28] */
     bool unserved;         /* it found nothing, and would like to wait */
     int64_t wait_ms;       /* 0: for ever */
     bool waited;           /* set by the caller: it has been unserved before */
     struct kv_buffer ends; /* XREAD: what $ meant at first, for each key */
 
     uint32_t count;
-    kv_slice words[]; /* each has a NUL behind it */
+    kv_slice words[]; /* a NUL follows each */
 };
 
-/* With a copy of the request that a reader holds. */
+/* A new call with a copy of the request that a reader holds. */
 struct redis_call *redis_call_new(const struct redis_reader *reader);
 
-/* And those behind it. */
+/* Free a call, and all that follow it. */
 void redis_call_destroy(struct redis_call **call);
 
-/* Run a bound command on a view that has its keys. False: it was left, and the view's pager says why. */
+/* Run a bound command on a view that has its keys. False: it was left, and the view's pager says
+ * why. */
 bool redis_call_run(struct redis_call *call, struct redis_view *view);
 
 static inline uint32_t redis_key_count(const struct redis_call *call)
@@ -118,8 +120,8 @@ static inline kv_slice redis_key(const struct redis_call *call, uint32_t i)
 
 bool redis_command_writes(const struct redis_command *command);
 
-/* False: it needs only the existence, versions and expiry times of its keys, so their sizes must not
- * count against the limit of an answer. The last two answer for the commands of their files. */
+/* False: it needs only the existence, versions and expiry times of its keys, so their sizes must
+ * not count against the limit of an answer. The last two answer for the commands of their files. */
 bool redis_call_needs_values(const struct redis_call *call);
 bool redis_keys_ignore_values(const struct redis_call *call);
 bool redis_strings_ignore_values(const struct redis_call *call);
@@ -135,23 +137,25 @@ bool redis_word_is(const struct redis_call *call, uint32_t i, const char *word);
 /* The entry of the key in word i. */
 struct redis_entry *redis_entry(struct redis_call *call, uint32_t i);
 
+/* Give the call one of these two errors. */
+void redis_wrong_arity(struct redis_call *call);
+void redis_unknown_subcommand(struct redis_call *call);
+
 /* ---- False or NULL: the call has its error. ---- */
 
 /* Check the number of its words, and find its keys in a database. */
 bool redis_call_bind(struct redis_call *call, uint32_t database);
 bool redis_call_has_arity(const struct redis_call *call);
 bool redis_database_at(struct redis_call *call, uint32_t i, uint32_t *ret);
-bool redis_wrong_arity(struct redis_call *call);
-bool redis_unknown_subcommand(struct redis_call *call);
 
 /* The entry of word i, absent or of this kind, and opened. */
 struct redis_entry *redis_typed(struct redis_call *call, uint32_t i, enum redis_kind kind);
 
-/* Its items. */
+/* The items of that entry. */
 struct redis_collection *redis_items(struct redis_call *call, uint32_t i, enum redis_kind kind);
 
-/* The number in word i of the keys that follow it. A command that has one reads it first, and is run
- * without a view if it is wrong. */
+/* The number in word i of the keys that follow it. A command that has one reads it first, and is
+ * run without a view if it is wrong. */
 bool redis_key_count_at(struct redis_call *call, uint32_t i, uint32_t *ret);
 
 /* Word i as the seconds that it may block. */
@@ -166,7 +170,8 @@ bool redis_pop_count(struct redis_call *call, size_t *ret);
 /* Word i as Unix time in ms; `form`: how it is given. */
 bool redis_end_at(struct redis_call *call, uint32_t i, int form, bool positive, int64_t *ret_ms);
 
-/* Reply with a sum, whose text the view keeps; `text` NULL counts as 0. `wrong`: the error if it is no number. */
+/* Reply with a sum, whose text the view keeps; `text` NULL counts as 0. `wrong`: the error if it is
+ * no number. */
 bool redis_add_integer(struct redis_call *call, const kv_slice *text, int64_t by, const char *wrong,
                        kv_slice *ret);
 bool redis_add_float(struct redis_call *call, const kv_slice *text, long double by,
@@ -192,13 +197,13 @@ void redis_run_random(struct redis_call *call);
 /* Ascending ranks of so many different items out of `size`; each set is as likely as any other. */
 const size_t *redis_draw(struct redis_view *view, size_t wanted, size_t size);
 
-/* The head of so many items; and one item, with its value or score if `paired`. In RESP3 a pair is an
- * array. */
+/* The head of so many items; and one item, with its value or score if `paired`. In RESP3 a pair is
+ * an array. */
 void redis_reply_items(struct redis_reply *reply, size_t count, bool paired);
 void redis_reply_item(struct redis_reply *reply, enum redis_kind kind, struct redis_item item,
                       bool paired);
 
-/* Of a word, or the end of one: a NUL follows. */
+/* Parse a score. A NUL must follow `word`, as it does for a word of a call or its tail. */
 bool redis_score_parse(kv_slice word, double *ret);
 
 /* The part of `size` items from `first` to `last`, which count from the end if negative. */
@@ -209,7 +214,8 @@ struct redis_span redis_span_of(int64_t first, int64_t last, size_t size);
 
 /* ---- Messages ---- */
 
-/* Take a message off the value that PUBLISH has left in REDIS_OWN_KEY("messages"). False: there is none. */
+/* Take a message off the value that PUBLISH has left in REDIS_OWN_KEY("messages"). False: there is
+ * none. */
 bool redis_message_take(kv_slice *messages, kv_slice *ret_channel, kv_slice *ret_text);
 
 #endif

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/gate/redis/commands/call.h"
 #include "client/gate/redis/commands/pattern.h"
@@ -26,7 +27,7 @@ void redis_run_count(struct redis_call *call)
     }
 }
 
-/* With a variable number of words, it answers for each. */
+/* A command with a variable number of words, such as SMISMEMBER, answers for each of them. */
 void redis_run_has(struct redis_call *call)
 {
     struct redis_collection *items = collection_of(call);
@@ -46,7 +47,9 @@ void redis_run_remove(struct redis_call *call)
         return;
     }
     for (uint32_t i = 2; i < call->count; i++) {
-        removed += redis_item_remove(items, call->words[i]);
+        if (redis_item_remove(items, call->words[i])) {
+            removed++;
+        }
     }
     if (removed > 0) {
         redis_entry_changed(redis_entry(call, 1));
@@ -91,7 +94,8 @@ bool redis_scan_at(struct redis_call *call, uint32_t i, struct redis_scan *ret)
                                .count = 1,
                                .pattern = kv_slice_of_text("*")};
     if (*end != '\0' || errno != 0) {
-        return redis_error(&call->reply, "ERR invalid cursor");
+        redis_error(&call->reply, "ERR invalid cursor");
+        return false;
     }
     for (i++; i + 1 < call->count; i += 2) {
         if (redis_word_is(call, i, "match")) {
@@ -105,19 +109,27 @@ bool redis_scan_at(struct redis_call *call, uint32_t i, struct redis_scan *ret)
         }
     }
     if (ret->pattern.size > REDIS_PATTERN_BYTES_MAX) {
-        return redis_error(&call->reply, "ERR a pattern can have at most %d bytes",
-                           REDIS_PATTERN_BYTES_MAX);
+        redis_error(&call->reply, "ERR a pattern can have at most %d bytes",
+                    REDIS_PATTERN_BYTES_MAX);
+        return false;
     }
-    return (i == call->count && ret->count >= 1) || redis_error(&call->reply, REDIS_SYNTAX);
+    if (i != call->count || ret->count < 1) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
+    }
+    return true;
 }
 
-/* A flat collection comes at once, as a small one does in Redis. The cursor of a paged one is the hash
- * of the next name, so no change makes the scan miss an item that stays. */
+/* A flat collection comes at once, as a small one does in Redis. The cursor of a paged one is the
+ * hash of the next name, so no change makes the scan miss an item that stays. */
 void redis_run_scan(struct redis_call *call)
 {
     struct redis_reply *reply = &call->reply;
     struct redis_scan scan;
-    struct redis_collection *items = redis_scan_at(call, 2, &scan) ? collection_of(call) : NULL;
+    if (!redis_scan_at(call, 2, &scan)) {
+        return;
+    }
+    struct redis_collection *items = collection_of(call);
     if (items == NULL) {
         return;
     }
@@ -188,17 +200,24 @@ static bool read_random(struct redis_call *call, int64_t *ret_count)
     }
     if (call->count > 4 ||
         (call->count == 4 && (kind == REDIS_SET || !redis_word_is(call, 3, with)))) {
-        return redis_error(&call->reply, REDIS_SYNTAX);
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
     }
-    return *ret_count >= -REDIS_REQUEST_WORDS_MAX ||
-           redis_error(&call->reply, "ERR value is out of range");
+    if (*ret_count < -REDIS_REQUEST_WORDS_MAX) {
+        redis_error(&call->reply, "ERR value is out of range");
+        return false;
+    }
+    return true;
 }
 
 /* SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. With a negative count, items may repeat. */
 void redis_run_random(struct redis_call *call)
 {
     int64_t asked = 1;
-    struct redis_collection *items = read_random(call, &asked) ? collection_of(call) : NULL;
+    if (!read_random(call, &asked)) {
+        return;
+    }
+    struct redis_collection *items = collection_of(call);
     if (items == NULL) {
         return;
     }
@@ -220,10 +239,12 @@ bool redis_pop_count(struct redis_call *call, size_t *ret)
 {
     int64_t count = 1;
     if (call->count > 3) {
-        return redis_wrong_arity(call);
+        redis_wrong_arity(call);
+        return false;
     }
     if (call->count == 3 && (!redis_integer_parse(call->words[2], &count) || count < 0)) {
-        return redis_error(&call->reply, "ERR value is out of range, must be positive");
+        redis_error(&call->reply, "ERR value is out of range, must be positive");
+        return false;
     }
     *ret = (size_t)count;
     return true;
@@ -232,8 +253,10 @@ bool redis_pop_count(struct redis_call *call, size_t *ret)
 struct redis_span redis_span_of(int64_t first, int64_t last, size_t size)
 {
     const int64_t count = (int64_t)size;
-    first = first >= 0 ? first : first + count < 0 ? 0 : first + count;
-    last = last < 0 ? last + count : last >= count ? count - 1 : last;
+    if (first < 0) {
+        first = MAX(first + count, 0);
+    }
+    last = last < 0 ? last + count : MIN(last, count - 1);
     return first > last ? (struct redis_span){0}
                         : (struct redis_span){(size_t)first, (size_t)(last - first + 1)};
 }

@@ -21,8 +21,11 @@ enum { COUNTS, SAYS_OK, IF_ABSENT };
 
 static void run_hset(struct redis_call *call)
 {
-    struct redis_entry *entry =
-        call->count % 2 == 0 || redis_wrong_arity(call) ? redis_typed(call, 1, REDIS_HASH) : NULL;
+    if (call->count % 2 != 0) {
+        redis_wrong_arity(call);
+        return;
+    }
+    struct redis_entry *entry = redis_typed(call, 1, REDIS_HASH);
     if (entry == NULL) {
         return;
     }
@@ -73,7 +76,11 @@ static void run_hgetall(struct redis_call *call)
     if (entry == NULL) {
         return;
     }
-    (wanted == BOTH ? redis_map : redis_array)(&call->reply, redis_count(entry->value.items));
+    if (wanted == BOTH) {
+        redis_map(&call->reply, redis_count(entry->value.items));
+    } else {
+        redis_array(&call->reply, redis_count(entry->value.items));
+    }
     for (size_t i = 0;
          i < redis_count(entry->value.items) && !redis_reply_is_too_large(&call->reply); i++) {
         const struct redis_item item = redis_item_at(entry->value.items, i);
@@ -91,8 +98,10 @@ static void run_hincrby(struct redis_call *call)
     int64_t by;
     kv_slice sum;
     struct redis_item item;
-    struct redis_entry *entry =
-        redis_integer_at(call, 3, &by) ? redis_typed(call, 1, REDIS_HASH) : NULL;
+    if (!redis_integer_at(call, 3, &by)) {
+        return;
+    }
+    struct redis_entry *entry = redis_typed(call, 1, REDIS_HASH);
     if (entry != NULL && redis_add_integer(call, value_of(entry, call->words[2], &item), by,
                                            "ERR hash value is not an integer", &sum)) {
         put(entry, call->words[2], sum);
@@ -104,11 +113,14 @@ static void run_hincrbyfloat(struct redis_call *call)
     long double by;
     kv_slice sum;
     struct redis_item item;
-    struct redis_entry *entry =
-        redis_float_at(call, 3, &by) &&
-                (isfinite(by) || redis_error(&call->reply, "ERR value is NaN or Infinity"))
-            ? redis_typed(call, 1, REDIS_HASH)
-            : NULL;
+    if (!redis_float_at(call, 3, &by)) {
+        return;
+    }
+    if (!isfinite(by)) {
+        redis_error(&call->reply, "ERR value is NaN or Infinity");
+        return;
+    }
+    struct redis_entry *entry = redis_typed(call, 1, REDIS_HASH);
     if (entry != NULL && redis_add_float(call, value_of(entry, call->words[2], &item), by,
                                          "ERR hash value is not a float", &sum)) {
         put(entry, call->words[2], sum);

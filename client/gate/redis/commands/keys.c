@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keys: commands for keys of any type, and for their ends. */
+/* keys: commands for keys of any type, and for their expiry times. */
 #include "client/gate/redis/commands/call.h"
 
 /* EXISTS, and DEL. */
@@ -8,7 +8,9 @@ static void run_count(struct redis_call *call)
     int64_t count = 0;
     for (uint32_t i = 1; i < call->count; i++) {
         struct redis_entry *entry = redis_entry(call, i);
-        count += redis_entry_exists(entry);
+        if (redis_entry_exists(entry)) {
+            count++;
+        }
         if (call->command->way == REDIS_WAY_DELETE) {
             redis_entry_remove(entry);
         }
@@ -43,7 +45,7 @@ static void run_memory(struct redis_call *call)
     }
 }
 
-/* No value is shared, and each is its bytes. */
+/* OBJECT: no value is shared, and all have the encoding "raw". */
 static void run_object(struct redis_call *call)
 {
     const bool counts = redis_word_is(call, 1, "refcount");
@@ -58,8 +60,8 @@ static void run_object(struct redis_call *call)
     }
 }
 
-/* From word 1 to word 2. Pages carry their key's name, so a collection is built again.
- * False: the call has its error. */
+/* Copy the key of word 1 to that of word 2. Pages carry their key's name, so a collection is built
+ * again. False: the call has its error. */
 static bool copy(struct redis_call *call)
 {
     struct redis_entry *from = redis_entry(call, 1), *to = redis_entry(call, 2);
@@ -129,29 +131,57 @@ static void run_copy(struct redis_call *call)
     redis_integer(&call->reply, copies);
 }
 
-/* ---- Ends; the variant is the form of the time. ---- */
+/* ---- Expiry times; the variant is the form of the time. ---- */
 
 enum { NX = 1, XX = 2, GT = 4, LT = 8 };
+
+/* 0: word i is not a condition. */
+static int condition_at(const struct redis_call *call, uint32_t i)
+{
+    static const struct {
+        const char *name;
+        int bit;
+    } conditions[] = {{"nx", NX}, {"xx", XX}, {"gt", GT}, {"lt", LT}};
+    for (size_t at = 0; at < sizeof conditions / sizeof conditions[0]; at++) {
+        if (redis_word_is(call, i, conditions[at].name)) {
+            return conditions[at].bit;
+        }
+    }
+    return 0;
+}
+
+/* The conditions that a new expiry time meets. A key without one counts as expiring last. */
+static int conditions_met(const struct redis_entry *entry, int64_t end_ms)
+{
+    if (entry->end_ms == 0) {
+        return NX | LT;
+    }
+    if (end_ms == entry->end_ms) {
+        return XX;
+    }
+    return end_ms > entry->end_ms ? XX | GT : XX | LT;
+}
 
 static bool read_conditions(struct redis_call *call, int *ret)
 {
     for (uint32_t i = 3; i < call->count; i++) {
-        const int bit = redis_word_is(call, i, "nx")   ? NX
-                        : redis_word_is(call, i, "xx") ? XX
-                        : redis_word_is(call, i, "gt") ? GT
-                        : redis_word_is(call, i, "lt") ? LT
-                                                       : 0;
+        const int bit = condition_at(call, i);
         if (bit == 0) {
-            return redis_error(&call->reply, "ERR Unsupported option %.128s", redis_word(call, i));
+            redis_error(&call->reply, "ERR Unsupported option %.128s", redis_word(call, i));
+            return false;
         }
         *ret |= bit;
     }
     if ((*ret & NX) != 0 && *ret != NX) {
-        return redis_error(&call->reply,
-                           "ERR NX and XX, GT or LT options at the same time are not compatible");
+        redis_error(&call->reply,
+                    "ERR NX and XX, GT or LT options at the same time are not compatible");
+        return false;
     }
-    return (*ret & (GT | LT)) != (GT | LT) ||
-           redis_error(&call->reply, "ERR GT and LT options at the same time are not compatible");
+    if ((*ret & (GT | LT)) == (GT | LT)) {
+        redis_error(&call->reply, "ERR GT and LT options at the same time are not compatible");
+        return false;
+    }
+    return true;
 }
 
 static void run_expire(struct redis_call *call)
@@ -164,9 +194,7 @@ static void run_expire(struct redis_call *call)
         !redis_end_at(call, 2, form, /* positive */ false, &end_ms)) {
         return;
     }
-    const int holding = entry->end_ms == 0 ? NX | LT
-                                           : XX | (end_ms > entry->end_ms ? GT : 0) |
-                                                 (end_ms < entry->end_ms ? LT : 0);
+    const int holding = conditions_met(entry, end_ms);
     const bool sets = redis_entry_exists(entry) && (wanted & ~holding) == 0;
     if (sets) {
         redis_entry_expire(call->view, entry,
@@ -180,8 +208,17 @@ static void run_ttl(struct redis_call *call)
     const struct redis_entry *entry = redis_entry(call, 1);
     const int form = call->command->variant;
     int64_t time = entry->end_ms - ((form & REDIS_UNIX) != 0 ? 0 : call->view->now_ms);
-    time = time < 0 ? 0 : (form & REDIS_SECONDS) != 0 ? time / 1000 + (time % 1000 >= 500) : time;
-    redis_integer(&call->reply, !redis_entry_exists(entry) ? -2 : entry->end_ms == 0 ? -1 : time);
+    if (time < 0) {
+        time = 0;
+    }
+    if ((form & REDIS_SECONDS) != 0) {
+        time = time % 1000 >= 500 ? time / 1000 + 1 : time / 1000;
+    }
+    if (!redis_entry_exists(entry)) {
+        redis_integer(&call->reply, -2);
+    } else {
+        redis_integer(&call->reply, entry->end_ms == 0 ? -1 : time);
+    }
 }
 
 static void run_persist(struct redis_call *call)

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* lcs: the longest common subsequence of two strings, by the table of its lengths for all prefixes, walked back from the end. */
+/* lcs: the longest common subsequence of two strings, by the table of its lengths for all prefixes,
+ * walked back from the end. */
 #include "client/gate/redis/commands/call.h"
 
-/* Of the table: some tens of milliseconds, in which nobody else is served. Lengths then fit 16 bits. */
+/* A table with so many cells takes some tens of milliseconds, in which no other client is served.
+ * Its lengths fit into 16 bits. */
 #define CELLS_MAX (16 * 1024 * 1024)
 
 struct lcs {
@@ -22,7 +24,8 @@ static bool read_call(struct redis_call *call, struct lcs *ret)
     const struct redis_value *a = &redis_entry(call, 1)->value, *b = &redis_entry(call, 2)->value;
     *ret = (struct lcs){.a = a->bytes, .b = b->bytes};
     if (a->kind > REDIS_STRING || b->kind > REDIS_STRING) {
-        return redis_error(&call->reply, "ERR The specified keys must contain string values");
+        redis_error(&call->reply, "ERR The specified keys must contain string values");
+        return false;
     }
     for (uint32_t i = 3; i < call->count; i++) {
         if (redis_word_is(call, i, "len")) {
@@ -32,19 +35,24 @@ static bool read_call(struct redis_call *call, struct lcs *ret)
         } else if (redis_word_is(call, i, "withmatchlen")) {
             ret->wants_sizes = true;
         } else if (!redis_word_is(call, i, "minmatchlen") || i + 1 == call->count) {
-            return redis_error(&call->reply, REDIS_SYNTAX);
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return false;
         } else if (!redis_integer_at(call, ++i, &ret->size_min)) {
             return false;
         }
     }
     if (ret->wants_length && ret->wants_places) {
-        return redis_error(&call->reply,
-                           "ERR If you want both the length and indexes, please just use IDX.");
+        redis_error(&call->reply,
+                    "ERR If you want both the length and indexes, please just use IDX.");
+        return false;
     }
-    return (ret->a.size + 1) * (ret->b.size + 1) <= CELLS_MAX ||
-           redis_error(&call->reply,
-                       "ERR String too long for LCS: the product of both lengths is at most %d",
-                       CELLS_MAX);
+    if ((ret->a.size + 1) * (ret->b.size + 1) > CELLS_MAX) {
+        redis_error(&call->reply,
+                    "ERR String too long for LCS: the product of both lengths is at most %d",
+                    CELLS_MAX);
+        return false;
+    }
+    return true;
 }
 
 static void fill(struct lcs *lcs)
@@ -54,9 +62,11 @@ static void fill(struct lcs *lcs)
         const uint16_t *above = length_at(lcs, i, 0);
         uint16_t *row = length_at(lcs, i + 1, 0);
         for (size_t j = 0; j < lcs->b.size; j++) {
-            row[j + 1] = (uint16_t)(lcs->a.data[i] == lcs->b.data[j] ? above[j] + 1
-                                    : above[j + 1] > row[j]          ? above[j + 1]
-                                                                     : row[j]);
+            if (lcs->a.data[i] == lcs->b.data[j]) {
+                row[j + 1] = (uint16_t)(above[j] + 1);
+            } else {
+                row[j + 1] = above[j + 1] > row[j] ? above[j + 1] : row[j];
+            }
         }
     }
 }
@@ -68,7 +78,8 @@ static void reply_place(struct redis_reply *reply, size_t at, int64_t size)
     redis_integer(reply, (int64_t)at + size - 1);
 }
 
-/* Write the subsequence, and its stretches from the last to the first; returns how many of those. */
+/* Write the subsequence, and its stretches from the last to the first; returns how many of
+ * those. */
 static size_t walk(const struct lcs *lcs, uint8_t *common, struct redis_reply *stretches)
 {
     size_t i = lcs->a.size, j = lcs->b.size, count = 0;

@@ -88,17 +88,19 @@ static void run_lindex(struct redis_call *call)
 static void run_linsert(struct redis_call *call)
 {
     const bool after = redis_word_is(call, 2, "after");
-    struct redis_collection *list =
-        after || redis_word_is(call, 2, "before") || redis_error(&call->reply, REDIS_SYNTAX)
-            ? redis_items(call, 1, REDIS_LIST)
-            : NULL;
+    if (!after && !redis_word_is(call, 2, "before")) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return;
+    }
+    struct redis_collection *list = redis_items(call, 1, REDIS_LIST);
     if (list == NULL) {
         return;
     }
     const size_t size = redis_count(list);
     for (size_t at = 0; at < size; at++) {
         if (kv_slice_equal(redis_item_at(list, at).name, call->words[3])) {
-            redis_item_insert(list, at + after, (struct redis_item){.name = call->words[4]});
+            redis_item_insert(list, after ? at + 1 : at,
+                              (struct redis_item){.name = call->words[4]});
             redis_entry_changed(redis_entry(call, 1));
             redis_integer(&call->reply, (int64_t)size + 1);
             return;
@@ -110,8 +112,10 @@ static void run_linsert(struct redis_call *call)
 static void run_lrem(struct redis_call *call)
 {
     int64_t most, removed = 0;
-    struct redis_collection *list =
-        redis_integer_at(call, 2, &most) ? redis_items(call, 1, REDIS_LIST) : NULL;
+    if (!redis_integer_at(call, 2, &most)) {
+        return;
+    }
+    struct redis_collection *list = redis_items(call, 1, REDIS_LIST);
     if (list == NULL) {
         return;
     }
@@ -139,36 +143,48 @@ static bool read_search(struct redis_call *call, struct search *ret)
 {
     *ret = (struct search){.rank = 1, .count = -1};
     for (uint32_t i = 3; i < call->count; i += 2) {
-        int64_t *number = redis_word_is(call, i, "rank")     ? &ret->rank
-                          : redis_word_is(call, i, "count")  ? &ret->count
-                          : redis_word_is(call, i, "maxlen") ? &ret->length
-                                                             : NULL;
+        int64_t *number = NULL;
+        if (redis_word_is(call, i, "rank")) {
+            number = &ret->rank;
+        } else if (redis_word_is(call, i, "count")) {
+            number = &ret->count;
+        } else if (redis_word_is(call, i, "maxlen")) {
+            number = &ret->length;
+        }
         if (number == NULL || i + 1 == call->count) {
-            return redis_error(&call->reply, REDIS_SYNTAX);
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return false;
         }
         if (number != &ret->rank &&
             (!redis_integer_parse(call->words[i + 1], number) || *number < 0)) {
-            return redis_error(&call->reply, "ERR %s can't be negative",
-                               number == &ret->count ? "COUNT" : "MAXLEN");
+            redis_error(&call->reply, "ERR %s can't be negative",
+                        number == &ret->count ? "COUNT" : "MAXLEN");
+            return false;
         }
         if (!redis_integer_at(call, i + 1, number)) {
             return false;
         }
     }
     if (ret->rank == INT64_MIN) {
-        return redis_error(&call->reply, "ERR value is out of range");
+        redis_error(&call->reply, "ERR value is out of range");
+        return false;
     }
-    return ret->rank != 0 ||
-           redis_error(&call->reply,
-                       "ERR RANK can't be zero: use 1 to start from the first match, 2 from the "
-                       "second ... or use negative to start from the end of the list");
+    if (ret->rank == 0) {
+        redis_error(&call->reply,
+                    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the "
+                    "second ... or use negative to start from the end of the list");
+        return false;
+    }
+    return true;
 }
 
 static void run_lpos(struct redis_call *call)
 {
     struct search search;
-    struct redis_collection *list =
-        read_search(call, &search) ? redis_items(call, 1, REDIS_LIST) : NULL;
+    if (!read_search(call, &search)) {
+        return;
+    }
+    struct redis_collection *list = redis_items(call, 1, REDIS_LIST);
     if (list == NULL) {
         return;
     }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* messages: PUBLISH writes one key, which every gate with subscribers watches; so all of them see all messages in one order. Its
- * value has the channels and texts of one round, as strings of MessagePack. */
+/* messages: PUBLISH writes one key, which every gate with subscribers watches; so all of them see
+ * all messages in one order. Its value has the channels and texts of one round, as strings of
+ * MessagePack. */
 #include "client/gate/redis/commands/call.h"
 #include "multicast/wire/packer.h"
 #include "multicast/wire/reader.h"
@@ -8,7 +9,7 @@
 /* Watches get changes, not rows: the key need not stay. */
 #define MESSAGES_LAST_MS 10000
 
-/* Without a reply: only the door knows who listens. */
+/* The reply is added later: only the door knows the subscribers. */
 static void run_publish(struct redis_call *call)
 {
     struct redis_entry *entry = redis_view_find(call->view, redis_key(call, 0));

@@ -1,26 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pattern: two places and the last star; nothing else is ever tried again. [gate.md, R6] */
+/* pattern: after a mismatch only the last star takes one more byte, so matching never backtracks
+ * further. [gate.md, R6] */
 #include "client/gate/redis/commands/pattern.h"
 
 #include <string.h>
 
-/* *at is behind '[', and moves behind ']'. */
+/* Whether a class has this byte. *at is just after its '[', and moves to just after its ']'. */
 static bool class_has(kv_slice pattern, size_t *at, uint8_t byte)
 {
     const bool negated = *at < pattern.size && pattern.data[*at] == '^';
     bool found = false;
-    size_t i = *at + negated;
+    size_t i = negated ? *at + 1 : *at;
     for (; i < pattern.size && pattern.data[i] != ']'; i++) {
         uint8_t from = pattern.data[i], to = from;
         if (from == '\\' && i + 1 < pattern.size) {
-            from = to = pattern.data[++i];
+            i++;
+            from = pattern.data[i];
+            to = from;
         } else if (i + 2 < pattern.size && pattern.data[i + 1] == '-') {
             i += 2;
             to = pattern.data[i];
         }
         found = found || (from <= byte && byte <= to) || (to <= byte && byte <= from);
     }
-    *at = i + (i < pattern.size);
+    *at = i < pattern.size ? i + 1 : i;
     return found != negated;
 }
 

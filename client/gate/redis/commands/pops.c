@@ -56,16 +56,20 @@ static void run_pop(struct redis_call *call)
         redis_error(&call->reply, REDIS_SYNTAX);
         return;
     }
-    struct redis_entry *entry =
-        redis_pop_count(call, &count) ? redis_typed(call, 1, kind_of(call)) : NULL;
+    if (!redis_pop_count(call, &count)) {
+        return;
+    }
+    struct redis_entry *entry = redis_typed(call, 1, kind_of(call));
     if (entry == NULL) {
         return;
     }
     count = at_most(count, entry);
     if (sorted) {
         redis_array(&call->reply, nested ? count : 2 * count);
+    } else if (!redis_entry_exists(entry) && counted) {
+        redis_null_array(&call->reply);
     } else if (!redis_entry_exists(entry)) {
-        (counted ? redis_null_array : redis_null)(&call->reply);
+        redis_null(&call->reply);
     } else if (counted) {
         redis_array(&call->reply, count);
     }
@@ -90,9 +94,10 @@ static struct redis_entry *first_filled(struct redis_call *call, uint32_t first,
 
 static void run_blocking_pop(struct redis_call *call)
 {
-    struct redis_entry *entry = redis_timeout_at(call, call->count - 1)
-                                    ? first_filled(call, 1, call->count - 2, redis_null_array)
-                                    : NULL;
+    if (!redis_timeout_at(call, call->count - 1)) {
+        return;
+    }
+    struct redis_entry *entry = first_filled(call, 1, call->count - 2, redis_null_array);
     if (entry != NULL) {
         redis_array(&call->reply, kind_of(call) == REDIS_SORTED ? 3 : 2);
         redis_bulk(&call->reply, redis_user_key(entry->key));
@@ -104,8 +109,11 @@ static bool end_at(struct redis_call *call, uint32_t i, bool *ret_last)
 {
     const bool sorted = kind_of(call) == REDIS_SORTED;
     *ret_last = redis_word_is(call, i, sorted ? "max" : "right");
-    return *ret_last || redis_word_is(call, i, sorted ? "min" : "left") ||
-           redis_error(&call->reply, REDIS_SYNTAX);
+    if (!*ret_last && !redis_word_is(call, i, sorted ? "min" : "left")) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
+    }
+    return true;
 }
 
 /* What may follow the end in LMPOP, from word i on. */
@@ -114,9 +122,14 @@ static bool count_at(struct redis_call *call, uint32_t i, int64_t *ret)
     const bool counts = redis_word_is(call, i, "count") && i + 1 < call->count;
     *ret = 1;
     if (counts && (!redis_integer_parse(call->words[i + 1], ret) || *ret < 1)) {
-        return redis_error(&call->reply, "ERR count should be greater than 0");
+        redis_error(&call->reply, "ERR count should be greater than 0");
+        return false;
     }
-    return call->count == (counts ? i + 2 : i) || redis_error(&call->reply, REDIS_SYNTAX);
+    if (call->count != (counts ? i + 2 : i)) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
+    }
+    return true;
 }
 
 static void run_multi_pop(struct redis_call *call)

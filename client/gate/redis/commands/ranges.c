@@ -40,16 +40,23 @@ static bool bound_at(struct redis_call *call, uint32_t i, int flags, bool high, 
     const bool open = sign == '(';
     *ret = (struct bound){.after = open != high};
     if ((flags & BY_SCORE) != 0) {
-        return redis_score_parse(kv_slice_of(word.data + open, word.size - open), &ret->score) ||
-               redis_error(&call->reply, "ERR min or max is not a float");
+        const kv_slice score = open ? kv_slice_of(word.data + 1, word.size - 1) : word;
+        if (!redis_score_parse(score, &ret->score)) {
+            redis_error(&call->reply, "ERR min or max is not a float");
+            return false;
+        }
+        return true;
     }
     if (open || sign == '[') {
         ret->name = kv_slice_of(word.data + 1, word.size - 1);
         return true;
     }
     ret->score = sign == '-' ? -INFINITY : INFINITY;
-    return (word.size == 1 && (sign == '-' || sign == '+')) ||
-           redis_error(&call->reply, "ERR min or max not valid string range item");
+    if (word.size != 1 || (sign != '-' && sign != '+')) {
+        redis_error(&call->reply, "ERR min or max not valid string range item");
+        return false;
+    }
+    return true;
 }
 
 static bool read_options(struct redis_call *call, uint32_t first, struct range *range)
@@ -65,7 +72,8 @@ static bool read_options(struct redis_call *call, uint32_t first, struct range *
         } else if (chooses && redis_word_is(call, i, "bylex")) {
             range->flags |= BY_NAME;
         } else if (!redis_word_is(call, i, "limit") || i + 2 >= call->count) {
-            return redis_error(&call->reply, REDIS_SYNTAX);
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return false;
         } else if (redis_integer_at(call, i + 1, &range->offset) &&
                    redis_integer_at(call, i + 2, &range->limit)) {
             i += 2;
@@ -84,8 +92,9 @@ static bool read_range(struct redis_call *call, uint32_t key, struct range *ret)
         return false;
     }
     if (has(ret, BY_NAME) && has(ret, WITH_SCORES)) {
-        return redis_error(&call->reply,
-                           REDIS_SYNTAX ", WITHSCORES not supported in combination with BYLEX");
+        redis_error(&call->reply,
+                    REDIS_SYNTAX ", WITHSCORES not supported in combination with BYLEX");
+        return false;
     }
     if (has(ret, BY_SCORE | BY_NAME)) {
         const uint32_t reversed = has(ret, REVERSED);
@@ -93,8 +102,9 @@ static bool read_range(struct redis_call *call, uint32_t key, struct range *ret)
                bound_at(call, key + 2 - reversed, ret->flags, /* high */ true, &ret->high);
     }
     if (ret->limit != -1) {
-        return redis_error(&call->reply, REDIS_SYNTAX
-                           ", LIMIT is only supported in combination with either BYSCORE or BYLEX");
+        redis_error(&call->reply, REDIS_SYNTAX
+                    ", LIMIT is only supported in combination with either BYSCORE or BYLEX");
+        return false;
     }
     return redis_integer_at(call, key + 1, &ret->first) &&
            redis_integer_at(call, key + 2, &ret->last);
@@ -134,11 +144,12 @@ static size_t rank_of(struct redis_collection *set, const struct range *range, s
                                (kv_slice){0});
     }
     const size_t rank = rank_of_name(set, bound.name);
-    return rank + (bound.after && rank < size &&
-                   kv_slice_equal(redis_item_at(set, rank).name, bound.name));
+    const bool skips_member =
+        bound.after && rank < size && kv_slice_equal(redis_item_at(set, rank).name, bound.name);
+    return skips_member ? rank + 1 : rank;
 }
 
-/* In ascending ranks, also if the range is reversed. */
+/* The span that a range selects, in ascending ranks, also if the range is reversed. */
 static struct redis_span span_of(struct redis_collection *set, const struct range *range)
 {
     size_t low = 0, high = redis_count(set);
@@ -147,8 +158,9 @@ static struct redis_span span_of(struct redis_collection *set, const struct rang
         low = rank_of(set, range, range->low);
         high = rank_of(set, range, range->high);
         span = redis_span_of(range->offset, -1, range->offset < 0 || high < low ? 0 : high - low);
-        span.count = range->limit >= 0 && (size_t)range->limit < span.count ? (size_t)range->limit
-                                                                            : span.count;
+        if (range->limit >= 0 && (size_t)range->limit < span.count) {
+            span.count = (size_t)range->limit;
+        }
     }
     span.at = has(range, REVERSED) ? high - span.at - span.count : low + span.at;
     return span;

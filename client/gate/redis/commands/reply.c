@@ -24,7 +24,7 @@ static void add_number(struct redis_reply *reply, int type, int64_t number)
                      (size_t)snprintf(text, sizeof text, "%c%" PRId64 "\r\n", type, number));
 }
 
-bool redis_error(struct redis_reply *reply, const char *format, ...)
+void redis_error(struct redis_reply *reply, const char *format, ...)
 {
     char text[ERROR_BYTES_MAX];
     va_list arguments;
@@ -36,7 +36,6 @@ bool redis_error(struct redis_reply *reply, const char *format, ...)
     }
     kv_text_tame(text);
     add_line(reply, '-', text);
-    return false;
 }
 
 void redis_status(struct redis_reply *reply, const char *text)

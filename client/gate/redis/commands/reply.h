@@ -5,7 +5,8 @@
 
 #include "multicast/base/bytes.h"
 
-/* Of one answer: a short request can name a large value any number of times. KEYS of a million short keys fits. */
+/* The size of one reply. A short request can name a large value any number of times. KEYS of a
+ * million short keys fits. */
 #define REDIS_REPLY_BYTES_MAX (32 * 1024 * 1024)
 
 #define REDIS_SYNTAX          "ERR syntax error"
@@ -15,20 +16,21 @@
 #define REDIS_TOO_LONG        "ERR string exceeds maximum allowed size (1 MiB)"
 #define REDIS_REPLY_TOO_LARGE "ERR the answer exceeds its limit of 32 MiB"
 
-/* Zero is an empty one in RESP2; its owner closes `bytes`. */
+/* Zero is an empty reply in RESP2; its owner closes `bytes`. */
 struct redis_reply {
     struct kv_buffer bytes;
     bool resp3;
 };
 
-/* It has lost strings, and must not be sent. */
+/* Such a reply has lost strings, and must not be sent. */
 static inline bool redis_reply_is_too_large(const struct redis_reply *reply)
 {
     return reply->bytes.size > REDIS_REPLY_BYTES_MAX;
 }
 
-/* The text begins with its code; line ends in it become blanks, other control characters '?'. Always false, for those who give up with it. */
-bool redis_error(struct redis_reply *reply, const char *format, ...)
+/* The text begins with its code. Line ends in it become spaces, and other control characters
+ * '?'. */
+void redis_error(struct redis_reply *reply, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 void redis_status(struct redis_reply *reply, const char *text);
@@ -40,7 +42,8 @@ void redis_decimal(struct redis_reply *reply, int64_t number); /* as a string */
 void redis_null(struct redis_reply *reply);
 void redis_null_array(struct redis_reply *reply);
 
-/* Heads; so many elements, or pairs of a map, follow. All are arrays in RESP2. */
+/* Append the head of an aggregate. So many elements, or pairs of a map, follow. All are arrays in
+ * RESP2. */
 void redis_array(struct redis_reply *reply, size_t count);
 void redis_map(struct redis_reply *reply, size_t count);
 void redis_unordered(struct redis_reply *reply, size_t count);
@@ -51,7 +54,7 @@ void redis_array_at(struct redis_reply *reply, size_t at, size_t count);
 
 bool redis_reply_is_error(const struct redis_reply *reply, const char *code);
 
-/* Elements that were put together before their count was known; frees them. */
+/* Append and free elements that were collected before their count was known. */
 void redis_elements(struct redis_reply *reply, struct redis_reply *elements);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* request: a line is a count of words, the size of a word, or a whole inline request; only the bytes of a word are no line. */
+/* request: a line is a count of words, the size of a word, or a whole inline request; only the
+ * bytes of a word are no line. */
 #include "client/gate/redis/commands/request.h"
 
 #include <ctype.h>
@@ -48,7 +49,7 @@ static void add_size(struct redis_reader *reader, size_t size)
 
 /* ---- Inline ---- */
 
-/* Behind a backslash between double quotes. */
+/* Take the byte that follows a backslash between double quotes. */
 static uint8_t take_escape(kv_slice *line)
 {
     static const char letters[] = "nrtba", meanings[] = "\n\r\t\b\a";
@@ -62,7 +63,7 @@ static uint8_t take_escape(kv_slice *line)
     return letter == NULL ? at[0] : (uint8_t)meanings[letter - letters];
 }
 
-/* False: its quotes are not balanced. */
+/* Take one word off the line. False: its quotes are not balanced. */
 static bool take_word(struct kv_buffer *bytes, kv_slice *line)
 {
     uint8_t quote = 0;
@@ -102,7 +103,7 @@ static enum redis_read on_inline(struct redis_reader *reader, kv_slice line)
 
 /* ---- Counted ---- */
 
-/* Between the first byte and CR LF. */
+/* Parse the number between a line's first byte and its CR LF. */
 static bool number_in(kv_slice line, int64_t *ret)
 {
     return line.size > 1 + CRLF_BYTES && line.data[line.size - CRLF_BYTES] == '\r' &&
@@ -146,9 +147,10 @@ static enum redis_read take_line(struct redis_reader *reader, kv_slice *input)
     kv_slice line = {input->data, end == NULL ? input->size : (size_t)(end - input->data) + 1};
     const bool counts = (reader->line.size > 0 ? reader->line.data[0] : line.data[0]) == '*';
     if (reader->line.size + line.size > REDIS_LINE_BYTES_MAX) {
-        return broken(reader, reader->words_left > 0 ? "too big bulk count string"
-                              : counts               ? "too big mbulk count string"
-                                                     : "too big inline request");
+        if (reader->words_left > 0) {
+            return broken(reader, "too big bulk count string");
+        }
+        return broken(reader, counts ? "too big mbulk count string" : "too big inline request");
     }
     skip(input, line.size);
     if (end == NULL || reader->line.size > 0) {
@@ -159,9 +161,10 @@ static enum redis_read take_line(struct redis_reader *reader, kv_slice *input)
         return REDIS_READ_MORE;
     }
     kv_buffer_clear(&reader->line);
-    return reader->words_left > 0 ? on_size(reader, line)
-           : counts               ? on_count(reader, line)
-                                  : on_inline(reader, line);
+    if (reader->words_left > 0) {
+        return on_size(reader, line);
+    }
+    return counts ? on_count(reader, line) : on_inline(reader, line);
 }
 
 static enum redis_read take_bytes(struct redis_reader *reader, kv_slice *input)
@@ -176,9 +179,10 @@ static enum redis_read take_bytes(struct redis_reader *reader, kv_slice *input)
         return REDIS_READ_MORE;
     }
     reader->bytes.size -= reader->too_large ? 0 : CRLF_BYTES;
-    return reader->words_left > 0 ? REDIS_READ_MORE
-           : reader->too_large    ? REDIS_READ_TOO_LARGE
-                                  : REDIS_READ_REQUEST;
+    if (reader->words_left > 0) {
+        return REDIS_READ_MORE;
+    }
+    return reader->too_large ? REDIS_READ_TOO_LARGE : REDIS_READ_REQUEST;
 }
 
 enum redis_read redis_read(struct redis_reader *reader, kv_slice *input)

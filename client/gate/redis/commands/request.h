@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* request: the requests of the Redis protocol, out of bytes that come in any pieces. [gate.md, R15, R16]
+/* request: the requests of the Redis protocol, out of bytes that come in any pieces.
+ * [gate.md, R15, R16]
  *
  * Memory follows what has come, never what was announced. Pure; one thread at a time. */
 #ifndef CLIENT_GATE_REDIS_REQUEST_H
@@ -8,10 +9,11 @@
 #include "multicast/base/bytes.h"
 #include "multicast/base/limits.h"
 
-/* Of an inline request, and of the line with a count: as in Redis. */
+/* The size of an inline request, and of the line with a count, as in Redis. */
 #define REDIS_LINE_BYTES_MAX (64 * 1024)
 
-/* What is kept of one request: as much as a command of the store holds, in as many words as a value has room for members. */
+/* What is kept of one request: as much as a command of the store holds, in as many words as a value
+ * has room for members. */
 #define REDIS_REQUEST_BYTES_MAX KV_BODY_BYTES_MAX
 #define REDIS_REQUEST_WORDS_MAX (128 * 1024)
 
@@ -22,22 +24,23 @@ enum redis_read {
     REDIS_READ_BROKEN     /* `error` has Redis' text; nothing can follow */
 };
 
-/* Zero is one that has read nothing. */
+/* Zero is a reader that has read nothing. */
 struct redis_reader {
     struct kv_buffer line;  /* so far */
-    struct kv_buffer bytes; /* of the words, one behind the other */
+    struct kv_buffer bytes; /* of the words, concatenated */
     struct kv_buffer sizes; /* a uint32_t for each word */
-    uint32_t words_left;    /* that have not begun */
-    uint32_t bytes_left;    /* of the word that has, with its CR LF */
+    uint32_t words_left;    /* words that have not begun */
+    uint32_t bytes_left;    /* of the current word, with its CR LF */
     bool too_large;
     char error[40];
 };
 
-/* Take bytes off *input up to the end of a request, which stays in the reader until redis_reader_clear. */
+/* Take bytes off *input up to the end of a request, which stays in the reader until
+ * redis_reader_clear. */
 enum redis_read redis_read(struct redis_reader *reader, kv_slice *input);
 void redis_reader_clear(struct redis_reader *reader);
 
-/* Between two requests. */
+/* Whether the reader is between two requests. */
 bool redis_reader_is_idle(const struct redis_reader *reader);
 size_t redis_reader_memory(const struct redis_reader *reader);
 

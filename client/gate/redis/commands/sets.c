@@ -2,7 +2,7 @@
 /* sets: commands on single members; algebra.c combines sets. */
 #include "client/gate/redis/commands/call.h"
 
-/* Returns whether it is new. */
+/* Returns whether the member is new. */
 static bool add(struct redis_entry *entry, kv_slice member)
 {
     const bool is_new = !redis_item_find(entry->value.items, member, /* ret */ NULL);
@@ -21,7 +21,9 @@ static void run_sadd(struct redis_call *call)
         return;
     }
     for (uint32_t i = 2; i < call->count; i++) {
-        added += add(entry, call->words[i]);
+        if (add(entry, call->words[i])) {
+            added++;
+        }
     }
     redis_integer(&call->reply, added);
 }
@@ -41,12 +43,16 @@ static void run_smembers(struct redis_call *call)
 static void run_spop(struct redis_call *call)
 {
     size_t count = 0;
-    struct redis_collection *set =
-        redis_pop_count(call, &count) ? redis_items(call, 1, REDIS_SET) : NULL;
+    if (!redis_pop_count(call, &count)) {
+        return;
+    }
+    struct redis_collection *set = redis_items(call, 1, REDIS_SET);
     if (set == NULL) {
         return;
     }
-    count = count < redis_count(set) ? count : redis_count(set);
+    if (count > redis_count(set)) {
+        count = redis_count(set);
+    }
     const size_t *ranks = redis_draw(call->view, count, redis_count(set));
     if (call->count == 3) {
         redis_unordered(&call->reply, count);

@@ -79,7 +79,9 @@ static void add_pairs(struct redis_call *call, struct redis_entry *entry, int fl
             return;
         }
         if (!refused && (item == NULL || item->score != score)) {
-            counted += item == NULL || (flags & CH) != 0;
+            if (item == NULL || (flags & CH) != 0) {
+                counted++;
+            }
             redis_item_put(entry->value.items, (struct redis_item){call->words[i + 1], {0}, score});
             redis_entry_changed(entry);
         }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* streams: entries with ascending IDs, without consumer groups. An item's name is the 16 bytes of its
- * ID, and its value is its fields and values as strings of MessagePack. XADD chooses the ID inside its
- * round, so IDs ascend across gateways. */
+/* streams: entries with ascending IDs, without consumer groups. An item's name is the 16 bytes of
+ * its ID, and its value is its fields and values as strings of MessagePack. XADD chooses the ID
+ * inside its round, so IDs ascend across gateways. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,20 +22,29 @@ static const stream_id zero_id, last_id = {UINT64_MAX, UINT64_MAX};
 
 static int compare(stream_id a, stream_id b)
 {
-    return a.ms != b.ms ? (a.ms > b.ms) - (a.ms < b.ms)
-                        : (a.sequence > b.sequence) - (a.sequence < b.sequence);
+    if (a.ms != b.ms) {
+        return a.ms < b.ms ? -1 : 1;
+    }
+    if (a.sequence != b.sequence) {
+        return a.sequence < b.sequence ? -1 : 1;
+    }
+    return 0;
 }
 
-/* False: there is no next, or no previous one. */
+/* Go to the next or the previous ID. False: there is none. */
 static bool step(stream_id *id, bool up)
 {
     if (compare(*id, up ? last_id : zero_id) == 0) {
         return false;
     }
-    if (up) {
-        id->ms += ++id->sequence == 0;
+    if (up && id->sequence == UINT64_MAX) {
+        *id = (stream_id){id->ms + 1, 0};
+    } else if (up) {
+        id->sequence++;
+    } else if (id->sequence == 0) {
+        *id = (stream_id){id->ms - 1, UINT64_MAX};
     } else {
-        id->ms -= id->sequence-- == 0;
+        id->sequence--;
     }
     return true;
 }
@@ -91,8 +100,11 @@ static bool id_parse(kv_slice word, uint64_t missing, bool *ret_open, stream_id 
 
 static bool id_at(struct redis_call *call, uint32_t i, stream_id *ret)
 {
-    return id_parse(call->words[i], 0, /* ret_open */ NULL, ret) ||
-           redis_error(&call->reply, INVALID_ID);
+    if (!id_parse(call->words[i], 0, /* ret_open */ NULL, ret)) {
+        redis_error(&call->reply, INVALID_ID);
+        return false;
+    }
+    return true;
 }
 
 static void reply_id(struct redis_reply *reply, stream_id id)
@@ -120,7 +132,9 @@ static void reply_entries(struct redis_reply *reply, struct redis_collection *st
                           size_t high, size_t most, bool reversed)
 {
     size_t count = high > low ? high - low : 0;
-    count = most > 0 && most < count ? most : count;
+    if (most > 0 && most < count) {
+        count = most;
+    }
     redis_array(reply, count);
     for (size_t i = 0; i < count && !redis_reply_is_too_large(reply); i++) {
         reply_entry(reply, stream, reversed ? high - 1 - i : low + i);
@@ -140,60 +154,93 @@ struct options {
 static bool read_threshold(struct redis_call *call, uint32_t *i, struct options *options)
 {
     if (options->by_length || options->by_id) {
-        return redis_error(&call->reply, REDIS_SYNTAX
-                           ", MAXLEN and MINID options at the same time are not compatible");
+        redis_error(&call->reply,
+                    REDIS_SYNTAX ", MAXLEN and MINID options at the same time are not compatible");
+        return false;
     }
-    options->by_id = redis_word_is(call, (*i)++, "minid");
+    options->by_id = redis_word_is(call, *i, "minid");
+    (*i)++;
     options->by_length = !options->by_id;
     options->roughly = *i + 1 < call->count && redis_word_is(call, *i, "~");
-    *i += options->roughly || (*i + 1 < call->count && redis_word_is(call, *i, "="));
+    if (options->roughly || (*i + 1 < call->count && redis_word_is(call, *i, "="))) {
+        (*i)++;
+    }
     if (options->by_id) {
         return id_at(call, *i, &options->least);
     }
-    return redis_integer_at(call, *i, &options->length) &&
-           (options->length >= 0 ||
-            redis_error(&call->reply, "ERR The MAXLEN argument must be >= 0."));
+    if (!redis_integer_at(call, *i, &options->length)) {
+        return false;
+    }
+    if (options->length < 0) {
+        redis_error(&call->reply, "ERR The MAXLEN argument must be >= 0.");
+        return false;
+    }
+    return true;
+}
+
+static bool read_limit(struct redis_call *call, uint32_t i, int64_t *ret)
+{
+    if (!redis_integer_at(call, i, ret)) {
+        return false;
+    }
+    if (*ret < 0) {
+        redis_error(&call->reply, "ERR The LIMIT argument must be >= 0.");
+        return false;
+    }
+    return true;
 }
 
 static bool read_options(struct redis_call *call, bool adds, struct options *ret)
 {
     uint32_t i = 2;
-    bool good = true;
     *ret = (struct options){.limit = -1};
-    for (; good && i < call->count; i++) {
+    for (; i < call->count; i++) {
         const bool more = i + 1 < call->count;
         if (more && (redis_word_is(call, i, "maxlen") || redis_word_is(call, i, "minid"))) {
-            good = read_threshold(call, &i, ret);
+            if (!read_threshold(call, &i, ret)) {
+                return false;
+            }
         } else if (more && redis_word_is(call, i, "limit")) {
-            good = redis_integer_at(call, ++i, &ret->limit) &&
-                   (ret->limit >= 0 ||
-                    redis_error(&call->reply, "ERR The LIMIT argument must be >= 0."));
+            i++;
+            if (!read_limit(call, i, &ret->limit)) {
+                return false;
+            }
         } else if (adds && redis_word_is(call, i, "nomkstream")) {
             ret->if_present = true;
         } else if (adds) {
             break;
         } else {
-            good = redis_error(&call->reply, REDIS_SYNTAX);
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return false;
         }
     }
     ret->id_at = i;
-    if (good && !ret->by_length && !ret->by_id && ret->limit >= 0) {
-        return redis_error(&call->reply, REDIS_SYNTAX
-                           ", LIMIT cannot be used without specifying a trimming strategy");
+    if (!ret->by_length && !ret->by_id && ret->limit >= 0) {
+        redis_error(&call->reply,
+                    REDIS_SYNTAX ", LIMIT cannot be used without specifying a trimming strategy");
+        return false;
     }
-    return good && (ret->limit < 0 || ret->roughly ||
-                    redis_error(&call->reply, REDIS_SYNTAX
-                                ", LIMIT cannot be used without the special ~ option"));
+    if (ret->limit >= 0 && !ret->roughly) {
+        redis_error(&call->reply,
+                    REDIS_SYNTAX ", LIMIT cannot be used without the special ~ option");
+        return false;
+    }
+    return true;
 }
 
 /* ~ allows keeping more entries than asked for, but there is no reason to. */
 static size_t trim(struct redis_collection *stream, const struct options *options)
 {
     const size_t size = redis_count(stream), length = (size_t)options->length;
-    size_t count = options->by_id ? rank_of(stream, options->least, /* through */ false)
-                   : options->by_length && size > length ? size - length
-                                                         : 0;
-    count = options->limit > 0 && (size_t)options->limit < count ? (size_t)options->limit : count;
+    size_t count = 0;
+    if (options->by_id) {
+        count = rank_of(stream, options->least, /* through */ false);
+    } else if (options->by_length && size > length) {
+        count = size - length;
+    }
+    if (options->limit > 0 && (size_t)options->limit < count) {
+        count = (size_t)options->limit;
+    }
     redis_items_remove(stream, 0, count);
     return count;
 }
@@ -204,18 +251,24 @@ static bool choose_id(struct redis_call *call, stream_id last, bool automatic, b
 {
     stream_id next = last;
     if (!step(&next, /* up */ true)) {
-        return redis_error(&call->reply, "ERR The stream has exhausted the last possible ID, "
-                                         "unable to add more items");
+        redis_error(&call->reply, "ERR The stream has exhausted the last possible ID, "
+                                  "unable to add more items");
+        return false;
     }
     if (automatic) {
         *id = (stream_id){(uint64_t)call->view->now_ms, 0};
-        *id = compare(*id, last) > 0 ? *id : next;
+        if (compare(*id, last) <= 0) {
+            *id = next;
+        }
     } else if (open && id->ms == next.ms) {
         *id = next;
     }
-    return compare(*id, last) > 0 ||
-           redis_error(&call->reply, "ERR The ID specified in XADD is equal or smaller than the "
-                                     "target stream top item");
+    if (compare(*id, last) <= 0) {
+        redis_error(&call->reply, "ERR The ID specified in XADD is equal or smaller than the "
+                                  "target stream top item");
+        return false;
+    }
+    return true;
 }
 
 static kv_slice pack_fields(struct redis_call *call, uint32_t first)
@@ -270,8 +323,10 @@ static void run_xadd(struct redis_call *call)
 static void run_xtrim(struct redis_call *call)
 {
     struct options options;
-    struct redis_collection *stream =
-        read_options(call, /* adds */ false, &options) ? redis_items(call, 1, REDIS_STREAM) : NULL;
+    if (!read_options(call, /* adds */ false, &options)) {
+        return;
+    }
+    struct redis_collection *stream = redis_items(call, 1, REDIS_STREAM);
     if (stream == NULL) {
         return;
     }
@@ -288,17 +343,21 @@ static void run_xdel(struct redis_call *call)
     stream_id id;
     int64_t count = 0;
     const uint32_t end = redis_entry_exists(redis_entry(call, 1)) ? call->count : 0;
-    for (uint32_t i = 2; stream != NULL && i < end; i++) {
-        stream = id_at(call, i, &id) ? stream : NULL;
-    }
     if (stream == NULL) {
         return;
+    }
+    for (uint32_t i = 2; i < end; i++) { /* a wrong ID must not leave some entries deleted */
+        if (!id_at(call, i, &id)) {
+            return;
+        }
     }
     for (uint32_t i = 2; i < end && id_at(call, i, &id); i++) {
         const size_t at = rank_of(stream, id, /* through */ false);
         if (at < redis_count(stream) && compare(id_at_rank(stream, at), id) == 0) {
             redis_items_remove(stream, at, 1);
-            stream->deleted = compare(id, stream->deleted) > 0 ? id : stream->deleted;
+            if (compare(id, stream->deleted) > 0) {
+                stream->deleted = id;
+            }
             redis_entry_changed(redis_entry(call, 1));
             count++;
         }
@@ -314,38 +373,46 @@ static bool read_counters(struct redis_call *call, stream_id last, int64_t *ret_
     for (uint32_t i = 3; i < call->count; i += 2) {
         const bool more = i + 1 < call->count;
         if (more && redis_word_is(call, i, "entriesadded")) {
-            if (!redis_integer_at(call, i + 1, ret_added) ||
-                !(*ret_added >= 0 ||
-                  redis_error(&call->reply, "ERR entries_added must be positive"))) {
+            if (!redis_integer_at(call, i + 1, ret_added)) {
+                return false;
+            }
+            if (*ret_added < 0) {
+                redis_error(&call->reply, "ERR entries_added must be positive");
                 return false;
             }
         } else if (!more || !redis_word_is(call, i, "maxdeletedid")) {
-            return redis_error(&call->reply, REDIS_SYNTAX);
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return false;
         } else if (!id_at(call, i + 1, ret_deleted)) {
             return false;
         }
     }
-    return compare(last, *ret_deleted) >= 0 ||
-           redis_error(&call->reply, "ERR The ID specified in XSETID is smaller than the provided "
-                                     "max_deleted_entry_id");
+    if (compare(last, *ret_deleted) < 0) {
+        redis_error(&call->reply, "ERR The ID specified in XSETID is smaller than the provided "
+                                  "max_deleted_entry_id");
+        return false;
+    }
+    return true;
 }
 
 /* NULL: the call has its error. */
 static struct redis_collection *existing_stream(struct redis_call *call, uint32_t i)
 {
-    return redis_entry_exists(redis_entry(call, i)) || redis_error(&call->reply, "ERR no such key")
-               ? redis_items(call, i, REDIS_STREAM)
-               : NULL;
+    if (!redis_entry_exists(redis_entry(call, i))) {
+        redis_error(&call->reply, "ERR no such key");
+        return NULL;
+    }
+    return redis_items(call, i, REDIS_STREAM);
 }
 
 static void run_xsetid(struct redis_call *call)
 {
     stream_id last, deleted = {0};
     int64_t added = -1;
-    struct redis_collection *stream =
-        id_at(call, 2, &last) && read_counters(call, last, &added, &deleted)
-            ? existing_stream(call, 1)
-            : NULL;
+    if (!id_at(call, 2, &last) || !read_counters(call, last, &added, &deleted)) {
+        return;
+    }
+    struct redis_collection *stream = existing_stream(call, 1);
     if (stream == NULL) {
         return;
     }
@@ -358,8 +425,12 @@ static void run_xsetid(struct redis_call *call)
                                   "target stream length");
     } else {
         stream->last = last;
-        stream->added = added < 0 ? stream->added : (uint64_t)added;
-        stream->deleted = compare(deleted, zero_id) == 0 ? stream->deleted : deleted;
+        if (added >= 0) {
+            stream->added = (uint64_t)added;
+        }
+        if (compare(deleted, zero_id) != 0) {
+            stream->deleted = deleted;
+        }
         redis_entry_changed(redis_entry(call, 1));
         redis_status(&call->reply, "OK");
     }
@@ -387,12 +458,14 @@ static void run_xinfo(struct redis_call *call)
     const bool full = redis_word_is(call, 3, "full");
     const bool counts = full && call->count == 6 && redis_word_is(call, 4, "count");
     int64_t most = FULL_ENTRIES;
-    if (!redis_word_is(call, 1, "stream") || (call->count != 3U + full && !counts)) {
+    if (!redis_word_is(call, 1, "stream") || (call->count != (full ? 4 : 3) && !counts)) {
         redis_unknown_subcommand(call);
         return;
     }
-    struct redis_collection *stream =
-        !counts || redis_integer_at(call, 5, &most) ? existing_stream(call, 2) : NULL;
+    if (counts && !redis_integer_at(call, 5, &most)) {
+        return;
+    }
+    struct redis_collection *stream = existing_stream(call, 2);
     if (stream == NULL) {
         return;
     }
@@ -429,10 +502,14 @@ static bool bound_at(struct redis_call *call, uint32_t i, bool high, stream_id *
     }
     if (!id_parse(kv_slice_of(word.data + open, word.size - open), high ? UINT64_MAX : 0,
                   /* ret_open */ NULL, ret)) {
-        return redis_error(&call->reply, INVALID_ID);
+        redis_error(&call->reply, INVALID_ID);
+        return false;
     }
-    return !open || step(ret, /* up */ !high) ||
-           redis_error(&call->reply, "ERR invalid %s ID for the interval", high ? "end" : "start");
+    if (open && !step(ret, /* up */ !high)) {
+        redis_error(&call->reply, "ERR invalid %s ID for the interval", high ? "end" : "start");
+        return false;
+    }
+    return true;
 }
 
 enum { FORWARD, REVERSED };
@@ -442,14 +519,20 @@ static void run_xrange(struct redis_call *call)
     const uint32_t reversed = call->command->variant == REVERSED;
     stream_id low, high;
     int64_t most = INT64_MAX;
-    bool good = bound_at(call, 2 + reversed, /* high */ false, &low) &&
-                bound_at(call, 3 - reversed, /* high */ true, &high);
-    for (uint32_t i = 4; good && i < call->count; i += 2) {
-        good = redis_word_is(call, i, "count") && i + 1 < call->count
-                   ? redis_integer_at(call, i + 1, &most)
-                   : redis_error(&call->reply, REDIS_SYNTAX);
+    if (!bound_at(call, 2 + reversed, /* high */ false, &low) ||
+        !bound_at(call, 3 - reversed, /* high */ true, &high)) {
+        return;
     }
-    struct redis_collection *stream = good ? redis_items(call, 1, REDIS_STREAM) : NULL;
+    for (uint32_t i = 4; i < call->count; i += 2) {
+        if (!redis_word_is(call, i, "count") || i + 1 == call->count) {
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return;
+        }
+        if (!redis_integer_at(call, i + 1, &most)) {
+            return;
+        }
+    }
+    struct redis_collection *stream = redis_items(call, 1, REDIS_STREAM);
     if (stream != NULL && most <= 0 && redis_entry_exists(redis_entry(call, 1))) {
         redis_null_array(&call->reply);
     } else if (stream != NULL) {
@@ -464,10 +547,12 @@ static uint32_t read_xread(struct redis_call *call, int64_t *ret_most, bool *ret
     for (uint32_t i = 1; i + 1 < call->count; i += 2) {
         const bool blocks = redis_word_is(call, i, "block");
         if (redis_word_is(call, i, "streams")) {
-            return call->key_count > 0
-                       ? i + 1
-                       : redis_error(&call->reply, "ERR Unbalanced XREAD list of streams: for each "
-                                                   "stream key an ID or '$' must be specified.");
+            if (call->key_count == 0) {
+                redis_error(&call->reply, "ERR Unbalanced XREAD list of streams: for each "
+                                          "stream key an ID or '$' must be specified.");
+                return 0;
+            }
+            return i + 1;
         }
         if (!blocks && !redis_word_is(call, i, "count")) {
             break;
@@ -476,14 +561,17 @@ static uint32_t read_xread(struct redis_call *call, int64_t *ret_most, bool *ret
             return 0;
         }
         if (blocks && !redis_integer_parse(call->words[i + 1], &call->wait_ms)) {
-            return redis_error(&call->reply, "ERR timeout is not an integer or out of range");
+            redis_error(&call->reply, "ERR timeout is not an integer or out of range");
+            return 0;
         }
         if (call->wait_ms < 0) {
-            return redis_error(&call->reply, "ERR timeout is negative");
+            redis_error(&call->reply, "ERR timeout is negative");
+            return 0;
         }
         *ret_blocks = *ret_blocks || blocks;
     }
-    return redis_error(&call->reply, REDIS_SYNTAX);
+    redis_error(&call->reply, REDIS_SYNTAX);
+    return 0;
 }
 
 /* Note for each key the ID after which it is read. */

@@ -55,11 +55,19 @@ struct options {
 
 static int form_at(const struct redis_call *call, uint32_t i)
 {
-    return redis_word_is(call, i, "ex")     ? REDIS_SECONDS
-           : redis_word_is(call, i, "px")   ? REDIS_MILLISECONDS
-           : redis_word_is(call, i, "exat") ? REDIS_SECONDS | REDIS_UNIX
-           : redis_word_is(call, i, "pxat") ? REDIS_MILLISECONDS | REDIS_UNIX
-                                            : 0;
+    static const struct {
+        const char *name;
+        int form;
+    } forms[] = {{"ex", REDIS_SECONDS},
+                 {"px", REDIS_MILLISECONDS},
+                 {"exat", REDIS_SECONDS | REDIS_UNIX},
+                 {"pxat", REDIS_MILLISECONDS | REDIS_UNIX}};
+    for (size_t at = 0; at < sizeof forms / sizeof forms[0]; at++) {
+        if (redis_word_is(call, i, forms[at].name)) {
+            return forms[at].form;
+        }
+    }
+    return 0;
 }
 
 static bool read_options(struct redis_call *call, bool sets, struct options *ret)
@@ -80,7 +88,8 @@ static bool read_options(struct redis_call *call, bool sets, struct options *ret
             ret->form = form;
             ret->time_at = ++i;
         } else {
-            return redis_error(&call->reply, REDIS_SYNTAX);
+            redis_error(&call->reply, REDIS_SYNTAX);
+            return false;
         }
     }
     return true;
@@ -141,8 +150,10 @@ static void run_setex(struct redis_call *call)
 static void run_getex(struct redis_call *call)
 {
     struct options options;
-    struct redis_entry *entry =
-        read_options(call, /* sets */ false, &options) ? redis_typed(call, 1, REDIS_STRING) : NULL;
+    if (!read_options(call, /* sets */ false, &options)) {
+        return;
+    }
+    struct redis_entry *entry = redis_typed(call, 1, REDIS_STRING);
     if (entry == NULL || (redis_entry_exists(entry) && !read_end(call, &options))) {
         return;
     }
@@ -226,10 +237,10 @@ static void run_strlen(struct redis_call *call)
 static void run_getrange(struct redis_call *call)
 {
     int64_t first, last;
-    const struct redis_entry *entry =
-        redis_integer_at(call, 2, &first) && redis_integer_at(call, 3, &last)
-            ? redis_typed(call, 1, REDIS_STRING)
-            : NULL;
+    if (!redis_integer_at(call, 2, &first) || !redis_integer_at(call, 3, &last)) {
+        return;
+    }
+    const struct redis_entry *entry = redis_typed(call, 1, REDIS_STRING);
     if (entry == NULL) {
         return;
     }
@@ -246,7 +257,8 @@ static bool write_at(struct redis_call *call, struct redis_entry *entry, uint64_
                      kv_slice part)
 {
     if (offset + part.size > KV_VALUE_BYTES_MAX) {
-        return redis_error(&call->reply, REDIS_TOO_LONG);
+        redis_error(&call->reply, REDIS_TOO_LONG);
+        return false;
     }
     memcpy(redis_value_grow(&entry->value, offset + part.size) + offset, part.data, part.size);
     entry->value.kind = REDIS_STRING;

@@ -68,7 +68,9 @@ static void update_index(struct redis_view *view)
     }
     for (; view->indexed < view->count; view->indexed++) {
         uint32_t *slot = slot_of(view, view->entries[view->indexed].key);
-        *slot = *slot == 0 ? view->indexed + 1 : *slot;
+        if (*slot == 0) {
+            *slot = view->indexed + 1;
+        }
     }
 }
 

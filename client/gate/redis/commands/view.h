@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* view: a copy of the few keys that some commands name, on which they run, and what has become of them. [gate.md, R7]
+/* view: a copy of the few keys that some commands name, on which they run, and what has become of
+ * them. [gate.md, R7]
  *
- * Pure: time and chance are fields. One thread at a time. It borrows keys, stored bytes and the words of commands until it is cleared. */
+ * Pure: time and chance are fields. One thread at a time. It borrows keys, stored bytes and the
+ * words of commands until it is cleared. */
 #ifndef CLIENT_GATE_REDIS_VIEW_H
 #define CLIENT_GATE_REDIS_VIEW_H
 
 #include "client/gate/redis/pages/collection.h"
 #include "multicast/base/prng.h"
 
-/* What becomes of the time at which a key goes. */
+/* What a round does to a key's expiry. */
 enum redis_life {
-    REDIS_LIFE_KEPT, /* also a ttl or session of the store's own, which Redis' commands do not see */
+    REDIS_LIFE_KEPT, /* even a native TTL or lease, which Redis commands do not see */
     REDIS_LIFE_ENDS, /* at end_ms; 0: never */
-    REDIS_LIFE_LASTS /* end_ms - now_ms, from when the store has it: the gate's clock does not count */
+    REDIS_LIFE_LASTS /* for end_ms - now_ms, counted by the store's clock */
 };
 
 /* Zero is no value. */
@@ -33,7 +35,7 @@ struct redis_entry {
     int64_t end_ms; /* Unix time; 0: none */
 };
 
-/* Zero with the pager's cache is an empty one. */
+/* An empty view is zero, except for the pager's cache. */
 struct redis_view {
     struct redis_entry *entries;
     uint32_t count, capacity;
@@ -49,7 +51,7 @@ struct redis_view {
 /* Add a key; `stored` NULL: it is absent. Entries are valid until the next one is added. */
 struct redis_entry *redis_view_add(struct redis_view *view, kv_slice key, const kv_slice *stored);
 
-/* NULL: it was not added. */
+/* NULL: the view does not have the key. */
 struct redis_entry *redis_view_find(struct redis_view *view, kv_slice key);
 
 /* Keep only the first entries, which the caller may have rearranged. The others own nothing. */
@@ -65,7 +67,8 @@ bool redis_view_seal(struct redis_view *view);
 void redis_view_clear(struct redis_view *view);
 void redis_view_close(struct redis_view *view);
 
-/* Make the bytes its own and at least so many, filled with zeros, and return them to be changed. */
+/* Give the value its own copy of its bytes, padded with zeros to at least this size, and return
+ * that copy for writing. */
 uint8_t *redis_value_grow(struct redis_value *value, size_t size);
 
 static inline bool redis_entry_exists(const struct redis_entry *entry)
@@ -78,18 +81,18 @@ static inline bool redis_entry_is_touched(const struct redis_entry *entry)
     return entry->changed || entry->life != REDIS_LIFE_KEPT;
 }
 
-/* It becomes this string, borrowed, and lives as long as before. */
+/* The entry becomes this string, which it borrows, and keeps its expiry. */
 void redis_entry_set(struct redis_entry *entry, kv_slice string);
 void redis_entry_remove(struct redis_entry *entry);
 
-/* Its items have changed: it is of their kind now, or gone if it has none and is no stream. Do not
- * use them afterwards. */
+/* The entry's items have changed. It is of their kind now, or gone if it has none and is no stream.
+ * Do not use them afterwards. */
 void redis_entry_changed(struct redis_entry *entry);
 
-/* It becomes a collection that was made for its key, without an expiry time. */
+/* The entry becomes a collection that was made for its key, without an expiry time. */
 void redis_entry_store(struct redis_entry *entry, struct redis_collection *items);
 
-/* It gets this end, or goes if that has passed; it loses its end. */
+/* Set the entry's expiry time, and remove the entry if that has passed; clear its expiry time. */
 void redis_entry_expire(const struct redis_view *view, struct redis_entry *entry,
                         enum redis_life life, int64_t end_ms);
 void redis_entry_persist(struct redis_entry *entry);

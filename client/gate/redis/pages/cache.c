@@ -143,7 +143,9 @@ void redis_cache_release(struct redis_cache *cache, struct redis_pins *pins)
 {
     struct entry **held = (struct entry **)pins->held.data;
     for (size_t i = 0; i < pins->held.size / sizeof(struct entry *); i++) {
-        held[i]->last_pinned_by = held[i]->last_pinned_by == pins ? NULL : held[i]->last_pinned_by;
+        if (held[i]->last_pinned_by == pins) {
+            held[i]->last_pinned_by = NULL;
+        }
         if (--held[i]->pins == 0) {
             line_up(cache, held[i]);
         }

@@ -18,7 +18,7 @@ struct redis_pins {
 
 struct redis_cache *redis_cache_new(size_t bytes_max);
 
-/* When nothing is pinned. */
+/* Nothing may be pinned. */
 void redis_cache_destroy(struct redis_cache **cache);
 
 /* With pins, *ret is valid until they are released; with NULL, until the cache is changed. */
@@ -29,7 +29,7 @@ bool redis_cache_find(struct redis_cache *cache, kv_slice name, struct redis_pin
 bool redis_cache_add(struct redis_cache *cache, kv_slice name, kv_slice bytes,
                      struct redis_pins *pins);
 
-/* Nobody will ask for it again: it goes as soon as it is not pinned. */
+/* Remove an entry that nobody will ask for again, as soon as it is not pinned. */
 void redis_cache_forget(struct redis_cache *cache, kv_slice name);
 
 /* Remove all that is not pinned. */

@@ -4,9 +4,17 @@
 
 #include "client/gate/redis/pages/names.h"
 
-/* Of the front or back in a head. An end that overflows keeps a quarter, and one that runs dry gets
- * three quarters, so that many pushes or pops follow before pages change again. */
+/* The weight of the front or back in a head. An end that overflows keeps a quarter, and one that
+ * runs dry gets three quarters, so that many pushes or pops follow before pages change again. */
 #define END_BYTES_MAX REDIS_PAGE_BYTES
+
+static enum redis_order order_of(enum redis_kind kind, int tree)
+{
+    if (kind == REDIS_LIST) {
+        return REDIS_BY_POSITION;
+    }
+    return kind == REDIS_SORTED && tree == REDIS_SCORES ? REDIS_BY_SCORE : REDIS_BY_NAME;
+}
 
 struct redis_collection *redis_collection_new(struct redis_pager *pager, kv_slice key,
                                               enum redis_kind kind)
@@ -15,12 +23,8 @@ struct redis_collection *redis_collection_new(struct redis_pager *pager, kv_slic
     collection->kind = kind;
     collection->home = (struct redis_home){.pager = pager, .key = key};
     for (int i = 0; i < REDIS_TREES; i++) {
-        const bool scores = kind == REDIS_SORTED && i == REDIS_SCORES;
-        collection->trees[i] = (struct redis_tree){.home = &collection->home,
-                                                   .scored = kind == REDIS_SORTED,
-                                                   .order = kind == REDIS_LIST ? REDIS_BY_POSITION
-                                                            : scores           ? REDIS_BY_SCORE
-                                                                               : REDIS_BY_NAME};
+        collection->trees[i] = (struct redis_tree){
+            .home = &collection->home, .scored = kind == REDIS_SORTED, .order = order_of(kind, i)};
     }
     return collection;
 }
@@ -105,7 +109,8 @@ void redis_item_insert(struct redis_collection *collection, size_t at, struct re
     redis_tree_put(tree, at, item);
 }
 
-/* From the back, where readers mostly look, so that the body's pages are seldom needed. */
+/* The search begins at the back, where readers mostly look, so that the body's pages are seldom
+ * needed. */
 size_t redis_stream_rank(struct redis_collection *stream, kv_slice id)
 {
     size_t before = redis_count(stream);
@@ -207,7 +212,8 @@ static void push(struct redis_tree *tree, int end, struct redis_item item)
     redis_tree_put(tree, end == REDIS_FRONT ? 0 : redis_tree_count(tree), item);
 }
 
-/* Give the empty tree of an end the outermost items of another, up to a weight. Returns how many. */
+/* Give the empty tree of an end the outermost items of another, up to a weight. Returns how
+ * many. */
 static size_t fill_end(struct redis_tree *tree, int end, struct redis_tree *from, size_t weight)
 {
     size_t count = 0;

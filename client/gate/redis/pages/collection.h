@@ -3,8 +3,8 @@
  *
  * Both forms begin with FF FF FF 'k' 'v' 01.
  *
- *   flat   KIND 00, then MessagePack: an array for a list; otherwise a map from ascending names to a
- *          value, the 8 bytes of a score, or nil. A stream's counters follow.
+ *   flat   KIND 00, then MessagePack: an array for a list; otherwise a map from ascending names to
+ *          a value, the 8 bytes of a score, or nil. A stream's counters follow.
  *   head   'P' KIND generation epoch litter, a stream's counters, and the roots of three trees.
  *
  * The trees are: the items by name; for a sorted set also by score; for a list or stream its front,
@@ -13,7 +13,8 @@
  * The epoch counts the commits of a generation. `litter` is the last epoch that left garbage pages
  * for the sweeper.
  *
- * Pure; one thread at a time. A collection lives in a pager, and any function may leave (pager.h). */
+ * Pure; one thread at a time. A collection lives in a pager, and any function may leave
+ * (pager.h). */
 #ifndef CLIENT_GATE_REDIS_COLLECTION_H
 #define CLIENT_GATE_REDIS_COLLECTION_H
 
@@ -46,12 +47,12 @@ struct redis_collection {
     bool drained[REDIS_TREES]; /* the body has lost items at this end */
     uint64_t litter;
     uint8_t *head; /* once it is sealed, if it is paged */
-    /* A stream's. */
+    /* Only a stream has these. */
     struct redis_stream_id last, deleted;
     uint64_t added;
 };
 
-/* Of stored bytes. */
+/* What stored bytes hold. */
 enum redis_kind redis_kind_of(kv_slice bytes);
 const char *redis_kind_name(enum redis_kind kind);
 bool redis_is_head(kv_slice bytes);
@@ -83,13 +84,14 @@ size_t redis_weight(const struct redis_collection *collection);
 struct redis_item redis_item_at(struct redis_collection *collection, size_t at);
 void redis_items_remove(struct redis_collection *collection, size_t at, size_t count);
 
-/* Of a list; of a stream, at its end. */
+/* Insert an item into a list, or at the end of a stream. */
 void redis_item_insert(struct redis_collection *collection, size_t at, struct redis_item item);
 
-/* Of a stream: how many IDs are below this one. */
+/* How many of a stream's IDs are below this one. */
 size_t redis_stream_rank(struct redis_collection *stream, kv_slice id);
 
-/* Of hashes, sets and sorted sets. `ret` may be NULL. Removing returns whether it was there. */
+/* These three are for hashes, sets and sorted sets. `ret` may be NULL. Removing returns whether the
+ * item was there. */
 bool redis_item_find(struct redis_collection *collection, kv_slice name, struct redis_item *ret);
 void redis_item_put(struct redis_collection *collection, struct redis_item item);
 bool redis_item_remove(struct redis_collection *collection, kv_slice name);
@@ -104,7 +106,8 @@ static inline bool redis_is_sequence(const struct redis_collection *collection)
 /* Whether its key leaves room for the names of pages. */
 bool redis_collection_can_page(const struct redis_collection *collection);
 
-/* Make it paged; move items between the body and the ends, so that these are small leaves. */
+/* Make a collection paged; move items between the body and the ends, so that these are small
+ * leaves. */
 void redis_collection_page(struct redis_collection *collection);
 void redis_collection_balance(struct redis_collection *collection);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* names: the keys of the store under which the gateway keeps databases and pages. [gate.md, R4, R24, R32]
+/* names: the keys of the store under which the gateway keeps databases and pages.
+ * [gate.md, R4, R24, R32]
  *
  *   ~D database key                         a key of databases 1 to 15
  *   ~G database generation key              the record of a paged collection

@@ -29,7 +29,9 @@ bool redis_pager_try(struct redis_pager *pager, void (*work)(void *context), voi
 _Noreturn void redis_pager_leave(struct redis_pager *pager, const char *error)
 {
     KV_ASSERT(pager->escape != NULL);
-    pager->error = pager->error != NULL ? pager->error : error;
+    if (pager->error == NULL) {
+        pager->error = error;
+    }
     longjmp(*pager->escape, 1);
 }
 

@@ -2,8 +2,9 @@
 /* pager: the memory and the pages of one computation. [gate.md, R34]
  *
  * Commands are written as if a whole collection were in memory. One that needs a page which is not
- * in the cache is left by longjmp. The caller fetches what is `wanted`, clears the pager and computes
- * again. So a command takes all its memory from here, and holds nothing else but its reply.
+ * in the cache is left by longjmp. The caller fetches what is `wanted`, clears the pager and
+ * computes again. So a command takes all its memory from here, and holds nothing else but its
+ * reply.
  *
  * Pure; one thread at a time. It must not be moved while it has memory. */
 #ifndef CLIENT_GATE_REDIS_PAGER_H
@@ -14,7 +15,7 @@
 
 #include "client/gate/redis/pages/cache.h"
 
-/* Of pinned pages and of working memory together. */
+/* The limit on pinned pages and working memory together. */
 #define REDIS_PAGER_BYTES_MAX ((size_t)512 * 1024 * 1024)
 
 #define REDIS_PAGES_BROKEN                                                                         \
@@ -32,7 +33,7 @@ struct redis_pager {
     bool converts;    /* a flat collection that grows may become a paged one */
     uint32_t fetches; /* so far; the more, the further it reads ahead */
 
-    /* Until it is cleared. */
+    /* These last until the pager is cleared. */
     struct kv_buffer wanted; /* of struct redis_wanted */
     const char *error;       /* why the computation is of no use, unless pages are wanted */
     size_t bytes;
@@ -42,25 +43,25 @@ struct redis_pager {
     jmp_buf *escape;
 };
 
-/* Call a function that may be left. False: it was. */
+/* Call a function that may be left by redis_pager_leave. Returns false if it was left. */
 bool redis_pager_try(struct redis_pager *pager, void (*work)(void *context), void *context);
 
-/* Leave it; error NULL: because pages are wanted. */
+/* Leave that function. The error is NULL if the reason is that pages are wanted. */
 _Noreturn void redis_pager_leave(struct redis_pager *pager, const char *error);
 
-/* Leave it if the pager has too much memory. */
+/* Leave that function if the pager has too much memory. */
 void redis_pager_check(struct redis_pager *pager);
 
 /* Memory that lasts until the pager is cleared. Resizing NULL allocates, and zeroes what is new. */
 void *redis_pager_resize(struct redis_pager *pager, void *memory, size_t size);
 kv_slice redis_pager_keep(struct redis_pager *pager, kv_slice bytes);
 
-/* False: the page is wanted now. */
+/* Find and pin a cached page. False: it is not cached, and is wanted now. */
 bool redis_pager_find(struct redis_pager *pager, struct redis_wanted page, kv_slice *ret);
 
 void redis_pager_clear(struct redis_pager *pager);
 
-/* Also releases its pages. It can be used again. */
+/* Clear the pager and release its pages. It can be used again. */
 void redis_pager_close(struct redis_pager *pager);
 
 #endif

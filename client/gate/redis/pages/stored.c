@@ -44,9 +44,10 @@ void redis_head_set_generation(uint8_t *head, uint64_t generation)
 
 enum redis_kind redis_kind_of(kv_slice bytes)
 {
-    const int kind = bytes.size >= FLAT_FRONT && redis_is_reserved(bytes)
-                         ? bytes.data[KIND_AT + redis_is_head(bytes)]
-                         : 0;
+    if (bytes.size < FLAT_FRONT || !redis_is_reserved(bytes)) {
+        return REDIS_STRING;
+    }
+    const int kind = bytes.data[redis_is_head(bytes) ? KIND_AT + 1 : KIND_AT];
     return kind == REDIS_HASH || kind == REDIS_LIST || kind == REDIS_SET || kind == REDIS_SORTED ||
                    kind == REDIS_STREAM
                ? (enum redis_kind)kind
@@ -89,7 +90,10 @@ static void read_counters(struct redis_collection *stream, struct wire_reader *r
 static int compare_scores(const void *left, const void *right)
 {
     const struct redis_item *a = left, *b = right;
-    return a->score < b->score ? -1 : a->score > b->score ? 1 : kv_slice_compare(a->name, b->name);
+    if (a->score != b->score) {
+        return a->score < b->score ? -1 : 1;
+    }
+    return kv_slice_compare(a->name, b->name);
 }
 
 static bool read_flat(struct redis_collection *collection, kv_slice bytes)
@@ -149,7 +153,8 @@ struct redis_collection *redis_collection_open(struct redis_pager *pager, kv_sli
                                                kv_slice bytes)
 {
     struct redis_collection *collection = redis_collection_new(pager, key, redis_kind_of(bytes));
-    const bool whole = (redis_is_head(bytes) ? read_head : read_flat)(collection, bytes);
+    const bool whole =
+        redis_is_head(bytes) ? read_head(collection, bytes) : read_flat(collection, bytes);
     return whole && (redis_count(collection) > 0 || collection->kind == REDIS_STREAM) ? collection
                                                                                       : NULL;
 }
@@ -166,7 +171,7 @@ static void write_counters(const struct redis_collection *stream, struct kv_buff
     }
 }
 
-/* All its nodes are in memory, so this does not leave. */
+/* All nodes of a flat collection are in memory, so this does not leave. */
 static void write_flat(struct redis_collection *collection, struct kv_buffer *bytes)
 {
     const enum redis_kind kind = collection->kind;
@@ -198,7 +203,9 @@ static bool write_head(struct redis_collection *collection, uint64_t nonce, stru
     uint8_t front[HEAD_FRONT] = {[KIND_AT] = HEAD, (uint8_t)collection->kind};
     bool fits = true;
     collection->born = home->epoch == 0;
-    home->generation = collection->born ? nonce : home->generation;
+    if (collection->born) {
+        home->generation = nonce;
+    }
     home->nonce = nonce;
     home->epoch++;
     redis_store_64(front + GENERATION_AT, home->generation);
@@ -214,8 +221,10 @@ static bool write_head(struct redis_collection *collection, uint64_t nonce, stru
 
 static const char *why_too_large(const struct redis_collection *collection)
 {
-    return collection->paged ? "ERR an element would exceed its limit of 1 MiB; nothing was changed"
-           : !redis_collection_can_page(collection)
+    if (collection->paged) {
+        return "ERR an element would exceed its limit of 1 MiB; nothing was changed";
+    }
+    return !redis_collection_can_page(collection)
                ? TOO_LARGE "; only keys of at most 442 bytes can have larger collections"
                : TOO_LARGE "; start kvgate with --paging on for larger collections";
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tree: leaves and inner nodes are both arrays of slots, so they share splitting and encoding.
  *
- * The item of an inner slot is the lower bound of its child, which does not count for the first slot.
- * Its value is the id of the child's page, or empty if the child has changed. */
+ * The item of an inner slot is the lower bound of its child, which does not count for the first
+ * slot. Its value is the id of the child's page, or empty if the child has changed. */
 #include "client/gate/redis/pages/tree.h"
 
 #include <endian.h>
@@ -18,7 +18,7 @@
 #define HEIGHT_MAX 48
 #define COUNT_MAX  (UINT64_C(1) << 48)
 
-/* Of an encoded slot, without its name and value. */
+/* The sizes of an encoded slot, without its name and value. */
 enum { LEAF_SLOT_BYTES = 4, SCORE_BYTES = 10, INNER_SLOT_BYTES = 44 };
 
 /* A lookup needs this many fetches. After them a miss also fetches its neighbours, four times as
@@ -70,7 +70,8 @@ static void insert_slot(const struct redis_tree *tree, struct redis_node *node, 
     if (node->used == node->capacity) {
         reserve(tree, node, node->used + node->used / 4 + 4);
     }
-    memmove(node->slots + at + 1, node->slots + at, (node->used++ - at) * sizeof slot);
+    memmove(node->slots + at + 1, node->slots + at, (node->used - at) * sizeof slot);
+    node->used++;
     node->slots[at] = slot;
     node->count += slot.count;
     node->weight += slot.weight;
@@ -87,7 +88,7 @@ static void remove_slots(struct redis_node *node, size_t at, size_t count)
     memmove(node->slots + at, node->slots + at + count, (node->used - at) * sizeof(struct slot));
 }
 
-/* The child has changed. */
+/* Update the counts of a slot and its node after the child has changed. */
 static void recount(struct redis_node *node, struct slot *slot)
 {
     KV_ASSERT(slot->item.value.size == 0); /* T1 */
@@ -203,7 +204,7 @@ static kv_slice page_of(const struct redis_tree *tree, const struct slot *slot,
     return redis_page_name(tree->home->key, tree->home->generation, slot->item.value, room);
 }
 
-/* NULL: its page is wanted. */
+/* The child of a slot. NULL: its page is not cached, and is wanted now. */
 static struct redis_node *load(struct redis_tree *tree, const struct redis_node *node,
                                struct slot *slot)
 {
@@ -224,10 +225,12 @@ static struct redis_node *load(struct redis_tree *tree, const struct redis_node 
         child->count != slot->count || child->weight != slot->weight) {
         redis_pager_leave(tree->home->pager, REDIS_PAGES_BROKEN);
     }
-    return slot->child = child;
+    slot->child = child;
+    return child;
 }
 
-/* Load or want the pages with the ranks from `low` to before `high`; `at`: the node's first rank. */
+/* Load or want the pages with the ranks from `low` to before `high`; `at`: the node's first
+ * rank. */
 static void read_ahead(struct redis_tree *tree, struct redis_node *node, size_t at, size_t low,
                        size_t high)
 {
@@ -241,7 +244,7 @@ static void read_ahead(struct redis_tree *tree, struct redis_node *node, size_t 
     }
 }
 
-/* `at`: the child's first rank. */
+/* As load, but it leaves if the page is wanted. `at` is the child's first rank. */
 static struct redis_node *child_of(struct redis_tree *tree, const struct redis_node *node,
                                    struct slot *slot, size_t at)
 {
@@ -363,23 +366,29 @@ double redis_tree_hash(kv_slice name)
 /* What an item is ordered by. */
 static struct redis_item key_of(const struct redis_tree *tree, struct redis_item item)
 {
-    item.score = tree->order == REDIS_BY_HASH    ? redis_tree_hash(item.name)
-                 : tree->order == REDIS_BY_SCORE ? item.score
-                                                 : 0;
+    if (tree->order == REDIS_BY_HASH) {
+        item.score = redis_tree_hash(item.name);
+    } else if (tree->order != REDIS_BY_SCORE) {
+        item.score = 0;
+    }
     return item;
 }
 
 static int compare(struct redis_item a, struct redis_item b)
 {
-    return a.score < b.score ? -1 : a.score > b.score ? 1 : kv_slice_compare(a.name, b.name);
+    if (a.score != b.score) {
+        return a.score < b.score ? -1 : 1;
+    }
+    return kv_slice_compare(a.name, b.name);
 }
 
-/* In a leaf, the first slot that is not below the key. Otherwise the slot whose child it belongs in. */
+/* In a leaf, the first slot that is not below the key. Otherwise the slot whose child it belongs
+ * in. */
 static size_t slot_for(const struct redis_tree *tree, const struct redis_node *node,
                        struct redis_item key)
 {
     const bool inner = node->height > 0;
-    size_t low = inner, high = node->used;
+    size_t low = inner ? 1 : 0, high = node->used;
     while (low < high) {
         const size_t middle = (low + high) / 2;
         const struct redis_item item = node->slots[middle].item;
@@ -389,7 +398,7 @@ static size_t slot_for(const struct redis_tree *tree, const struct redis_node *n
             high = middle;
         }
     }
-    return low - inner;
+    return inner ? low - 1 : low;
 }
 
 /* The slot of an inner node that has the rank `at`, or the last one. *first: the node's first rank,
@@ -474,7 +483,9 @@ static struct redis_item bound_between(const struct redis_tree *tree, struct red
                left.name.data[size] == right.name.data[size]) {
             size++;
         }
-        size += size < right.name.size;
+        if (size < right.name.size) {
+            size++;
+        }
     }
     right.name.size = size;
     return right;

@@ -67,7 +67,7 @@ bool redis_tree_is_leaf(const struct redis_tree *tree);
 
 struct redis_item redis_tree_at(struct redis_tree *tree, size_t at);
 
-/* Of a name in REDIS_BY_HASH: a positive integer that JavaScript can hold. */
+/* The hash by which REDIS_BY_HASH orders a name: a positive integer that JavaScript can hold. */
 double redis_tree_hash(kv_slice name);
 
 /* How many items come before this score and name. The score is a hash in REDIS_BY_HASH, and 0 in
@@ -77,8 +77,8 @@ size_t redis_tree_rank(struct redis_tree *tree, double score, kv_slice name);
 /* The item that has the place of *item in the order. False: there is none. */
 bool redis_tree_find(struct redis_tree *tree, struct redis_item *item, size_t *ret_at);
 
-/* Insert it at `at` in REDIS_BY_POSITION. In the other orders it goes to its place, or replaces the
- * item that is there. */
+/* Insert an item at `at` in REDIS_BY_POSITION. In the other orders it goes to its place, or
+ * replaces the item that is there. */
 void redis_tree_put(struct redis_tree *tree, size_t at, struct redis_item item);
 void redis_tree_remove(struct redis_tree *tree, size_t at, size_t count);
 

@@ -75,7 +75,8 @@ static void pop_value(lua_State *lua, msgpack_packer *packer, int depth)
     lua_pop(lua, 1);
 }
 
-/* The buffer grows on the stack of a thread of its own, so that it counts as the script's memory. */
+/* The buffer grows on the stack of a thread of its own, so that it counts as the script's
+ * memory. */
 static int pack(lua_State *lua)
 {
     const int count = lua_gettop(lua);

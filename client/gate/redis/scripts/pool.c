@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* pool: each process is this program, executed anew with no environment and no descriptor but its
+/* pool: each process is this program, executed again with no environment and no descriptor but its
  * socket, so it has none of the gateway's keys or passwords. libev reaps it. */
 #include "client/gate/redis/scripts/pool.h"
 
@@ -59,7 +59,8 @@ static void transmit(struct script_process *process)
                               process->output.size - process->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
     process->sent += size > 0 ? (size_t)size : 0;
     if (process->sent == process->output.size || (size < 0 && errno != EAGAIN && errno != EINTR)) {
-        process->sent = process->output.size = 0;
+        process->sent = 0;
+        process->output.size = 0;
     }
     const int events = EV_READ | (process->output.size > 0 ? EV_WRITE : 0);
     if (events != (process->io.events & (EV_READ | EV_WRITE))) {
@@ -150,7 +151,8 @@ static bool spawn(struct script_process *process)
     }
     ev_io_init(&process->io, io_cb, sockets[0], EV_READ);
     ev_init(&process->limit, limit_cb);
-    process->io.data = process->limit.data = process;
+    process->io.data = process;
+    process->limit.data = process;
     return true;
 }
 
@@ -162,7 +164,9 @@ static struct script_process *free_process(struct script_pool *pool)
         if (at->pid != 0 && !at->busy) {
             return at;
         }
-        unused = at->pid == 0 ? at : unused;
+        if (at->pid == 0) {
+            unused = at;
+        }
     }
     return unused != NULL && spawn(unused) ? unused : NULL;
 }

@@ -21,7 +21,7 @@ struct script_run {
     void (*on_frame)(struct script_run *run, struct script_frame frame, kv_slice payload);
     void (*on_failure)(struct script_run *run, const char *error);
 
-    /* The pool's. */
+    /* Private to the pool. */
     bool cut_short;           /* for on_failure: the limit of script_run_hurry has ended it */
     double seconds;           /* its time limit */
     struct script_pool *pool; /* NULL: it is not active */
@@ -37,7 +37,7 @@ struct script_pool *script_pool_new(struct ev_loop *loop, uint64_t timeout_ms);
 /* Active runs fail, and their callbacks must not start others. */
 void script_pool_destroy(struct script_pool **pool);
 
-/* With the flags and payload of RUN, which are copied. */
+/* Start a run with the flags and payload of a RUN frame, which are copied. */
 void script_run_start(struct script_pool *pool, struct script_run *run, uint16_t flags,
                       kv_slice payload);
 
@@ -49,7 +49,7 @@ void script_run_hurry(struct script_run *run, double seconds);
 void script_run_pause(struct script_run *run);
 void script_run_answer(struct script_run *run, kv_slice reply);
 
-/* Abandon it, if it is active. It must be waiting for a process or for an answer. */
+/* Abandon a run, if it is active. It must be waiting for a process or for an answer. */
 void script_run_stop(struct script_run *run);
 
 #endif

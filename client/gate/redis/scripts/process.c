@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* process: runs the scripts of one user, one at a time. Before it reads the first one, seccomp leaves
- * it only its socket and its memory. So a script that escapes from Lua can do no more than any script
- * of that user. [gate.md, R27] */
+/* process: runs the scripts of one user, one at a time. Before it reads the first one, seccomp
+ * leaves it only its socket and its memory. So a script that escapes from Lua can do no more than
+ * any script of that user. [gate.md, R27] */
 #include <errno.h>
 #include <gnutls/crypto.h>
 #include <lualib.h> /* before Debian's headers of the two libraries, which need it */
@@ -81,7 +81,8 @@ static void send_frame(uint16_t kind, uint16_t flags)
     }
 }
 
-/* The gateway sends one at a time. A NUL follows the payload, which is valid until the next frame. */
+/* The gateway sends one at a time. A NUL follows the payload, which is valid until the next
+ * frame. */
 static struct script_frame receive_frame(kv_slice *ret_payload)
 {
     struct kv_buffer *input = &process.input;
@@ -344,7 +345,9 @@ static bool limit_memory(void)
     if (file == NULL || fclose(file) != 0 || !known || getrlimit(RLIMIT_DATA, &limit) != 0) {
         return false;
     }
-    limit.rlim_cur = limit.rlim_cur < bytes ? limit.rlim_cur : bytes;
+    if (limit.rlim_cur > bytes) {
+        limit.rlim_cur = bytes;
+    }
     return setrlimit(RLIMIT_DATA, &limit) == 0 && setrlimit(RLIMIT_CORE, &(struct rlimit){0}) == 0;
 }
 

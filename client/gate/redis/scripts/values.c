@@ -73,7 +73,9 @@ static bool push_field(lua_State *lua, const char *name, int type)
     lua_pushstring(lua, name);
     lua_rawget(lua, -2);
     const bool has = lua_type(lua, -1) == type;
-    lua_pop(lua, !has);
+    if (!has) {
+        lua_pop(lua, 1);
+    }
     return has;
 }
 
@@ -97,16 +99,20 @@ static void add_entries(lua_State *lua, bool resp3, int depth, bool pairs,
     for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
         count++;
     }
-    (pairs ? redis_map : redis_unordered)(reply, count);
+    if (pairs) {
+        redis_map(reply, count);
+    } else {
+        redis_unordered(reply, count);
+    }
     for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
-        for (int i = 0; i <= pairs; i++) {
+        for (int i = 0; i < (pairs ? 2 : 1); i++) {
             lua_pushvalue(lua, i - 2);
             pop_value(lua, resp3, depth + 1, reply);
         }
     }
 }
 
-/* Up to the first nil. */
+/* Append the elements of the table on top, up to its first nil. */
 static void add_array(lua_State *lua, bool resp3, int depth, struct redis_reply *reply)
 {
     int count = 0;

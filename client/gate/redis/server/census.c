@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* census: PUBSUB, over all gateways. Each gateway that has subscribers keeps a list of their
- * subscriptions in a key of its own, which expires soon after the gateway has gone. PUBSUB reads the
- * lists of the others, and adds this gateway's subscriptions as they are. [gate.md, R37]
+ * subscriptions in a key of its own, which expires soon after the gateway has gone. PUBSUB reads
+ * the lists of the others, and adds this gateway's subscriptions as they are. [gate.md, R37]
  *
  * A list is MessagePack: for each name whether it is a pattern, the name, and its subscribers. */
 #include <stdlib.h>
@@ -15,7 +15,8 @@
 #define LIST_LAST_MS 10000
 #define RENEW_S      3
 
-/* Between two writes of the list, and more for each subscription, which takes time to list. */
+/* The pause between two writes of the list. It grows with each subscription, which takes time to
+ * list. */
 #define PAUSE_S          0.02
 #define PAUSE_PER_NAME_S 0.00002
 
@@ -32,7 +33,7 @@ struct door_census {
     struct door *door;
     uint8_t key[sizeof REDIS_OWN_PREFIX + sizeof(uint64_t)];
     bool changed, writing, failed;
-    ev_tstamp quiet_until, renew_at; /* the latter 0: there is nothing to renew */
+    ev_tstamp quiet_until, renew_at; /* renew_at is 0 if there is nothing to renew */
     struct kv_buffer list;           /* that is being written */
 };
 
@@ -75,7 +76,8 @@ static void write_list(struct door_errand *errand)
     const kv_step steps[] = {kv_step_of(census->list.size > 0 ? KV_STEP_PUT : KV_STEP_DELETE, key,
                                         gate_bytes(kv_buffer_slice(&census->list))),
                              kv_step_number(KV_STEP_LAST, key, LIST_LAST_MS)};
-    const kv_op op = {.code = KV_OP_TXN, .steps = steps, .step_count = 1 + (census->list.size > 0)};
+    const kv_op op = {
+        .code = KV_OP_TXN, .steps = steps, .step_count = census->list.size > 0 ? 2 : 1};
     census->failed = door_execute_as_gate(errand->gate, &op, NULL) != KV_OK;
 }
 
@@ -85,7 +87,9 @@ static void on_written(struct door_errand *errand)
     const ev_tstamp now = ev_now(census->door->loop);
     census->writing = false;
     census->renew_at = census->list.size > 0 ? now + RENEW_S : 0;
-    census->quiet_until = census->failed ? now + RENEW_S : census->quiet_until;
+    if (census->failed) {
+        census->quiet_until = now + RENEW_S;
+    }
     kv_buffer_close(&census->list);
 }
 
@@ -165,7 +169,9 @@ static void finish_pubsub(struct door_errand *errand)
         struct name name = {.pattern = wire_read_bool(&reader)};
         name.name = wire_read_bytes(&reader, REDIS_PATTERN_BYTES_MAX);
         name.count = wire_read_uint(&reader, UINT32_MAX);
-        kv_buffer_append(&buffer, &name, reader.status == STATUS_OK ? sizeof name : 0);
+        if (reader.status == STATUS_OK) {
+            kv_buffer_append(&buffer, &name, sizeof name);
+        }
     }
     const size_t count = complete(((struct door_connection *)call->context)->door, &buffer);
     if (redis_word_is(call, 1, "numsub")) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* channels: subscriptions. While a tenant has subscribers it watches the key of messages (redis/messages.c), and for keyspace
- * notifications all keys. Who would miss something is closed, since the protocol has no word for a gap.
+/* channels: subscriptions. While a tenant has subscribers it watches the key of messages
+ * (redis/messages.c), and for keyspace notifications all keys. A subscriber that would miss
+ * something is disconnected, because the protocol cannot report a gap.
  *
  * PUBLISH is answered when its message has come back through those watches, and counts who got it.
  * So whatever a subscriber does after that reply comes after the message. [gate.md, R21] */
@@ -11,13 +12,13 @@
 #include "client/gate/redis/commands/pattern.h"
 #include "client/lib/kv_watch.h"
 
-/* Of one connection; each message is compared with all of them. */
+/* Subscriptions of one connection; each message is compared with all of them. */
 #define SUBSCRIPTIONS_MAX 4096
 
-/* Unsent to a subscriber, as in Redis. */
+/* A subscriber's unsent output, as in Redis. */
 #define BEHIND_BYTES_MAX (32 * 1024 * 1024)
 
-/* Of one watch in one turn. */
+/* Changes that are taken from one watch in one iteration of the loop. */
 #define CHANGES_MAX 256
 
 /* How long PUBLISH waits for a subscription that began meanwhile, whose watch may start after the
@@ -74,10 +75,14 @@ static kv_slice name_of(const struct door_subscription *subscription)
     return kv_slice_of(subscription->name, subscription->size);
 }
 
+static bool matches(bool is_pattern, kv_slice name, kv_slice channel)
+{
+    return is_pattern ? redis_pattern_matches(name, channel) : kv_slice_equal(name, channel);
+}
+
 static bool covers(const struct door_subscription *subscription, kv_slice channel)
 {
-    return (subscription->by == BY_NAME ? kv_slice_equal
-                                        : redis_pattern_matches)(name_of(subscription), channel);
+    return matches(subscription->by == BY_PATTERN, name_of(subscription), channel);
 }
 
 /* ---- Messages ---- */
@@ -117,7 +122,9 @@ static int64_t count_in(const struct door_subscription *list, uint64_t timestamp
 {
     int64_t count = 0;
     for (; list != NULL; list = list->next) {
-        count += list->first <= timestamp && timestamp <= list->last && covers(list, channel);
+        if (list->first <= timestamp && timestamp <= list->last && covers(list, channel)) {
+            count++;
+        }
     }
     return count;
 }
@@ -162,7 +169,9 @@ struct tally {
 static void count_subscription(void *context, bool pattern, kv_slice name)
 {
     struct tally *tally = context;
-    tally->count += (pattern ? redis_pattern_matches : kv_slice_equal)(name, tally->channel);
+    if (matches(pattern, name, tally->channel)) {
+        tally->count++;
+    }
 }
 
 int64_t door_channels_count(void *door, kv_slice channel)
@@ -242,7 +251,9 @@ static void deliver(struct door_tenant *tenant, struct origin origin, kv_slice c
             tell(connection, at, channel, text);
             if (origin.feed == DOOR_FEED_MESSAGES) {
                 at->last = origin.change->version;
-                at->first = at->first == 0 ? at->last : at->first;
+                if (at->first == 0) {
+                    at->first = at->last;
+                }
             }
         }
     }
@@ -271,15 +282,21 @@ static int class_of(const struct door_tenant *tenant, const kv_change *change)
     return kind == REDIS_STRING ? '$' : (int)kind;
 }
 
+static const char *event_of(int class)
+{
+    if (class == 'x') {
+        return "expired";
+    }
+    return class == 'g' ? "del" : "set";
+}
+
 /* A watch knows what a key has become, not by which command. */
 static void on_key(struct door_tenant *tenant, const kv_change *change)
 {
     const char *events = tenant->door->events;
     const int class = class_of(tenant, change);
     const kv_slice key = redis_user_key(gate_slice(change->key));
-    const kv_slice event = kv_slice_of_text(class == 'x'   ? "expired"
-                                            : class == 'g' ? "del"
-                                                           : "set");
+    const kv_slice event = kv_slice_of_text(event_of(class));
     if (redis_is_own_key(key) || (strchr(events, 'A') == NULL && strchr(events, class) == NULL)) {
         return;
     }
@@ -308,7 +325,9 @@ static void on_change(struct door_tenant *tenant, enum door_feed_kind feed, cons
     } else if (feed == DOOR_FEED_KEYS) {
         on_key(tenant, change);
     } else {
-        tenant->heard = change->version > tenant->heard ? change->version : tenant->heard;
+        if (change->version > tenant->heard) {
+            tenant->heard = change->version;
+        }
         while (redis_message_take(&messages, &channel, &text)) {
             deliver(tenant, (struct origin){feed, change}, channel, text);
         }
@@ -376,7 +395,8 @@ void door_channels_turn(struct door_tenant *tenant)
 
 /* ---- Subscriptions ---- */
 
-/* Where it is in the list, or the end of that; name NULL: any. */
+/* The link to a subscription in the connection's list, or that list's end. A NULL name matches any
+ * subscription. */
 static struct door_subscription **place_of(struct door_connection *connection, int by,
                                            const kv_slice *name)
 {
@@ -484,7 +504,8 @@ static bool may_be_notified(int by, kv_slice name)
             memcmp(fixed.data, NOTIFICATIONS, fixed.size) == 0);
 }
 
-/* Opens watches in any case: those that the tenant has now may be closed by the time this is back. */
+/* SUBSCRIBE always opens watches, because the tenant's present ones may be closed by the time it
+ * finishes. */
 static void run_subscribe(struct redis_call *call)
 {
     struct door_errand *errand = call->context;
@@ -506,9 +527,10 @@ static void run_subscribe(struct redis_call *call)
             continue;
         }
         kv_status status = gate_account_take(errand->account, &feed->link.client);
-        status = status != KV_OK ? status
-                                 : kv_watch_open(feed->link.client, gate_bytes(prefixes[kind]),
-                                                 NULL, 0, errand->gate->timeout_ms, &feed->watch);
+        if (status == KV_OK) {
+            status = kv_watch_open(feed->link.client, gate_bytes(prefixes[kind]), NULL, 0,
+                                   errand->gate->timeout_ms, &feed->watch);
+        }
         if (status != KV_OK) {
             gate_reply_failure(&call->reply, status, feed->link.client,
                                /* wrote */ false);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* connection: bytes in and out. [gate.md, R15]
  *
- * Many clients write a whole pipeline before they read its first reply, so input is still taken, up to a bound, while no command can
- * begin. An idle connection has no buffers. */
+ * Many clients write a whole pipeline before they read its first reply, so input is still taken, up
+ * to a bound, while no command can begin. An idle connection has no buffers. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -12,17 +12,18 @@
 #include "client/gate/redis/server/door_internal.h"
 #include "client/gate/redis/commands/pattern.h"
 
-/* Of one connection in one turn. */
+/* Bytes that are read from one connection in one iteration of the loop. */
 #define READ_BYTES (64 * 1024)
 
-/* With so much unsent no command begins; then up to so much is read ahead. */
+/* While so much output is unsent, no command begins. Up to so much input is read meanwhile. */
 #define OUTPUT_BYTES_MAX (1024 * 1024)
 #define INPUT_BYTES_MAX  (32 * 1024 * 1024)
 
-/* Who takes no byte of his replies for so long is closed. */
+/* A connection that takes no byte of its replies for so long is closed. */
 #define STALLED_S 60
 
-/* What somebody who has to log in, and has not, may cost: time to type a password, and what is read behind his AUTH. */
+/* The limits of a connection that has yet to log in: the time to type a password, and the input
+ * that is read after its AUTH. */
 #define NAMELESS_S         60
 #define NAMELESS_BYTES_MAX (8 * READ_BYTES)
 
@@ -102,7 +103,11 @@ static void transmit(struct door_connection *connection)
         &connection->stream, connection->output.data + connection->output_sent, unsent(connection));
     /* The client has gone. What it sent before is still read and executed. */
     connection->deaf = size < 0 && errno != EAGAIN && errno != EINTR;
-    connection->output_sent += connection->deaf ? unsent(connection) : size > 0 ? (size_t)size : 0;
+    if (connection->deaf) {
+        connection->output_sent += unsent(connection);
+    } else if (size > 0) {
+        connection->output_sent += (size_t)size;
+    }
     compact(&connection->output, &connection->output_sent);
     if (unsent(connection) == 0) {
         ev_timer_stop(loop, &connection->stalled);
@@ -161,7 +166,9 @@ void door_connection_open(struct door *door, int socket)
     ev_timer_init(&connection->stalled, stalled_cb, 0, STALLED_S);
     ev_timer_init(&connection->nameless, nameless_cb, NAMELESS_S, 0);
     ev_timer_start(door->loop, &connection->nameless);
-    connection->io.data = connection->nameless.data = connection->stalled.data = connection;
+    connection->io.data = connection;
+    connection->nameless.data = connection;
+    connection->stalled.data = connection;
     ev_io_start(door->loop, &connection->io);
 }
 

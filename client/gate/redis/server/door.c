@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* door: all that has come in one turn of the loop is read before anything goes to the store, which is what fills bundles. */
+/* door: each iteration of the loop reads all input before it sends anything to the store. That is
+ * what fills bundles. */
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
@@ -9,10 +10,11 @@
 #include "client/gate/redis/server/door_internal.h"
 #include "multicast/base/assert.h"
 
-/* Some tens of MiB when all are idle. Fewer if descriptors are short: a quarter of those stays for the other doors and the nodes. */
+/* So many idle connections take some tens of MiB. The limit is lower if descriptors are short: a
+ * quarter of them is left for the other listeners and the connections to nodes. */
 #define CONNECTIONS_MAX 65536
 
-/* In one turn, so that a flood of them does not hold up those that there are. */
+/* New connections in one iteration, so that a flood of them does not delay the existing ones. */
 #define ACCEPTS_MAX 256
 
 /* Without a descriptor the listener stays readable, and would keep the loop spinning. */
@@ -26,7 +28,7 @@
 
 /* ---- Commands ---- */
 
-/* Where the name is, or would be. */
+/* The slot of the command table that has this name, or the free slot where it would go. */
 static uint32_t slot_of(const struct door *door, kv_slice name)
 {
     uint32_t slot = 0;
@@ -85,7 +87,9 @@ void door_link_start(struct door *door, struct door_link *link)
 void door_link_arm(struct door *door, struct door_link *link, int most_ms)
 {
     int ms = kv_client_timeout_ms(link->client);
-    ms = most_ms >= 0 && (ms < 0 || ms > most_ms) ? most_ms : ms;
+    if (most_ms >= 0 && (ms < 0 || ms > most_ms)) {
+        ms = most_ms;
+    }
     ev_timer_stop(door->loop, &link->due);
     if (ms == 0) {
         ev_idle_start(door->loop, &door->again);
@@ -220,7 +224,7 @@ static void drop_largest(struct door *door)
     door_connection_drop(largest);
 }
 
-/* Those that are touched meanwhile wait for the next turn. */
+/* Connections that are touched meanwhile wait for the next iteration. */
 static void turn_connections(struct door *door)
 {
     struct door_connection *next = STAILQ_FIRST(&door->touched);
@@ -262,14 +266,14 @@ static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
     }
 }
 
-/* It has kept the loop from waiting. */
+/* The idle watcher only keeps the loop from waiting once. */
 static void again_cb(struct ev_loop *loop, ev_idle *again, int events)
 {
     (void)events;
     ev_idle_stop(loop, again);
 }
 
-/* The turn that follows does the work. */
+/* The timer only causes an iteration, in which turn_cb does the work. */
 static void look_cb(struct ev_loop *loop, ev_timer *look, int events)
 {
     (void)loop, (void)look, (void)events;
@@ -339,7 +343,9 @@ struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener)
     ev_prepare_init(&door->turn, turn_cb);
     ev_idle_init(&door->again, again_cb);
     ev_set_priority(&door->again, EV_MAXPRI);
-    door->listener.data = door->listener_pause.data = door->turn.data = door;
+    door->listener.data = door;
+    door->listener_pause.data = door;
+    door->turn.data = door;
     ev_io_start(loop, &door->listener);
     ev_prepare_start(loop, &door->turn);
     return door;

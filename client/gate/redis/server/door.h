@@ -9,7 +9,8 @@
 
 struct door;
 
-/* Takes a socket that listens and does not block. Gate and loop are borrowed until it is destroyed. */
+/* Takes a socket that listens and does not block. Gate and loop are borrowed until it is
+ * destroyed. */
 struct door *door_new(struct gate *gate, struct ev_loop *loop, int listener);
 
 /* When gate->stopping is set. Closes all connections; NULL inside is fine. */

@@ -1,15 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* door_internal: what the files of the door share.
  *
- *   door.c        accepts, and makes the turn before the loop waits: connections, then queues
- *   connection.c  bytes in and out, and their bounds
+ *   door.c        accepts connections; before the loop waits, it serves them and then the queues
+ *   connection.c  bytes in and out, and their limits
  *   session.c     which command may begin; MULTI and WATCH; replies in order
- *   greeting.c    commands about the connection;  server.c  about the gate
- *   errands.c     threads for commands that block;  keyspace.c  those about all keys;  channels.c  subscriptions
- *   waiters.c     BLPOP and its kin;  scripts.c  SCRIPT;  census.c  PUBSUB;  sweeper.c  deletes unused pages
- *   wide.c        an MGET of very many keys;  paging.c  the cluster's setting
+ *   greeting.c    commands about the connection
+ *   info.c        commands about the gateway
+ *   errands.c     threads for commands that block
+ *   keyspace.c    commands about all keys
+ *   channels.c    subscriptions
+ *   census.c      PUBSUB
+ *   waiters.c     BLPOP and the other blocking commands
+ *   scripts.c     SCRIPT
+ *   sweeper.c     deletes unused pages
+ *   wide.c        an MGET of very many keys
+ *   paging.c      the cluster's setting
  *
- * Callbacks only note that a connection has news (door_touch); it is looked at, and freed, in the turn. */
+ * Callbacks only note that a connection has work (door_touch). It is served, and perhaps freed,
+ * before the loop next waits. */
 #ifndef CLIENT_GATE_DOOR_DOOR_INTERNAL_H
 #define CLIENT_GATE_DOOR_DOOR_INTERNAL_H
 
@@ -17,8 +25,10 @@
 
 #include "client/gate/access/account.h"
 #include "client/gate/redis/batch/queue.h"
+#include "client/gate/redis/server/census.h"
 #include "client/gate/redis/server/door.h"
 #include "client/gate/redis/server/paging.h"
+#include "client/gate/redis/server/sweeper.h"
 #include "client/gate/access/tls.h"
 
 /* The version of Redis whose commands these are; clients choose theirs by it. */
@@ -91,7 +101,7 @@ struct door_connection {
 
     /* session.c */
     STAILQ_HEAD(, gate_task) tasks; /* begun, in the order of their replies */
-    struct gate_task *held;         /* the next one, which has to wait for those */
+    struct gate_task *held;         /* the next task, which has to wait for earlier ones */
     uint32_t task_count, unordered_count, reading_count;
     size_t task_bytes;
     bool blocked; /* by the last task */
@@ -101,7 +111,7 @@ struct door_connection {
     struct gate_watched *watched;
     uint32_t watched_count;
     bool watch_failed;
-    uint32_t database, queued_database; /* the latter: after the SELECTs since MULTI */
+    uint32_t database, queued_database; /* queued: after the SELECTs since MULTI */
     bool lacks_database;                /* its last SELECT was refused */
     struct door_waiter *waiter;         /* of its last task */
 
@@ -116,7 +126,7 @@ struct door_connection {
 /* Places for commands by name: a power of two, and half of them stay free. */
 #define DOOR_COMMAND_SLOTS 1024
 
-/* Of notify-keyspace-events: Redis has 15 letters. */
+/* The size of notify-keyspace-events: Redis has 15 letters. */
 #define DOOR_EVENTS_BYTES 16
 
 /* Parameters of CONFIG that tune encodings which the gateway does not have. */
@@ -150,8 +160,8 @@ struct door {
 
     /* channels.c */
     uint32_t publishing_count;          /* tasks with a PUBLISH that have begun and are not done */
-    STAILQ_HEAD(, gate_task) published; /* of those, the ones that the store has answered */
-    struct door_subscription *departed; /* ended subscriptions that those may still count */
+    STAILQ_HEAD(, gate_task) published; /* such tasks that the store has answered */
+    struct door_subscription *departed; /* ended subscriptions that they may still count */
     uint32_t departed_count;
 };
 
@@ -163,18 +173,20 @@ extern const struct redis_command door_session_commands[], door_greeting_command
 
 void door_touch(struct door_connection *connection);
 
-/* NULL: there is none of that name, in any case. */
+/* Names are compared without regard to case. NULL: there is no such command. */
 const struct redis_command *door_command_find(const struct door *door, kv_slice name);
 
 struct door_tenant *door_tenant_of(struct door *door, struct gate_account *account);
 
-/* See that it has a client and a queue. False: it has none; the task is done then, with its error. */
+/* Give the tenant a client and a queue, unless it has them. False: that has failed, and the task is
+ * done, with its error. */
 bool door_tenant_open(struct door_tenant *tenant);
 bool door_tenant_connect(struct door_tenant *tenant, struct gate_task *task);
 /* Give a task with keys to the tenant's queue. */
 void door_tenant_add(struct door_tenant *tenant, struct gate_task *task);
 
-/* Have the loop run link->client; wake it for the client's next deadline, or after `most_ms` if that is not negative. */
+/* Have the loop run link->client; wake it for the client's next deadline, or after `most_ms` if
+ * that is not negative. */
 void door_link_start(struct door *door, struct door_link *link);
 void door_link_arm(struct door *door, struct door_link *link, int most_ms);
 void door_link_stop(struct door *door, struct door_link *link);
@@ -183,18 +195,19 @@ void door_link_stop(struct door *door, struct door_link *link);
 
 void door_connection_open(struct door *door, int socket);
 
-/* Do what its news allow. It may be gone afterwards. */
+/* Read requests, start commands and send replies as far as possible. This may free the
+ * connection. */
 void door_connection_turn(struct door_connection *connection);
 
-/* Close it now, whatever it has not been told. */
+/* Close the socket now, and discard unsent replies. */
 void door_connection_drop(struct door_connection *connection);
 
-/* Append to its output. */
+/* Append a reply to the connection's output. */
 void door_connection_send(struct door_connection *connection, const struct redis_reply *reply);
 
 /* ---- session.c ---- */
 
-/* Whether it takes another request; take what the reader has just finished. */
+/* Whether the connection takes another request; take what the reader has just finished. */
 bool door_session_has_room(const struct door_connection *connection);
 void door_session_on_request(struct door_connection *connection, enum redis_read read);
 
@@ -213,13 +226,14 @@ void door_session_discard(struct door_connection *connection);
 struct door_errands *door_errands_new(struct door *door);
 void door_errands_add(struct door_errands *errands, struct gate_task *task);
 
-/* Work that is no command. Its `finish` is always called, and has to end the task, if there is one. */
+/* Work that is no command. Its `finish` is always called, and has to end the task, if there is
+ * one. */
 void door_errands_start(struct door_errands *errands, struct door_errand errand);
 
 /* On an errand's thread: an operation with the gateway's own identity. */
 kv_status door_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret);
 
-/* Waits for those that run; all tasks are done then. */
+/* Waits for the errands that are running. All their tasks are done then. */
 void door_errands_destroy(struct door_errands **errands);
 
 /* ---- channels.c ---- */
@@ -231,7 +245,7 @@ void door_channels_leave(struct door_connection *connection);
 /* Finish the tasks in door->published whose messages have reached this gateway's subscribers. */
 void door_channels_settle(struct door *door);
 
-/* Of this gateway: the subscriptions that cover a channel; all subscriptions. */
+/* Count this gateway's subscriptions that cover a channel; visit all of its subscriptions. */
 int64_t door_channels_count(void *door, kv_slice channel);
 void door_channels_each(const struct door *door,
                         void (*visit)(void *context, bool pattern, kv_slice name), void *context);
@@ -252,7 +266,8 @@ bool door_info_has_section(const struct redis_call *call, const char *name);
 
 /* ---- wide.c ---- */
 
-/* Make an errand of a bound call that is an MGET with too many keys for one command of the store. */
+/* Make an errand of a bound call that is an MGET with too many keys for one command of the
+ * store. */
 void door_maybe_widen(struct redis_call *call);
 
 /* ---- waiters.c ---- */
@@ -260,7 +275,8 @@ void door_maybe_widen(struct redis_call *call);
 struct door_waiters *door_waiters_new(struct door *door);
 void door_waiters_destroy(struct door_waiters **waiters);
 
-/* Before a task that may block goes to the queue; when it is back. True: it waits, and is not done. */
+/* Add a task that may block before it goes to the queue, and park it when it is back. True: the
+ * task waits, and is not done. */
 void door_waiters_add(struct gate_task *task);
 bool door_waiters_park(struct gate_task *task);
 
@@ -277,18 +293,5 @@ void door_waiters_turn(struct door_waiters *waiters);
 /* A task with scripts or SCRIPT begins; one with scripts is back from the queue. */
 bool door_scripts_begin(struct gate_task *task);
 bool door_scripts_store(struct gate_task *task);
-
-/* ---- census.c and sweeper.c ---- */
-
-struct door_census *door_census_new(struct door *door);
-void door_census_destroy(struct door_census **census);
-
-/* The subscriptions have changed; write them if that is due. */
-void door_census_note(struct door_census *census);
-void door_census_turn(struct door_census *census);
-
-/* Destroy it when gate->stopping is set. */
-struct door_sweeper *door_sweeper_new(const struct gate *gate);
-void door_sweeper_destroy(struct door_sweeper **sweeper);
 
 #endif

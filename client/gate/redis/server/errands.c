@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* errands: commands that take many operations, or block, run on other threads, each with a client of its own. A connection has one at a
- * time, which bounds the line. */
+/* errands: commands that take many operations, or block, run on other threads, each with a client
+ * of its own. A connection has one errand at a time, which bounds their queue. */
 #include "client/gate/redis/server/door_internal.h"
 #include "multicast/base/assert.h"
 
-/* They mostly wait: so many that some long KEYS leave room for the others. */
+/* The threads mostly wait. There are enough that a few long KEYS do not block other commands. */
 #define THREADS 8
 
 STAILQ_HEAD(line, door_errand);
@@ -122,7 +122,9 @@ kv_status door_execute_as_gate(const struct gate *gate, const kv_op *op, kv_resu
 {
     kv_client *client = NULL;
     kv_status status = gate->stopping ? KV_CLOSED : gate_account_take(gate->own, &client);
-    status = status != KV_OK ? status : kv_execute(client, op, ret);
+    if (status == KV_OK) {
+        status = kv_execute(client, op, ret);
+    }
     gate_account_give(gate->own, &client);
     return status;
 }

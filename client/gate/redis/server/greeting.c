@@ -8,7 +8,7 @@
 #include "client/gate/access/address.h"
 #include "client/gate/redis/server/door_internal.h"
 
-/* Of a connection: it stands in a line of CLIENT LIST. */
+/* A connection's name has to fit into a line of CLIENT LIST. */
 #define NAME_BYTES_MAX 256
 #define LINE_BYTES_MAX (NAME_BYTES_MAX + GATE_ADDRESS_BYTES + 256)
 
@@ -34,14 +34,14 @@ static bool set_name(struct redis_call *call, kv_slice name)
     struct door_connection *connection = call->context;
     for (size_t i = 0; i < name.size; i++) {
         if (!isgraph(name.data[i])) {
-            return redis_error(
-                &call->reply,
-                "ERR Client names cannot contain spaces, newlines or special characters.");
+            redis_error(&call->reply,
+                        "ERR Client names cannot contain spaces, newlines or special characters.");
+            return false;
         }
     }
     if (name.size > NAME_BYTES_MAX) {
-        return redis_error(&call->reply, "ERR a client name can have at most %d bytes",
-                           NAME_BYTES_MAX);
+        redis_error(&call->reply, "ERR a client name can have at most %d bytes", NAME_BYTES_MAX);
+        return false;
     }
     kv_buffer_close(&connection->name);
     kv_buffer_append(&connection->name, name.data, name.size);
@@ -50,7 +50,8 @@ static bool set_name(struct redis_call *call, kv_slice name)
 
 /* ---- AUTH and HELLO: errands, since a password takes time ---- */
 
-/* An account that is known from before may have ended without anybody noticing: the nodes say so at any question. */
+/* A cached account may have been revoked unnoticed. The nodes report that in reply to any
+ * request. */
 static bool has_ended(struct gate_account *account)
 {
     kv_client *client;
@@ -69,15 +70,15 @@ static bool log_in(struct redis_call *call, kv_slice name, kv_slice password)
     const char *user = (const char *)name.data, *secret = (const char *)password.data;
     if (strcmp(user, "default") == 0 && gate_account_is_valid(gate->anonymous) &&
         !has_ended(gate->anonymous)) {
-        errand->login = gate->anonymous; /* as Redis' user without a password, who takes any */
+        errand->login = gate->anonymous; /* Redis' default user accepts any password */
         return true;
     }
     kv_status status = strlen(user) == name.size && strlen(secret) == password.size
                            ? gate_login(gate, user, secret, &errand->login)
                            : KV_REFUSED;
-    status = status == KV_OK && has_ended(errand->login)
-                 ? gate_login(gate, user, secret, &errand->login)
-                 : status;
+    if (status == KV_OK && has_ended(errand->login)) {
+        status = gate_login(gate, user, secret, &errand->login);
+    }
     if (status == KV_REFUSED) {
         redis_error(&call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
     } else if (status != KV_OK) {
@@ -111,7 +112,7 @@ static void run_auth(struct redis_call *call)
     }
 }
 
-/* Zero: not given. */
+/* The arguments of HELLO. A field is zero if it was not given. */
 struct hello {
     int64_t version;
     uint32_t user_at, name_at;
@@ -121,10 +122,12 @@ static bool read_hello(struct redis_call *call, struct hello *ret)
 {
     *ret = (struct hello){0};
     if (call->count > 1 && !redis_integer_parse(call->words[1], &ret->version)) {
-        return redis_error(&call->reply, "ERR Protocol version is not an integer or out of range");
+        redis_error(&call->reply, "ERR Protocol version is not an integer or out of range");
+        return false;
     }
     if (call->count > 1 && ret->version != 2 && ret->version != 3) {
-        return redis_error(&call->reply, "NOPROTO unsupported protocol version");
+        redis_error(&call->reply, "NOPROTO unsupported protocol version");
+        return false;
     }
     for (uint32_t i = 2; i < call->count; i++) {
         if (redis_word_is(call, i, "auth") && i + 2 < call->count) {
@@ -133,8 +136,9 @@ static bool read_hello(struct redis_call *call, struct hello *ret)
         } else if (redis_word_is(call, i, "setname") && i + 1 < call->count) {
             ret->name_at = ++i;
         } else {
-            return redis_error(&call->reply, "ERR Syntax error in HELLO option '%.128s'",
-                               redis_word(call, i));
+            redis_error(&call->reply, "ERR Syntax error in HELLO option '%.128s'",
+                        redis_word(call, i));
+            return false;
         }
     }
     return true;
@@ -153,8 +157,10 @@ static void greet(struct redis_call *call, const struct hello *hello)
     if (hello->name_at != 0 && !set_name(call, call->words[hello->name_at])) {
         return;
     }
-    reply->resp3 = connection->resp3 =
-        hello->version == 0 ? connection->resp3 : hello->version == 3;
+    if (hello->version != 0) {
+        connection->resp3 = hello->version == 3;
+    }
+    reply->resp3 = connection->resp3;
     redis_map(reply, 7);
     add_fact(reply, "server", "redis");
     add_fact(reply, "version", DOOR_REDIS_VERSION);
@@ -194,6 +200,17 @@ static void run_hello(struct redis_call *call)
 
 /* ---- CLIENT ---- */
 
+static const char *flag_of(const struct door_connection *connection)
+{
+    if (connection->in_multi) {
+        return "x";
+    }
+    if (connection->waiter != NULL) {
+        return "b";
+    }
+    return connection->subscription_count > 0 ? "P" : "N";
+}
+
 static void describe(const struct door_connection *connection, struct kv_buffer *text)
 {
     char line[LINE_BYTES_MAX], peer[GATE_ADDRESS_BYTES];
@@ -204,11 +221,7 @@ static void describe(const struct door_connection *connection, struct kv_buffer 
                  " addr=%s fd=%d name=%.*s age=%.0f flags=%s db=%u sub=%u tot-mem=%zu resp=%d\n",
                  connection->id, peer, connection->stream.socket, (int)connection->name.size,
                  connection->name.size == 0 ? "" : (const char *)connection->name.data,
-                 ev_now(connection->door->loop) - connection->opened_at,
-                 connection->in_multi                 ? "x"
-                 : connection->waiter != NULL         ? "b"
-                 : connection->subscription_count > 0 ? "P"
-                                                      : "N",
+                 ev_now(connection->door->loop) - connection->opened_at, flag_of(connection),
                  connection->database, connection->subscription_count,
                  sizeof *connection + connection->memory, connection->resp3 ? 3 : 2);
     kv_buffer_append(text, line, (size_t)size);
@@ -252,7 +265,7 @@ static void run_client(struct redis_call *call)
                 (redis_word_is(call, 2, "lib-name") || redis_word_is(call, 2, "lib-ver"))) ||
                (is_subcommand(call, "no-touch", 3) &&
                 (redis_word_is(call, 2, "on") || redis_word_is(call, 2, "off")))) {
-        redis_status(&call->reply, "OK"); /* for statistics that there are not */
+        redis_status(&call->reply, "OK"); /* the gateway keeps no such statistics */
     } else {
         redis_unknown_subcommand(call);
     }

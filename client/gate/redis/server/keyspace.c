@@ -10,8 +10,8 @@
 #include "client/gate/redis/commands/pattern.h"
 #include "client/format/operation.h"
 
-/* A cursor is a number that JavaScript can hold, under which the store has the place. Each costs a write, so pages are not small.
- * [gate.md, R5] */
+/* A cursor is a number that JavaScript can hold, under which the store keeps the scan's position.
+ * Each cursor costs a write, so pages are not small. [gate.md, R5] */
 #define CURSOR_MAX       (UINT64_C(1) << 53)
 #define CURSOR_LAST_MS   3600000
 #define CURSOR_KEY_BYTES 48
@@ -34,7 +34,7 @@ struct walk {
     bool more, failed; /* failed: the call has its error */
 };
 
-/* Over the stored keys with a prefix. */
+/* Begin a walk over the stored keys with a prefix. */
 static struct walk walk_over(struct redis_call *call, kv_slice prefix)
 {
     struct walk walk = {.call = call,
@@ -47,7 +47,7 @@ static struct walk walk_over(struct redis_call *call, kv_slice prefix)
     return walk;
 }
 
-/* Over the keys of a database with a prefix. */
+/* Begin a walk over the keys of a database with a prefix. */
 static struct walk walk_of(struct redis_call *call, uint32_t database, kv_slice prefix)
 {
     struct redis_name room;
@@ -78,10 +78,11 @@ static bool succeeds(struct walk *walk, kv_status status)
 
 static kv_status execute(struct door_errand *errand, const kv_op *op, kv_result **ret)
 {
-    const kv_status status = errand->gate->stopping ? KV_CLOSED
-                             : errand->client != NULL
-                                 ? KV_OK
-                                 : gate_account_take(errand->account, &errand->client);
+    if (errand->gate->stopping) {
+        return KV_CLOSED;
+    }
+    const kv_status status =
+        errand->client != NULL ? KV_OK : gate_account_take(errand->account, &errand->client);
     kv_op timed = *op;
     timed.deadline_us = errand->deadline_us;
     return status != KV_OK ? status : kv_execute(errand->client, &timed, ret);
@@ -111,7 +112,7 @@ static bool next_page(struct walk *walk)
     return true;
 }
 
-/* As the user knows it. Empty: the row is not of the walk's database. */
+/* The key of a row as the user knows it. Empty: the row is not of the walk's database. */
 static kv_slice key_at(const struct walk *walk, uint32_t row)
 {
     const kv_slice stored = gate_slice(kv_result_key(walk->page, row));
@@ -168,7 +169,7 @@ static kv_bytes cursor_key(uint64_t cursor, char bytes[CURSOR_KEY_BYTES])
     return kv_bytes_of(bytes, front.size + (size_t)digits);
 }
 
-/* In the gate's own name: a reader has cursors, too. */
+/* Cursors are stored with the gateway's identity, because readers need them too. */
 static void load_cursor(struct walk *walk, uint64_t cursor)
 {
     char key[CURSOR_KEY_BYTES];
@@ -211,9 +212,7 @@ static void run_scan(struct redis_call *call)
     }
     struct walk walk = walk_of(call, call->database, redis_pattern_prefix(scan.pattern));
     walk.code = scan.type == NULL ? KV_OP_KEYS : KV_OP_SCAN;
-    walk.limit = scan.count < PAGE_KEYS_MIN      ? PAGE_KEYS_MIN
-                 : scan.count > KV_SCAN_ROWS_MAX ? KV_SCAN_ROWS_MAX
-                                                 : (uint32_t)scan.count;
+    walk.limit = (uint32_t)MIN(MAX(scan.count, PAGE_KEYS_MIN), KV_SCAN_ROWS_MAX);
     if (scan.cursor != 0) {
         load_cursor(&walk, scan.cursor);
     }
@@ -230,7 +229,7 @@ static void run_scan(struct redis_call *call)
 
 /* ---- All keys ---- */
 
-/* One of the first page that has any: the store cannot seek by rank. */
+/* RANDOMKEY draws from the first page that has keys, because the store cannot seek by rank. */
 static void run_randomkey(struct redis_call *call)
 {
     struct walk walk = walk_of(call, call->database, (kv_slice){0});
@@ -251,8 +250,8 @@ static void run_randomkey(struct redis_call *call)
     walk_close(&walk);
 }
 
-/* Let the nodes count the rest of a walk. They refuse that to a user with prefixes, and cannot do it
- * below feature level 12; the walk goes on then. */
+/* Let the nodes count the rest of a walk. They refuse that to a user with prefixes, and cannot do
+ * it below feature level 12; the walk goes on then. */
 static int64_t count_rest(struct walk *walk)
 {
     const kv_op op = {.code = KV_OP_COUNT,
@@ -270,7 +269,9 @@ static int64_t count_keys(struct walk *walk)
     int64_t count = 0;
     for (bool first = true; next_page(walk); first = false) {
         for (uint32_t row = 0; row < kv_result_count(walk->page); row++) {
-            count += key_at(walk, row).size > 0;
+            if (key_at(walk, row).size > 0) {
+                count++;
+            }
         }
         if (first && walk->more && (walk->of_own || walk->database != 0)) {
             count += count_rest(walk);
@@ -279,7 +280,7 @@ static int64_t count_keys(struct walk *walk)
     return count;
 }
 
-/* Of the call's database. False: the call has its error. */
+/* Count the keys of the call's database. False: the call has its error. */
 static bool count_database(struct redis_call *call, int64_t *ret)
 {
     struct walk walk = walk_over(call, REDIS_OWN_KEY(""));
@@ -373,13 +374,16 @@ static bool delete_keys(struct walk walk, bool *begun)
     while (next_page(&walk)) {
         kv_op op = {.code = KV_OP_TXN, .steps = steps};
         for (uint32_t row = 0; row < kv_result_count(walk.page); row++) {
-            steps[op.step_count] =
-                (kv_step){.code = KV_STEP_DELETE, .key = kv_result_key(walk.page, row)};
-            op.step_count += key_at(&walk, row).size > 0;
+            if (key_at(&walk, row).size > 0) {
+                steps[op.step_count++] =
+                    (kv_step){.code = KV_STEP_DELETE, .key = kv_result_key(walk.page, row)};
+            }
         }
         if (op.step_count > 0) {
             const kv_status status = kv_execute(walk.errand->client, &op, NULL);
-            *begun = succeeds(&walk, status) || kv_status_in_doubt(status) || *begun;
+            if (succeeds(&walk, status) || kv_status_in_doubt(status)) {
+                *begun = true;
+            }
         }
     }
     if (walk.failed && *begun) {

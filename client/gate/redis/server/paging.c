@@ -14,7 +14,8 @@
 #define TRY_US  2000000
 #define PAUSE_S 0.1
 
-/* `kvctl cluster start` leaves this file beside the cluster file of a cluster that it has created. */
+/* `kvctl cluster start` leaves this file beside the cluster file of a cluster that it has
+ * created. */
 static bool is_new_local_cluster(const struct gate *gate)
 {
     struct file_path directory, path;
@@ -24,8 +25,9 @@ static bool is_new_local_cluster(const struct gate *gate)
            access(path.text, F_OK) == 0;
 }
 
-/* The keys are listed before the setting is read. Another gateway stores it before its clients write,
- * so their keys cannot make a new cluster look old. KV_OK: paging is on; KV_NOT_FOUND: it is off. */
+/* The keys are listed before the setting is read. Another gateway stores it before its clients
+ * write, so their keys cannot make a new cluster look old. KV_OK: paging is on; KV_NOT_FOUND: it is
+ * off. */
 static kv_status settle(const struct gate *gate, bool is_new)
 {
     const uint64_t deadline_us = kv_now_us() + TRY_US;

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* procedures: KV.CALL tag procedure [argument [WAIT ms] [KEYS name ...]]. It holds up its connection as an errand does, but takes no
- * thread: those who wait must not keep out those who would signal. */
+/* procedures: KV.CALL tag procedure [argument [WAIT ms] [KEYS name ...]]. It holds up its
+ * connection as an errand does, but takes no thread: calls that wait must not lock out the calls
+ * that would wake them. */
 #include "client/gate/redis/server/door_internal.h"
 
-/* Of the operations of an account's client: what its batches leave. */
+/* Waiting calls of one account. Its client has room for so many operations beside its batches. */
 #define WAITING_MAX 200
 
 enum { TAG = 1, PROCEDURE, ARGUMENT, OPTIONS };
@@ -18,7 +19,9 @@ static void on_done(void *context, kv_status status, kv_result *result)
     struct gate_task *task = context;
     struct redis_reply *reply = &task->calls->reply;
     const kv_bytes text = kv_result_value(result, 0);
-    tenant_of(task)->waiting_calls -= redis_word_is(task->calls, OPTIONS, "wait");
+    if (redis_word_is(task->calls, OPTIONS, "wait")) {
+        tenant_of(task)->waiting_calls--;
+    }
     if (status == KV_OK) {
         redis_bulk(reply, gate_slice(text));
     } else if (status == KV_TIMED_OUT) {
@@ -51,10 +54,14 @@ static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_B
             names[op->count++] = gate_bytes(call->words[at]);
         }
     }
-    return at >= call->count || redis_error(&call->reply, REDIS_SYNTAX);
+    if (at < call->count) {
+        redis_error(&call->reply, REDIS_SYNTAX);
+        return false;
+    }
+    return true;
 }
 
-/* Its context is its task. */
+/* The call's context is its task. */
 static void run_call(struct redis_call *call)
 {
     struct gate_task *task = call->context;
@@ -69,7 +76,9 @@ static void run_call(struct redis_call *call)
     if (!read_options(call, &op, names)) {
         door_session_on_done(task);
     } else if (door_tenant_connect(tenant, task)) {
-        tenant->waiting_calls += redis_word_is(call, OPTIONS, "wait");
+        if (redis_word_is(call, OPTIONS, "wait")) {
+            tenant->waiting_calls++;
+        }
         const kv_status status = tenant->waiting_calls > WAITING_MAX
                                      ? KV_BUSY
                                      : kv_submit(tenant->link.client, &op, on_done, task);

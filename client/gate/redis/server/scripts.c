@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* scripts: EVAL, EVALSHA and SCRIPT. A gateway caches the scripts that it has compiled. SCRIPT LOAD
- * also stores its script, in the gateway's own name, where the other gateways find it. [gate.md, R25] */
+ * also stores its script, in the gateway's own name, where the other gateways find it.
+ * [gate.md, R25] */
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "client/gate/redis/server/door_internal.h"
 
-/* Any writer can store scripts, so they do not stay for ever. Clients load one again after NOSCRIPT. */
+/* Any writer can store scripts, so they do not stay for ever. Clients load one again after
+ * NOSCRIPT. */
 #define STORED_MS ((int64_t)30 * 24 * 3600 * 1000)
 
-/* Of the new scripts that a cluster stores in each such period; the least that one counts for. */
+/* The bytes of new scripts that a cluster stores in each such period, and the least that one script
+ * counts for. */
 #define STORED_BYTES_MAX ((int64_t)256 * 1024 * 1024)
 #define STORED_COST_MIN  4096
 
-/* Of the scripts that one command or transaction fetches. */
+/* The bytes of the scripts that one command or transaction fetches. */
 #define FETCHED_BYTES_MAX (16 * 1024 * 1024)
 
 struct name {
@@ -92,7 +95,8 @@ static void go_on(struct gate_task *task)
     door_session_finish(task);
 }
 
-/* A source is cached under the SHA-1 that it has, whatever key another client has stored it under. */
+/* A source is cached under the SHA-1 that it has, whatever key another client has stored it
+ * under. */
 static void on_searched(struct door_errand *errand)
 {
     struct search *search = errand->context;
@@ -123,7 +127,10 @@ static bool maybe_search(struct gate_task *task)
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
         const bool by_sha = call->command->way == REDIS_WAY_SCRIPT &&
                             (call->command->variant & GATE_SCRIPT_BY_SHA) != 0;
-        const uint32_t end = is_exists(call) ? call->count : by_sha ? 2 : 0;
+        if (!by_sha && !is_exists(call)) {
+            continue;
+        }
+        const uint32_t end = by_sha ? 2 : call->count;
         for (uint32_t i = by_sha ? 1 : 2; i < end; i++) {
             char room[SCRIPT_SHA_BYTES + 1];
             const kv_slice sha = gate_script_sha_at(call, i, room);

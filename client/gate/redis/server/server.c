@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* server: INFO, CONFIG, COMMAND and the like, as far as clients and tools ask for them. All but INFO's Keyspace is about this gate alone. */
+/* server: INFO, CONFIG, COMMAND and the like, as far as clients and tools ask for them. All but
+ * INFO's Keyspace is about this gate alone. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -20,7 +21,7 @@ static void run_time(struct redis_call *call)
     redis_decimal(&call->reply, now_us % 1000000);
 }
 
-/* FUNCTION FLUSH: there are none. */
+/* FUNCTION FLUSH succeeds, because the gateway has no functions. */
 static void run_flush_code(struct redis_call *call)
 {
     if (!redis_word_is(call, 1, "flush")) {
@@ -63,7 +64,9 @@ __attribute__((format(printf, 4, 5))) static void add_section(const struct redis
     va_start(arguments, format);
     vsnprintf(section + head, sizeof section - head, format, arguments);
     va_end(arguments);
-    kv_buffer_append(text, section, wanted ? strlen(section) : 0);
+    if (wanted) {
+        kv_buffer_append(text, section, strlen(section));
+    }
 }
 
 /* The store does not count keys with an expiry time, but parsers require all three fields. */
@@ -75,7 +78,9 @@ static void add_keyspace(const struct redis_call *call, struct kv_buffer *text)
         char line[SECTION_BYTES_MAX];
         snprintf(line, sizeof line, "db%d:keys=%" PRId64 ",expires=0,avg_ttl=0\r\n", i,
                  tenant->key_counts[i]);
-        kv_buffer_append(text, line, tenant->key_counts[i] > 0 ? strlen(line) : 0);
+        if (tenant->key_counts[i] > 0) {
+            kv_buffer_append(text, line, strlen(line));
+        }
     }
 }
 
@@ -112,7 +117,7 @@ static void run_info(struct redis_call *call)
 
 /* ---- CONFIG ---- */
 
-/* What describes the store, and can only be set to what it is. */
+/* Parameters that describe the store. They can only be set to the values that they have. */
 static const char *const fixed[][2] = {
     {"appendonly", "yes"},
     {"appendfsync", "always"},
@@ -124,7 +129,7 @@ static const char *const fixed[][2] = {
     {"proto-max-bulk-len", "1048576"},
 };
 
-/* Some have a second name. They tune encodings, so they are only remembered. */
+/* Parameters that tune encodings, each with its second name or NULL. They are only remembered. */
 static const char *const tunings[2 * DOOR_TUNINGS] = {
     "hash-max-ziplist-entries", "hash-max-listpack-entries",
     "zset-max-ziplist-entries", "zset-max-listpack-entries",
@@ -136,18 +141,19 @@ static const char *const tunings[2 * DOOR_TUNINGS] = {
     "stream-node-max-entries",  NULL,
     "stream-node-max-bytes",    NULL};
 
-static bool add_parameter(const struct redis_call *call, struct redis_reply *found,
-                          const char *name, const char *value)
+/* Append a parameter if the call asks for it. Returns the number of pairs that it has appended. */
+static size_t add_parameter(const struct redis_call *call, struct redis_reply *found,
+                            const char *name, const char *value)
 {
     for (uint32_t i = 2; i < call->count; i++) {
         if (redis_word_is(call, i, name) ||
             redis_pattern_matches(call->words[i], kv_slice_of_text(name))) {
             redis_text(found, name);
             redis_text(found, value);
-            return true;
+            return 1;
         }
     }
-    return false;
+    return 0;
 }
 
 static void get_parameters(const struct door *door, struct redis_call *call)
@@ -162,7 +168,9 @@ static void get_parameters(const struct door *door, struct redis_call *call)
     }
     for (size_t i = 0; i < sizeof tunings / sizeof tunings[0]; i++) {
         snprintf(number, sizeof number, "%" PRId64, door->tunings[i / 2]);
-        count += tunings[i] != NULL && add_parameter(call, &found, tunings[i], number);
+        if (tunings[i] != NULL) {
+            count += add_parameter(call, &found, tunings[i], number);
+        }
     }
     redis_map(&call->reply, count);
     redis_elements(&call->reply, &found);

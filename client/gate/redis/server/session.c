@@ -1,24 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* session: the commands of one connection. [gate.md, R10, R11, R13]
  *
- * 1. Each request becomes a task; they begin in order, and are answered in order.
- * 2. The queue keeps their order; with --pipeline-order key, only that of those that share a key. Reads pass it by while nothing else of the connection is under way, so a write
- *    waits for such reads, and a read of one of their keys follows them.
- * 3. What is about the connection, or about all keys, waits for all before it, and all behind it wait. */
+ * 1. Each request becomes a task. Tasks begin in order, and are answered in order.
+ * 2. The queue keeps their order; with --pipeline-order key, only among tasks that share a key.
+ *    Reads skip that ordering while the connection has nothing else in progress. So a write waits
+ *    for such reads, and a later read of one of their keys follows them.
+ * 3. A command about the connection, or about all keys, waits for all earlier ones, and all later
+ *    ones wait for it. */
 #include <stdio.h>
 #include <string.h>
 
 #include "client/gate/redis/server/door_internal.h"
 
-/* Unanswered on one connection: enough to fill bundles. Of those whose replies may have a whole value, fewer. */
+/* Unanswered tasks of one connection: enough to fill bundles. Fewer may be reads, whose replies can
+ * hold a whole value each. */
 #define TASKS_MAX         1024
 #define READING_TASKS_MAX 64
 #define TASK_BYTES_MAX    KV_BODY_BYTES_MAX
 
-/* Memory of the commands between MULTI and EXEC: what the store takes at once, and as much for keeping them. */
+/* Memory of the commands between MULTI and EXEC: what the store takes at once, and as much for
+ * keeping them. */
 #define QUEUED_BYTES_MAX (2 * KV_BODY_BYTES_MAX)
 
-/* Of the arguments that the error for an unknown command quotes, as in Redis. */
+/* Bytes of the arguments that the error for an unknown command quotes, as in Redis. */
 #define QUOTED_BYTES_MAX 128
 
 #define OUT_OF_MEMORY    "OOM command not allowed when used memory > 'maxmemory'."
@@ -38,7 +42,8 @@ void door_session_discard(struct door_connection *connection)
     unwatch(connection);
     redis_call_destroy(&connection->queued);
     connection->queued_bytes = 0;
-    connection->in_multi = connection->multi_failed = false;
+    connection->in_multi = false;
+    connection->multi_failed = false;
 }
 
 static void end_input(struct door_connection *connection)
@@ -47,7 +52,7 @@ static void end_input(struct door_connection *connection)
     connection->input_taken = connection->input.size;
 }
 
-/* Any limit counts as reached: the gate holds no data that it could measure. */
+/* Any maxmemory counts as reached: the gateway holds no data that it could measure. */
 static bool is_refused_for_memory(const struct door_connection *connection,
                                   const struct redis_call *call)
 {
@@ -112,7 +117,7 @@ static void run_discard(struct redis_call *call)
     redis_status(&call->reply, "OK");
 }
 
-/* Runs once, in a round of its own. */
+/* WATCH runs once, in a round of its own. */
 static void run_watch(struct redis_call *call)
 {
     struct door_connection *connection = call->context;
@@ -147,7 +152,8 @@ static void run_reset(struct redis_call *call)
     door_session_discard(connection);
     door_channels_leave(connection);
     kv_buffer_close(&connection->name);
-    connection->resp3 = connection->lacks_database = false;
+    connection->resp3 = false;
+    connection->lacks_database = false;
     connection->database = 0;
     connection->tenant = door_tenant_of(connection->door, connection->door->gate->anonymous);
     redis_status(&call->reply, "RESET");
@@ -181,7 +187,7 @@ const struct redis_command door_session_commands[] = {
 
 /* ---- From a request to a task ---- */
 
-static bool refuse_unknown(struct redis_call *call)
+static void refuse_unknown(struct redis_call *call)
 {
     char quoted[2 * QUOTED_BYTES_MAX] = "";
     int size = 0;
@@ -189,8 +195,8 @@ static bool refuse_unknown(struct redis_call *call)
         size += snprintf(quoted + size, sizeof quoted - (size_t)size, "'%.*s' ",
                          QUOTED_BYTES_MAX - size, redis_word(call, i));
     }
-    return redis_error(&call->reply, "ERR unknown command '%.*s', with args beginning with: %s",
-                       QUOTED_BYTES_MAX, redis_word(call, 0), quoted);
+    redis_error(&call->reply, "ERR unknown command '%.*s', with args beginning with: %s",
+                QUOTED_BYTES_MAX, redis_word(call, 0), quoted);
 }
 
 static bool is_for_subscribers(const struct redis_command *command)
@@ -216,48 +222,59 @@ static bool uses_database(const struct redis_command *command)
            (command->keys != REDIS_KEYS_NONE && command->keys != REDIS_KEYS_MESSAGES);
 }
 
-/* False: the call has its error. */
+/* Whether the connection may run the call. If not, the call has its error. */
 static bool is_allowed(struct door_connection *connection, struct redis_call *call)
 {
     const struct redis_command *command = call->command;
     if (command == NULL) {
-        return refuse_unknown(call);
+        refuse_unknown(call);
+        return false;
     }
     if (!redis_call_bind(call, connection->in_multi ? connection->queued_database
                                                     : connection->database)) {
         return false;
     }
     if (!gate_account_is_valid(connection->tenant->account) && !is_for_strangers(command)) {
-        return redis_error(&call->reply, GATE_NO_AUTH);
+        redis_error(&call->reply, GATE_NO_AUTH);
+        return false;
     }
     if (connection->subscription_count > 0 && !connection->resp3 && !is_for_subscribers(command)) {
-        return redis_error(&call->reply,
-                           "ERR Can't execute '%s': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / "
-                           "QUIT / RESET are allowed in this context",
-                           command->name);
+        redis_error(&call->reply,
+                    "ERR Can't execute '%s': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / "
+                    "QUIT / RESET are allowed in this context",
+                    command->name);
+        return false;
     }
     /* Also in MULTI: at EXEC the error would come after the writes. */
     if (command->run == run_select && !redis_database_at(call, 1, &connection->queued_database)) {
         return false;
     }
     if (connection->lacks_database && uses_database(command)) {
-        return redis_error(&call->reply, NO_DATABASE);
+        redis_error(&call->reply, NO_DATABASE);
+        return false;
     }
     if (connection->database != 0 && command == door_procedure_commands) {
-        return redis_error(&call->reply, "ERR procedures work on database 0; send SELECT 0");
+        redis_error(&call->reply, "ERR procedures work on database 0; send SELECT 0");
+        return false;
     }
     if (connection->in_multi && command->way == REDIS_WAY_ERRAND) {
-        return redis_error(&call->reply, "ERR Command not allowed inside a transaction");
+        redis_error(&call->reply, "ERR Command not allowed inside a transaction");
+        return false;
     }
     if (connection->in_multi && command->way != REDIS_WAY_CONTROL &&
         connection->queued_bytes + call->bytes > QUEUED_BYTES_MAX) {
-        return redis_error(&call->reply, "ERR the transaction exceeds its limit of 4 MiB");
+        redis_error(&call->reply, "ERR the transaction exceeds its limit of 4 MiB");
+        return false;
     }
-    return !is_refused_for_memory(connection, call) || redis_error(&call->reply, OUT_OF_MEMORY);
+    if (is_refused_for_memory(connection, call)) {
+        redis_error(&call->reply, OUT_OF_MEMORY);
+        return false;
+    }
+    return true;
 }
 
-/* Clients go on after an error, and a pipeline has gone on already. What they send next must not run
- * as if the refused command had never been asked for. */
+/* Clients go on after an error, and a pipeline has gone on already. What they send next must not
+ * run as if the refused command had never been asked for. */
 static void on_refused(struct door_connection *connection, struct redis_call *call)
 {
     const struct redis_command *command = call->command;
@@ -281,8 +298,8 @@ static void take_call(struct door_connection *connection, struct gate_task *task
     task->calls = call;
     if (call->command == NULL &&
         (redis_word_is(call, 0, "post") || redis_word_is(call, 0, "host:"))) {
-        end_input(
-            connection); /* a page makes a browser speak HTTP here: the lines of its body would be commands */
+        /* A web page can make a browser send HTTP here, and its body would run as commands. */
+        end_input(connection);
     } else if (!is_allowed(connection, call)) {
         on_refused(connection, call);
     } else if (call->command->way == REDIS_WAY_CONTROL) {
@@ -307,7 +324,7 @@ static void take_call(struct door_connection *connection, struct gate_task *task
     }
 }
 
-/* Of a request that was too large: the reader has kept its first words. */
+/* Whether a request that was too large was a WATCH. The reader has kept its first words. */
 static bool was_watch(const struct redis_reader *reader)
 {
     const size_t size = strlen("watch");
@@ -383,7 +400,9 @@ static bool follows_reads(struct door_connection *connection, struct gate_task *
     struct gate_task *earlier = STAILQ_FIRST(&connection->tasks);
     for (uint32_t left = connection->unordered_count; left > 0 && task->key_count > 0;
          earlier = STAILQ_NEXT(earlier, in_owner)) {
-        left -= earlier->unordered;
+        if (earlier->unordered) {
+            left--;
+        }
         if (earlier->unordered && !earlier->done &&
             !gate_queue_follow(connection->tenant->queue, earlier, task)) {
             return false;
@@ -448,8 +467,12 @@ static void maybe_begin(struct door_connection *connection)
         connection->door->publishing_count++;
     }
     connection->task_count++;
-    connection->unordered_count += task->unordered;
-    connection->reading_count += is_reading(task);
+    if (task->unordered) {
+        connection->unordered_count++;
+    }
+    if (is_reading(task)) {
+        connection->reading_count++;
+    }
     STAILQ_INSERT_TAIL(&connection->tasks, task, in_owner);
     if (counts) {
         door_keyspace_count(task);
@@ -483,19 +506,21 @@ void door_session_finish(struct gate_task *task)
     door_touch(connection);
 }
 
-/* Commands about the connection run only now: behind all before them, and in a transaction only if that has succeeded. */
+/* Commands about the connection run only now, after all earlier commands, and in a transaction only
+ * if that has succeeded. */
 static void answer(struct door_connection *connection, struct gate_task *task)
 {
     size_t count = 0, bytes = 0;
     if (task->instead.bytes.size > 0) {
         if (task->key_count > 0 && !task->writes &&
             !gate_account_is_valid(connection->tenant->account)) {
-            kv_buffer_clear(
-                &task->instead.bytes); /* it was abandoned, and a retry would not help */
+            /* The read was abandoned, and a retry would not help. */
+            kv_buffer_clear(&task->instead.bytes);
             redis_error(&task->instead, GATE_NO_AUTH);
         }
-        connection->watch_failed =
-            connection->watch_failed || is_watch(task); /* an EXEC may be on its way already */
+        if (is_watch(task)) {
+            connection->watch_failed = true; /* an EXEC may be on its way already */
+        }
         door_connection_send(connection, &task->instead);
         return;
     }
@@ -526,8 +551,12 @@ void door_session_advance(struct door_connection *connection)
         STAILQ_REMOVE_HEAD(&connection->tasks, in_owner);
         answer(connection, task);
         connection->task_count--;
-        connection->unordered_count -= task->unordered;
-        connection->reading_count -= is_reading(task);
+        if (task->unordered) {
+            connection->unordered_count--;
+        }
+        if (is_reading(task)) {
+            connection->reading_count--;
+        }
         connection->task_bytes -= task->counted_bytes;
         connection->blocked = connection->blocked && connection->task_count > 0;
         gate_task_destroy(&task);

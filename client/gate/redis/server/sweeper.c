@@ -1,31 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* sweeper: deletes the pages that no head refers to, on a thread of its own and in the gateway's own
- * name. Every gateway has one, and they need no coordination. [gate.md, R36]
+/* sweeper: deletes the pages that no head refers to, on a thread of its own and in the gateway's
+ * own name. Every gateway has one, and they need no coordination. [gate.md, R36]
  *
  * It reads each generation's record, and then its head: first without the log, so that an idle
  * cluster writes nothing, and again in order if there may be work.
  *
- * 1. The head names another generation, or none: the record is revoked, so that no staged commit can
- *    succeed any more, and all pages are deleted. The record goes last, so a crash leaks nothing.
+ * 1. The head names another generation, or none: the record is revoked, so that no staged commit
+ *    can succeed any more, and all pages are deleted. The record goes last, so a crash leaks
+ *    nothing.
  * 2. The head names it, and the head or the record says that there is garbage: the pages that the
  *    head does not reach are deleted, except those of later epochs, which a commit may yet need. */
+#include "client/gate/redis/server/sweeper.h"
+
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/format/operation.h"
+#include "client/gate/access/account.h"
 #include "client/gate/redis/batch/fetch.h"
+#include "client/gate/redis/pages/collection.h"
 #include "client/gate/redis/pages/record.h"
-#include "client/gate/redis/server/door_internal.h"
 #include "multicast/base/assert.h"
 
-/* Between two passes; and at least so many times as long as the last one took. */
+/* The pause between two passes is so long, plus so many times as long as the last pass took. */
 #define PAUSE_US     2000000
 #define PAUSE_FACTOR 4
 
 /* How long a new generation may be staged. A wrong clock only makes a writer try again. */
 #define STAGING_MS 60000
 
-/* Of one TXN, so that it holds up no partition for long. */
+/* Deletions in one TXN, so that it holds up no partition for long. */
 #define DELETIONS_MAX 256
 
 /* Fetches of inner pages for one collection, whose writers keep replacing them. */
@@ -57,7 +62,7 @@ static kv_status execute(struct door_sweeper *sweeper, const kv_op *op, kv_resul
     return sweeper->gate->stopping ? KV_CLOSED : kv_execute(sweeper->client, op, ret);
 }
 
-/* Read a page of a walk over keys. False: there is none, or *ret_failed. */
+/* Read the next page of the keys with a prefix. False: there is none, or *ret_failed is set. */
 static bool next_page(struct door_sweeper *sweeper, kv_op_code code, kv_slice prefix,
                       kv_result **page, bool *ret_failed)
 {
@@ -88,7 +93,8 @@ static bool read_key(struct door_sweeper *sweeper, kv_bytes key, kv_result **res
            KV_OK;
 }
 
-/* False: it is not known whether the head is of this generation. */
+/* Read the head, and set generation->items. False: it is not known whether the head is of this
+ * generation. */
 static bool read_head(struct generation *generation)
 {
     struct redis_pager *pager = &generation->sweeper->pager;
@@ -106,8 +112,9 @@ static bool read_head(struct generation *generation)
     return items != NULL; /* the pages of a corrupt head stay until it is deleted */
 }
 
-/* Do a step on the record if it is as it was read, and with `revokes` if the head is, too. That is
- * ordered and waits for no lock, so the head has really expired, and no holder of a lock is staging. */
+/* Execute a step on the record if the record is unchanged, and with `revokes` if the head is too.
+ * The TXN is ordered and waits for no lock. So if it succeeds, an expired head has really expired,
+ * and no holder of a lock is staging. */
 static bool change_record(struct generation *generation, kv_step_code code, kv_bytes value,
                           bool revokes)
 {
@@ -118,7 +125,7 @@ static bool change_record(struct generation *generation, kv_step_code code, kv_b
     const kv_step step = kv_step_of(code, generation->name, value);
     const kv_op op = {.code = KV_OP_TXN,
                       .guards = guards,
-                      .guard_count = 1 + revokes,
+                      .guard_count = revokes ? 2 : 1,
                       .steps = &step,
                       .step_count = 1,
                       .no_wait = true};
@@ -129,7 +136,8 @@ static bool change_record(struct generation *generation, kv_step_code code, kv_b
     return changed;
 }
 
-/* Only those with its own key: a forged record must not reach another user's pages. */
+/* List the ids of the generation's pages. Only pages with the record's own key count: a forged
+ * record must not reach another user's pages. */
 static bool list_stored(struct generation *generation)
 {
     static const uint8_t no_id[REDIS_PAGE_ID_BYTES];
@@ -152,7 +160,7 @@ static bool list_stored(struct generation *generation)
     return !failed;
 }
 
-/* Those in `stored`. */
+/* Delete the pages whose ids are in generation->stored. */
 static bool delete_pages(const struct generation *generation)
 {
     struct redis_name *names = kv_alloc(DELETIONS_MAX * sizeof *names);
@@ -173,13 +181,18 @@ static bool delete_pages(const struct generation *generation)
     return status == KV_OK;
 }
 
+/* Revoke a generation that has no head, and delete its pages and then its record. */
 static void bury(struct generation *generation)
 {
     struct gate_record room;
     const kv_bytes dead = gate_record_of(GATE_RECORD_DEAD, 0, &room);
-    if (change_record(generation, KV_STEP_PUT, dead, /* revokes */ true) &&
-        read_key(generation->sweeper, generation->name, &generation->record) &&
-        list_stored(generation) && delete_pages(generation)) {
+    if (!change_record(generation, KV_STEP_PUT, dead, /* revokes */ true)) {
+        return;
+    }
+    if (!read_key(generation->sweeper, generation->name, &generation->record)) {
+        return;
+    }
+    if (list_stored(generation) && delete_pages(generation)) {
         (void)change_record(generation, KV_STEP_DELETE, (kv_bytes){0}, /* revokes */ false);
     }
 }
@@ -193,8 +206,8 @@ static void list_live(void *context)
     }
 }
 
-/* Find the pages of one head. The inner pages that it has fetched stay pinned, so each try needs only
- * those that were replaced meanwhile. */
+/* Find the pages of one head. The inner pages that it has fetched stay pinned, so each try needs
+ * only those that were replaced meanwhile. */
 static bool mark(struct generation *generation)
 {
     struct door_sweeper *sweeper = generation->sweeper;
@@ -231,8 +244,9 @@ static int compare_ids(const void *left, const void *right)
     return memcmp(left, right, REDIS_PAGE_ID_BYTES);
 }
 
-/* The pages are listed between two readings of the head. The list has all garbage of the first one's
- * epoch, and what is later than the second one's has not been committed. */
+/* Delete the pages of a live generation that its head does not reach. They are listed between two
+ * readings of the head. So the list has all garbage up to the first reading's epoch, and pages of
+ * an epoch after the second reading's are not committed yet. */
 static void tidy(struct generation *generation)
 {
     struct kv_buffer *stored = &generation->stored, *live = &generation->live;

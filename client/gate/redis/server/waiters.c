@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* waiters: commands that block. [gate.md, R28, R29]
  *
- * Nothing waits in the store. A command that finds nothing is parked here, and runs again when one of
- * its keys is stirred: by a round of this gateway, by a watch, by a poll once a second, or by a change
- * of the users. So a watch that fails or misses a change costs only time, and a user who loses a
- * right is told. A poll reads the keys without the log, whereas a run of a waiter is logged. */
+ * Nothing waits in the store. A command that finds nothing is parked here, and runs again when one
+ * of its keys is stirred: by a round of this gateway, by a watch, by a poll once a second, or by a
+ * change of the users. So a watch that fails or misses a change costs only time, and a user who
+ * loses a right is told. A poll reads the keys without the log, whereas a run of a waiter is
+ * logged. */
 #include <string.h>
 #include <uthash.h>
 #include <xxhash.h>
 
 #include "client/gate/redis/server/door_internal.h"
 
-/* Of those that pop alike from one key, the oldest so many run again together. They share a round,
- * and each one that leaves stirs the key for the rest. */
+/* Of the waiters that pop from one key by the same command, the oldest so many run again together.
+ * They share a round, and each one that leaves stirs the key for the rest. */
 #define WOKEN_MAX 32
 
 #define POLL_S    1
@@ -30,7 +31,7 @@
 /* A watch is closed when nobody has waited for its keys for so long. */
 #define WATCH_IDLE_S 30
 
-/* Of one watch in one turn. */
+/* Changes that are taken from one watch in one iteration of the loop. */
 #define CHANGES_MAX 256
 
 /* A waiter in the line of one key. */
@@ -184,7 +185,7 @@ static void open_watch(struct door_errand *errand)
     }
 }
 
-/* One that has failed keeps its place until the next poll. */
+/* A watch that has failed to open keeps its place until the next poll. */
 static void on_watch_opened(struct door_errand *errand)
 {
     struct watch *watch = errand->context;
@@ -193,7 +194,8 @@ static void on_watch_opened(struct door_errand *errand)
     if (watch->feed.watch != NULL) {
         ev_io_init(&link->readable, readable_cb, kv_client_fd(link->client), EV_READ);
         ev_init(&link->due, due_cb);
-        link->readable.data = link->due.data = watch;
+        link->readable.data = watch;
+        link->due.data = watch;
         ev_io_start(watch->waiters->door->loop, &link->readable);
         stir_all(watch->waiters); /* for what changed while it was being opened */
         read_changes(watch);
@@ -211,14 +213,21 @@ static void ensure_watch(struct door_waiters *waiters, kv_slice key)
             watch->needed_at = ev_now(door->loop);
             return;
         }
-        unused = unused == NULL && !watch->used ? watch : unused;
+        if (unused == NULL && !watch->used) {
+            unused = watch;
+        }
     }
     if (unused == NULL) {
         return;
     }
     const ptrdiff_t place = unused - waiters->watches;
     const size_t shortened = key.size - redis_user_key(key).size + SHORT_PREFIX_SIZE;
-    const size_t size = place < EXACT_WATCHES ? key.size : place < WATCHES_MAX - 1 ? shortened : 0;
+    size_t size = 0;
+    if (place < EXACT_WATCHES) {
+        size = key.size;
+    } else if (place < WATCHES_MAX - 1) {
+        size = shortened;
+    }
     *unused = (struct watch){
         .waiters = waiters, .used = true, .opening = true, .needed_at = ev_now(door->loop)};
     kv_buffer_append(&unused->prefix, key.data, size < key.size ? size : key.size);
@@ -272,7 +281,7 @@ static void on_looked(void *context, kv_status status, kv_result *result)
     kv_free(look);
 }
 
-/* It ends before the next poll begins, also if a key is locked or its partition is down. */
+/* The MGET ends before the next poll begins, also if a key is locked or its partition is down. */
 static void send_look(struct look **look)
 {
     const kv_op op = {.code = KV_OP_MGET,
@@ -309,7 +318,7 @@ static void add_to_look(struct door_waiters *waiters, struct look **looks, kv_cl
     line->look = (*look)->number;
 }
 
-/* The keys whose oldest waiter is of this tenant. */
+/* Poll the keys whose oldest waiter belongs to this tenant. */
 static void poll_tenant(struct door_waiters *waiters, const struct door_tenant *tenant)
 {
     struct look *looks[KV_GROUPS_MAX] = {NULL};
@@ -367,7 +376,7 @@ static void poll_cb(struct ev_loop *loop, ev_timer *poll, int events)
 
 /* ---- Waiters ---- */
 
-/* A move waits only for its source. */
+/* The number of keys that a task waits for. A move waits only for its source. */
 static uint32_t place_count(const struct gate_task *task)
 {
     return task->calls->command->keys == REDIS_KEYS_TWO ? 1 : task->key_count;
@@ -388,12 +397,16 @@ static void leave(struct door_waiter *waiter)
         }
     }
     ev_timer_stop(connection->door->loop, &waiter->timeout);
-    connection->door->blocked_count -= waiter->blocked;
-    connection->waiter = waiter->task->waiter = NULL;
+    if (waiter->blocked) {
+        connection->door->blocked_count--;
+    }
+    connection->waiter = NULL;
+    waiter->task->waiter = NULL;
     kv_free(waiter);
 }
 
-/* It keeps the reply of its last run. One that is in the queue may have popped something. */
+/* End a wait with the reply of its last run. A waiter that is in the queue may have popped
+ * something, so it is answered only when it is back. */
 static void expire(struct door_waiter *waiter)
 {
     struct gate_task *task = waiter->task;
@@ -444,7 +457,9 @@ void door_waiters_add(struct gate_task *task)
     ev_now_update(connection->door->loop);
     waiter->added_at = ev_now(connection->door->loop);
     ev_init(&waiter->timeout, timeout_cb);
-    waiter->timeout.data = connection->waiter = task->waiter = waiter;
+    waiter->timeout.data = waiter;
+    connection->waiter = waiter;
+    task->waiter = waiter;
     for (uint32_t i = 0; i < place_count(task); i++) {
         const kv_slice key = redis_key(task->calls, i);
         struct line *line = line_of(waiters, key);
@@ -486,7 +501,8 @@ static bool excuse_failure(struct gate_task *task)
     return waits;
 }
 
-/* The time of its first run counts, which in an outage is seconds. */
+/* Start a waiter's timeout and watches. The timeout includes its first run, which takes seconds in
+ * an outage. */
 static void block(struct door_waiter *waiter)
 {
     struct door *door = connection_of(waiter)->door;
@@ -529,8 +545,8 @@ bool door_waiters_park(struct gate_task *task)
     return true;
 }
 
-/* Run the waiters that have not seen the last change, oldest first. None overtakes one that is still
- * in the queue: this goes on when that one is back. */
+/* Run the waiters that have not seen the last change, oldest first. None overtakes one that is
+ * still in the queue: this goes on when that one is back. */
 static void wake(const struct line *line)
 {
     const struct redis_command *first = TAILQ_FIRST(&line->places)->waiter->task->calls->command;
@@ -541,8 +557,11 @@ static void wake(const struct line *line)
         struct door_waiter *waiter = place->waiter;
         struct door_connection *connection = connection_of(waiter);
         const struct redis_command *command = waiter->task->calls->command;
-        if ((command == first && command->way == REDIS_WAY_POP && ++alike > WOKEN_MAX) ||
-            waiter->queued_at >= line->changed_at) {
+        const bool pops_alike = command == first && command->way == REDIS_WAY_POP;
+        if (pops_alike) {
+            alike++;
+        }
+        if ((pops_alike && alike > WOKEN_MAX) || waiter->queued_at >= line->changed_at) {
             continue;
         }
         if (!waiter->parked) {
@@ -552,7 +571,8 @@ static void wake(const struct line *line)
         if (is_deserted(connection) || !door_tenant_open(connection->tenant)) {
             door_touch(connection);
         } else {
-            waiter->parked = waiter->task->alone = false;
+            waiter->parked = false;
+            waiter->task->alone = false;
             waiter->queued_at = connection->door->waiters->clock;
             gate_queue_add(connection->tenant->queue, waiter->task);
         }

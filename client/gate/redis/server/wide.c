@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* wide: an MGET with more keys than a command of the store takes. It runs as an errand, and reads its
- * keys in parts from one snapshot of the range that they span. */
+/* wide: an MGET with more keys than a command of the store takes. It runs as an errand, and reads
+ * its keys in parts from one snapshot of the range that they span. */
 #include <string.h>
 
 #include "client/format/operation.h"
@@ -11,8 +11,12 @@ static kv_status open_snapshot(const struct redis_call *call, kv_client *client,
     kv_slice first = redis_key(call, 0), last = first;
     struct kv_buffer to = {0};
     for (uint32_t i = 1; i < redis_key_count(call); i++) {
-        first = kv_slice_compare(redis_key(call, i), first) < 0 ? redis_key(call, i) : first;
-        last = kv_slice_compare(redis_key(call, i), last) > 0 ? redis_key(call, i) : last;
+        if (kv_slice_compare(redis_key(call, i), first) < 0) {
+            first = redis_key(call, i);
+        }
+        if (kv_slice_compare(redis_key(call, i), last) > 0) {
+            last = redis_key(call, i);
+        }
     }
     (void)kvctl_key_after(gate_bytes(last), &to); /* after the last of all keys, it stays empty */
     const kv_status status = kv_snapshot_open(client, gate_bytes(first),
@@ -57,8 +61,12 @@ static void run_wide_mget(struct redis_call *call)
     struct door_errand *errand = call->context;
     kv_snapshot *snapshot = NULL;
     kv_status status = gate_account_take(errand->account, &errand->client);
-    status = status != KV_OK ? status : open_snapshot(call, errand->client, &snapshot);
-    status = status != KV_OK ? status : read_parts(call, snapshot);
+    if (status == KV_OK) {
+        status = open_snapshot(call, errand->client, &snapshot);
+    }
+    if (status == KV_OK) {
+        status = read_parts(call, snapshot);
+    }
     if (status != KV_OK) {
         kv_buffer_close(&call->reply.bytes);
         gate_reply_failure(&call->reply, status, errand->client, /* wrote */ false);

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sweeper: a thread that deletes the pages which no head refers to. [gate.md, R36] */
+#ifndef CLIENT_GATE_REDIS_SERVER_SWEEPER_H
+#define CLIENT_GATE_REDIS_SERVER_SWEEPER_H
+
+#include "client/gate/access/gate.h"
+
+/* The sweeper borrows the gate. Destroy it only when gate->stopping is set. */
+struct door_sweeper *door_sweeper_new(const struct gate *gate);
+void door_sweeper_destroy(struct door_sweeper **sweeper);
+
+#endif
