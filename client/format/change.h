@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* change: what a watch tells, as text and JSON, the same for kvctl watch and the doors of kvgate.
- * The caller frees what he gets. */
+/* change: what a watch tells, as text and JSON, the same for kvctl watch and the listeners of
+ * kvgate. The caller frees what he gets. */
 #ifndef CLIENT_KVCTL_CHANGE_H
 #define CLIENT_KVCTL_CHANGE_H
 
@@ -11,8 +11,8 @@
 bool kvctl_positions_parse(const char *text, kv_watch_position *ret, uint32_t *ret_count);
 
 /* Where a watch goes on, as such a string. */
-json_t *kvctl_positions_json(const kv_watch *watch);
-json_t *kvctl_position_list_json(const kv_watch_position *positions, uint32_t count);
+json_t *format_positions_json(const kv_watch *watch);
+json_t *format_position_list_json(const kv_watch_position *positions, uint32_t count);
 
 json_t *kvctl_event_json(const char *event);
 json_t *kvctl_change_json(enum kvctl_encoding encoding, const kv_change *change);

@@ -15,7 +15,7 @@
 /* What an answer needs of its request. */
 struct flight {
     kv_client *client;
-    kvctl_landed landed;
+    format_landed landed;
     void *context;
     kv_op_code code;
     json_t *id, *ignored;
@@ -58,7 +58,7 @@ static uint32_t remove_reserved(struct flight *flight, const kv_result *page, js
     json_t *rows = json_object_get(answer, "result");
     for (uint32_t row = kv_result_count(page); row-- > 0;) {
         const kv_bytes key = kv_result_key(page, row);
-        if (flight->skips_reserved && kvctl_is_reserved(key)) {
+        if (flight->skips_reserved && format_is_reserved(key)) {
             json_array_remove(rows, row);
         } else {
             flight->bytes += key.size + kv_result_value(page, row).size;
@@ -83,8 +83,8 @@ static bool ask_next_page(struct flight *flight, const kv_result *page, uint32_t
         return false;
     }
     const kv_bytes last = kv_result_key(page, count - 1);
-    if (flight->skips_reserved && kvctl_is_reserved(last)) {
-        const kv_slice end = kvctl_reserved_range().to;
+    if (flight->skips_reserved && format_is_reserved(last)) {
+        const kv_slice end = format_reserved_range().to;
         kv_buffer_append(&from, end.data, end.size);
     } else if (!kvctl_key_after(last, &from)) {
         return false;
@@ -135,8 +135,8 @@ static void on_done(void *context, kv_status status, kv_result *result)
     flight_free(flight);
 }
 
-bool kvctl_flight_start(kv_client *client, struct kvctl_operation *operation, kvctl_landed landed,
-                        void *context)
+bool format_flight_start(kv_client *client, struct kvctl_operation *operation, format_landed landed,
+                         void *context)
 {
     if (operation->timeout_ms > 0 && operation->op.deadline_us == 0) {
         operation->op.deadline_us = kv_now_us() + (uint64_t)operation->timeout_ms * 1000;
@@ -151,7 +151,7 @@ bool kvctl_flight_start(kv_client *client, struct kvctl_operation *operation, kv
                               .rows_left = operation->op.limit,
                               .stale_ok = operation->op.stale_ok,
                               .deadline_us = operation->op.deadline_us};
-    flight->skips_reserved = !operation->all && kvctl_skips_reserved(operation->op.from);
+    flight->skips_reserved = !operation->all && format_skips_reserved(operation->op.from);
     memcpy(flight->continued, operation->txn.continued, sizeof flight->continued);
     kv_buffer_append(&flight->to, operation->op.to.data, operation->op.to.size);
     const kv_status status = kv_submit(client, &operation->op, on_done, flight);
@@ -165,12 +165,12 @@ bool kvctl_flight_start(kv_client *client, struct kvctl_operation *operation, kv
     return true;
 }
 
-json_t *kvctl_flight_refusal(const struct kvctl_operation *operation)
+json_t *format_flight_refusal(const struct kvctl_operation *operation)
 {
     return answer_of(operation->id, operation->ignored, kvctl_bad_request_json(operation->error));
 }
 
-kv_slice kvctl_line_trim(kv_slice line)
+kv_slice format_line_trim(kv_slice line)
 {
     const size_t mark = kvctl_input_mark((const char *)line.data, line.size);
     size_t blank = mark;
@@ -191,7 +191,7 @@ static bool is_blank(uint8_t c)
 
 kv_slice kvctl_line_of_pipe(kv_slice line)
 {
-    kv_slice text = kvctl_line_trim(line);
+    kv_slice text = format_line_trim(line);
     while (text.size > 0 && is_blank(text.data[0])) {
         text = kv_slice_of(text.data + 1, text.size - 1);
     }
@@ -213,7 +213,7 @@ static int append_piece(const char *data, size_t size, void *lines)
     return 0;
 }
 
-void kvctl_line_append(struct kv_buffer *lines, json_t *json)
+void format_line_append(struct kv_buffer *lines, json_t *json)
 {
     json_dump_callback(json, append_piece, lines, JSON_COMPACT);
     kv_buffer_append(lines, "\n", 1);

@@ -113,8 +113,8 @@ json_t *kvctl_listing_positions(const struct kvctl_listing *listing, const kv_wa
     if (listing->snapshot != NULL) {
         return NULL;
     }
-    return listing->active ? kvctl_position_list_json(listing->positions, listing->position_count)
-                           : kvctl_positions_json(watch);
+    return listing->active ? format_position_list_json(listing->positions, listing->position_count)
+                           : format_positions_json(watch);
 }
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row)

@@ -43,7 +43,7 @@ kv_status kvctl_listing_open(struct kvctl_listing *listing, kv_client *client, k
 /* May block for the client's timeout. The bytes of *ret are valid until the next call. */
 enum kvctl_listed kvctl_listing_next(struct kvctl_listing *listing, kv_change *ret);
 
-/* Where a watcher resumes, as kvctl_positions_json; NULL while rows are still to come. */
+/* Where a watcher resumes, as format_positions_json; NULL while rows are still to come. */
 json_t *kvctl_listing_positions(const struct kvctl_listing *listing, const kv_watch *watch);
 
 json_t *kvctl_row_json(enum kvctl_encoding encoding, const kv_change *row);

@@ -11,11 +11,11 @@
 
 /* ---- Deleting ---- */
 
-int64_t kvctl_deleted_count(const kv_result *result, uint32_t row, uint32_t count)
+int64_t format_deleted_count(const kv_result *result, uint32_t row, uint32_t count)
 {
     uint64_t sum = 0;
     for (uint32_t step = row; step < row + count; step++) {
-        const kv_slice digits = kvctl_slice(kv_result_value(result, step));
+        const kv_slice digits = format_slice(kv_result_value(result, step));
         uint64_t number = 0;
         for (size_t i = 0; i < digits.size; i++) {
             number = 10 * number + (uint64_t)(digits.data[i] - '0');
@@ -28,7 +28,8 @@ int64_t kvctl_deleted_count(const kv_result *result, uint32_t row, uint32_t coun
 kv_bytes kvctl_deleted_text(const kv_result *result, uint32_t row,
                             char room[KVCTL_DELETED_TEXT_BYTES])
 {
-    (void)snprintf(room, KVCTL_DELETED_TEXT_BYTES, "%" PRId64, kvctl_deleted_count(result, row, 2));
+    (void)snprintf(room, KVCTL_DELETED_TEXT_BYTES, "%" PRId64,
+                   format_deleted_count(result, row, 2));
     return kv_bytes_of(room, strlen(room));
 }
 
@@ -51,20 +52,20 @@ void kvctl_txn_join_rows(const uint32_t continued[KVCTL_TXN_PARTS], const kv_res
 /* ---- Reading ---- */
 
 struct reading {
-    kvctl_range_reader reader;
+    format_range_reader reader;
     void *context;
     const kv_op *op;
     struct wire_range range;
     bool needs_digest; /* of the whole range */
-    struct kvctl_range_answer *answer;
+    struct format_range_answer *answer;
 };
 
 static kv_status count_reserved(const struct reading *reading)
 {
-    const struct wire_range range = wire_range_common(reading->range, kvctl_reserved_range());
+    const struct wire_range range = wire_range_common(reading->range, format_reserved_range());
     const kv_op op = {.code = KV_OP_COUNT,
-                      .from = kvctl_bytes(range.from),
-                      .to = kvctl_bytes(range.to),
+                      .from = format_bytes(range.from),
+                      .to = format_bytes(range.to),
                       .stale_ok = reading->op->stale_ok};
     if (wire_range_is_empty(range)) {
         return KV_OK;
@@ -76,15 +77,15 @@ static kv_status count_reserved(const struct reading *reading)
 static kv_status read_side(const struct reading *reading, struct wire_range side,
                            uint32_t *rows_left)
 {
-    struct kvctl_range_answer *answer = reading->answer;
+    struct format_range_answer *answer = reading->answer;
     KV_ASSERT(*rows_left > 0); /* a limit of 0 would ask for a full page */
     KV_ASSERT(answer->page_count < sizeof answer->pages / sizeof answer->pages[0]);
     kv_op op = *reading->op;
-    op.from = kvctl_bytes(side.from);
-    op.to = kvctl_bytes(side.to);
+    op.from = format_bytes(side.from);
+    op.to = format_bytes(side.to);
     op.limit = *rows_left;
     if (wire_range_is_empty(side)) { /* An empty page still has the fields of an answer. */
-        op.from = kvctl_bytes(kvctl_reserved_range().from);
+        op.from = format_bytes(format_reserved_range().from);
         op.to = op.from;
     }
     kv_result **page = &answer->pages[answer->page_count++];
@@ -96,10 +97,10 @@ static kv_status read_side(const struct reading *reading, struct wire_range side
 
 static kv_status read_both_sides(const struct reading *reading)
 {
-    struct kvctl_range_answer *answer = reading->answer;
+    struct format_range_answer *answer = reading->answer;
     const bool reverse = reading->op->code == KV_OP_SCAN_REVERSE;
-    const struct wire_range below = kvctl_below_reserved(reading->range);
-    const struct wire_range above = kvctl_above_reserved(reading->range);
+    const struct wire_range below = format_below_reserved(reading->range);
+    const struct wire_range above = format_above_reserved(reading->range);
     const uint32_t limit = reading->op->limit;
     uint32_t rows_left = limit == 0 || limit > KV_SCAN_ROWS_MAX ? KV_SCAN_ROWS_MAX : limit;
 
@@ -117,23 +118,23 @@ static kv_status read_both_sides(const struct reading *reading)
 static bool has_reserved(const kv_result *page)
 {
     for (uint32_t row = 0; row < kv_result_count(page); row++) {
-        if (kvctl_is_reserved(kv_result_key(page, row))) {
+        if (format_is_reserved(kv_result_key(page, row))) {
             return true;
         }
     }
     return false;
 }
 
-kv_status kvctl_range_read(kvctl_range_reader reader, void *context, const kv_op *op, bool skips,
-                           struct kvctl_range_answer *ret)
+kv_status format_range_read(format_range_reader reader, void *context, const kv_op *op, bool skips,
+                            struct format_range_answer *ret)
 {
     const struct reading reading = {.reader = reader,
                                     .context = context,
                                     .op = op,
-                                    .range = {kvctl_slice(op->from), kvctl_slice(op->to)},
+                                    .range = {format_slice(op->from), format_slice(op->to)},
                                     .needs_digest = true,
                                     .answer = ret};
-    *ret = (struct kvctl_range_answer){.code = op->code, .page_count = 1};
+    *ret = (struct format_range_answer){.code = op->code, .page_count = 1};
     kv_status status = reader(context, op, &ret->pages[0]);
     if (status != KV_OK) {
         return status;
@@ -150,19 +151,19 @@ kv_status kvctl_range_read(kvctl_range_reader reader, void *context, const kv_op
     if (!skips || !has_reserved(ret->pages[0])) {
         return KV_OK;
     }
-    kvctl_range_answer_close(ret);
+    format_range_answer_close(ret);
     return read_both_sides(&reading);
 }
 
-kv_status kvctl_range_read_sides(kvctl_range_reader reader, void *context, const kv_op *op,
-                                 struct kvctl_range_answer *ret)
+kv_status format_range_read_sides(format_range_reader reader, void *context, const kv_op *op,
+                                  struct format_range_answer *ret)
 {
     const struct reading reading = {.reader = reader,
                                     .context = context,
                                     .op = op,
-                                    .range = {kvctl_slice(op->from), kvctl_slice(op->to)},
+                                    .range = {format_slice(op->from), format_slice(op->to)},
                                     .answer = ret};
-    *ret = (struct kvctl_range_answer){.code = op->code};
+    *ret = (struct format_range_answer){.code = op->code};
     const kv_status status = read_both_sides(&reading);
     if (status == KV_OK && op->code == KV_OP_COUNT) {
         ret->count = kv_result_number(ret->pages[0]) + kv_result_number(ret->pages[1]);
@@ -170,12 +171,12 @@ kv_status kvctl_range_read_sides(kvctl_range_reader reader, void *context, const
     return status;
 }
 
-void kvctl_range_answer_close(struct kvctl_range_answer *answer)
+void format_range_answer_close(struct format_range_answer *answer)
 {
     kv_result_free(answer->pages[0]);
     kv_result_free(answer->pages[1]);
     kv_result_free(answer->reserved);
-    *answer = (struct kvctl_range_answer){.code = answer->code};
+    *answer = (struct format_range_answer){.code = answer->code};
 }
 
 /* A page without rows, which stands for the keys that were left out. */
@@ -185,8 +186,8 @@ static json_t *reserved_page_json(const kv_result *count)
     return json_pack("{s[] s[] so}", "result", "versions", "digest", digest);
 }
 
-json_t *kvctl_range_answer_json(const struct kvctl_range_answer *answer,
-                                enum kvctl_encoding encoding)
+json_t *format_range_answer_json(const struct format_range_answer *answer,
+                                 enum kvctl_encoding encoding)
 {
     json_t *json = NULL;
     if (answer->code != KV_OP_COUNT && answer->reserved != NULL) {

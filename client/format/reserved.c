@@ -6,25 +6,25 @@
 
 #include "client/gate/redis/pages/names.h"
 
-struct wire_range kvctl_reserved_range(void)
+struct wire_range format_reserved_range(void)
 {
     return (struct wire_range){REDIS_OWN_KEY(""),
                                kv_slice_of(REDIS_OWN_END, sizeof REDIS_OWN_END - 1)};
 }
 
-bool kvctl_is_reserved(kv_bytes key)
+bool format_is_reserved(kv_bytes key)
 {
-    return wire_range_has(kvctl_reserved_range(), kvctl_slice(key));
+    return wire_range_has(format_reserved_range(), format_slice(key));
 }
 
 bool kvctl_changes_reserved(const kv_change *change)
 {
-    return change->kind != KV_CHANGE_GAP && kvctl_is_reserved(change->key);
+    return change->kind != KV_CHANGE_GAP && format_is_reserved(change->key);
 }
 
-bool kvctl_skips_reserved(kv_bytes from)
+bool format_skips_reserved(kv_bytes from)
 {
-    const kv_slice prefix = kvctl_reserved_range().from;
+    const kv_slice prefix = format_reserved_range().from;
     if (from.size == 0) {
         return true;
     }
@@ -32,29 +32,29 @@ bool kvctl_skips_reserved(kv_bytes from)
     return memcmp(from.data, prefix.data, common) < 0;
 }
 
-struct wire_range kvctl_below_reserved(struct wire_range range)
+struct wire_range format_below_reserved(struct wire_range range)
 {
-    return wire_range_common(range, (struct wire_range){.to = kvctl_reserved_range().from});
+    return wire_range_common(range, (struct wire_range){.to = format_reserved_range().from});
 }
 
-struct wire_range kvctl_above_reserved(struct wire_range range)
+struct wire_range format_above_reserved(struct wire_range range)
 {
-    return wire_range_common(range, (struct wire_range){.from = kvctl_reserved_range().to});
+    return wire_range_common(range, (struct wire_range){.from = format_reserved_range().to});
 }
 
 uint32_t kvctl_split_range_delete(const kv_step *step, kv_step ret[2])
 {
-    const struct wire_range range = {kvctl_slice(step->key), kvctl_slice(step->value)};
+    const struct wire_range range = {format_slice(step->key), format_slice(step->value)};
     const bool is_everything = range.from.size == 0 && range.to.size == 0;
     ret[0] = *step;
-    if (is_everything || !kvctl_skips_reserved(step->key)) {
+    if (is_everything || !format_skips_reserved(step->key)) {
         return 1;
     }
-    ret[0].value = kvctl_bytes(kvctl_below_reserved(range).to);
-    const struct wire_range above = kvctl_above_reserved(range);
+    ret[0].value = format_bytes(format_below_reserved(range).to);
+    const struct wire_range above = format_above_reserved(range);
     if (wire_range_is_empty(above)) {
         return 1;
     }
-    ret[1] = kv_step_of(KV_STEP_DELETE_RANGE, kvctl_bytes(above.from), kvctl_bytes(above.to));
+    ret[1] = kv_step_of(KV_STEP_DELETE_RANGE, format_bytes(above.from), format_bytes(above.to));
     return 2;
 }

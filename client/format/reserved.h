@@ -12,32 +12,32 @@
 #include "partition/command/range.h"
 
 /* libkv and the cores each have their own type for borrowed bytes. */
-static inline kv_slice kvctl_slice(kv_bytes bytes)
+static inline kv_slice format_slice(kv_bytes bytes)
 {
     return kv_slice_of(bytes.data, bytes.size);
 }
 
-static inline kv_bytes kvctl_bytes(kv_slice slice)
+static inline kv_bytes format_bytes(kv_slice slice)
 {
     return kv_bytes_of(slice.data, slice.size);
 }
 
 /* The range of the reserved keys. Its bounds are static. */
-struct wire_range kvctl_reserved_range(void);
+struct wire_range format_reserved_range(void);
 
-bool kvctl_is_reserved(kv_bytes key);
+bool format_is_reserved(kv_bytes key);
 
 /* Whether a watch has reported a change to a reserved key. A gap has no key. */
 bool kvctl_changes_reserved(const kv_change *change);
 
 /* The parts of a range on each side of them, which may be empty. */
-struct wire_range kvctl_below_reserved(struct wire_range range);
-struct wire_range kvctl_above_reserved(struct wire_range range);
+struct wire_range format_below_reserved(struct wire_range range);
+struct wire_range format_above_reserved(struct wire_range range);
 
 /* Whether a range with this lower bound leaves the reserved keys out. It does if it has none. It
  * also does if it begins at a binary key below them, as the later pages of such a range may. A
  * bound that is a beginning of the reserved prefix asks for those keys. */
-bool kvctl_skips_reserved(kv_bytes from);
+bool format_skips_reserved(kv_bytes from);
 
 /* Split a KV_STEP_DELETE_RANGE into steps that spare the reserved keys, and return their number.
  * A step without any bound asks for everything, and stays as it is. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* kvgate: reads its options, opens its doors, and runs the loop until it is told to end. */
+/* kvgate: reads its options, opens its listeners, and runs the loop until it is told to end. */
 #include <getopt.h>
 #include <jansson.h>
 #include <malloc.h>
@@ -16,7 +16,7 @@
 #include "client/gate/access/address.h"
 #include "client/gate/redis/commands/call.h"
 #include "client/gate/redis/scripts/frame.h"
-#include "client/gate/redis/server/door.h"
+#include "client/gate/redis/server/server.h"
 #include "client/gate/http/http.h"
 #include "client/gate/access/tls.h"
 #include "client/gate/zeromq/zeromq.h"
@@ -36,7 +36,7 @@
 #define MAPPED_BYTES_MIN    (4 * 1024 * 1024)
 #define UNTRIMMED_BYTES_MAX (16 * 1024 * 1024)
 
-/* X(NAME, "name", "ARGUMENT", "help"); the doors come first. */
+/* X(NAME, "name", "ARGUMENT", "help"); the listeners come first. */
 #define OPTION_MAP(X)                                                                              \
     X(REDIS, "redis", "HOST:PORT", "serve the Redis protocol; port 0 picks a free port")           \
     X(HTTP, "http", "HOST:PORT", "serve HTTP")                                                     \
@@ -61,7 +61,7 @@ enum option_name {
     OPTION_MAP(X)
 #undef X
         OPTIONS,
-    DOORS = OPTION_ZEROMQ + 1
+    LISTENERS = OPTION_ZEROMQ + 1
 };
 
 static const struct option names[] = {
@@ -84,13 +84,13 @@ struct program {
     struct kv_endpoints endpoints;
     struct gate gate;
     struct gate_tls tls;
-    bool exposed; /* a door is beyond loopback */
-    int listeners[DOORS];
-    struct kv_buffer addresses; /* a line for each door */
+    bool exposed; /* a listener is beyond loopback */
+    int listeners[LISTENERS];
+    struct kv_buffer addresses; /* a line for each listener */
     struct kv_buffer hosts;     /* of all --allow-host */
-    struct door *redis;
+    struct server *redis;
     struct http *http;
-    struct zeromq_door *zeromq;
+    struct zeromq_server *zeromq;
 };
 
 static _Noreturn void fail(int code, const char *what, const char *why)
@@ -230,33 +230,33 @@ static void open_accounts(struct program *program)
     }
 }
 
-static void listen_at_doors(struct program *program)
+static void open_listeners(struct program *program)
 {
     const bool may_expose = program->gate.tls != NULL && program->options[OPTION_ANONYMOUS] == NULL;
-    const char *const schemes[DOORS] = {"", program->gate.tls == NULL ? "http://" : "https://",
-                                        "tcp://"};
-    for (int door = 0; door < DOORS; door++) {
-        const char *given = program->options[door], *error;
-        const size_t scheme = strlen(schemes[door]);
+    const char *const schemes[LISTENERS] = {"", program->gate.tls == NULL ? "http://" : "https://",
+                                            "tcp://"};
+    for (int listener = 0; listener < LISTENERS; listener++) {
+        const char *given = program->options[listener], *error;
+        const size_t scheme = strlen(schemes[listener]);
         char address[GATE_ADDRESS_BYTES], line[2 * GATE_ADDRESS_BYTES];
         if (given == NULL) {
             continue;
         }
-        program->listeners[door] =
-            gate_listen(strncmp(given, schemes[door], scheme) == 0 ? given + scheme : given,
-                        may_expose && door != OPTION_ZEROMQ, &error);
-        if (program->listeners[door] < 0) {
+        program->listeners[listener] =
+            gate_listen(strncmp(given, schemes[listener], scheme) == 0 ? given + scheme : given,
+                        may_expose && listener != OPTION_ZEROMQ, &error);
+        if (program->listeners[listener] < 0) {
             fail(EXIT_FAILURE, given, error);
         }
-        gate_address_of(program->listeners[door], /* peer */ false, address);
+        gate_address_of(program->listeners[listener], /* peer */ false, address);
         program->exposed = program->exposed || !gate_is_loopback(address);
-        snprintf(line, sizeof line, "%s %s%s\n", names[door].name, schemes[door], address);
+        snprintf(line, sizeof line, "%s %s%s\n", names[listener].name, schemes[listener], address);
         kv_buffer_append(&program->addresses, line, strlen(line));
     }
 }
 
 /* The listeners' threads block signals, so that none of their calls is interrupted. */
-static void open_doors(struct program *program, struct ev_loop *loop)
+static void start_servers(struct program *program, struct ev_loop *loop)
 {
     const char **options = program->options;
     struct gate *gate = &program->gate;
@@ -266,14 +266,14 @@ static void open_doors(struct program *program, struct ev_loop *loop)
     sigaddset(&ending, SIGTERM);
     pthread_sigmask(SIG_BLOCK, &ending, NULL);
     if (options[OPTION_REDIS] != NULL) {
-        program->redis = door_new(gate, loop, program->listeners[OPTION_REDIS]);
+        program->redis = server_new(gate, loop, program->listeners[OPTION_REDIS]);
     }
     if (options[OPTION_HTTP] != NULL &&
         (program->http = http_new(gate, program->listeners[OPTION_HTTP])) == NULL) {
         fail(EXIT_FAILURE, "--http", "libmicrohttpd failed to start");
     }
     if (options[OPTION_ZEROMQ] != NULL &&
-        (program->zeromq = zeromq_door_new(gate, program->listeners[OPTION_ZEROMQ])) == NULL) {
+        (program->zeromq = zeromq_server_new(gate, program->listeners[OPTION_ZEROMQ])) == NULL) {
         fail(EXIT_FAILURE, "--zeromq", "libzmq failed to start");
     }
     pthread_sigmask(SIG_UNBLOCK, &ending, NULL);
@@ -371,14 +371,14 @@ int main(int argc, char **argv)
         fail(EXIT_FAILURE, "libev", "failed to start");
     }
     load_tls(&program);
-    listen_at_doors(&program);
+    open_listeners(&program);
     open_accounts(&program);
-    open_doors(&program, loop);
+    start_servers(&program, loop);
     serve(&program, loop);
     program.gate.stopping = true;
-    door_destroy(&program.redis);
+    server_destroy(&program.redis);
     http_destroy(&program.http);
-    zeromq_door_destroy(&program.zeromq);
+    zeromq_server_destroy(&program.zeromq);
     gate_accounts_close(&program.gate);
     gate_tls_close(&program.tls);
     kv_endpoints_close(&program.endpoints);

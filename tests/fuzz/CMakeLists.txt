@@ -1,7 +1,7 @@
 kv_fuzzer(txn_text fuzz_txn_text.c LIBS kv_format)
 kv_fuzzer(redis fuzz_redis.c LIBS gate_redis)
 kv_fuzzer(pages fuzz_pages.c LIBS gate_pages)
-kv_fuzzer(http fuzz_http.c LIBS gate_doors)
+kv_fuzzer(http fuzz_http.c LIBS gate_servers)
 kv_fuzzer(import fuzz_import.c LIBS kvctl_commands kv_client)
 kv_fuzzer(log fuzz_log.c LIBS kv_support kv_log)
 kv_fuzzer(zmtp fuzz_zmtp.c LIBS kv_zmtp)

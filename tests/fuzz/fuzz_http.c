@@ -21,9 +21,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)kvctl_positions_parse((const char *)text.data, positions, &count);
     text.size = size;
     (void)kvctl_input_whole(&text);
-    const kv_slice line = kvctl_line_trim(kv_buffer_slice(&text));
+    const kv_slice line = format_line_trim(kv_buffer_slice(&text));
     if (!kvctl_operation_parse_as(&operation, "txn", (const char *)line.data, line.size)) {
-        kvctl_line_append(&output, kvctl_flight_refusal(&operation));
+        format_line_append(&output, format_flight_refusal(&operation));
     }
     kvctl_operation_close(&operation);
     kv_buffer_close(&text);

@@ -64,10 +64,10 @@ class Wire:
 class Gate:
     """One more gate; it has to end in order, which under sanitizers means without leaks."""
 
-    def __init__(self, *options, doors=("redis", "http", "zeromq")):
-        self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{door}=127.0.0.1:0" for door in doors)],
+    def __init__(self, *options, listeners=("redis", "http", "zeromq")):
+        self.process = subprocess.Popen([program("kvgate"), *options, *(f"--{listener}=127.0.0.1:0" for listener in listeners)],
                                         stdout=subprocess.PIPE, text=True)
-        for _ in doors:
+        for _ in listeners:
             setattr(self, *self.process.stdout.readline().split())
 
     def resident_bytes(self):
@@ -99,7 +99,7 @@ def client(address, **options):
 
 class Case(unittest.TestCase):
     cluster = ("--nodes", 1, "--partitions", 3)
-    doors = ("redis", "http", "zeromq")
+    listeners = ("redis", "http", "zeromq")
 
     @classmethod
     def setUpClass(cls):
@@ -107,7 +107,7 @@ class Case(unittest.TestCase):
         os.environ.update(KV_CLUSTER=cls.work + "/cluster", KV_ENDPOINTS="", HOME=cls.work, XDG_CONFIG_HOME=cls.work, no_proxy="*")
         cls.addClassCleanup(kvctl, "cluster", "destroy")
         cls.started = json.loads(kvctl("cluster", "start", "--timeout", "60s", "-o", "json", *cls.cluster))["gate"]
-        cls.gate = Gate("--timeout", "30s", doors=cls.doors)
+        cls.gate = Gate("--timeout", "30s", listeners=cls.listeners)
         cls.addClassCleanup(cls.gate.close)
 
     def another_gate(self, *options, **where):

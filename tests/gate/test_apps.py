@@ -23,7 +23,7 @@ def stop(worker):
 
 class App(Case):
     """Producers use the cluster's gateway, and workers another one."""
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def setUp(self):
         self.redis, self.url = client(self.started["redis"]), "redis://" + self.started["redis"]

@@ -14,13 +14,13 @@ MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/op
 
 
 class Balancer(Case):
-    doors = ("redis", "http")
+    listeners = ("redis", "http")
 
     def setUp(self):
         self.certificate, key = self.work + "/gate.pem", self.work + "/gate.key"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "90", "-subj", "/CN=localhost", "-addext",
                         "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", self.certificate], check=True, stderr=subprocess.DEVNULL)
-        self.gates = [Gate("--tls-cert", self.certificate, "--tls-key", key, doors=self.doors) for _ in range(2)]
+        self.gates = [Gate("--tls-cert", self.certificate, "--tls-key", key, listeners=self.listeners) for _ in range(2)]
         for gate in self.gates:
             self.addCleanup(gate.process.kill)
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))

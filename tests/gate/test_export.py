@@ -29,12 +29,12 @@ def stored(letter=b""):
 
 
 class Collections(Case):
-    doors = ("redis",)
+    listeners = ("redis",)
 
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.gate = Gate("--timeout=30s", "--paging=on", doors=("redis", "http"))
+        cls.gate = Gate("--timeout=30s", "--paging=on", listeners=("redis", "http"))
         cls.addClassCleanup(cls.gate.close)
 
     def setUp(self):
@@ -50,7 +50,7 @@ class Collections(Case):
 
     def assert_whole(self):
         """A new gateway has no page in its cache."""
-        address = self.another_gate("--timeout=30s", doors=("redis",)).redis
+        address = self.another_gate("--timeout=30s", listeners=("redis",)).redis
         self.assertTrue(client(address).lrange("work:queue", 0, -1) == LIST)
         self.assertTrue(client(address, db=3).lrange("work:queue", 0, -1) == LIST[::-1])
         self.assertEqual(client(address, db=3).execute_command("pexpiretime", "work:queue"), 4102444800000)

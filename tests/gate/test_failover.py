@@ -15,10 +15,10 @@ PRODUCERS = CONSUMERS = 8
 
 class Failover(Case):
     cluster = ("--nodes", 3, "--partitions", 2)
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def start_gate(self):
-        gate = Gate("--paging=on", doors=self.doors)
+        gate = Gate("--paging=on", listeners=self.listeners)
         self.addCleanup(gate.process.kill)
         return gate
 

@@ -1,4 +1,4 @@
-"""The HTTP door."""
+"""The HTTP listener."""
 import http.client
 import json
 import socket
@@ -110,7 +110,7 @@ class Http(Case):
         self.assertRegex(self.expect(200, "GET", "/metrics").read(), rb'\nkvgate_http_responses_total{class="2xx"} \d+\n')
         until(lambda: self.ask("GET", "/readyz", Host="probe").status == 200)
         with socket.create_server(("127.0.0.1", 0)) as silent:
-            gate = Gate(f"--endpoints=127.0.0.1:{silent.getsockname()[1]}", doors=["http"])
+            gate = Gate(f"--endpoints=127.0.0.1:{silent.getsockname()[1]}", listeners=["http"])
             try:
                 self.expect(200, "GET", "/livez", gate=gate)
                 self.expect(503, "GET", "/readyz", gate=gate)
@@ -188,9 +188,9 @@ class Http(Case):
         headers = self.ask("GET", "/v1/keys/page").headers
         self.assertEqual((headers.get_content_type(), headers["X-Content-Type-Options"]), ("text/plain", "nosniff"))
 
-    def test_an_open_door_listens_on_loopback_only(self):
-        for door in ("--redis", "--http", "--zeromq"):
-            refused = subprocess.run([program("kvgate"), door, "0.0.0.0:0"], capture_output=True, timeout=PATIENCE_S)
+    def test_an_open_listener_listens_on_loopback_only(self):
+        for listener in ("--redis", "--http", "--zeromq"):
+            refused = subprocess.run([program("kvgate"), listener, "0.0.0.0:0"], capture_output=True, timeout=PATIENCE_S)
             self.assertEqual((refused.returncode, b"loopback" in refused.stderr), (1, True))
 
     def test_openapi_describes_every_guard_step_and_range_request(self):

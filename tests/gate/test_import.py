@@ -24,7 +24,7 @@ def contents(server):
 
 
 class Import(Case):
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def start_redis(self):
         """Another process may take the free port first."""

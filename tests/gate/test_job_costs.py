@@ -9,7 +9,7 @@ JOBS = 1000
 
 class JobCosts(Case):
     cluster = ("--nodes", 3, "--partitions", 2)
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def commands_per_job(self, workers, *addresses):
         before = partition_metric("kv_group_commands_total")

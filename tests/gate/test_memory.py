@@ -26,7 +26,7 @@ def start(gate, method, path, body=None, **headers):
 
 
 class Memory(Case):
-    doors = ("redis", "http")
+    listeners = ("redis", "http")
 
     @classmethod
     def setUpClass(cls):
@@ -39,7 +39,7 @@ class Memory(Case):
 
     def capped_gate(self, more_bytes):
         """With a hard limit on its heap, stacks and mappings."""
-        gate = self.another_gate("--timeout=30s", doors=self.doors)
+        gate = self.another_gate("--timeout=30s", listeners=self.listeners)
         most = status_bytes(gate, "VmData") + more_bytes
         resource.prlimit(gate.process.pid, resource.RLIMIT_DATA, (most, resource.getrlimit(resource.RLIMIT_DATA)[1]))
         return gate
@@ -83,7 +83,7 @@ class Memory(Case):
         def reserved():
             return int(start(gate, "GET", "/metrics").read().split(b"\nkvgate_reserved_bytes ")[1].split()[0])
 
-        gate = self.another_gate("--timeout=30s", doors=self.doors)
+        gate = self.another_gate("--timeout=30s", listeners=self.listeners)
         watches = [start(gate, "GET", "/v1/watch?prefix=watched") for _ in range(80)]
         for _ in range(4):
             client(gate.redis).set("watched", b"\x01" * MIB)
@@ -97,7 +97,7 @@ class Memory(Case):
         def metric(name):
             return int(start(gate, "GET", "/metrics").read().split(b"\n" + name + b" ")[1].split()[0])
 
-        gate = self.another_gate("--timeout=5m", doors=self.doors)
+        gate = self.another_gate("--timeout=5m", listeners=self.listeners)
         client(gate.redis).set("locked", "1")
         token = kvctl("lock", "locked", "--ttl", "5m", "-q").strip()
         waiting = [http.client.HTTPConnection(*place(gate.http), timeout=PATIENCE_S) for _ in range(120)]

@@ -49,7 +49,7 @@ def draw(chance):
 
 
 class Pages(Case):
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def setUp(self):
         self.redis = client(self.gate.redis)
@@ -62,7 +62,7 @@ class Pages(Case):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.flat = Gate("--timeout=30s", "--paging=off", doors=cls.doors)
+        cls.flat = Gate("--timeout=30s", "--paging=off", listeners=cls.listeners)
         cls.addClassCleanup(cls.flat.close)
 
     def test_replies_are_those_of_redis_and_no_page_is_left(self):

@@ -8,7 +8,7 @@ from rig import Case, Wire, kvctl, until
 
 class Default(Case):
     cluster = ("--nodes", 1, "--partitions", 2)
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def pages(self, address):
         wire = Wire(address)
@@ -18,7 +18,7 @@ class Default(Case):
     def gate_at(self, directory, *options):
         """It has only a copy of the cluster file, as on a server."""
         shutil.copy(directory + "/cluster.yaml", self.work)
-        return self.another_gate("--timeout=30s", "--cluster", self.work + "/cluster.yaml", *options, doors=self.doors).redis
+        return self.another_gate("--timeout=30s", "--cluster", self.work + "/cluster.yaml", *options, listeners=self.listeners).redis
 
     def start(self, name, *words):
         directory = os.path.join(self.work, name)

@@ -10,10 +10,10 @@ SLOW_RENAME = "redis.call('llen', KEYS[1]) for i = 1, 2000000 do end return redi
 
 class Placed(Case):
     cluster = ("--nodes", 1, "--partitions", 2)
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def rename_while_busy(self, key):
-        pusher, renamer = client(self.gate.redis), client(self.another_gate("--timeout=30s", doors=self.doors).redis)
+        pusher, renamer = client(self.gate.redis), client(self.another_gate("--timeout=30s", listeners=self.listeners).redis)
         done = threading.Event()
 
         def push():

@@ -9,7 +9,7 @@ from rig import Case, Wire, client, kvctl, pack, until
 
 
 class Queues(Case):
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def setUp(self):
         self.redis, self.wire, self.other = client(self.gate.redis), Wire(self.gate.redis), client(self.started["redis"])

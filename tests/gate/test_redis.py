@@ -1,4 +1,4 @@
-"""The Redis door with real clients, and with bad ones."""
+"""The Redis listener with real clients, and with bad ones."""
 import resource
 import socket
 import subprocess

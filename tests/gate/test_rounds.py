@@ -21,7 +21,7 @@ def peak_bytes(gate):
 
 class Rounds(Case):
     cluster = ("--nodes", 1, "--partitions", 2)
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def setUp(self):
         self.redis, self.wire, self.other = client(self.gate.redis), Wire(self.gate.redis), client(self.started["redis"])
@@ -97,7 +97,7 @@ class Rounds(Case):
         self.assertEqual(waiting.read(), b"+OK")
 
     def test_garbage_and_overwritten_strings_take_no_memory(self):
-        gate = self.another_gate("--timeout=30s", doors=self.doors)
+        gate = self.another_gate("--timeout=30s", listeners=self.listeners)
         before = peak_bytes(gate)
         churn = """local s, t = ('x'):rep(2^19), {} for i = 1, 100 do t[i] = s .. i end
                    for i = 1, 80 do redis.call('set', KEYS[1], s .. s:sub(i)) end return #t"""
@@ -106,7 +106,7 @@ class Rounds(Case):
         self.assertLess(peak_bytes(gate), before + 32 * MIB)
 
     def test_large_replies_wait_for_memory(self):
-        gate = self.another_gate("--timeout=30s", "--paging=on", doors=self.doors)
+        gate = self.another_gate("--timeout=30s", "--paging=on", listeners=self.listeners)
         writer = client(gate.redis)
         for part in range(10):
             writer.hset("big", mapping={f"{part}:{i}": b"x" * 2000 for i in range(1000)})
@@ -133,10 +133,10 @@ class Rounds(Case):
 
 class Idle(Case):
     cluster = ("--nodes", 1, "--partitions", 2)
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def test_paged_collections_and_blocked_clients_write_nothing(self):
-        gate = self.another_gate("--timeout=30s", "--paging=on", doors=self.doors)
+        gate = self.another_gate("--timeout=30s", "--paging=on", listeners=self.listeners)
         redis = client(gate.redis)
         for i in range(20):
             redis.hset(f"hash:{i}", mapping={field: b"x" * 200 for field in range(100)})
@@ -159,7 +159,7 @@ class Idle(Case):
 
 class HeldLevel(Case):
     cluster = ("--nodes", 1, "--partitions", 2)
-    doors = ("redis",)
+    listeners = ("redis",)
 
     @classmethod
     def setUpClass(cls):

@@ -14,7 +14,7 @@ TOTAL = "local sum = 0 for i = 0, 5 do sum = sum + (redis.call('get', 'account:'
 
 
 class Scripts(Case):
-    doors = ("redis",)
+    listeners = ("redis",)
 
     def setUp(self):
         self.redis, self.wire = client(self.gate.redis), Wire(self.gate.redis)

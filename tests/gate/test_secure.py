@@ -1,4 +1,4 @@
-"""On a closed cluster the gate opens nothing: each door serves a user with his own rights, and nobody else."""
+"""On a closed cluster the gate opens nothing: each listener serves a user with his own rights, and nobody else."""
 import base64
 import json
 import os
@@ -21,7 +21,7 @@ def add_user(name, role, *options):
 
 class Closed(Case):
     cluster = (*Case.cluster, "--secure")
-    doors = ("redis", "http")
+    listeners = ("redis", "http")
 
     def log_in(self, name):
         wire = Wire(self.gate.redis)
@@ -119,7 +119,7 @@ class Closed(Case):
         wire, subscriber = self.log_in("cat"), self.log_in("cat")
         wire("set", "c", 1)
         subscriber("subscribe", "news")
-        idle = self.another_gate(doors=self.doors)
+        idle = self.another_gate(listeners=self.listeners)
         self.assertEqual(curl(idle.http + "/v1/keys/c", "-ucat:secret"), 200)
         kvctl("user", "rotate", "cat", "--password", input="new\n")
         self.assertEqual(subscriber.file.read(), b"")
@@ -148,7 +148,7 @@ class Closed(Case):
     def test_what_waits_ends_with_its_user(self):
         add_user("fay", "writer")
         self.addCleanup(self.hold("awaited"))
-        gate = self.another_gate("--timeout=10m", doors=self.doors)
+        gate = self.another_gate("--timeout=10m", listeners=self.listeners)
         wire, watch, get = Wire(gate.redis), Wire(gate.http), Wire(gate.http)
         wire("auth", "fay", "secret")
         wire.send(b"get awaited\r\n")
@@ -180,13 +180,13 @@ class Closed(Case):
             self.assertEqual(socket.recv_json().get("error"), error)
         self.assertEqual((Wire(gate.redis)("get", "g"), curl(gate.http + "/v1/keys/g", "-XPUT")), (b"$-1", 403))
 
-    def test_both_doors_speak_tls(self):
+    def test_both_listeners_speak_tls(self):
         key, certificate = self.work + "/tls.key", self.work + "/tls.crt"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=gate", "-addext", "subjectAltName=IP:127.0.0.1",
                         "-keyout", key, "-out", certificate], check=True, capture_output=True)
         add_user("dan", "writer")
         tls = ("--tls-cert", certificate, "--tls-key", key)
-        gate, value = self.another_gate(*tls, doors=self.doors), os.urandom(2**20)
+        gate, value = self.another_gate(*tls, listeners=self.listeners), os.urandom(2**20)
         half, plain = Wire(gate.redis), Wire(gate.redis)
         half.send(b"\x16\x03")
         plain.send(b"ping\n")

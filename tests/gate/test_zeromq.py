@@ -1,4 +1,4 @@
-"""The door for ZeroMQ programs."""
+"""The listener for ZeroMQ programs."""
 import pathlib
 import subprocess
 import sys

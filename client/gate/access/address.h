@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* address: where doors listen: "HOST:PORT", an IPv6 address in brackets. Any thread. */
+/* address: where listeners listen: "HOST:PORT", an IPv6 address in brackets. Any thread. */
 #ifndef CLIENT_GATE_ADDRESS_H
 #define CLIENT_GATE_ADDRESS_H
 

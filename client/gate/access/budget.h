@@ -46,7 +46,7 @@ size_t gate_json_bytes(const json_t *json);
 
 enum gate_line {
     GATE_LINE_READY,
-    GATE_LINE_INVALID,   /* see kvctl_flight_refusal */
+    GATE_LINE_INVALID,   /* see format_flight_refusal */
     GATE_LINE_TOO_LARGE, /* the same */
     GATE_LINE_NO_ROOM    /* the operation has its id, if the line could be parsed */
 };

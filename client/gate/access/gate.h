@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* gate: what the doors of kvgate share (docs/gate.md). It keeps nothing that a kill could lose.
+/* gate: what the listeners of kvgate share (docs/gate.md). It keeps nothing that a kill could lose.
  *
   *   redis/   the Redis protocol, on the main thread
  *   http/    HTTP, with a thread for each connection
@@ -23,16 +23,16 @@ struct gate_counters {
 /* Whether large collections become pages: as the cluster's setting says, or as --paging does. */
 enum gate_paging { GATE_PAGING_OF_CLUSTER, GATE_PAGING_OFF, GATE_PAGING_ON };
 
-/* Set before the first door opens; any thread reads it. */
+/* Set before the first listener opens; any thread reads it. */
 struct gate {
     const char *endpoints;
     const char *cluster;                 /* its name; NULL: any */
     const char *cluster_path, *identity; /* where its key is found, as in kv_client_options */
-    const struct gate_tls *tls;          /* of the Redis and HTTP doors; NULL: they speak plainly */
-    uint64_t timeout_ms;                 /* of an operation */
-    const char *origin;                  /* whose pages may use the HTTP door; NULL: none */
-    const char *hosts;     /* names for Host beside loopback, with commas; NULL: none */
-    kv_slice messages_key; /* through which PUBLISH travels */
+    const struct gate_tls *tls; /* of the Redis and HTTP listeners; NULL: they speak plainly */
+    uint64_t timeout_ms;        /* of an operation */
+    const char *origin;         /* whose pages may use the HTTP listener; NULL: none */
+    const char *hosts;          /* names for Host beside loopback, with commas; NULL: none */
+    kv_slice messages_key;      /* through which PUBLISH travels */
     enum gate_paging paging;
     bool orders_by_key; /* a pipeline keeps only the order of commands that share a key */
     struct gate_accounts *accounts;

@@ -66,7 +66,7 @@ struct MHD_Response *http_response(const char *type, kv_slice bytes)
 struct MHD_Response *http_json(json_t *json)
 {
     struct kv_buffer text = {0};
-    kvctl_line_append(&text, json);
+    format_line_append(&text, json);
     struct MHD_Response *response = http_response("application/json", kv_buffer_slice(&text));
     kv_buffer_close(&text);
     return response;
@@ -148,7 +148,7 @@ void http_interrupt(struct http_request *request, unsigned code, const char *nam
     const char *origin = request->gate->origin;
     struct kv_buffer body = {0};
     char all[INTERRUPTION_BYTES_MAX];
-    kvctl_line_append(&body, error_json("failed", name, json_string(text)));
+    format_line_append(&body, error_json("failed", name, json_string(text)));
     snprintf(all, sizeof all,
              "HTTP/1.1 %u %s\r\nConnection: close\r\nContent-Type: "
              "application/json\r\nContent-Length: %zu\r\n%s%s%.300s%s\r\n%.*s",

@@ -111,7 +111,7 @@ void http_run(struct http_request *request);
 /* As kv_execute, but it ends with its user. */
 kv_status http_execute(struct http_request *request, const kv_op *op, kv_result **ret);
 
-/* An answer as in kvctl pipe, which is freed, under the code for its status; a kvctl_landed. */
+/* An answer as in kvctl pipe, which is freed, under the code for its status; a format_landed. */
 void http_send_answer(void *context, kv_status status, bool in_doubt, json_t *answer);
 void http_send_failure(struct http_request *request, kv_status status, bool wrote);
 void http_send_stream(struct http_request *request, const char *type,
@@ -120,7 +120,8 @@ void http_send_stream(struct http_request *request, const char *type,
 /* ---- http_lines.c ---- */
 
 /* Run an operation of kvctl pipe until `landed` has sent the response. */
-void http_fly(struct http_request *request, struct kvctl_operation *operation, kvctl_landed landed);
+void http_fly(struct http_request *request, struct kvctl_operation *operation,
+              format_landed landed);
 
 /* ---- http_ranges.c ---- */
 

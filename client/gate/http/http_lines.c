@@ -26,9 +26,9 @@
 #define LISTING_BYTES        (LISTING_BUFFER_BYTES + KV_VALUE_BYTES_MAX + LISTING_PAGE_BYTES)
 
 /* The request's client has nothing in flight, so it cannot be busy. */
-void http_fly(struct http_request *request, struct kvctl_operation *operation, kvctl_landed landed)
+void http_fly(struct http_request *request, struct kvctl_operation *operation, format_landed landed)
 {
-    (void)kvctl_flight_start(request->client, operation, landed, request);
+    (void)format_flight_start(request->client, operation, landed, request);
     while (!request->answered) {
         http_run(request);
     }
@@ -59,7 +59,7 @@ static void on_operation(struct http_request *request, kv_op_code code, const ch
     if (!decode_body(request)) {
         return;
     }
-    const kv_slice text = kvctl_line_trim(kv_buffer_slice(&request->body));
+    const kv_slice text = format_line_trim(kv_buffer_slice(&request->body));
     const enum gate_line line = gate_line_parse(
         &request->share, text,
         (struct gate_line_options){.op = kvctl_op_name(code), .client = request->client},
@@ -70,7 +70,7 @@ static void on_operation(struct http_request *request, kv_op_code code, const ch
         http_send(request, MHD_HTTP_CONTENT_TOO_LARGE, http_error("TOO_LARGE", operation.error));
     } else if (line == GATE_LINE_INVALID) {
         http_send_answer(request, KV_INVALID, /* in_doubt */ false,
-                         kvctl_flight_refusal(&operation));
+                         format_flight_refusal(&operation));
     } else if (operation.op.code != code ||
                operation.ignored != NULL) { /* with "gaurds" it would run unguarded */
         http_send_bad(request, fields);
@@ -128,10 +128,10 @@ static bool start_line(struct http_request *request, kv_slice text)
         if (parsed != GATE_LINE_READY) {
             on_line_landed(line, KV_INVALID, /* in_doubt */ false,
                            parsed == GATE_LINE_NO_ROOM ? gate_no_room_json(&operation)
-                                                       : kvctl_flight_refusal(&operation));
+                                                       : format_flight_refusal(&operation));
         }
         while (parsed == GATE_LINE_READY &&
-               !kvctl_flight_start(request->client, &operation, on_line_landed, line)) {
+               !format_flight_start(request->client, &operation, on_line_landed, line)) {
             (void)kv_client_run(request->client, -1);
         }
     }

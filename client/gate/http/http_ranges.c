@@ -93,22 +93,22 @@ static kv_status read_cluster(void *request, const kv_op *op, kv_result **ret)
  * snapshot. */
 static void send_page(struct http_request *request, const kv_op *op, const char *name, bool all)
 {
-    const bool skips = !all && kvctl_skips_reserved(op->from);
+    const bool skips = !all && format_skips_reserved(op->from);
     kv_snapshot *snapshot = NULL;
-    struct kvctl_range_answer page = {0};
+    struct format_range_answer page = {0};
     kv_status status = KV_OK;
     const bool opens = name == NULL ? op->code == KV_OP_COUNT : strcmp(name, "new") == 0;
     if (opens || name != NULL) {
         status = opens ? kv_snapshot_open(request->client, op->from, op->to, 0, &snapshot)
                        : kv_snapshot_attach(request->client, name, &snapshot);
         if (status == KV_OK) {
-            status = kvctl_range_read(read_snapshot, snapshot, op, skips, &page);
+            status = format_range_read(read_snapshot, snapshot, op, skips, &page);
         }
     } else {
-        status = kvctl_range_read(read_cluster, request, op, skips, &page);
+        status = format_range_read(read_cluster, request, op, skips, &page);
     }
     if (status == KV_OK) {
-        json_t *answer = kvctl_range_answer_json(&page, KVCTL_ENCODING_UTF8);
+        json_t *answer = format_range_answer_json(&page, KVCTL_ENCODING_UTF8);
         add_next(answer, op->code == KV_OP_SCAN_REVERSE);
         if (name != NULL) {
             json_object_set_new(answer, "snapshot", json_string(kv_snapshot_name(snapshot)));
@@ -117,7 +117,7 @@ static void send_page(struct http_request *request, const kv_op *op, const char 
     } else {
         http_send_failure(request, status, /* wrote */ false);
     }
-    kvctl_range_answer_close(&page);
+    format_range_answer_close(&page);
     if (opens && (name == NULL || status != KV_OK)) {
         kv_snapshot_close(&snapshot);
     }
@@ -177,7 +177,7 @@ static void delete_range(struct http_request *request, const kv_op *range)
         json_t *answer = kvctl_answer_json(whole.code, status, result, KVCTL_ENCODING_UTF8, false);
         if (count > 1) {
             json_object_set_new(answer, "result",
-                                json_integer(kvctl_deleted_count(result, 0, count)));
+                                json_integer(format_deleted_count(result, 0, count)));
         }
         http_send_answer(request, status, /* in_doubt */ false, answer);
     } else {

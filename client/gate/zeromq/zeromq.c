@@ -43,7 +43,7 @@
 #define WATCH_QUIET_US 5000000
 
 struct envelope {
-    struct zeromq_door *door;
+    struct zeromq_server *server;
     uint32_t count;
     uint8_t sizes[ENVELOPE_FRAMES_MAX];
     uint8_t frames[ENVELOPE_FRAMES_MAX][ENVELOPE_FRAME_BYTES_MAX];
@@ -59,7 +59,7 @@ struct watcher {
     kv_watch *watch;
 };
 
-struct zeromq_door {
+struct zeromq_server {
     struct gate *gate;
     void *context, *socket;
     kv_client *client;
@@ -71,21 +71,21 @@ struct zeromq_door {
 };
 
 /* libzmq calls this on one of its own threads. */
-static void sent_cb(void *text, void *door)
+static void sent_cb(void *text, void *server)
 {
-    ((struct zeromq_door *)door)->held_bytes -= strlen(text);
+    ((struct zeromq_server *)server)->held_bytes -= strlen(text);
     free(text);
 }
 
 /* 0; EAGAIN: the peer has too many unread; ENOBUFS: all have; anything else: it has gone. */
 static int send_json(const struct envelope *to, const json_t *json)
 {
-    struct zeromq_door *door = to->door;
+    struct zeromq_server *server = to->server;
     zmq_msg_t message;
     char small[SMALL_BYTES_MAX];
     const size_t size = json_dumpb(json, small, sizeof small, JSON_COMPACT);
     const bool fits =
-        size > 0 && (size <= sizeof small || door->held_bytes + size <= HELD_BYTES_MAX);
+        size > 0 && (size <= sizeof small || server->held_bytes + size <= HELD_BYTES_MAX);
     char *text = fits ? malloc(size + 1) : NULL;
     if (text != NULL) {
         text[size] = '\0';
@@ -95,16 +95,18 @@ static int send_json(const struct envelope *to, const json_t *json)
             (void)json_dumpb(json, text, size, JSON_COMPACT);
         }
     }
-    if (text == NULL || zmq_msg_init_data(&message, text, size, sent_cb, door) != 0) {
+    if (text == NULL || zmq_msg_init_data(&message, text, size, sent_cb, server) != 0) {
         free(text);
         return ENOBUFS;
     }
-    door->held_bytes += size;
+    server->held_bytes += size;
     bool sent = true;
     for (uint32_t i = 0; i < to->count && sent; i++) {
-        sent = zmq_send(door->socket, to->frames[i], to->sizes[i], ZMQ_SNDMORE | ZMQ_DONTWAIT) >= 0;
+        sent =
+            zmq_send(server->socket, to->frames[i], to->sizes[i], ZMQ_SNDMORE | ZMQ_DONTWAIT) >= 0;
     }
-    const int failure = sent && zmq_msg_send(&message, door->socket, ZMQ_DONTWAIT) >= 0 ? 0 : errno;
+    const int failure =
+        sent && zmq_msg_send(&message, server->socket, ZMQ_DONTWAIT) >= 0 ? 0 : errno;
     zmq_msg_close(&message);
     return failure;
 }
@@ -138,12 +140,12 @@ static void on_landed(void *context, kv_status status, bool in_doubt, json_t *js
 
 /* ---- Watches ---- */
 
-static void remove_watcher(struct zeromq_door *door, uint32_t i)
+static void remove_watcher(struct zeromq_server *server, uint32_t i)
 {
-    struct watcher *watcher = door->watchers[i];
-    door->watchers[i] = door->watchers[--door->watcher_count];
+    struct watcher *watcher = server->watchers[i];
+    server->watchers[i] = server->watchers[--server->watcher_count];
     kv_watch_close(&watcher->watch);
-    gate_account_give(door->gate->anonymous, &watcher->client);
+    gate_account_give(server->gate->anonymous, &watcher->client);
     json_decref(watcher->id);
     json_decref(watcher->unsent);
     kv_free(watcher);
@@ -164,16 +166,16 @@ static bool read_prefix(const json_t *prefix, struct kv_buffer *ret)
 static kv_status watch(const struct envelope *from, const struct kvctl_operation *operation,
                        json_t *json)
 {
-    struct zeromq_door *door = from->door;
+    struct zeromq_server *server = from->server;
     const json_t *last = json_object_get(operation->request, "from");
     kv_watch_position positions[KV_GROUPS_MAX];
     struct kv_buffer prefix = {0};
     uint32_t count = 0;
-    if (door->watcher_count == WATCHES_MAX) {
+    if (server->watcher_count == WATCHES_MAX) {
         return KV_BUSY;
     }
     struct watcher *watcher = kv_alloc(sizeof *watcher);
-    door->watchers[door->watcher_count++] = watcher;
+    server->watchers[server->watcher_count++] = watcher;
     *watcher =
         (struct watcher){.to = *from, .id = json_incref(operation->id), .told_us = kv_now_us()};
     const bool valid =
@@ -183,15 +185,15 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
     const bool all = json_is_true(json_object_get(operation->request, "all"));
     watcher->skips_reserved = !all && prefix.size == 0;
     kv_status status =
-        valid ? gate_account_take(door->gate->anonymous, &watcher->client) : KV_INVALID;
+        valid ? gate_account_take(server->gate->anonymous, &watcher->client) : KV_INVALID;
     if (status == KV_OK) {
         status = kv_watch_open(watcher->client, kv_bytes_of(prefix.data, prefix.size), positions,
-                               count, door->gate->timeout_ms, &watcher->watch);
+                               count, server->gate->timeout_ms, &watcher->watch);
     }
     if (status == KV_OK) {
-        json_object_set_new(json, "positions", kvctl_positions_json(watcher->watch));
+        json_object_set_new(json, "positions", format_positions_json(watcher->watch));
     } else {
-        remove_watcher(door, door->watcher_count - 1);
+        remove_watcher(server, server->watcher_count - 1);
     }
     kv_buffer_close(&prefix);
     return status;
@@ -199,11 +201,11 @@ static kv_status watch(const struct envelope *from, const struct kvctl_operation
 
 static kv_status unwatch(const struct envelope *from, const json_t *id)
 {
-    for (uint32_t i = 0; i < from->door->watcher_count; i++) {
-        const struct watcher *watcher = from->door->watchers[i];
+    for (uint32_t i = 0; i < from->server->watcher_count; i++) {
+        const struct watcher *watcher = from->server->watchers[i];
         if (json_equal(watcher->id, id) &&
             memcmp(watcher->to.frames, from->frames, sizeof from->frames) == 0) {
-            remove_watcher(from->door, i);
+            remove_watcher(from->server, i);
             return KV_OK;
         }
     }
@@ -215,7 +217,7 @@ static json_t *on_other(const struct envelope *from, const struct kvctl_operatio
 {
     const char *op = json_string_value(json_object_get(operation->request, "op"));
     if (op == NULL || (strcmp(op, "watch") != 0 && strcmp(op, "unwatch") != 0)) {
-        return kvctl_flight_refusal(operation);
+        return format_flight_refusal(operation);
     }
     json_t *json = json_pack("{sO ss ss}", "id", operation->id, "op", op, "status", "ok");
     const kv_status status =
@@ -247,17 +249,17 @@ static json_t *next_event(struct watcher *watcher)
     json_t *event =
         changed ? kvctl_change_json(KVCTL_ENCODING_UTF8, &change) : kvctl_event_json("quiet");
     json_object_set(event, "id", watcher->id);
-    json_object_set_new(event, "positions", kvctl_positions_json(watcher->watch));
+    json_object_set_new(event, "positions", format_positions_json(watcher->watch));
     watcher->told_us = kv_now_us();
     return event;
 }
 
 /* Returns whether the watcher has more events ready. This may remove the watcher. */
-static bool turn_watcher(struct zeromq_door *door, uint32_t i)
+static bool turn_watcher(struct zeromq_server *server, uint32_t i)
 {
-    struct watcher *watcher = door->watchers[i];
-    if (!gate_account_is_valid(door->gate->anonymous)) {
-        remove_watcher(door, i);
+    struct watcher *watcher = server->watchers[i];
+    if (!gate_account_is_valid(server->gate->anonymous)) {
+        remove_watcher(server, i);
         return false;
     }
     for (uint32_t count = 0; count < OUTSTANDING_MAX; count++) {
@@ -270,7 +272,7 @@ static bool turn_watcher(struct zeromq_door *door, uint32_t i)
             if ((failure != EAGAIN && failure != ENOBUFS) ||
                 kv_client_is_turned_away(watcher->client) ||
                 kv_client_is_orphaned(watcher->client)) {
-                remove_watcher(door, i);
+                remove_watcher(server, i);
             }
             return false;
         }
@@ -284,16 +286,16 @@ static bool turn_watcher(struct zeromq_door *door, uint32_t i)
 
 static void on_request(const struct envelope *from, kv_slice line)
 {
-    kv_client *client = from->door->client;
+    kv_client *client = from->server->client;
     struct kvctl_operation operation = {0};
-    struct gate_share share = {.gate = from->door->gate};
+    struct gate_share share = {.gate = from->server->gate};
     const enum gate_line parsed = gate_line_parse(
         &share, line, (struct gate_line_options){.client = client, .sends_at_once = true},
         &operation);
     if (parsed == GATE_LINE_READY) {
         struct flying *flying = kv_alloc(sizeof *flying);
         *flying = (struct flying){*from, share};
-        while (!kvctl_flight_start(client, &operation, on_landed, flying)) {
+        while (!format_flight_start(client, &operation, on_landed, flying)) {
             (void)kv_client_run(client, -1);
         }
     } else {
@@ -305,14 +307,15 @@ static void on_request(const struct envelope *from, kv_slice line)
 }
 
 /* False: there is no message. One whose envelope is beyond the limits cannot be answered. */
-static bool receive(struct zeromq_door *door)
+static bool receive(struct zeromq_server *server)
 {
-    struct envelope from = {.door = door};
+    struct envelope from = {.server = server};
     zmq_msg_t frame;
     bool fits = true;
     int size;
     zmq_msg_init(&frame);
-    while ((size = zmq_msg_recv(&frame, door->socket, ZMQ_DONTWAIT)) >= 0 && zmq_msg_more(&frame)) {
+    while ((size = zmq_msg_recv(&frame, server->socket, ZMQ_DONTWAIT)) >= 0 &&
+           zmq_msg_more(&frame)) {
         fits = fits && from.count < ENVELOPE_FRAMES_MAX && size <= ENVELOPE_FRAME_BYTES_MAX;
         if (fits) {
             memcpy(from.frames[from.count], zmq_msg_data(&frame), (size_t)size);
@@ -320,7 +323,7 @@ static bool receive(struct zeromq_door *door)
         }
     }
     if (size >= 0 && fits) {
-        on_request(&from, kvctl_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)));
+        on_request(&from, format_line_trim(kv_slice_of(zmq_msg_data(&frame), (size_t)size)));
     }
     zmq_msg_close(&frame);
     return size >= 0;
@@ -337,70 +340,70 @@ static zmq_pollitem_t item_of(kv_client *client, int *wait_ms)
 
 static void *run_thread(void *context)
 {
-    struct zeromq_door *door = context;
-    while (!door->gate->stopping) {
+    struct zeromq_server *server = context;
+    while (!server->gate->stopping) {
         zmq_pollitem_t items[WATCHES_MAX + 2];
         int count = 0, wait_ms = GATE_LOOK_MS;
-        for (uint32_t taken = kv_client_outstanding(door->client);
-             taken < OUTSTANDING_MAX && receive(door);) {
+        for (uint32_t taken = kv_client_outstanding(server->client);
+             taken < OUTSTANDING_MAX && receive(server);) {
             taken++;
         }
-        (void)kv_client_run(door->client, 0);
-        for (uint32_t i = door->watcher_count; i-- > 0;) {
-            if (turn_watcher(door, i)) {
+        (void)kv_client_run(server->client, 0);
+        for (uint32_t i = server->watcher_count; i-- > 0;) {
+            if (turn_watcher(server, i)) {
                 wait_ms = 0;
             }
         }
-        for (uint32_t i = 0; i < door->watcher_count; i++) {
-            if (door->watchers[i]->unsent == NULL) {
-                items[count++] = item_of(door->watchers[i]->client, &wait_ms);
+        for (uint32_t i = 0; i < server->watcher_count; i++) {
+            if (server->watchers[i]->unsent == NULL) {
+                items[count++] = item_of(server->watchers[i]->client, &wait_ms);
             }
         }
-        items[count++] = item_of(door->client, &wait_ms);
-        if (kv_client_outstanding(door->client) < OUTSTANDING_MAX) {
-            items[count++] = (zmq_pollitem_t){.socket = door->socket, .events = ZMQ_POLLIN};
+        items[count++] = item_of(server->client, &wait_ms);
+        if (kv_client_outstanding(server->client) < OUTSTANDING_MAX) {
+            items[count++] = (zmq_pollitem_t){.socket = server->socket, .events = ZMQ_POLLIN};
         }
         (void)zmq_poll(items, count, wait_ms);
     }
     return NULL;
 }
 
-static bool bind_socket(struct zeromq_door *door, int listener)
+static bool bind_socket(struct zeromq_server *server, int listener)
 {
     const int options[][2] = {{ZMQ_USE_FD, listener},    {ZMQ_ROUTER_MANDATORY, 1},
                               {ZMQ_LINGER, 0},           {ZMQ_RCVHWM, REQUESTS_MAX},
                               {ZMQ_SNDHWM, ANSWERS_MAX}, {ZMQ_IPV6, 1}};
     const int64_t most = KVCTL_LINE_BYTES_MAX;
     char address[sizeof "tcp://" + GATE_ADDRESS_BYTES] = "tcp://";
-    door->context = zmq_ctx_new();
-    door->socket = zmq_socket(door->context, ZMQ_ROUTER);
+    server->context = zmq_ctx_new();
+    server->socket = zmq_socket(server->context, ZMQ_ROUTER);
     /* With a domain libzmq refuses ZMTP before 3.0, for which it would take the bytes that a page
      * makes a browser send. */
-    bool good = zmq_setsockopt(door->socket, ZMQ_ZAP_DOMAIN, "kvgate", strlen("kvgate")) == 0 &&
-                zmq_setsockopt(door->socket, ZMQ_MAXMSGSIZE, &most, sizeof most) == 0;
+    bool good = zmq_setsockopt(server->socket, ZMQ_ZAP_DOMAIN, "kvgate", strlen("kvgate")) == 0 &&
+                zmq_setsockopt(server->socket, ZMQ_MAXMSGSIZE, &most, sizeof most) == 0;
     for (size_t i = 0; i < sizeof options / sizeof options[0] && good; i++) {
-        good = zmq_setsockopt(door->socket, options[i][0], &options[i][1], sizeof(int)) == 0;
+        good = zmq_setsockopt(server->socket, options[i][0], &options[i][1], sizeof(int)) == 0;
     }
     gate_address_of(listener, /* peer */ false, address + strlen(address));
-    return good && zmq_bind(door->socket, address) == 0;
+    return good && zmq_bind(server->socket, address) == 0;
 }
 
-struct zeromq_door *zeromq_door_new(struct gate *gate, int listener)
+struct zeromq_server *zeromq_server_new(struct gate *gate, int listener)
 {
-    struct zeromq_door *door = kv_alloc_zero(1, sizeof *door);
-    door->gate = gate;
-    door->runs = bind_socket(door, listener) &&
-                 gate_account_take(gate->anonymous, &door->client) == KV_OK &&
-                 pthread_create(&door->thread, NULL, run_thread, door) == 0;
-    if (!door->runs) {
-        zeromq_door_destroy(&door);
+    struct zeromq_server *server = kv_alloc_zero(1, sizeof *server);
+    server->gate = gate;
+    server->runs = bind_socket(server, listener) &&
+                   gate_account_take(gate->anonymous, &server->client) == KV_OK &&
+                   pthread_create(&server->thread, NULL, run_thread, server) == 0;
+    if (!server->runs) {
+        zeromq_server_destroy(&server);
     }
-    return door;
+    return server;
 }
 
-void zeromq_door_destroy(struct zeromq_door **door)
+void zeromq_server_destroy(struct zeromq_server **server)
 {
-    struct zeromq_door *closed = *door;
+    struct zeromq_server *closed = *server;
     if (closed == NULL) {
         return;
     }
@@ -414,5 +417,5 @@ void zeromq_door_destroy(struct zeromq_door **door)
     zmq_close(closed->socket);
     zmq_ctx_term(closed->context);
     kv_free(closed);
-    *door = NULL;
+    *server = NULL;
 }

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* zeromq: the door for ZeroMQ programs (docs/gate.md): a ROUTER whose messages are the JSON lines
+/* zeromq: the server for ZeroMQ programs (docs/gate.md): a ROUTER whose messages are the JSON lines
  * of kvctl pipe, on a thread of its own. */
 #ifndef CLIENT_GATE_ZEROMQ_H
 #define CLIENT_GATE_ZEROMQ_H
 
 #include "client/gate/access/gate.h"
 
-struct zeromq_door;
+struct zeromq_server;
 
 /* Takes a socket that listens; the gate is borrowed until it is destroyed. NULL: libzmq, or a
  * client, could not be started. */
-struct zeromq_door *zeromq_door_new(struct gate *gate, int listener);
+struct zeromq_server *zeromq_server_new(struct gate *gate, int listener);
 
 /* When gate->stopping is set. NULL inside is fine. */
-void zeromq_door_destroy(struct zeromq_door **door);
+void zeromq_server_destroy(struct zeromq_server **server);
 
 #endif

@@ -63,15 +63,15 @@ static void cursor_open(struct cursor *cursor, kv_slice prefix)
 {
     *cursor = (struct cursor){.ended = prefix.size > KV_KEY_BYTES_MAX};
     kv_buffer_append(&cursor->from, prefix.data, prefix.size);
-    kvctl_prefix_end(kvctl_bytes(prefix), &cursor->to);
+    kvctl_prefix_end(format_bytes(prefix), &cursor->to);
 }
 
 /* A KV_OP_SCAN reads the snapshot, and a KV_OP_KEYS the present. False: there is no page. */
 static bool cursor_next(struct walk *walk, struct cursor *cursor, kv_op_code code)
 {
     const kv_op op = {.code = code,
-                      .from = kvctl_bytes(kv_buffer_slice(&cursor->from)),
-                      .to = kvctl_bytes(kv_buffer_slice(&cursor->to))};
+                      .from = format_bytes(kv_buffer_slice(&cursor->from)),
+                      .to = format_bytes(kv_buffer_slice(&cursor->to))};
     kv_result_free(cursor->page);
     cursor->page = NULL;
     if (cursor->ended || !goes_on(walk)) {
@@ -104,12 +104,12 @@ static void emit(struct walk *walk, kv_bytes key, kv_bytes value, struct kvctl_l
 static bool fetch_page(void *context, kv_slice name, kv_slice *ret)
 {
     struct walk *walk = context;
-    const kv_op op = {.code = KV_OP_GET, .key = kvctl_bytes(name)};
+    const kv_op op = {.code = KV_OP_GET, .key = format_bytes(name)};
     kv_result_free(walk->fetched);
     walk->fetched = NULL;
     const kv_status status = kv_snapshot_execute(walk->snapshot, &op, &walk->fetched);
     walk->status = status == KV_NOT_FOUND ? KV_OK : status;
-    *ret = kvctl_slice(kv_result_value(walk->fetched, 0));
+    *ret = format_slice(kv_result_value(walk->fetched, 0));
     return status == KV_OK && kv_result_present(walk->fetched, 0);
 }
 
@@ -127,12 +127,12 @@ static size_t emit_pages(struct walk *walk, kv_slice key, const struct kvctl_pag
     cursor_open(&cursor, kv_slice_of(sample.data, REDIS_RECORD_FRONT));
     while (cursor_next(walk, &cursor, KV_OP_SCAN)) {
         for (uint32_t row = 0; row < kv_result_count(cursor.page); row++) {
-            const kv_slice name = kvctl_slice(kv_result_key(cursor.page, row));
+            const kv_slice name = format_slice(kv_result_key(cursor.page, row));
             const bool is_own =
                 name.size == sample.size &&
                 memcmp(name.data + REDIS_PAGE_FRONT, user_key.data, user_key.size) == 0;
             if (is_own && (!listed || kvctl_paged_has(paged, name.data + REDIS_RECORD_FRONT))) {
-                emit(walk, kvctl_bytes(name), kv_result_value(cursor.page, row),
+                emit(walk, format_bytes(name), kv_result_value(cursor.page, row),
                      (struct kvctl_life){0});
                 count++;
             }
@@ -145,7 +145,7 @@ static size_t emit_pages(struct walk *walk, kv_slice key, const struct kvctl_pag
 static void fail_unreachable(struct walk *walk, kv_slice key)
 {
     const struct kvctl_key_text name = kvctl_key_text_of(key);
-    const kv_op probe = {.code = KV_OP_GET, .key = kvctl_bytes(REDIS_OWN_KEY(""))};
+    const kv_op probe = {.code = KV_OP_GET, .key = format_bytes(REDIS_OWN_KEY(""))};
     if (kv_execute(walk->client, &probe, NULL) == KV_REFUSED) {
         walk->code = kvctl_fail(walk->options, kvctl_exit_of(KV_REFUSED, /* is_write */ false),
                                 "export: key %s is a large Redis collection, and a user with "
@@ -171,7 +171,7 @@ static void emit_collection(struct walk *walk, kv_slice key, kv_slice head)
         return;
     }
     const bool listed = kvctl_paged_list(key, head, fetch_page, walk, &paged);
-    emit(walk, kvctl_bytes(redis_record_name(key, paged.generation, &name)),
+    emit(walk, format_bytes(redis_record_name(key, paged.generation, &name)),
          gate_record_of(GATE_RECORD_LIVE, paged.epoch, &record), (struct kvctl_life){0});
     const size_t count = emit_pages(walk, key, &paged, listed);
     if (goes_on(walk) && (!listed || count != kvctl_paged_count(&paged))) {
@@ -219,9 +219,9 @@ static void emit_prefix(struct walk *walk, kv_slice prefix)
             const kv_bytes key = kv_result_key(cursor.page, row);
             const kv_bytes value = kv_result_value(cursor.page, row);
             const enum kvctl_row_kind kind =
-                kvctl_row_kind_of(kvctl_slice(key), kvctl_slice(value));
+                kvctl_row_kind_of(format_slice(key), format_slice(value));
             if (kind == KVCTL_ROW_HEAD) {
-                emit_collection(walk, kvctl_slice(key), kvctl_slice(value));
+                emit_collection(walk, format_slice(key), format_slice(value));
             }
             if (kind == KVCTL_ROW_HEAD || kind == KVCTL_ROW_PLAIN) {
                 emit(walk, key, value, life_of(cursor.page, row));
@@ -266,7 +266,7 @@ static bool finds_record(struct walk *walk)
     cursor_open(&cursor, REDIS_OWN_KEY("G"));
     while (!found && cursor_next(walk, &cursor, KV_OP_KEYS)) {
         for (uint32_t row = 0; row < kv_result_count(cursor.page) && !found; row++) {
-            const kv_slice name = kvctl_slice(kv_result_key(cursor.page, row));
+            const kv_slice name = format_slice(kv_result_key(cursor.page, row));
             found = name.size >= REDIS_RECORD_FRONT &&
                     has_prefix(
                         kv_slice_of(name.data + REDIS_RECORD_FRONT, name.size - REDIS_RECORD_FRONT),
@@ -280,7 +280,7 @@ static bool finds_record(struct walk *walk)
 /* Replace the snapshot with one that also covers the reserved keys, if the user may open that. */
 static void widen(struct walk *walk, struct wire_range range)
 {
-    const struct wire_range reserved = kvctl_reserved_range();
+    const struct wire_range reserved = format_reserved_range();
     kv_snapshot *wide = NULL;
     if (kv_slice_compare(reserved.from, range.from) < 0) {
         range.from = reserved.from;
@@ -289,7 +289,7 @@ static void widen(struct walk *walk, struct wire_range range)
         range.to = reserved.to;
     }
     const kv_status status =
-        kv_snapshot_open(walk->client, kvctl_bytes(range.from), kvctl_bytes(range.to), 0, &wide);
+        kv_snapshot_open(walk->client, format_bytes(range.from), format_bytes(range.to), 0, &wide);
     if (status == KV_REFUSED) {
         walk->reach = REACH_REFUSED;
         return;
@@ -302,9 +302,9 @@ static void widen(struct walk *walk, struct wire_range range)
 
 static void open_snapshot(struct walk *walk, struct wire_range range)
 {
-    walk->status = kv_snapshot_open(walk->client, kvctl_bytes(range.from), kvctl_bytes(range.to), 0,
-                                    &walk->snapshot);
-    if (walk->status != KV_OK || wire_range_is_within(kvctl_reserved_range(), range)) {
+    walk->status = kv_snapshot_open(walk->client, format_bytes(range.from), format_bytes(range.to),
+                                    0, &walk->snapshot);
+    if (walk->status != KV_OK || wire_range_is_within(format_reserved_range(), range)) {
         walk->reach = REACH_GATEWAY;
         return;
     }
@@ -326,7 +326,7 @@ enum kvctl_exit kvctl_export_walk(const struct kvctl_options *options, kv_client
 {
     struct walk walk = {.options = options,
                         .client = client,
-                        .prefix = kvctl_slice(prefix),
+                        .prefix = format_slice(prefix),
                         .sink = sink,
                         .context = context};
     struct kv_buffer end = {0};

@@ -291,17 +291,17 @@ static void add_pages(struct writing *writing)
                                               &writing->page_names[writing->step_count]);
         const kv_bytes value = kv_bytes_of(bytes->data + bytes->size, page->bytes.size);
         unspool(collection->import, page->bytes, bytes);
-        add_step(writing, kv_step_of(KV_STEP_PUT, kvctl_bytes(name), value));
+        add_step(writing, kv_step_of(KV_STEP_PUT, format_bytes(name), value));
     }
 }
 
 static void add_head(struct writing *writing)
 {
     const struct collection *collection = writing->collection;
-    const kv_bytes key = kvctl_bytes(collection->key);
+    const kv_bytes key = format_bytes(collection->key);
     const kv_step_code put = collection->import->if_absent ? KV_STEP_PUT_IF_ABSENT : KV_STEP_PUT;
     redis_head_set_generation(collection->head_bytes.data, writing->generation);
-    add_step(writing, kv_step_of(put, key, kvctl_bytes(kv_buffer_slice(&collection->head_bytes))));
+    add_step(writing, kv_step_of(put, key, format_bytes(kv_buffer_slice(&collection->head_bytes))));
     if (collection->head->expires_at_ms != 0) {
         add_step(writing, kv_step_number(KV_STEP_END, key, collection->head->expires_at_ms));
     } else if (collection->head->ttl_ms != 0) {
@@ -320,8 +320,8 @@ static uint64_t unix_ms(void)
 static kv_status commit(struct writing *writing, enum gate_record_state state, uint64_t number)
 {
     const struct collection *collection = writing->collection;
-    const kv_bytes name =
-        kvctl_bytes(redis_record_name(collection->key, writing->generation, &writing->record_name));
+    const kv_bytes name = format_bytes(
+        redis_record_name(collection->key, writing->generation, &writing->record_name));
     const kv_step guard =
         kv_step_of(KV_GUARD_EQ, name, kv_bytes_of(&writing->before, sizeof writing->before));
     add_step(writing,
@@ -390,7 +390,7 @@ static kv_status write_collection(struct collection *collection)
 /* Whether the cluster has this very head, as when a file goes back to where it came from. */
 static bool is_stored(const struct collection *collection)
 {
-    const kv_op get = {.code = KV_OP_GET, .key = kvctl_bytes(collection->key)};
+    const kv_op get = {.code = KV_OP_GET, .key = format_bytes(collection->key)};
     kv_client *client = collection->import->client;
     kv_result *result = NULL;
     bool stored = client != NULL && kv_execute(client, &get, &result) == KV_OK;

@@ -69,13 +69,13 @@ static void answer_line(struct pipe_requests *requests, json_t *answer, uint64_t
     if (error != NULL) {
         count_failure(requests->failures, error, answer, line);
     }
-    kvctl_line_append(requests->output, answer);
+    format_line_append(requests->output, answer);
 }
 
 void pipe_requests_refuse(struct pipe_requests *requests, const struct kvctl_operation *operation,
                           uint64_t line)
 {
-    answer_line(requests, kvctl_flight_refusal(operation), line);
+    answer_line(requests, format_flight_refusal(operation), line);
 }
 
 static void tell_failure(const struct kvctl_options *options, const char *error,
@@ -137,7 +137,7 @@ bool pipe_requests_start(struct pipe_requests *requests, struct kvctl_operation 
 {
     struct pipe_request *request = kv_alloc(sizeof *request);
     *request = (struct pipe_request){.requests = requests, .operation = *operation, .line = line};
-    if (!kvctl_flight_start(requests->client, &request->operation, on_landed, request)) {
+    if (!format_flight_start(requests->client, &request->operation, on_landed, request)) {
         operation->op.deadline_us = request->operation.op.deadline_us;
         kv_free(request);
         return false;

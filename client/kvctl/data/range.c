@@ -23,7 +23,7 @@ struct range {
     uint64_t deleted;
 };
 
-typedef enum kvctl_exit (*take_page)(struct range *range, const struct kvctl_range_answer *page);
+typedef enum kvctl_exit (*take_page)(struct range *range, const struct format_range_answer *page);
 
 static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 {
@@ -34,7 +34,7 @@ static kv_status read_page(void *context, const kv_op *op, kv_result **ret)
 }
 
 /* Remember the last key of a page, and return the number of its rows. */
-static uint32_t note_last_key(struct range *range, const struct kvctl_range_answer *page)
+static uint32_t note_last_key(struct range *range, const struct format_range_answer *page)
 {
     uint32_t rows = 0;
     kv_buffer_clear(&range->last);
@@ -63,11 +63,11 @@ static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
     enum kvctl_exit code = KVCTL_EXIT_OK;
     range->more = true;
     while (code == KVCTL_EXIT_OK && range->more && limit > 0 && !ferror(stdout)) {
-        struct kvctl_range_answer page;
+        struct format_range_answer page;
         const uint64_t start_us = kv_now_us();
         op.limit = limit < KV_SCAN_ROWS_MAX ? (uint32_t)limit : KV_SCAN_ROWS_MAX;
         const kv_status status =
-            kvctl_range_read(read_page, range, &op, range->skips_reserved, &page);
+            format_range_read(read_page, range, &op, range->skips_reserved, &page);
         code = status == KV_OK ? take(range, &page)
                                : kvctl_request_fail(range->request, range->client, status, NULL);
         kvctl_request_tell(range->request, page.pages[0], start_us);
@@ -80,7 +80,7 @@ static enum kvctl_exit walk(struct range *range, uint64_t limit, take_page take)
                                                  : kv_bytes_of(from.data, from.size);
             limit -= count;
         }
-        kvctl_range_answer_close(&page);
+        format_range_answer_close(&page);
     }
     kv_buffer_close(&from);
     return code;
@@ -101,14 +101,14 @@ static enum kvctl_exit run(const struct kvctl_command *command, const struct kvc
 
 /* ---- scan ---- */
 
-static json_t *answer_json(const struct range *range, const struct kvctl_range_answer *answer)
+static json_t *answer_json(const struct range *range, const struct format_range_answer *answer)
 {
-    json_t *json = kvctl_range_answer_json(answer, range->request->options->encoding);
+    json_t *json = format_range_answer_json(answer, range->request->options->encoding);
     json_object_update_missing_new(json, kvctl_request_json(range->request, KV_OK, NULL));
     return json;
 }
 
-static enum kvctl_exit print_page(struct range *range, const struct kvctl_range_answer *page)
+static enum kvctl_exit print_page(struct range *range, const struct format_range_answer *page)
 {
     const enum kvctl_output output = range->request->options->output;
     if (output == KVCTL_OUTPUT_JSON) {
@@ -218,16 +218,16 @@ static enum kvctl_exit list(struct range *range)
 static enum kvctl_exit count_keys(struct range *range)
 {
     struct kvctl_request *request = range->request;
-    struct kvctl_range_answer answer;
+    struct format_range_answer answer;
     request->op.code = KV_OP_COUNT;
     const kv_status status =
-        kvctl_range_read(read_page, range, &request->op, range->skips_reserved, &answer);
+        format_range_read(read_page, range, &request->op, range->skips_reserved, &answer);
     if (status == KV_OK && request->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_json(stdout, answer_json(range, &answer));
     } else if (status == KV_OK) {
         printf("%lld\n", (long long)answer.count);
     }
-    kvctl_range_answer_close(&answer);
+    format_range_answer_close(&answer);
     return status == KV_OK ? KVCTL_EXIT_OK
                            : kvctl_request_fail(request, range->client, status, NULL);
 }
@@ -240,7 +240,7 @@ static bool skips_reserved(const struct kvctl_request *request)
     if (kvctl_given(request->options, KVCTL_OPTION_ALL)) {
         return false;
     }
-    return kvctl_skips_reserved(has_from ? request->op.from : request->prefix);
+    return format_skips_reserved(has_from ? request->op.from : request->prefix);
 }
 
 static enum kvctl_exit scan(struct range *range)
@@ -285,7 +285,7 @@ enum kvctl_exit kvctl_run_scan(const struct kvctl_command *command,
 
 _Static_assert(KV_SCAN_ROWS_MAX <= KV_COMMAND_KEYS_MAX, "one command deletes a page");
 
-static enum kvctl_exit delete_page(struct range *range, const struct kvctl_range_answer *answer)
+static enum kvctl_exit delete_page(struct range *range, const struct format_range_answer *answer)
 {
     const kv_result *page = answer->pages[0]; /* A prefix is read in one part. */
     struct kvctl_request *request = range->request;

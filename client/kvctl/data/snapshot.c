@@ -119,10 +119,11 @@ static kv_status read_tx(void *tx, const kv_op *op, kv_result **ret)
 static kv_status read_sides(const struct conversation *talk)
 {
     const struct kvctl_options *options = talk->request->options;
-    struct kvctl_range_answer answer;
-    const kv_status status = kvctl_range_read_sides(read_tx, talk->tx, &talk->request->op, &answer);
+    struct format_range_answer answer;
+    const kv_status status =
+        format_range_read_sides(read_tx, talk->tx, &talk->request->op, &answer);
     if (status == KV_OK && options->output == KVCTL_OUTPUT_JSON) {
-        kvctl_print_json(stdout, kvctl_range_answer_json(&answer, options->encoding));
+        kvctl_print_json(stdout, format_range_answer_json(&answer, options->encoding));
     } else if (status == KV_OK && answer.code == KV_OP_COUNT) {
         printf("%lld\n", (long long)answer.count);
     } else if (status == KV_OK) {
@@ -133,7 +134,7 @@ static kv_status read_sides(const struct conversation *talk)
     if (status == KV_OK && answer.more) {
         kvctl_note(options, "begin: there are more rows after these");
     }
-    kvctl_range_answer_close(&answer);
+    format_range_answer_close(&answer);
     return status;
 }
 
@@ -143,7 +144,7 @@ static kv_status execute(const struct conversation *talk)
     kv_op op = talk->request->op;
     kv_result *result = NULL;
     kv_status status = KV_OK;
-    if ((op.code == KV_OP_SCAN || op.code == KV_OP_COUNT) && kvctl_skips_reserved(op.from)) {
+    if ((op.code == KV_OP_SCAN || op.code == KV_OP_COUNT) && format_skips_reserved(op.from)) {
         return read_sides(talk);
     }
     if (op.code == KV_OP_DELETE_RANGE) {

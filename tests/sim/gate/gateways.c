@@ -13,7 +13,7 @@
 
 #include "client/gate/redis/batch/batch.h"
 #include "client/gate/redis/pages/record.h"
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 #include "tests/sim/gate/loop.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/world.h"
@@ -32,9 +32,9 @@
 struct gateway {
     struct os_machine *machine;
     struct os_process *process;
-    struct door *door; /* NULL: it does not accept connections */
+    struct server *server; /* NULL: it does not accept connections */
     struct gate *gate;
-    struct door_sweeper *sweepers[SWEEPERS_MAX];
+    struct server_sweeper *sweepers[SWEEPERS_MAX];
     const struct gate_batch *stager; /* whose last operation has staged pages; may be freed */
     bool stages_generation;          /* and those are of a new generation */
 };
@@ -101,7 +101,7 @@ static void note_writers(const struct gate_batch *batch, const kv_op *op)
     }
     TAILQ_FOREACH(task, &batch->tasks, in_queue)
     {
-        const struct door_connection *connection = task->owner;
+        const struct server_connection *connection = task->owner;
         if (writes && connection->stream.socket >= 0) {
             streams_find(connection->stream.socket)->may_have_written = true;
         }
@@ -191,7 +191,7 @@ static void *start_sweepers(void *context)
     struct gateway *gateway = context;
     for (uint32_t i = 0; i < gateways.sweepers; i++) {
         os_sleep(os_between(1, 2 * OS_SECOND / gateways.sweepers));
-        gateway->sweepers[i] = door_sweeper_new(gateway->gate);
+        gateway->sweepers[i] = server_sweeper_new(gateway->gate);
     }
     return NULL;
 }
@@ -208,19 +208,20 @@ static int run_gateway(void *context)
     gateway->gate = &gate;
     gate_accounts_open(&gate, /* open */ true);
     struct ev_loop *loop = loop_new();
-    struct door *door = door_new(&gate, loop, /* a listener that stays quiet */ eventfd(0, 0));
+    struct server *server =
+        server_new(&gate, loop, /* a listener that stays quiet */ eventfd(0, 0));
     struct os_fiber *starter = os_thread(start_sweepers, gateway);
-    gateway->door = door;
+    gateway->server = server;
     os_wake(gateway, os.now);
     while (!os.self->told_to_stop) {
         loop_turn(loop);
     }
-    gateway->door = NULL;
+    gateway->server = NULL;
     gate.stopping = true;
-    door_destroy(&door);
+    server_destroy(&server);
     os_thread_join(starter);
     for (uint32_t i = 0; i < gateways.sweepers; i++) {
-        door_sweeper_destroy(&gateway->sweepers[i]);
+        server_sweeper_destroy(&gateway->sweepers[i]);
     }
     gate_accounts_close(&gate);
     return 0;
@@ -229,7 +230,7 @@ static int run_gateway(void *context)
 static void on_gateway_exit(struct os_process *process)
 {
     struct gateway *gateway = process->owner;
-    gateway->door = NULL;
+    gateway->server = NULL;
     streams_on_exit(process);
 }
 
@@ -251,11 +252,11 @@ static void *keep_running(void *context)
 struct stream *gateways_connect(uint32_t number)
 {
     struct gateway *gateway = &gateways.all[number];
-    while (gateway->door == NULL) {
+    while (gateway->server == NULL) {
         (void)os_wait(gateway, OS_NEVER);
     }
     struct stream *stream = streams_open(gateway->process);
-    door_connection_open(gateway->door, stream->fd);
+    server_connection_open(gateway->server, stream->fd);
     return stream;
 }
 

@@ -28,7 +28,7 @@ mutate(client/gate/redis/batch/commit.c
   "items->born && batch->commit.staged && !locked"
   "@OLD@ && !PLANTED(R35_RECORD_UNGUARDED)")
 mutate(client/gate/redis/batch/commit.c
-  "redis_collection_litter(items);"
+  "redis_collection_note_garbage(items);"
   "if (!PLANTED(R35_LEFTOVERS_UNNOTED)) { @OLD@ }")
 mutate(client/gate/redis/batch/commit.c
   "const bool has_record = items->born && !begins_collection;"

@@ -14,7 +14,7 @@ if(NOT KV_LMDB_ARCHIVE)
   message(FATAL_ERROR "kvsim-node needs liblmdb.a (Debian: liblmdb-dev); or configure with -DKV_TESTS=OFF")
 endif()
 target_link_libraries(kv_sim_node PUBLIC -Wl,--whole-archive ${KV_LMDB_ARCHIVE} -Wl,--no-whole-archive
-  kv_flags gate_doors kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
+  kv_flags gate_servers kv_counter_program kvctl_commands kvd_daemon kv_scout kv_survey kv_client kv_sim)
 
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${sources})
 foreach(source ${sources})
@@ -28,7 +28,7 @@ kv_program(kvsim-node main.c LIBS kv_sim_node)
 
 # The same with its own planted bugs, and with those of the core simulator (`make sim-cores`).
 kv_plant(kv_planted_node planted.cmake LIBS kvctl_commands kvd_daemon)
-kv_plant(kv_planted_gate ../gate/planted.cmake LIBS kvctl_commands gate_doors)
+kv_plant(kv_planted_gate ../gate/planted.cmake LIBS kvctl_commands gate_servers)
 kv_program(kvsim-node-planted main.c LIBS kv_planted_node kv_planted_gate kv_sim_node)
 target_compile_definitions(kvsim-node-planted PRIVATE PLANTED_IN_NODE)
 kv_program(kvsim-node-mutants main.c LIBS kv_planted_cores kv_sim_node)

@@ -202,7 +202,7 @@ static void send_write(struct gate_batch *batch)
             end = add_rows(&items->home.written, KV_STEP_PUT, end);
             end = add_rows(&items->home.dropped, KV_STEP_DELETE, end);
         } else if (items != NULL && items->home.dropped.count > 0) {
-            redis_collection_litter(items);
+            redis_collection_note_garbage(items);
         }
         end = add_steps(batch, &view->entries[i], end);
     }

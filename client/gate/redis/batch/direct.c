@@ -83,7 +83,7 @@ uint32_t gate_direct_steps(const struct redis_call *call, kv_step *ret)
     case REDIS_WAY_SCRIPT:
     case REDIS_WAY_SESSION:
     case REDIS_WAY_CONTROL:
-    case REDIS_WAY_ERRAND:
+    case REDIS_WAY_JOB:
         break;
     }
     return 0;
@@ -132,7 +132,7 @@ bool gate_direct_reply(struct redis_call *call, const kv_result *result, uint32_
     case REDIS_WAY_SCRIPT:
     case REDIS_WAY_SESSION:
     case REDIS_WAY_CONTROL:
-    case REDIS_WAY_ERRAND:
+    case REDIS_WAY_JOB:
         break;
     }
     return true;

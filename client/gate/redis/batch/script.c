@@ -234,9 +234,9 @@ static void on_failure(struct script_run *run, const char *error)
     if (gate_round_has_guesses(batch)) {
         batch->misses = GATE_MISSES_MAX; /* its last try must not depend on a guess */
     }
-    const bool gets_another_try = batch->scattered && !batch->task->pardoned;
+    const bool gets_another_try = batch->scattered && !batch->task->has_failed;
     batch->task->failure = gets_another_try ? NULL : error;
-    batch->task->pardoned = true;
+    batch->task->has_failed = true;
     gate_round_retry(batch, KV_MISMATCH);
 }
 

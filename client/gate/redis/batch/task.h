@@ -37,10 +37,10 @@ struct gate_task {
     struct redis_call *calls;
     struct gate_watched *watched;
     bool transaction;
-    bool unordered;             /* it only reads, and need not see what is queued before it */
-    int64_t sequence;           /* it takes effect after earlier tasks with this one; 0: none */
-    struct door_waiter *waiter; /* if it may block */
-    struct redis_reply instead; /* if not empty, the replies of its calls do not count */
+    bool unordered;               /* it only reads, and need not see what is queued before it */
+    int64_t sequence;             /* it takes effect after earlier tasks with this one; 0: none */
+    struct server_waiter *waiter; /* if it may block */
+    struct redis_reply instead;   /* if not empty, the replies of its calls do not count */
 
     /* Set by gate_task_survey. */
     bool writes, publishes, browses, scripts;
@@ -58,7 +58,7 @@ struct gate_task {
     uint64_t deadline_us;       /* by which it must have joined a batch */
     struct gate_claim **claims; /* of its keys and its sequence; NULL: none */
     const char *failure;        /* its script was killed or its client has gone: rounds skip it */
-    bool pardoned;              /* its script has failed once before */
+    bool has_failed;            /* its script has failed once before */
 };
 
 TAILQ_HEAD(gate_tasks, gate_task);

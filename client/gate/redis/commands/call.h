@@ -28,7 +28,7 @@ enum redis_way {
     REDIS_WAY_ADD,
     REDIS_WAY_SESSION, /* the connection, and no keys */
     REDIS_WAY_CONTROL, /* the same, and is never queued by MULTI */
-    REDIS_WAY_ERRAND   /* a client of its own, on which it blocks */
+    REDIS_WAY_JOB      /* a client of its own, on which it blocks */
 };
 
 /* Which of a command's words are keys. */

@@ -9,7 +9,7 @@
 /* Watches get changes, not rows: the key need not stay. */
 #define MESSAGES_LAST_MS 10000
 
-/* The reply is added later: only the door knows the subscribers. */
+/* The reply is added later: only the server knows the subscribers. */
 static void run_publish(struct redis_call *call)
 {
     struct redis_entry *entry = redis_view_find(call->view, redis_key(call, 0));

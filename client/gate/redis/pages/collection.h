@@ -5,13 +5,14 @@
  *
  *   flat   KIND 00, then MessagePack: an array for a list; otherwise a map from ascending names to
  *          a value, the 8 bytes of a score, or nil. A stream's counters follow.
- *   head   'P' KIND generation epoch litter, a stream's counters, and the roots of three trees.
+ *   head   'P' KIND generation epoch garbage_epoch, a stream's counters, and the roots of three
+ *          trees.
  *
  * The trees are: the items by name; for a sorted set also by score; for a list or stream its front,
  * body and back. The front and back stay in the head, so most pushes and pops write no page.
  *
- * The epoch counts the commits of a generation. `litter` is the last epoch that left garbage pages
- * for the sweeper.
+ * The epoch counts the commits of a generation. `garbage_epoch` is the last epoch that left garbage
+ * pages for the sweeper.
  *
  * Pure; one thread at a time. A collection lives in a pager, and any function may leave
  * (pager.h). */
@@ -45,7 +46,7 @@ struct redis_collection {
     bool paged;                /* it is stored as a head */
     bool born;                 /* its generation has no head in the store yet */
     bool drained[REDIS_TREES]; /* the body has lost items at this end */
-    uint64_t litter;
+    uint64_t garbage_epoch;
     uint8_t *head; /* once it is sealed, if it is paged */
     /* Only a stream has these. */
     struct redis_stream_id last, deleted;
@@ -75,7 +76,7 @@ struct redis_collection *redis_collection_copy(struct redis_collection *from, kv
 kv_slice redis_collection_seal(struct redis_collection *collection, uint64_t nonce);
 
 /* After sealing: the commit will not delete the dropped pages. */
-void redis_collection_litter(struct redis_collection *collection);
+void redis_collection_note_garbage(struct redis_collection *collection);
 
 size_t redis_count(const struct redis_collection *collection);
 size_t redis_weight(const struct redis_collection *collection);

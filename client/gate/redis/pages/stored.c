@@ -23,8 +23,8 @@ enum {
     HEAD = 'P',
     GENERATION_AT = KIND_AT + 2,
     EPOCH_AT = GENERATION_AT + 8,
-    LITTER_AT = EPOCH_AT + 8,
-    HEAD_FRONT = LITTER_AT + 8
+    GARBAGE_EPOCH_AT = EPOCH_AT + 8,
+    HEAD_FRONT = GARBAGE_EPOCH_AT + 8
 };
 
 bool redis_is_reserved(kv_slice bytes)
@@ -139,7 +139,7 @@ static bool read_head(struct redis_collection *collection, kv_slice bytes)
     redis_collection_page(collection);
     collection->home.generation = redis_load_64(bytes.data + GENERATION_AT);
     collection->home.epoch = redis_load_64(bytes.data + EPOCH_AT);
-    collection->litter = redis_load_64(bytes.data + LITTER_AT);
+    collection->garbage_epoch = redis_load_64(bytes.data + GARBAGE_EPOCH_AT);
     read_counters(collection, &reader);
     for (int i = 0; i < REDIS_TREES; i++) {
         redis_tree_read(&trees[i], &reader);
@@ -210,7 +210,8 @@ static bool write_head(struct redis_collection *collection, uint64_t nonce, stru
     home->epoch++;
     redis_store_64(front + GENERATION_AT, home->generation);
     redis_store_64(front + EPOCH_AT, home->epoch);
-    redis_store_64(front + LITTER_AT, home->littered ? home->epoch : collection->litter);
+    redis_store_64(front + GARBAGE_EPOCH_AT,
+                   home->has_garbage ? home->epoch : collection->garbage_epoch);
     kv_buffer_append(bytes, front + KIND_AT, sizeof front - KIND_AT);
     write_counters(collection, bytes);
     for (int i = 0; i < REDIS_TREES; i++) {
@@ -257,7 +258,7 @@ kv_slice redis_collection_seal(struct redis_collection *collection, uint64_t non
     return sealed;
 }
 
-void redis_collection_litter(struct redis_collection *collection)
+void redis_collection_note_garbage(struct redis_collection *collection)
 {
-    redis_store_64(collection->head + LITTER_AT, collection->home.epoch);
+    redis_store_64(collection->head + GARBAGE_EPOCH_AT, collection->home.epoch);
 }

@@ -288,7 +288,7 @@ static void drop_subtree(const struct redis_tree *tree, struct slot *slot, uint3
 {
     const bool loaded = is_loaded(slot);
     drop_page(tree, slot);
-    tree->home->littered = tree->home->littered || (height > 0 && !loaded);
+    tree->home->has_garbage = tree->home->has_garbage || (height > 0 && !loaded);
     for (size_t i = 0; height > 0 && loaded && i < slot->child->used; i++) {
         drop_subtree(tree, &slot->child->slots[i], height - 1);
     }

@@ -42,7 +42,7 @@ struct redis_home {
     kv_slice key; /* as stored */
     uint64_t generation, epoch, nonce;
     struct redis_rows written, dropped;
-    bool littered; /* pages have become garbage that `dropped` does not name */
+    bool has_garbage; /* pages have become garbage that `dropped` does not name */
 };
 
 enum redis_order { REDIS_BY_POSITION, REDIS_BY_NAME, REDIS_BY_HASH, REDIS_BY_SCORE };

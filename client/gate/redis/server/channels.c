@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
 #include "client/lib/kv_watch.h"
 
@@ -32,12 +32,12 @@
 
 enum { BY_NAME, BY_PATTERN };
 
-struct door_subscription {
-    struct door_subscription *next;
+struct server_subscription {
+    struct server_subscription *next;
     int by;
     /* The tenant's watches may lag behind the moment of subscribing. For each of them and each
      * partition: the index of the first change that is news, as uint64_t. */
-    struct kv_buffer since[DOOR_FEEDS];
+    struct kv_buffer since[SERVER_FEEDS];
     uint64_t begun_us;    /* of kv_now_us */
     uint64_t first, last; /* timestamps of the messages that it got; 0: none */
     size_t size;
@@ -46,11 +46,11 @@ struct door_subscription {
 
 /* Where a message comes from. */
 struct origin {
-    enum door_feed_kind feed;
+    enum server_feed_kind feed;
     const kv_change *change;
 };
 
-static bool is_news(const struct door_subscription *subscription, struct origin origin)
+static bool is_news(const struct server_subscription *subscription, struct origin origin)
 {
     const struct kv_buffer *since = &subscription->since[origin.feed];
     const size_t at = (origin.change->group - 1) * sizeof(uint64_t);
@@ -70,7 +70,7 @@ static void note_since(const kv_watch *watch, struct kv_buffer *ret)
     }
 }
 
-static kv_slice name_of(const struct door_subscription *subscription)
+static kv_slice name_of(const struct server_subscription *subscription)
 {
     return kv_slice_of(subscription->name, subscription->size);
 }
@@ -80,35 +80,35 @@ static bool matches(bool is_pattern, kv_slice name, kv_slice channel)
     return is_pattern ? redis_pattern_matches(name, channel) : kv_slice_equal(name, channel);
 }
 
-static bool covers(const struct door_subscription *subscription, kv_slice channel)
+static bool covers(const struct server_subscription *subscription, kv_slice channel)
 {
     return matches(subscription->by == BY_PATTERN, name_of(subscription), channel);
 }
 
 /* ---- Messages ---- */
 
-static bool is_listening(const struct door_connection *connection)
+static bool is_listening(const struct server_connection *connection)
 {
     return connection->stream.socket >= 0 && !connection->deaf;
 }
 
 /* Whether a subscriber is yet to get a message of the task on this channel. */
-static bool is_awaited(const struct door *door, const struct gate_task *task, kv_slice channel)
+static bool is_awaited(const struct server *server, const struct gate_task *task, kv_slice channel)
 {
     const uint64_t waited_us = kv_now_us() - task->published_us;
-    const struct door_tenant *tenant;
-    const struct door_connection *connection;
-    LIST_FOREACH(tenant, &door->tenants, in_door)
+    const struct server_tenant *tenant;
+    const struct server_connection *connection;
+    LIST_FOREACH(tenant, &server->tenants, in_server)
     {
         if (tenant->heard >= task->written_at || !gate_account_reads_messages(tenant->account)) {
             continue;
         }
         LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
         {
-            for (const struct door_subscription *at = connection->subscriptions; at != NULL;
+            for (const struct server_subscription *at = connection->subscriptions; at != NULL;
                  at = at->next) {
                 if (covers(at, channel) && is_listening(connection) &&
-                    waited_us < (at->begun_us < task->begun_us ? 1000 * door->gate->timeout_ms
+                    waited_us < (at->begun_us < task->begun_us ? 1000 * server->gate->timeout_ms
                                                                : NEWCOMER_WAIT_US)) {
                     return true;
                 }
@@ -118,7 +118,8 @@ static bool is_awaited(const struct door *door, const struct gate_task *task, kv
     return false;
 }
 
-static int64_t count_in(const struct door_subscription *list, uint64_t timestamp, kv_slice channel)
+static int64_t count_in(const struct server_subscription *list, uint64_t timestamp,
+                        kv_slice channel)
 {
     int64_t count = 0;
     for (; list != NULL; list = list->next) {
@@ -129,12 +130,12 @@ static int64_t count_in(const struct door_subscription *list, uint64_t timestamp
     return count;
 }
 
-static int64_t count_receivers(const struct door *door, uint64_t timestamp, kv_slice channel)
+static int64_t count_receivers(const struct server *server, uint64_t timestamp, kv_slice channel)
 {
-    const struct door_tenant *tenant;
-    const struct door_connection *connection;
-    int64_t count = count_in(door->departed, timestamp, channel);
-    LIST_FOREACH(tenant, &door->tenants, in_door)
+    const struct server_tenant *tenant;
+    const struct server_connection *connection;
+    int64_t count = count_in(server->departed, timestamp, channel);
+    LIST_FOREACH(tenant, &server->tenants, in_server)
     {
         LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
         {
@@ -144,16 +145,16 @@ static int64_t count_receivers(const struct door *door, uint64_t timestamp, kv_s
     return count;
 }
 
-void door_channels_each(const struct door *door,
-                        void (*visit)(void *context, bool pattern, kv_slice name), void *context)
+void server_channels_each(const struct server *server,
+                          void (*visit)(void *context, bool pattern, kv_slice name), void *context)
 {
-    const struct door_tenant *tenant;
-    const struct door_connection *connection;
-    LIST_FOREACH(tenant, &door->tenants, in_door)
+    const struct server_tenant *tenant;
+    const struct server_connection *connection;
+    LIST_FOREACH(tenant, &server->tenants, in_server)
     {
         LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
         {
-            for (const struct door_subscription *at = connection->subscriptions;
+            for (const struct server_subscription *at = connection->subscriptions;
                  at != NULL && is_listening(connection); at = at->next) {
                 visit(context, at->by == BY_PATTERN, name_of(at));
             }
@@ -174,53 +175,53 @@ static void count_subscription(void *context, bool pattern, kv_slice name)
     }
 }
 
-int64_t door_channels_count(void *door, kv_slice channel)
+int64_t server_channels_count(void *server, kv_slice channel)
 {
     struct tally tally = {channel, 0};
-    door_channels_each(door, count_subscription, &tally);
+    server_channels_each(server, count_subscription, &tally);
     return tally.count;
 }
 
-static void forget_departed(struct door *door, uint32_t kept)
+static void forget_departed(struct server *server, uint32_t kept)
 {
-    struct door_subscription **place = &door->departed;
+    struct server_subscription **place = &server->departed;
     for (uint32_t i = 0; i < kept; i++) {
         place = &(*place)->next;
     }
     while (*place != NULL) {
-        struct door_subscription *gone = *place;
+        struct server_subscription *gone = *place;
         *place = gone->next;
         kv_free(gone);
     }
-    door->departed_count = kept;
+    server->departed_count = kept;
 }
 
-void door_channels_settle(struct door *door)
+void server_channels_settle(struct server *server)
 {
     struct gate_task *task;
-    while ((task = STAILQ_FIRST(&door->published)) != NULL) {
+    while ((task = STAILQ_FIRST(&server->published)) != NULL) {
         for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
-            if (call->command->keys == REDIS_KEYS_MESSAGES && !door->gate->stopping &&
-                is_awaited(door, task, call->words[1])) {
+            if (call->command->keys == REDIS_KEYS_MESSAGES && !server->gate->stopping &&
+                is_awaited(server, task, call->words[1])) {
                 return;
             }
         }
         for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
             if (call->command->keys == REDIS_KEYS_MESSAGES) {
                 redis_integer(&call->reply,
-                              count_receivers(door, task->written_at, call->words[1]));
+                              count_receivers(server, task->written_at, call->words[1]));
             }
         }
-        STAILQ_REMOVE_HEAD(&door->published, in_published);
-        door_session_finish(task);
-        if (--door->publishing_count == 0) {
-            forget_departed(door, 0);
+        STAILQ_REMOVE_HEAD(&server->published, in_published);
+        server_session_finish(task);
+        if (--server->publishing_count == 0) {
+            forget_departed(server, 0);
         }
     }
 }
 
-static void tell(struct door_connection *connection, const struct door_subscription *subscription,
-                 kv_slice channel, kv_slice text)
+static void tell(struct server_connection *connection,
+                 const struct server_subscription *subscription, kv_slice channel, kv_slice text)
 {
     struct redis_reply message = {.resp3 = connection->resp3};
     redis_push(&message, subscription->by == BY_NAME ? 3 : 4);
@@ -230,26 +231,27 @@ static void tell(struct door_connection *connection, const struct door_subscript
     }
     redis_bulk(&message, channel);
     redis_bulk(&message, text);
-    door_connection_send(connection, &message);
+    server_connection_send(connection, &message);
     kv_buffer_close(&message.bytes);
-    door_touch(connection);
+    server_touch(connection);
     if (connection->output.size - connection->output_sent > BEHIND_BYTES_MAX) {
-        door_connection_drop(connection);
+        server_connection_drop(connection);
     }
 }
 
-static void deliver(struct door_tenant *tenant, struct origin origin, kv_slice channel,
+static void deliver(struct server_tenant *tenant, struct origin origin, kv_slice channel,
                     kv_slice text)
 {
-    struct door_connection *connection;
+    struct server_connection *connection;
     LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
     {
-        for (struct door_subscription *at = connection->subscriptions; at != NULL; at = at->next) {
+        for (struct server_subscription *at = connection->subscriptions; at != NULL;
+             at = at->next) {
             if (!covers(at, channel) || !is_news(at, origin) || !is_listening(connection)) {
                 continue;
             }
             tell(connection, at, channel, text);
-            if (origin.feed == DOOR_FEED_MESSAGES) {
+            if (origin.feed == SERVER_FEED_MESSAGES) {
                 at->last = origin.change->version;
                 if (at->first == 0) {
                     at->first = at->last;
@@ -259,7 +261,7 @@ static void deliver(struct door_tenant *tenant, struct origin origin, kv_slice c
     }
 }
 
-static void notify(struct door_tenant *tenant, const kv_change *change, const char *kind,
+static void notify(struct server_tenant *tenant, const kv_change *change, const char *kind,
                    kv_slice rest, kv_slice text)
 {
     char front[sizeof "__keyspace@4294967295__:"];
@@ -268,15 +270,15 @@ static void notify(struct door_tenant *tenant, const kv_change *change, const ch
     struct kv_buffer channel = {0};
     kv_buffer_append(&channel, front, strlen(front));
     kv_buffer_append(&channel, rest.data, rest.size);
-    deliver(tenant, (struct origin){DOOR_FEED_KEYS, change}, kv_buffer_slice(&channel), text);
+    deliver(tenant, (struct origin){SERVER_FEED_KEYS, change}, kv_buffer_slice(&channel), text);
     kv_buffer_close(&channel);
 }
 
 /* The letter of a change in notify-keyspace-events. Those of collections are their kinds. */
-static int class_of(const struct door_tenant *tenant, const kv_change *change)
+static int class_of(const struct server_tenant *tenant, const kv_change *change)
 {
     if (change->kind != KV_CHANGE_PUT) {
-        return kv_watch_was_expiry(tenant->feeds[DOOR_FEED_KEYS].watch) ? 'x' : 'g';
+        return kv_watch_was_expiry(tenant->feeds[SERVER_FEED_KEYS].watch) ? 'x' : 'g';
     }
     const enum redis_kind kind = redis_kind_of(gate_slice(change->value));
     return kind == REDIS_STRING ? '$' : (int)kind;
@@ -291,9 +293,9 @@ static const char *event_of(int class)
 }
 
 /* A watch knows what a key has become, not by which command. */
-static void on_key(struct door_tenant *tenant, const kv_change *change)
+static void on_key(struct server_tenant *tenant, const kv_change *change)
 {
-    const char *events = tenant->door->events;
+    const char *events = tenant->server->events;
     const int class = class_of(tenant, change);
     const kv_slice key = redis_user_key(gate_slice(change->key));
     const kv_slice event = kv_slice_of_text(event_of(class));
@@ -308,21 +310,22 @@ static void on_key(struct door_tenant *tenant, const kv_change *change)
     }
 }
 
-static void drop_subscribers(struct door_tenant *tenant)
+static void drop_subscribers(struct server_tenant *tenant)
 {
-    struct door_connection *connection;
+    struct server_connection *connection;
     LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
     {
-        door_connection_drop(connection);
+        server_connection_drop(connection);
     }
 }
 
-static void on_change(struct door_tenant *tenant, enum door_feed_kind feed, const kv_change *change)
+static void on_change(struct server_tenant *tenant, enum server_feed_kind feed,
+                      const kv_change *change)
 {
     kv_slice messages = gate_slice(change->value), channel, text;
     if (change->kind == KV_CHANGE_GAP) {
         drop_subscribers(tenant);
-    } else if (feed == DOOR_FEED_KEYS) {
+    } else if (feed == SERVER_FEED_KEYS) {
         on_key(tenant, change);
     } else {
         if (change->version > tenant->heard) {
@@ -334,9 +337,9 @@ static void on_change(struct door_tenant *tenant, enum door_feed_kind feed, cons
     }
 }
 
-static void close_feed(struct door_tenant *tenant, struct door_feed *feed)
+static void close_feed(struct server_tenant *tenant, struct server_feed *feed)
 {
-    door_link_stop(tenant->door, &feed->link);
+    server_link_stop(tenant->server, &feed->link);
     kv_watch_close(&feed->watch);
     gate_account_give(tenant->account, &feed->link.client);
 }
@@ -348,29 +351,29 @@ static bool is_for_notifications(kv_slice name)
 }
 
 /* The user has been given prefixes, so the nodes no longer send it messages. */
-static void drop_message_subscribers(struct door_tenant *tenant)
+static void drop_message_subscribers(struct server_tenant *tenant)
 {
-    struct door_connection *connection;
+    struct server_connection *connection;
     LIST_FOREACH(connection, &tenant->subscribers, in_subscribers)
     {
-        for (const struct door_subscription *at = connection->subscriptions; at != NULL;
+        for (const struct server_subscription *at = connection->subscriptions; at != NULL;
              at = at->next) {
             if (!is_for_notifications(name_of(at))) {
-                door_connection_drop(connection);
+                server_connection_drop(connection);
             }
         }
     }
 }
 
-void door_channels_turn(struct door_tenant *tenant)
+void server_channels_turn(struct server_tenant *tenant)
 {
     const bool reads_messages = gate_account_reads_messages(tenant->account);
     if (tenant->reads_messages && !reads_messages) {
         drop_message_subscribers(tenant);
     }
     tenant->reads_messages = reads_messages;
-    for (enum door_feed_kind kind = 0; kind < DOOR_FEEDS; kind++) {
-        struct door_feed *feed = &tenant->feeds[kind];
+    for (enum server_feed_kind kind = 0; kind < SERVER_FEEDS; kind++) {
+        struct server_feed *feed = &tenant->feeds[kind];
         kv_change change;
         uint32_t count = 0;
         if (feed->watch != NULL && LIST_EMPTY(&tenant->subscribers)) {
@@ -389,7 +392,7 @@ void door_channels_turn(struct door_tenant *tenant)
             kv_client_is_orphaned(feed->link.client)) {
             drop_subscribers(tenant);
         }
-        door_link_arm(tenant->door, &feed->link, count == CHANGES_MAX ? 0 : GATE_LOOK_MS);
+        server_link_arm(tenant->server, &feed->link, count == CHANGES_MAX ? 0 : GATE_LOOK_MS);
     }
 }
 
@@ -397,10 +400,10 @@ void door_channels_turn(struct door_tenant *tenant)
 
 /* The link to a subscription in the connection's list, or that list's end. A NULL name matches any
  * subscription. */
-static struct door_subscription **place_of(struct door_connection *connection, int by,
-                                           const kv_slice *name)
+static struct server_subscription **place_of(struct server_connection *connection, int by,
+                                             const kv_slice *name)
 {
-    struct door_subscription **place = &connection->subscriptions;
+    struct server_subscription **place = &connection->subscriptions;
     while (*place != NULL &&
            ((*place)->by != by || (name != NULL && !kv_slice_equal(name_of(*place), *name)))) {
         place = &(*place)->next;
@@ -408,22 +411,22 @@ static struct door_subscription **place_of(struct door_connection *connection, i
     return place;
 }
 
-static void remove_at(struct door_connection *connection, struct door_subscription **place)
+static void remove_at(struct server_connection *connection, struct server_subscription **place)
 {
-    struct door_subscription *removed = *place;
+    struct server_subscription *removed = *place;
     *place = removed->next;
-    for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+    for (uint32_t kind = 0; kind < SERVER_FEEDS; kind++) {
         kv_buffer_close(&removed->since[kind]);
     }
-    struct door *door = connection->door;
-    door_census_note(door->census);
-    if (door->publishing_count == 0 || removed->last == 0) {
+    struct server *server = connection->server;
+    server_pubsub_note(server->pubsub);
+    if (server->publishing_count == 0 || removed->last == 0) {
         kv_free(removed);
     } else {
-        removed->next = door->departed;
-        door->departed = removed;
-        if (++door->departed_count > DEPARTED_MAX) {
-            forget_departed(door, DEPARTED_MAX / 2);
+        removed->next = server->departed;
+        server->departed = removed;
+        if (++server->departed_count > DEPARTED_MAX) {
+            forget_departed(server, DEPARTED_MAX / 2);
         }
     }
     if (--connection->subscription_count == 0) {
@@ -431,7 +434,7 @@ static void remove_at(struct door_connection *connection, struct door_subscripti
     }
 }
 
-void door_channels_leave(struct door_connection *connection)
+void server_channels_leave(struct server_connection *connection)
 {
     while (connection->subscriptions != NULL) {
         remove_at(connection, &connection->subscriptions);
@@ -450,10 +453,10 @@ static void confirm(struct redis_call *call, kv_slice name, uint32_t count)
     redis_integer(&call->reply, count);
 }
 
-static void subscribe(struct door_connection *connection, struct redis_call *call, kv_slice name,
-                      const struct door_feed feeds[DOOR_FEEDS])
+static void subscribe(struct server_connection *connection, struct redis_call *call, kv_slice name,
+                      const struct server_feed feeds[SERVER_FEEDS])
 {
-    struct door_subscription **place = place_of(connection, call->command->variant, &name);
+    struct server_subscription **place = place_of(connection, call->command->variant, &name);
     if (*place == NULL && (name.size > REDIS_PATTERN_BYTES_MAX ||
                            connection->subscription_count == SUBSCRIPTIONS_MAX)) {
         redis_error(&call->reply, "ERR at most %d subscriptions of %d bytes each",
@@ -462,13 +465,13 @@ static void subscribe(struct door_connection *connection, struct redis_call *cal
     }
     if (*place == NULL) {
         *place = kv_alloc(sizeof **place + name.size);
-        **place = (struct door_subscription){
+        **place = (struct server_subscription){
             .by = call->command->variant, .begun_us = kv_now_us(), .size = name.size};
         memcpy((*place)->name, name.data, name.size);
-        for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
+        for (uint32_t kind = 0; kind < SERVER_FEEDS; kind++) {
             note_since(feeds[kind].watch, &(*place)->since[kind]);
         }
-        door_census_note(connection->door->census);
+        server_pubsub_note(connection->server->pubsub);
         if (connection->subscription_count++ == 0) {
             LIST_INSERT_HEAD(&connection->tenant->subscribers, connection, in_subscribers);
         }
@@ -476,21 +479,21 @@ static void subscribe(struct door_connection *connection, struct redis_call *cal
     confirm(call, name, connection->subscription_count);
 }
 
-static void finish_subscribe(struct door_errand *errand)
+static void finish_subscribe(struct server_job *job)
 {
-    struct redis_call *call = errand->task->calls;
-    struct door_connection *connection = call->context;
-    struct door_tenant *tenant = connection->tenant;
+    struct redis_call *call = job->task->calls;
+    struct server_connection *connection = call->context;
+    struct server_tenant *tenant = connection->tenant;
     const bool failed = call->reply.bytes.size > 0;
     for (uint32_t i = 1; i < call->count && !failed; i++) {
-        subscribe(connection, call, call->words[i], errand->feeds);
+        subscribe(connection, call, call->words[i], job->feeds);
     }
-    for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
-        if (errand->feeds[kind].watch != NULL && tenant->feeds[kind].watch == NULL) {
-            tenant->feeds[kind] = errand->feeds[kind];
-            door_link_start(tenant->door, &tenant->feeds[kind].link);
+    for (uint32_t kind = 0; kind < SERVER_FEEDS; kind++) {
+        if (job->feeds[kind].watch != NULL && tenant->feeds[kind].watch == NULL) {
+            tenant->feeds[kind] = job->feeds[kind];
+            server_link_start(tenant->server, &tenant->feeds[kind].link);
         } else {
-            close_feed(tenant, &errand->feeds[kind]);
+            close_feed(tenant, &job->feeds[kind]);
         }
     }
 }
@@ -508,28 +511,28 @@ static bool may_be_notified(int by, kv_slice name)
  * finishes. */
 static void run_subscribe(struct redis_call *call)
 {
-    struct door_errand *errand = call->context;
-    const kv_slice prefixes[DOOR_FEEDS] = {[DOOR_FEED_MESSAGES] = REDIS_OWN_KEY("messages")};
-    bool wanted[DOOR_FEEDS] = {[DOOR_FEED_MESSAGES] = true};
+    struct server_job *job = call->context;
+    const kv_slice prefixes[SERVER_FEEDS] = {[SERVER_FEED_MESSAGES] = REDIS_OWN_KEY("messages")};
+    bool wanted[SERVER_FEEDS] = {[SERVER_FEED_MESSAGES] = true};
     for (uint32_t i = 1; i < call->count; i++) {
         const bool notified = may_be_notified(call->command->variant, call->words[i]);
-        wanted[DOOR_FEED_KEYS] = wanted[DOOR_FEED_KEYS] || notified;
-        if (!notified && !gate_account_reads_messages(errand->account)) {
+        wanted[SERVER_FEED_KEYS] = wanted[SERVER_FEED_KEYS] || notified;
+        if (!notified && !gate_account_reads_messages(job->account)) {
             redis_error(&call->reply,
                         "NOPERM a user with prefixes can subscribe only to keyspace notifications");
             return;
         }
     }
-    errand->finish = finish_subscribe;
-    for (uint32_t kind = 0; kind < DOOR_FEEDS; kind++) {
-        struct door_feed *feed = &errand->feeds[kind];
+    job->finish = finish_subscribe;
+    for (uint32_t kind = 0; kind < SERVER_FEEDS; kind++) {
+        struct server_feed *feed = &job->feeds[kind];
         if (!wanted[kind]) {
             continue;
         }
-        kv_status status = gate_account_take(errand->account, &feed->link.client);
+        kv_status status = gate_account_take(job->account, &feed->link.client);
         if (status == KV_OK) {
             status = kv_watch_open(feed->link.client, gate_bytes(prefixes[kind]), NULL, 0,
-                                   errand->gate->timeout_ms, &feed->watch);
+                                   job->gate->timeout_ms, &feed->watch);
         }
         if (status != KV_OK) {
             gate_reply_failure(&call->reply, status, feed->link.client,
@@ -541,8 +544,8 @@ static void run_subscribe(struct redis_call *call)
 
 static void run_unsubscribe(struct redis_call *call)
 {
-    struct door_connection *connection = call->context;
-    struct door_subscription **place;
+    struct server_connection *connection = call->context;
+    struct server_subscription **place;
     for (uint32_t i = 1; i < call->count; i++) {
         place = place_of(connection, call->command->variant, &call->words[i]);
         if (*place != NULL) {
@@ -560,9 +563,9 @@ static void run_unsubscribe(struct redis_call *call)
     }
 }
 
-const struct redis_command door_channel_commands[] = {
-    {"subscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_subscribe, BY_NAME},
-    {"psubscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_subscribe, BY_PATTERN},
+const struct redis_command server_channel_commands[] = {
+    {"subscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_subscribe, BY_NAME},
+    {"psubscribe", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_subscribe, BY_PATTERN},
     {"unsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, BY_NAME},
     {"punsubscribe", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_unsubscribe, BY_PATTERN},
     {0},

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
 
 /* Bytes that are read from one connection in one iteration of the loop. */
@@ -27,7 +27,7 @@
 #define NAMELESS_S         60
 #define NAMELESS_BYTES_MAX (8 * READ_BYTES)
 
-static size_t unsent(const struct door_connection *connection)
+static size_t unsent(const struct server_connection *connection)
 {
     return connection->output.size - connection->output_sent;
 }
@@ -47,7 +47,7 @@ static void compact(struct kv_buffer *buffer, size_t *used)
     *used = 0;
 }
 
-static void count_memory(struct door_connection *connection)
+static void count_memory(struct server_connection *connection)
 {
     const size_t memory = connection->stream.socket < 0
                               ? 0
@@ -56,33 +56,33 @@ static void count_memory(struct door_connection *connection)
                                     connection->task_bytes + connection->queued_bytes +
                                     connection->watched_count * KV_KEY_BYTES_MAX +
                                     connection->subscription_count * REDIS_PATTERN_BYTES_MAX;
-    connection->door->room.connection_bytes += memory - connection->memory;
+    connection->server->room.connection_bytes += memory - connection->memory;
     connection->memory = memory;
 }
 
-void door_connection_drop(struct door_connection *connection)
+void server_connection_drop(struct server_connection *connection)
 {
     if (connection->stream.socket < 0) {
         return;
     }
-    ev_io_stop(connection->door->loop, &connection->io);
-    ev_timer_stop(connection->door->loop, &connection->stalled);
-    ev_timer_stop(connection->door->loop, &connection->nameless);
+    ev_io_stop(connection->server->loop, &connection->io);
+    ev_timer_stop(connection->server->loop, &connection->stalled);
+    ev_timer_stop(connection->server->loop, &connection->nameless);
     gate_stream_close(&connection->stream);
     kv_buffer_close(&connection->output);
     connection->output_sent = 0;
     count_memory(connection);
-    door_touch(connection);
+    server_touch(connection);
 }
 
-void door_connection_send(struct door_connection *connection, const struct redis_reply *reply)
+void server_connection_send(struct server_connection *connection, const struct redis_reply *reply)
 {
     if (connection->stream.socket >= 0 && !connection->deaf) {
         kv_buffer_append(&connection->output, reply->bytes.data, reply->bytes.size);
     }
 }
 
-static void receive(struct door_connection *connection)
+static void receive(struct server_connection *connection)
 {
     uint8_t bytes[READ_BYTES];
     const ssize_t size = gate_stream_receive(&connection->stream, bytes, sizeof bytes);
@@ -93,9 +93,9 @@ static void receive(struct door_connection *connection)
     }
 }
 
-static void transmit(struct door_connection *connection)
+static void transmit(struct server_connection *connection)
 {
-    struct ev_loop *loop = connection->door->loop;
+    struct ev_loop *loop = connection->server->loop;
     if (unsent(connection) == 0) {
         return;
     }
@@ -119,20 +119,20 @@ static void transmit(struct door_connection *connection)
 static void io_cb(struct ev_loop *loop, ev_io *io, int events)
 {
     (void)loop;
-    struct door_connection *connection = io->data;
+    struct server_connection *connection = io->data;
     if (!connection->ending && ((events & EV_READ) != 0 || connection->stream.shaking)) {
         receive(connection);
     }
-    door_touch(connection);
+    server_touch(connection);
 }
 
 static void stalled_cb(struct ev_loop *loop, ev_timer *stalled, int events)
 {
     (void)loop, (void)events;
-    door_connection_drop(stalled->data);
+    server_connection_drop(stalled->data);
 }
 
-static bool is_nameless(const struct door_connection *connection)
+static bool is_nameless(const struct server_connection *connection)
 {
     return !gate_account_is_valid(connection->tenant->account);
 }
@@ -141,57 +141,58 @@ static void nameless_cb(struct ev_loop *loop, ev_timer *nameless, int events)
 {
     (void)loop, (void)events;
     if (is_nameless(nameless->data)) {
-        door_connection_drop(nameless->data);
+        server_connection_drop(nameless->data);
     }
 }
 
-void door_connection_open(struct door *door, int socket)
+void server_connection_open(struct server *server, int socket)
 {
     struct gate_stream stream;
-    if (!gate_stream_open(&stream, socket, door->gate->tls)) {
+    if (!gate_stream_open(&stream, socket, server->gate->tls)) {
         return;
     }
-    struct door_connection *connection = kv_alloc(sizeof *connection);
-    *connection = (struct door_connection){.door = door,
-                                           .tenant = door_tenant_of(door, door->gate->anonymous),
-                                           .stream = stream,
-                                           .id = ++door->accepted,
-                                           .opened_at = ev_now(door->loop)};
+    struct server_connection *connection = kv_alloc(sizeof *connection);
+    *connection =
+        (struct server_connection){.server = server,
+                                   .tenant = server_tenant_of(server, server->gate->anonymous),
+                                   .stream = stream,
+                                   .id = ++server->accepted,
+                                   .opened_at = ev_now(server->loop)};
     STAILQ_INIT(&connection->tasks);
-    LIST_INSERT_HEAD(&door->connections, connection, in_door);
-    door->connection_count++;
+    LIST_INSERT_HEAD(&server->connections, connection, in_server);
+    server->connection_count++;
     (void)setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     (void)setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
     ev_io_init(&connection->io, io_cb, socket, EV_READ);
     ev_timer_init(&connection->stalled, stalled_cb, 0, STALLED_S);
     ev_timer_init(&connection->nameless, nameless_cb, NAMELESS_S, 0);
-    ev_timer_start(door->loop, &connection->nameless);
+    ev_timer_start(server->loop, &connection->nameless);
     connection->io.data = connection;
     connection->nameless.data = connection;
     connection->stalled.data = connection;
-    ev_io_start(door->loop, &connection->io);
+    ev_io_start(server->loop, &connection->io);
 }
 
-static void free_connection(struct door_connection *connection)
+static void free_connection(struct server_connection *connection)
 {
-    door_channels_leave(connection);
-    door_session_discard(connection);
+    server_channels_leave(connection);
+    server_session_discard(connection);
     gate_task_destroy(&connection->held);
     redis_reader_close(&connection->reader);
     kv_buffer_close(&connection->input);
     kv_buffer_close(&connection->name);
-    LIST_REMOVE(connection, in_door);
-    connection->door->connection_count--;
+    LIST_REMOVE(connection, in_server);
+    connection->server->connection_count--;
     kv_free(connection);
 }
 
-static bool can_take_request(const struct door_connection *connection)
+static bool can_take_request(const struct server_connection *connection)
 {
     return connection->stream.socket >= 0 && connection->input_taken < connection->input.size &&
-           unsent(connection) < OUTPUT_BYTES_MAX && door_session_has_room(connection);
+           unsent(connection) < OUTPUT_BYTES_MAX && server_session_has_room(connection);
 }
 
-static void take_requests(struct door_connection *connection)
+static void take_requests(struct server_connection *connection)
 {
     struct kv_buffer *input = &connection->input;
     while (can_take_request(connection)) {
@@ -200,7 +201,7 @@ static void take_requests(struct door_connection *connection)
         const enum redis_read read = redis_read(&connection->reader, &rest);
         connection->input_taken = input->size - rest.size;
         if (read != REDIS_READ_MORE) {
-            door_session_on_request(connection, read);
+            server_session_on_request(connection, read);
             redis_reader_clear(&connection->reader);
         }
     }
@@ -210,7 +211,7 @@ static void take_requests(struct door_connection *connection)
     }
 }
 
-static void await(struct door_connection *connection)
+static void await(struct server_connection *connection)
 {
     const size_t ahead_max = unsent(connection) > 0 ? INPUT_BYTES_MAX : READ_BYTES;
     const bool reads =
@@ -219,26 +220,26 @@ static void await(struct door_connection *connection)
         (reads ? EV_READ : 0) |
         (unsent(connection) > 0 || gate_stream_wants_room(&connection->stream) ? EV_WRITE : 0);
     if (events != (connection->io.events & (EV_READ | EV_WRITE))) {
-        ev_io_stop(connection->door->loop, &connection->io);
+        ev_io_stop(connection->server->loop, &connection->io);
         ev_io_modify(&connection->io, events);
-        ev_io_start(connection->door->loop, &connection->io);
+        ev_io_start(connection->server->loop, &connection->io);
     }
 }
 
-void door_connection_turn(struct door_connection *connection)
+void server_connection_turn(struct server_connection *connection)
 {
-    door_waiters_check(connection);
-    door_session_advance(connection);
+    server_waiters_check(connection);
+    server_session_advance(connection);
     take_requests(connection);
     transmit(connection);
     count_memory(connection);
     if (connection->memory > NAMELESS_BYTES_MAX && is_nameless(connection)) {
-        door_connection_drop(connection);
+        server_connection_drop(connection);
     }
     if (can_take_request(connection)) {
-        door_touch(connection);
+        server_touch(connection);
     } else if (connection->ending && connection->task_count == 0 && unsent(connection) == 0) {
-        door_connection_drop(connection);
+        server_connection_drop(connection);
     }
     if (connection->stream.socket >= 0) {
         await(connection);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/gate/access/address.h"
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 
 /* A connection's name has to fit into a line of CLIENT LIST. */
 #define NAME_BYTES_MAX 256
@@ -14,7 +14,7 @@
 
 static void run_ping(struct redis_call *call)
 {
-    const struct door_connection *connection = call->context;
+    const struct server_connection *connection = call->context;
     if (call->count > 2) {
         redis_wrong_arity(call);
     } else if (connection->subscription_count > 0 && !connection->resp3) {
@@ -31,7 +31,7 @@ static void run_ping(struct redis_call *call)
 /* False: the call has its error. */
 static bool set_name(struct redis_call *call, kv_slice name)
 {
-    struct door_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     for (size_t i = 0; i < name.size; i++) {
         if (!isgraph(name.data[i])) {
             redis_error(&call->reply,
@@ -48,7 +48,7 @@ static bool set_name(struct redis_call *call, kv_slice name)
     return true;
 }
 
-/* ---- AUTH and HELLO: errands, since a password takes time ---- */
+/* ---- AUTH and HELLO: jobs, since a password takes time ---- */
 
 /* A cached account may have been revoked unnoticed. The nodes report that in reply to any
  * request. */
@@ -65,19 +65,19 @@ static bool has_ended(struct gate_account *account)
 /* False: the call has its error. */
 static bool log_in(struct redis_call *call, kv_slice name, kv_slice password)
 {
-    struct door_errand *errand = call->context;
-    const struct gate *gate = errand->gate;
+    struct server_job *job = call->context;
+    const struct gate *gate = job->gate;
     const char *user = (const char *)name.data, *secret = (const char *)password.data;
     if (strcmp(user, "default") == 0 && gate_account_is_valid(gate->anonymous) &&
         !has_ended(gate->anonymous)) {
-        errand->login = gate->anonymous; /* Redis' default user accepts any password */
+        job->login = gate->anonymous; /* Redis' default user accepts any password */
         return true;
     }
     kv_status status = strlen(user) == name.size && strlen(secret) == password.size
-                           ? gate_login(gate, user, secret, &errand->login)
+                           ? gate_login(gate, user, secret, &job->login)
                            : KV_REFUSED;
-    if (status == KV_OK && has_ended(errand->login)) {
-        status = gate_login(gate, user, secret, &errand->login);
+    if (status == KV_OK && has_ended(job->login)) {
+        status = gate_login(gate, user, secret, &job->login);
     }
     if (status == KV_REFUSED) {
         redis_error(&call->reply, "WRONGPASS invalid username-password pair or user is disabled.");
@@ -87,27 +87,27 @@ static bool log_in(struct redis_call *call, kv_slice name, kv_slice password)
     return status == KV_OK;
 }
 
-static void finish_login(struct door_errand *errand)
+static void finish_login(struct server_job *job)
 {
-    struct door_connection *connection = errand->task->owner;
-    if (errand->login != NULL && errand->login != connection->tenant->account) {
-        door_channels_leave(connection);
-        connection->tenant = door_tenant_of(connection->door, errand->login);
+    struct server_connection *connection = job->task->owner;
+    if (job->login != NULL && job->login != connection->tenant->account) {
+        server_channels_leave(connection);
+        connection->tenant = server_tenant_of(connection->server, job->login);
     }
 }
 
 static void run_auth(struct redis_call *call)
 {
-    struct door_errand *errand = call->context;
+    struct server_job *job = call->context;
     if (call->count > 3) {
         redis_error(&call->reply, REDIS_SYNTAX);
-    } else if (call->count == 2 && gate_account_is_valid(errand->gate->anonymous) &&
-               !has_ended(errand->gate->anonymous)) {
+    } else if (call->count == 2 && gate_account_is_valid(job->gate->anonymous) &&
+               !has_ended(job->gate->anonymous)) {
         redis_error(&call->reply, "ERR AUTH <password> called without any password configured for "
                                   "the default user. Are you sure your configuration is correct?");
     } else if (log_in(call, call->count == 3 ? call->words[1] : kv_slice_of_text("default"),
                       call->words[call->count - 1])) {
-        errand->finish = finish_login;
+        job->finish = finish_login;
         redis_status(&call->reply, "OK");
     }
 }
@@ -152,7 +152,7 @@ static void add_fact(struct redis_reply *reply, const char *name, const char *te
 
 static void greet(struct redis_call *call, const struct hello *hello)
 {
-    struct door_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     struct redis_reply *reply = &call->reply;
     if (hello->name_at != 0 && !set_name(call, call->words[hello->name_at])) {
         return;
@@ -163,7 +163,7 @@ static void greet(struct redis_call *call, const struct hello *hello)
     reply->resp3 = connection->resp3;
     redis_map(reply, 7);
     add_fact(reply, "server", "redis");
-    add_fact(reply, "version", DOOR_REDIS_VERSION);
+    add_fact(reply, "version", SERVER_REDIS_VERSION);
     redis_text(reply, "proto");
     redis_integer(reply, reply->resp3 ? 3 : 2);
     redis_text(reply, "id");
@@ -174,12 +174,12 @@ static void greet(struct redis_call *call, const struct hello *hello)
     redis_array(reply, 0);
 }
 
-static void finish_hello(struct door_errand *errand)
+static void finish_hello(struct server_job *job)
 {
-    struct redis_call *call = errand->task->calls;
-    const struct door_connection *connection = call->context;
+    struct redis_call *call = job->task->calls;
+    const struct server_connection *connection = call->context;
     struct hello hello;
-    finish_login(errand);
+    finish_login(job);
     if (!gate_account_is_valid(connection->tenant->account)) {
         redis_error(&call->reply, "NOAUTH HELLO must be called with the client already "
                                   "authenticated, or with AUTH <user> <pass>");
@@ -194,13 +194,13 @@ static void run_hello(struct redis_call *call)
     if (read_hello(call, &hello) &&
         (hello.user_at == 0 ||
          log_in(call, call->words[hello.user_at], call->words[hello.user_at + 1]))) {
-        ((struct door_errand *)call->context)->finish = finish_hello;
+        ((struct server_job *)call->context)->finish = finish_hello;
     }
 }
 
 /* ---- CLIENT ---- */
 
-static const char *flag_of(const struct door_connection *connection)
+static const char *flag_of(const struct server_connection *connection)
 {
     if (connection->in_multi) {
         return "x";
@@ -211,7 +211,7 @@ static const char *flag_of(const struct door_connection *connection)
     return connection->subscription_count > 0 ? "P" : "N";
 }
 
-static void describe(const struct door_connection *connection, struct kv_buffer *text)
+static void describe(const struct server_connection *connection, struct kv_buffer *text)
 {
     char line[LINE_BYTES_MAX], peer[GATE_ADDRESS_BYTES];
     gate_address_of(connection->stream.socket, /* peer */ true, peer);
@@ -221,7 +221,7 @@ static void describe(const struct door_connection *connection, struct kv_buffer 
                  " addr=%s fd=%d name=%.*s age=%.0f flags=%s db=%u sub=%u tot-mem=%zu resp=%d\n",
                  connection->id, peer, connection->stream.socket, (int)connection->name.size,
                  connection->name.size == 0 ? "" : (const char *)connection->name.data,
-                 ev_now(connection->door->loop) - connection->opened_at, flag_of(connection),
+                 ev_now(connection->server->loop) - connection->opened_at, flag_of(connection),
                  connection->database, connection->subscription_count,
                  sizeof *connection + connection->memory, connection->resp3 ? 3 : 2);
     kv_buffer_append(text, line, (size_t)size);
@@ -229,9 +229,9 @@ static void describe(const struct door_connection *connection, struct kv_buffer 
 
 static void list_clients(struct redis_call *call, bool all)
 {
-    const struct door_connection *own = call->context, *other;
+    const struct server_connection *own = call->context, *other;
     struct kv_buffer text = {0};
-    LIST_FOREACH(other, &own->door->connections, in_door)
+    LIST_FOREACH(other, &own->server->connections, in_server)
     {
         if (other == own || (all && other->tenant == own->tenant && other->stream.socket >= 0)) {
             describe(other, &text);
@@ -248,7 +248,7 @@ static bool is_subcommand(const struct redis_call *call, const char *name, uint3
 
 static void run_client(struct redis_call *call)
 {
-    const struct door_connection *connection = call->context;
+    const struct server_connection *connection = call->context;
     if (is_subcommand(call, "id", 2)) {
         redis_integer(&call->reply, connection->id);
     } else if (is_subcommand(call, "getname", 2) && connection->name.size == 0) {
@@ -271,11 +271,11 @@ static void run_client(struct redis_call *call)
     }
 }
 
-const struct redis_command door_greeting_commands[] = {
+const struct redis_command server_greeting_commands[] = {
     {"ping", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
     {"echo", 2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_ping, 0},
-    {"auth", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_auth, 0},
-    {"hello", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_hello, 0},
+    {"auth", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_auth, 0},
+    {"hello", -1, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_hello, 0},
     {"client", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_client, 0},
     {0},
 };

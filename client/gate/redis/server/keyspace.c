@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHALL and INFO's counts, page by page, as errands. */
+/* keyspace: KEYS, SCAN, RANDOMKEY, DBSIZE, FLUSHALL and INFO's counts, page by page, as jobs. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 #include "client/gate/redis/commands/pattern.h"
 #include "client/format/operation.h"
 
@@ -25,7 +25,7 @@
 
 struct walk {
     struct redis_call *call;
-    struct door_errand *errand;
+    struct server_job *job;
     kv_op_code code;
     uint32_t limit, database;
     bool of_own; /* keys of the gateway, not of a database */
@@ -38,7 +38,7 @@ struct walk {
 static struct walk walk_over(struct redis_call *call, kv_slice prefix)
 {
     struct walk walk = {.call = call,
-                        .errand = call->context,
+                        .job = call->context,
                         .code = KV_OP_KEYS,
                         .of_own = redis_is_own_key(prefix) && redis_database_of(prefix) == 0,
                         .more = prefix.size <= KV_KEY_BYTES_MAX};
@@ -69,23 +69,23 @@ static void walk_close(struct walk *walk)
 static bool succeeds(struct walk *walk, kv_status status)
 {
     if (status != KV_OK) {
-        gate_reply_failure(&walk->call->reply, status, walk->errand->client,
+        gate_reply_failure(&walk->call->reply, status, walk->job->client,
                            /* wrote */ false);
         walk->failed = true;
     }
     return status == KV_OK;
 }
 
-static kv_status execute(struct door_errand *errand, const kv_op *op, kv_result **ret)
+static kv_status execute(struct server_job *job, const kv_op *op, kv_result **ret)
 {
-    if (errand->gate->stopping) {
+    if (job->gate->stopping) {
         return KV_CLOSED;
     }
     const kv_status status =
-        errand->client != NULL ? KV_OK : gate_account_take(errand->account, &errand->client);
+        job->client != NULL ? KV_OK : gate_account_take(job->account, &job->client);
     kv_op timed = *op;
-    timed.deadline_us = errand->deadline_us;
-    return status != KV_OK ? status : kv_execute(errand->client, &timed, ret);
+    timed.deadline_us = job->deadline_us;
+    return status != KV_OK ? status : kv_execute(job->client, &timed, ret);
 }
 
 static bool next_page(struct walk *walk)
@@ -99,7 +99,7 @@ static bool next_page(struct walk *walk)
     }
     kv_result_free(walk->page);
     walk->page = NULL;
-    if (!succeeds(walk, execute(walk->errand, &op, &walk->page))) {
+    if (!succeeds(walk, execute(walk->job, &op, &walk->page))) {
         return false;
     }
     walk->more =
@@ -173,9 +173,8 @@ static kv_bytes cursor_key(uint64_t cursor, char bytes[CURSOR_KEY_BYTES])
 static void load_cursor(struct walk *walk, uint64_t cursor)
 {
     char key[CURSOR_KEY_BYTES];
-    const kv_status status = door_execute_as_gate(
-        walk->errand->gate, &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)},
-        &walk->page);
+    const kv_status status = server_execute_as_gate(
+        walk->job->gate, &(kv_op){.code = KV_OP_GET, .key = cursor_key(cursor, key)}, &walk->page);
     const kv_bytes from = kv_result_value(walk->page, 0);
     if (status == KV_NOT_FOUND) {
         redis_error(&walk->call->reply, "ERR invalid cursor: cursors expire after an hour");
@@ -197,8 +196,8 @@ static uint64_t save_cursor(struct walk *walk)
     const kv_step steps[] = {
         kv_step_of(KV_STEP_PUT_IF_ABSENT, key, kv_bytes_of(walk->from.data, walk->from.size)),
         kv_step_number(KV_STEP_LAST, key, CURSOR_LAST_MS)};
-    (void)succeeds(walk, door_execute_as_gate(
-                             walk->errand->gate,
+    (void)succeeds(walk, server_execute_as_gate(
+                             walk->job->gate,
                              &(kv_op){.code = KV_OP_TXN, .steps = steps, .step_count = 2}, NULL));
     return cursor;
 }
@@ -258,7 +257,7 @@ static int64_t count_rest(struct walk *walk)
                       .from = {walk->from.data, walk->from.size},
                       .to = {walk->to.data, walk->to.size}};
     kv_result *result = NULL;
-    walk->more = execute(walk->errand, &op, &result) != KV_OK;
+    walk->more = execute(walk->job, &op, &result) != KV_OK;
     const int64_t count = walk->more ? 0 : kv_result_number(result);
     kv_result_free(result);
     return count;
@@ -314,57 +313,57 @@ struct tally {
     int64_t counts[REDIS_DATABASES];
 };
 
-static void count_databases(struct door_errand *errand)
+static void count_databases(struct server_job *job)
 {
-    struct tally *tally = errand->context;
-    struct redis_call call = {.context = errand};
+    struct tally *tally = job->context;
+    struct redis_call call = {.context = job};
     while (call.database < REDIS_DATABASES &&
            count_database(&call, &tally->counts[call.database])) {
         call.database++;
     }
     tally->complete = call.database == REDIS_DATABASES;
     kv_buffer_close(&call.reply.bytes);
-    gate_account_give(errand->account, &errand->client);
+    gate_account_give(job->account, &job->client);
 }
 
 /* INFO also has to work in an outage, so after a failure it shows the last counts. */
-static void on_counted(struct door_errand *errand)
+static void on_counted(struct server_job *job)
 {
-    struct door_tenant *tenant = ((struct door_connection *)errand->task->owner)->tenant;
-    struct tally *tally = errand->context;
+    struct server_tenant *tenant = ((struct server_connection *)job->task->owner)->tenant;
+    struct tally *tally = job->context;
     const uint64_t now_us = kv_now_us();
     if (tally->complete) {
         memcpy(tenant->key_counts, tally->counts, sizeof tally->counts);
     }
     tenant->recount_us = now_us + MAX(RECOUNT_US_MIN, RECOUNT_FACTOR * (now_us - tally->began_us));
     kv_free(tally);
-    door_session_finish(errand->task);
+    server_session_finish(job->task);
 }
 
-bool door_keyspace_is_due(const struct gate_task *task)
+bool server_keyspace_is_due(const struct gate_task *task)
 {
-    const struct door_connection *connection = task->owner;
+    const struct server_connection *connection = task->owner;
     const struct redis_call *call = task->calls;
-    return !task->transaction && call != NULL && door_info_has_section(call, "Keyspace") &&
+    return !task->transaction && call != NULL && server_info_has_section(call, "Keyspace") &&
            connection->tenant->account != NULL &&
            (call->count > 1 || kv_now_us() >= connection->tenant->recount_us);
 }
 
-void door_keyspace_count(struct gate_task *task)
+void server_keyspace_count(struct gate_task *task)
 {
-    const struct door_connection *connection = task->owner;
+    const struct server_connection *connection = task->owner;
     const uint64_t wait_us =
-        task->calls->count == 1 ? PLAIN_INFO_WAIT_US : 1000 * connection->door->gate->timeout_ms;
+        task->calls->count == 1 ? PLAIN_INFO_WAIT_US : 1000 * connection->server->gate->timeout_ms;
     struct tally *tally = kv_alloc(sizeof *tally);
     *tally = (struct tally){.began_us = kv_now_us()};
     connection->tenant->recount_us = UINT64_MAX; /* no plain INFO counts meanwhile */
-    door_errands_start(connection->door->errands,
-                       (struct door_errand){.account = connection->tenant->account,
-                                            .deadline_us = tally->began_us + wait_us,
-                                            .work = count_databases,
-                                            .finish = on_counted,
-                                            .context = tally,
-                                            .task = task});
+    server_jobs_start(connection->server->jobs,
+                      (struct server_job){.account = connection->tenant->account,
+                                          .deadline_us = tally->began_us + wait_us,
+                                          .work = count_databases,
+                                          .finish = on_counted,
+                                          .context = tally,
+                                          .task = task});
 }
 
 /* Closes the walk. *begun: something may have been deleted. False: the call has its error. */
@@ -380,7 +379,7 @@ static bool delete_keys(struct walk walk, bool *begun)
             }
         }
         if (op.step_count > 0) {
-            const kv_status status = kv_execute(walk.errand->client, &op, NULL);
+            const kv_status status = kv_execute(walk.job->client, &op, NULL);
             if (succeeds(&walk, status) || kv_status_in_doubt(status)) {
                 *begun = true;
             }
@@ -389,13 +388,13 @@ static bool delete_keys(struct walk walk, bool *begun)
     if (walk.failed && *begun) {
         kv_buffer_clear(&walk.call->reply.bytes);
         redis_error(&walk.call->reply, "INDOUBT only some of the keys may have been deleted: %s",
-                    kv_client_error(walk.errand->client));
+                    kv_client_error(walk.job->client));
     }
     walk_close(&walk);
     return !walk.failed;
 }
 
-bool door_delete_own_keys(struct redis_call *call, kv_slice prefix)
+bool server_delete_own_keys(struct redis_call *call, kv_slice prefix)
 {
     return delete_keys(walk_over(call, prefix), &(bool){false});
 }
@@ -419,12 +418,12 @@ static void run_flush(struct redis_call *call)
     redis_status(&call->reply, "OK");
 }
 
-const struct redis_command door_keyspace_commands[] = {
-    {"keys", 2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_keys, 0},
-    {"scan", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_scan, 0},
-    {"randomkey", 1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_randomkey, 0},
-    {"dbsize", 1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_dbsize, 0},
-    {"flushall", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, ALL_DATABASES},
-    {"flushdb", -1, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_flush, ONE_DATABASE},
+const struct redis_command server_keyspace_commands[] = {
+    {"keys", 2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_keys, 0},
+    {"scan", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_scan, 0},
+    {"randomkey", 1, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_randomkey, 0},
+    {"dbsize", 1, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_dbsize, 0},
+    {"flushall", -1, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_flush, ALL_DATABASES},
+    {"flushdb", -1, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_flush, ONE_DATABASE},
     {0},
 };

@@ -7,7 +7,7 @@
 
 #include <unistd.h>
 
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 #include "multicast/file/file.h"
 
 /* Of one try. The first one delays the start of a gateway whose cluster is down by this much. */
@@ -34,64 +34,64 @@ static kv_status settle(const struct gate *gate, bool is_new)
     const kv_op list = {.code = KV_OP_KEYS, .limit = 1, .deadline_us = deadline_us};
     kv_op op = {.code = KV_OP_GET, .key = gate_bytes(REDIS_PAGING_KEY), .deadline_us = deadline_us};
     kv_result *page = NULL;
-    kv_status status = is_new ? KV_OK : door_execute_as_gate(gate, &list, &page);
+    kv_status status = is_new ? KV_OK : server_execute_as_gate(gate, &list, &page);
     const bool is_empty = kv_result_count(page) == 0;
     kv_result_free(page);
     if (status != KV_OK) {
         return status;
     }
-    status = door_execute_as_gate(gate, &op, NULL);
+    status = server_execute_as_gate(gate, &op, NULL);
     if (status != KV_NOT_FOUND || !is_empty) {
         return status;
     }
     op.code = KV_OP_PUT;
     op.value = gate_bytes(kv_slice_of_text("on"));
-    return door_execute_as_gate(gate, &op, NULL);
+    return server_execute_as_gate(gate, &op, NULL);
 }
 
-static void try_to_settle(struct door_errand *errand)
+static void try_to_settle(struct server_job *job)
 {
-    struct door_paging *paging = &((struct door *)errand->context)->paging;
-    paging->status = settle(errand->gate, /* is_new */ paging->converts);
+    struct server_paging *paging = &((struct server *)job->context)->paging;
+    paging->status = settle(job->gate, /* is_new */ paging->converts);
 }
 
-static void conclude(struct door *door)
+static void conclude(struct server *server)
 {
-    struct door_paging *paging = &door->paging;
+    struct server_paging *paging = &server->paging;
     const bool known = paging->status == KV_OK || paging->status == KV_NOT_FOUND;
     paging->converts = paging->converts || paging->status == KV_OK;
-    paging->phase = known ? DOOR_PAGING_SETTLED : DOOR_PAGING_DUE;
-    paging->due_at = ev_now(door->loop) + PAUSE_S;
+    paging->phase = known ? SERVER_PAGING_SETTLED : SERVER_PAGING_DUE;
+    paging->due_at = ev_now(server->loop) + PAUSE_S;
 }
 
-static void on_tried(struct door_errand *errand)
+static void on_tried(struct server_job *job)
 {
-    conclude(errand->context);
+    conclude(job->context);
 }
 
-void door_paging_open(struct door *door)
+void server_paging_open(struct server *server)
 {
-    struct door_paging *paging = &door->paging;
-    if (door->gate->paging != GATE_PAGING_OF_CLUSTER) {
-        paging->converts = door->gate->paging == GATE_PAGING_ON;
-        paging->phase = DOOR_PAGING_SETTLED;
-    } else if (is_new_local_cluster(door->gate)) {
+    struct server_paging *paging = &server->paging;
+    if (server->gate->paging != GATE_PAGING_OF_CLUSTER) {
+        paging->converts = server->gate->paging == GATE_PAGING_ON;
+        paging->phase = SERVER_PAGING_SETTLED;
+    } else if (is_new_local_cluster(server->gate)) {
         paging->converts = true;
-        paging->phase = DOOR_PAGING_UNUSED;
+        paging->phase = SERVER_PAGING_UNUSED;
     } else {
-        paging->status = settle(door->gate, /* is_new */ false);
-        conclude(door);
+        paging->status = settle(server->gate, /* is_new */ false);
+        conclude(server);
     }
 }
 
-void door_paging_turn(struct door *door)
+void server_paging_turn(struct server *server)
 {
-    struct door_paging *paging = &door->paging;
-    if ((paging->phase == DOOR_PAGING_UNUSED && door->accepted > 0) ||
-        (paging->phase == DOOR_PAGING_DUE && ev_now(door->loop) >= paging->due_at)) {
-        paging->phase = DOOR_PAGING_TRYING;
-        door_errands_start(
-            door->errands,
-            (struct door_errand){.work = try_to_settle, .finish = on_tried, .context = door});
+    struct server_paging *paging = &server->paging;
+    if ((paging->phase == SERVER_PAGING_UNUSED && server->accepted > 0) ||
+        (paging->phase == SERVER_PAGING_DUE && ev_now(server->loop) >= paging->due_at)) {
+        paging->phase = SERVER_PAGING_TRYING;
+        server_jobs_start(
+            server->jobs,
+            (struct server_job){.work = try_to_settle, .finish = on_tried, .context = server});
     }
 }

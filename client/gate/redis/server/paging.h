@@ -7,14 +7,14 @@
 
 #include "client/lib/kv.h"
 
-struct door;
+struct server;
 
-struct door_paging {
+struct server_paging {
     enum {
-        DOOR_PAGING_UNUSED, /* a local cluster stays empty until its first Redis client comes */
-        DOOR_PAGING_DUE,
-        DOOR_PAGING_TRYING, /* an errand reads `converts` and writes `status` */
-        DOOR_PAGING_SETTLED
+        SERVER_PAGING_UNUSED, /* a local cluster stays empty until its first Redis client comes */
+        SERVER_PAGING_DUE,
+        SERVER_PAGING_TRYING, /* a job reads `converts` and writes `status` */
+        SERVER_PAGING_SETTLED
     } phase;
     bool converts;
     kv_status status;
@@ -22,7 +22,7 @@ struct door_paging {
 };
 
 /* Opening blocks for one try to learn the setting; turns start further ones. */
-void door_paging_open(struct door *door);
-void door_paging_turn(struct door *door);
+void server_paging_open(struct server *server);
+void server_paging_turn(struct server *server);
 
 #endif

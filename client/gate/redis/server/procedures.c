@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* procedures: KV.CALL tag procedure [argument [WAIT ms] [KEYS name ...]]. It holds up its
- * connection as an errand does, but takes no thread: calls that wait must not lock out the calls
+ * connection as a job does, but takes no thread: calls that wait must not lock out the calls
  * that would wake them. */
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 
 /* Waiting calls of one account. Its client has room for so many operations beside its batches. */
 #define WAITING_MAX 200
 
 enum { TAG = 1, PROCEDURE, ARGUMENT, OPTIONS };
 
-static struct door_tenant *tenant_of(const struct gate_task *task)
+static struct server_tenant *tenant_of(const struct gate_task *task)
 {
-    return ((const struct door_connection *)task->owner)->tenant;
+    return ((const struct server_connection *)task->owner)->tenant;
 }
 
 static void on_done(void *context, kv_status status, kv_result *result)
@@ -37,7 +37,7 @@ static void on_done(void *context, kv_status status, kv_result *result)
                                                                     : tenant_of(task)->link.client,
                            /* wrote */ true);
     }
-    door_session_on_done(task);
+    server_session_on_done(task);
 }
 
 static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_BATCH_KEYS_MAX])
@@ -65,7 +65,7 @@ static bool read_options(struct redis_call *call, kv_op *op, kv_bytes names[KV_B
 static void run_call(struct redis_call *call)
 {
     struct gate_task *task = call->context;
-    struct door_tenant *tenant = tenant_of(task);
+    struct server_tenant *tenant = tenant_of(task);
     kv_bytes names[KV_BATCH_KEYS_MAX];
     kv_op op = {.code = KV_OP_CALL,
                 .key = gate_bytes(call->words[TAG]),
@@ -74,8 +74,8 @@ static void run_call(struct redis_call *call)
                 .keys = names};
     call->context = task->owner;
     if (!read_options(call, &op, names)) {
-        door_session_on_done(task);
-    } else if (door_tenant_connect(tenant, task)) {
+        server_session_on_done(task);
+    } else if (server_tenant_connect(tenant, task)) {
         if (redis_word_is(call, OPTIONS, "wait")) {
             tenant->waiting_calls++;
         }
@@ -88,7 +88,7 @@ static void run_call(struct redis_call *call)
     }
 }
 
-const struct redis_command door_procedure_commands[] = {
-    {"kv.call", -ARGUMENT, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_call, 0},
+const struct redis_command server_procedure_commands[] = {
+    {"kv.call", -ARGUMENT, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_call, 0},
     {0},
 };

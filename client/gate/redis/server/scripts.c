@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 
 /* Any writer can store scripts, so they do not stay for ever. Clients load one again after
  * NOSCRIPT. */
@@ -41,35 +41,35 @@ static kv_bytes name_of(const void *sha, struct name *room)
     return kv_bytes_of(room->bytes, sizeof room->bytes);
 }
 
-static struct door *door_of(const struct gate_task *task)
+static struct server *server_of(const struct gate_task *task)
 {
-    return ((const struct door_connection *)task->owner)->door;
+    return ((const struct server_connection *)task->owner)->server;
 }
 
 static bool is_cached(const struct gate_task *task, kv_slice sha)
 {
     kv_slice source;
-    return redis_cache_find(door_of(task)->scripts, sha, /* pins */ NULL, &source);
+    return redis_cache_find(server_of(task)->scripts, sha, /* pins */ NULL, &source);
 }
 
 static bool is_exists(const struct redis_call *call)
 {
-    return call->command == door_script_commands && redis_word_is(call, 1, "exists") &&
+    return call->command == server_script_commands && redis_word_is(call, 1, "exists") &&
            call->count > 2;
 }
 
 /* ---- Finding scripts ---- */
 
-static void search_store(struct door_errand *errand)
+static void search_store(struct server_job *job)
 {
-    struct search *search = errand->context;
+    struct search *search = job->context;
     size_t bytes = 0;
     for (size_t at = 0; at < search->shas.size && search->status == KV_OK; at += SCRIPT_SHA_BYTES) {
         struct name name;
         kv_result *result = NULL;
-        const kv_status status = door_execute_as_gate(
-            errand->gate,
-            &(kv_op){.code = KV_OP_GET, .key = name_of(search->shas.data + at, &name)}, &result);
+        const kv_status status = server_execute_as_gate(
+            job->gate, &(kv_op){.code = KV_OP_GET, .key = name_of(search->shas.data + at, &name)},
+            &result);
         bytes += kv_result_value(result, 0).size;
         if (status == KV_OK && bytes <= FETCHED_BYTES_MAX) {
             kv_buffer_append(&search->results, &result, sizeof(kv_result *));
@@ -85,35 +85,35 @@ static void go_on(struct gate_task *task)
     struct redis_call *call = task->calls;
     char sha[SCRIPT_SHA_BYTES + 1];
     if (task->scripts) {
-        door_tenant_add(((struct door_connection *)task->owner)->tenant, task);
+        server_tenant_add(((struct server_connection *)task->owner)->tenant, task);
         return;
     }
     redis_array(&call->reply, call->count - 2);
     for (uint32_t i = 2; i < call->count; i++) {
         redis_integer(&call->reply, is_cached(task, gate_script_sha_at(call, i, sha)));
     }
-    door_session_finish(task);
+    server_session_finish(task);
 }
 
 /* A source is cached under the SHA-1 that it has, whatever key another client has stored it
  * under. */
-static void on_searched(struct door_errand *errand)
+static void on_searched(struct server_job *job)
 {
-    struct search *search = errand->context;
-    struct gate_task *task = errand->task;
+    struct search *search = job->context;
+    struct gate_task *task = job->task;
     kv_result **results = (kv_result **)search->results.data;
     for (size_t i = 0; i < search->results.size / sizeof(kv_result *); i++) {
         const kv_slice source = gate_slice(kv_result_value(results[i], 0));
         char sha[SCRIPT_SHA_BYTES + 1];
         script_sha(source, sha);
-        (void)redis_cache_add(door_of(task)->scripts, kv_slice_of_text(sha), source, NULL);
+        (void)redis_cache_add(server_of(task)->scripts, kv_slice_of_text(sha), source, NULL);
         kv_result_free(results[i]);
     }
     if (search->status == KV_OK) {
         go_on(task);
     } else {
         gate_reply_failure(&task->instead, search->status, /* client */ NULL, /* wrote */ false);
-        door_session_on_done(task);
+        server_session_on_done(task);
     }
     kv_buffer_close(&search->shas);
     kv_buffer_close(&search->results);
@@ -145,19 +145,19 @@ static bool maybe_search(struct gate_task *task)
     }
     struct search *search = kv_alloc(sizeof *search);
     *search = (struct search){.shas = shas};
-    ((struct door_connection *)task->owner)->blocked = true;
-    door_errands_start(door_of(task)->errands, (struct door_errand){.work = search_store,
-                                                                    .finish = on_searched,
-                                                                    .context = search,
-                                                                    .task = task});
+    ((struct server_connection *)task->owner)->blocked = true;
+    server_jobs_start(server_of(task)->jobs, (struct server_job){.work = search_store,
+                                                                 .finish = on_searched,
+                                                                 .context = search,
+                                                                 .task = task});
     return true;
 }
 
-bool door_scripts_begin(struct gate_task *task)
+bool server_scripts_begin(struct gate_task *task)
 {
     struct redis_call *call = task->calls;
     if (!task->scripts && !is_exists(call)) {
-        if (call->command != door_script_commands || !redis_word_is(call, 1, "load") ||
+        if (call->command != server_script_commands || !redis_word_is(call, 1, "load") ||
             call->count != 3) {
             return false;
         }
@@ -171,31 +171,31 @@ bool door_scripts_begin(struct gate_task *task)
     return true;
 }
 
-bool door_scripts_store(struct gate_task *task)
+bool server_scripts_store(struct gate_task *task)
 {
     struct redis_call *call = task->calls;
     if (call->command != &load_command) {
         return false;
     }
-    const struct door_connection *connection = task->owner;
-    call->command = door_script_commands;
+    const struct server_connection *connection = task->owner;
+    call->command = server_script_commands;
     if (gate_account_is_reader(connection->tenant->account) || /* must not fill the disks */
-        door_of(task)->gate->stopping || task->instead.bytes.size > 0 ||
+        server_of(task)->gate->stopping || task->instead.bytes.size > 0 ||
         redis_reply_is_error(&call->reply, "")) {
         return false;
     }
     kv_buffer_clear(&call->reply.bytes);
-    door_errands_add(door_of(task)->errands, task);
+    server_jobs_add(server_of(task)->jobs, task);
     return true;
 }
 
-/* ---- SCRIPT, on an errand's thread ---- */
+/* ---- SCRIPT, on a job's thread ---- */
 
 /* A new script counts against the allowance of the current period. Beyond that it stays only in
  * this gateway's cache, as that of a reader does. */
 static void store(struct redis_call *call)
 {
-    const struct door_errand *errand = call->context;
+    const struct server_job *job = call->context;
     const kv_bytes source = gate_bytes(call->words[2]);
     const int64_t cost = (int64_t)MAX(source.size, STORED_COST_MIN);
     char sha[SCRIPT_SHA_BYTES + 1], period[SCRIPT_SHA_BYTES + 1];
@@ -217,7 +217,7 @@ static void store(struct redis_call *call)
                       .step_count = 4,
                       .otherwise = &steps[1],
                       .otherwise_count = 1};
-    const kv_status status = door_execute_as_gate(errand->gate, &op, NULL);
+    const kv_status status = server_execute_as_gate(job->gate, &op, NULL);
     if (status == KV_OK || status == KV_NOT_FOUND) {
         redis_text(&call->reply, sha);
     } else {
@@ -225,14 +225,14 @@ static void store(struct redis_call *call)
     }
 }
 
-static void on_flushed(struct door_errand *errand)
+static void on_flushed(struct server_job *job)
 {
-    redis_cache_empty(door_of(errand->task)->scripts);
+    redis_cache_empty(server_of(job->task)->scripts);
 }
 
 static void run_script(struct redis_call *call)
 {
-    struct door_errand *errand = call->context;
+    struct server_job *job = call->context;
     if (redis_word_is(call, 1, "load") && call->count == 3) {
         store(call);
     } else if (redis_word_is(call, 1, "kill") && call->count == 2) {
@@ -243,17 +243,17 @@ static void run_script(struct redis_call *call)
     } else if (call->count > 3 || (call->count == 3 && !redis_word_is(call, 2, "sync") &&
                                    !redis_word_is(call, 2, "async"))) {
         redis_error(&call->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-    } else if (!gate_account_writes_all(errand->account)) {
+    } else if (!gate_account_writes_all(job->account)) {
         redis_error(&call->reply, "NOPERM SCRIPT FLUSH deletes the scripts of all users, so it "
                                   "requires an admin, or a writer without prefixes");
-    } else if (door_delete_own_keys(call, REDIS_OWN_KEY("S"))) {
-        errand->finish = on_flushed;
+    } else if (server_delete_own_keys(call, REDIS_OWN_KEY("S"))) {
+        job->finish = on_flushed;
         redis_status(&call->reply, "OK");
     }
 }
 
-const struct redis_command door_script_commands[] = {
-    {"script", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_script, 0},
+const struct redis_command server_script_commands[] = {
+    {"script", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_script, 0},
     {"eval", -3, REDIS_KEYS_COUNTED_2, REDIS_WAY_SCRIPT, NULL, 0},
     {"eval_ro", -3, REDIS_KEYS_COUNTED_2, REDIS_WAY_SCRIPT, NULL, GATE_SCRIPT_READS},
     {"evalsha", -3, REDIS_KEYS_COUNTED_2, REDIS_WAY_SCRIPT, NULL, GATE_SCRIPT_BY_SHA},

@@ -1,297 +1,395 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* server: INFO, CONFIG, COMMAND and the like, as far as clients and tools ask for them. All but
- * INFO's Keyspace is about this gate alone. */
-#include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
+/* server: each iteration of the loop reads all input before it sends anything to the store. That is
+ * what fills bundles. */
+#include <ctype.h>
+#include <errno.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
-#include "client/gate/redis/server/door_internal.h"
-#include "client/gate/redis/commands/pattern.h"
+#include "client/gate/redis/server/server_internal.h"
+#include "multicast/base/assert.h"
 
-#define SECTION_BYTES_MAX 512
-#define NUMBER_BYTES_MAX  24
+/* So many idle connections take some tens of MiB. The limit is lower if descriptors are short: a
+ * quarter of them is left for the other listeners and the connections to nodes. */
+#define CONNECTIONS_MAX 65536
 
-static void run_time(struct redis_call *call)
+/* New connections in one iteration, so that a flood of them does not delay the existing ones. */
+#define ACCEPTS_MAX 256
+
+/* Without a descriptor the listener stays readable, and would keep the loop spinning. */
+#define LISTENER_PAUSE_S   0.1
+
+#define PAGE_CACHE_BYTES   ((size_t)256 * 1024 * 1024)
+#define SCRIPT_CACHE_BYTES (64 * 1024 * 1024)
+
+/* No command's name is longer. */
+#define NAME_BYTES_MAX 32
+
+/* ---- Commands ---- */
+
+/* The slot of the command table that has this name, or the free slot where it would go. */
+static uint32_t slot_of(const struct server *server, kv_slice name)
 {
-    const int64_t now_us = gate_unix_us();
-    redis_array(&call->reply, 2);
-    redis_decimal(&call->reply, now_us / 1000000);
-    redis_decimal(&call->reply, now_us % 1000000);
-}
-
-/* FUNCTION FLUSH succeeds, because the gateway has no functions. */
-static void run_flush_code(struct redis_call *call)
-{
-    if (!redis_word_is(call, 1, "flush")) {
-        redis_error(&call->reply, "ERR kvgate does not support functions; use EVAL");
-    } else if (call->count > 3 || (call->count == 3 && !redis_word_is(call, 2, "sync") &&
-                                   !redis_word_is(call, 2, "async"))) {
-        redis_error(&call->reply, REDIS_SYNTAX);
-    } else {
-        redis_status(&call->reply, "OK");
+    uint32_t slot = 0;
+    for (size_t i = 0; i < name.size && i < NAME_BYTES_MAX; i++) {
+        slot = slot * 31 + (uint32_t)tolower(name.data[i]);
     }
-}
-
-/* ---- INFO ---- */
-
-static void run_info(struct redis_call *call);
-
-bool door_info_has_section(const struct redis_call *call, const char *name)
-{
-    if (call->command == NULL || call->command->run != run_info) {
-        return false;
-    }
-    bool wanted = call->count == 1;
-    for (uint32_t i = 1; i < call->count; i++) {
-        wanted = wanted || redis_word_is(call, i, name) || redis_word_is(call, i, "all") ||
-                 redis_word_is(call, i, "default") || redis_word_is(call, i, "everything");
-    }
-    return wanted;
-}
-
-__attribute__((format(printf, 4, 5))) static void add_section(const struct redis_call *call,
-                                                              struct kv_buffer *text,
-                                                              const char *name, const char *format,
-                                                              ...)
-{
-    char section[SECTION_BYTES_MAX];
-    const bool wanted = door_info_has_section(call, name);
-    const size_t head =
-        (size_t)snprintf(section, sizeof section, "%s# %s\r\n", text->size > 0 ? "\r\n" : "", name);
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(section + head, sizeof section - head, format, arguments);
-    va_end(arguments);
-    if (wanted) {
-        kv_buffer_append(text, section, strlen(section));
-    }
-}
-
-/* The store does not count keys with an expiry time, but parsers require all three fields. */
-static void add_keyspace(const struct redis_call *call, struct kv_buffer *text)
-{
-    const struct door_tenant *tenant = ((const struct door_connection *)call->context)->tenant;
-    add_section(call, text, "Keyspace", "%s", "");
-    for (int i = 0; i < REDIS_DATABASES && door_info_has_section(call, "Keyspace"); i++) {
-        char line[SECTION_BYTES_MAX];
-        snprintf(line, sizeof line, "db%d:keys=%" PRId64 ",expires=0,avg_ttl=0\r\n", i,
-                 tenant->key_counts[i]);
-        if (tenant->key_counts[i] > 0) {
-            kv_buffer_append(text, line, strlen(line));
+    for (;; slot++) {
+        const struct redis_command *command = server->commands[slot % SERVER_COMMAND_SLOTS];
+        if (command == NULL ||
+            (strlen(command->name) == name.size &&
+             strncasecmp(command->name, (const char *)name.data, name.size) == 0)) {
+            return slot % SERVER_COMMAND_SLOTS;
         }
     }
 }
 
-static void run_info(struct redis_call *call)
+const struct redis_command *server_command_find(const struct server *server, kv_slice name)
 {
-    const struct door *door = ((const struct door_connection *)call->context)->door;
-    struct kv_buffer text = {0};
-    add_section(call, &text, "Server",
-                "redis_version:%s\r\nredis_mode:standalone\r\nkvgate_version:%s\r\n"
-                "arch_bits:%zu\r\nprocess_id:%d\r\nuptime_in_seconds:%.0f\r\n",
-                DOOR_REDIS_VERSION, GATE_VERSION, 8 * sizeof(void *), (int)getpid(),
-                ev_now(door->loop) - door->opened_at);
-    add_section(call, &text, "Clients",
-                "connected_clients:%u\r\nmaxclients:%u\r\nblocked_clients:%u\r\n",
-                door->connection_count, door->connections_max, door->blocked_count);
-    add_section(call, &text, "Memory",
-                "used_memory:%zu\r\nmaxmemory:%" PRId64 "\r\nmaxmemory_policy:noeviction\r\n",
-                door->room.connection_bytes + door->room.round_bytes +
-                    door->connection_count * sizeof(struct door_connection),
-                door->maxmemory);
-    add_section(call, &text, "Persistence",
-                "loading:0\r\nrdb_bgsave_in_progress:0\r\naof_enabled:1\r\n"
-                "aof_rewrite_in_progress:0\r\n");
-    add_section(call, &text, "Stats",
-                "total_connections_received:%" PRId64 "\r\ntotal_commands_processed:%" PRId64
-                "\r\n",
-                door->accepted, door->processed);
-    add_section(call, &text, "Replication", "role:master\r\nconnected_slaves:0\r\n");
-    add_section(call, &text, "Cluster", "cluster_enabled:0\r\n");
-    add_keyspace(call, &text);
-    redis_bulk(&call->reply, kv_buffer_slice(&text));
-    kv_buffer_close(&text);
+    return server->commands[slot_of(server, name)];
 }
 
-/* ---- CONFIG ---- */
-
-/* Parameters that describe the store. They can only be set to the values that they have. */
-static const char *const fixed[][2] = {
-    {"appendonly", "yes"},
-    {"appendfsync", "always"},
-    {"save", ""},
-    {"databases", "16"},
-    {"timeout", "0"},
-    {"cluster-enabled", "no"},
-    {"maxmemory-policy", "noeviction"},
-    {"proto-max-bulk-len", "1048576"},
-};
-
-/* Parameters that tune encodings, each with its second name or NULL. They are only remembered. */
-static const char *const tunings[2 * DOOR_TUNINGS] = {
-    "hash-max-ziplist-entries", "hash-max-listpack-entries",
-    "zset-max-ziplist-entries", "zset-max-listpack-entries",
-    "hash-max-ziplist-value",   "hash-max-listpack-value",
-    "zset-max-ziplist-value",   "zset-max-listpack-value",
-    "list-max-ziplist-size",    "list-max-listpack-size",
-    "list-compress-depth",      NULL,
-    "set-max-intset-entries",   NULL,
-    "stream-node-max-entries",  NULL,
-    "stream-node-max-bytes",    NULL};
-
-/* Append a parameter if the call asks for it. Returns the number of pairs that it has appended. */
-static size_t add_parameter(const struct redis_call *call, struct redis_reply *found,
-                            const char *name, const char *value)
+static void add_commands(struct server *server, const struct redis_command *const *tables)
 {
-    for (uint32_t i = 2; i < call->count; i++) {
-        if (redis_word_is(call, i, name) ||
-            redis_pattern_matches(call->words[i], kv_slice_of_text(name))) {
-            redis_text(found, name);
-            redis_text(found, value);
-            return 1;
+    for (; *tables != NULL; tables++) {
+        for (const struct redis_command *command = *tables; command->name != NULL; command++) {
+            const uint32_t slot = slot_of(server, kv_slice_of_text(command->name));
+            KV_ASSERT(server->commands[slot] == NULL &&
+                      server->command_count < SERVER_COMMAND_SLOTS / 2);
+            server->commands[slot] = command;
+            server->command_count++;
         }
-    }
-    return 0;
-}
-
-static void get_parameters(const struct door *door, struct redis_call *call)
-{
-    struct redis_reply found = {0};
-    char number[NUMBER_BYTES_MAX];
-    snprintf(number, sizeof number, "%" PRId64, door->maxmemory);
-    size_t count = add_parameter(call, &found, "maxmemory", number);
-    count += add_parameter(call, &found, "notify-keyspace-events", door->events);
-    for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
-        count += add_parameter(call, &found, fixed[i][0], fixed[i][1]);
-    }
-    for (size_t i = 0; i < sizeof tunings / sizeof tunings[0]; i++) {
-        snprintf(number, sizeof number, "%" PRId64, door->tunings[i / 2]);
-        if (tunings[i] != NULL) {
-            count += add_parameter(call, &found, tunings[i], number);
-        }
-    }
-    redis_map(&call->reply, count);
-    redis_elements(&call->reply, &found);
-}
-
-static bool set_parameter(struct door *door, const struct redis_call *call)
-{
-    const kv_slice value = call->words[3];
-    if (redis_word_is(call, 2, "maxmemory")) { /* a real limit would be believed, and not kept */
-        return (redis_word_is(call, 3, "0") || redis_word_is(call, 3, "1")) &&
-               redis_integer_parse(value, &door->maxmemory);
-    }
-    if (redis_word_is(call, 2, "notify-keyspace-events") && value.size < sizeof door->events &&
-        strspn(redis_word(call, 3), "KEAg$lshzxetdmn") == value.size) {
-        memcpy(door->events, value.data, value.size + 1);
-        /* A watch does not learn of a miss, or that a key is new. */
-        if (strpbrk(door->events, "mn") != NULL) {
-            fputs("kvgate: warning: the classes m and n of notify-keyspace-events have no events "
-                  "here; use the class $ or A to hear of new keys\n",
-                  stderr);
-        }
-        return true;
-    }
-    for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
-        if (redis_word_is(call, 2, fixed[i][0])) {
-            return redis_word_is(call, 3, fixed[i][1]);
-        }
-    }
-    for (size_t i = 0; i < sizeof tunings / sizeof tunings[0]; i++) {
-        if (tunings[i] != NULL && redis_word_is(call, 2, tunings[i])) {
-            return redis_integer_parse(value, &door->tunings[i / 2]);
-        }
-    }
-    return false;
-}
-
-static void run_config(struct redis_call *call)
-{
-    const struct door_connection *connection = call->context;
-    struct door *door = connection->door;
-    if (redis_word_is(call, 1, "get") && call->count > 2) {
-        get_parameters(door, call);
-    } else if (!redis_word_is(call, 1, "set") || call->count != 4) {
-        redis_unknown_subcommand(call);
-    } else if (!gate_account_is_admin(connection->tenant->account)) {
-        redis_error(&call->reply, "NOPERM CONFIG SET requires the admin role");
-    } else if (!gate_account_is_fresh(connection->tenant->account)) {
-        redis_error(&call->reply, "TRYAGAIN not executed: the cluster has not confirmed that this "
-                                  "user is still an admin");
-    } else if (set_parameter(door, call)) {
-        redis_status(&call->reply, "OK");
-    } else {
-        redis_error(&call->reply,
-                    "ERR CONFIG SET failed: kvgate does not support that value for '%.128s'",
-                    redis_word(call, 2));
     }
 }
 
-/* ---- COMMAND ---- */
+/* ---- Clients of the store ---- */
 
-static void describe(struct redis_reply *reply, const struct redis_command *command)
+static void link_readable_cb(struct ev_loop *loop, ev_io *io, int events)
 {
-    /* The first key, the last one, and the step between. */
-    static const int places[][3] = {
-        [REDIS_KEYS_ONE] = {1, 1, 1},        [REDIS_KEYS_TWO] = {1, 2, 1},
-        [REDIS_KEYS_ALL] = {1, -1, 1},       [REDIS_KEYS_PAIRS] = {1, -1, 2},
-        [REDIS_KEYS_SECOND] = {2, 2, 1},     [REDIS_KEYS_BUT_LAST] = {1, -2, 1},
-        [REDIS_KEYS_BUT_FIRST] = {2, -1, 1}, [REDIS_KEYS_STORED] = {1, 1, 1},
-        [REDIS_KEYS_MOVED] = {1, 1, 1},      [REDIS_KEYS_COPIED] = {1, 2, 1},
-        [REDIS_KEYS_MESSAGES] = {0, 0, 0}};
-    enum { FIELDS = 10, EMPTY_FIELDS = 4 }; /* categories, tips, key specifications, subcommands */
-    if (command == NULL) {
-        redis_null(reply);
+    (void)loop, (void)events;
+    (void)kv_client_run(io->data, 0);
+}
+
+static void link_due_cb(struct ev_loop *loop, ev_timer *timer, int events)
+{
+    (void)loop, (void)events;
+    (void)kv_client_run(timer->data, 0);
+}
+
+void server_link_start(struct server *server, struct server_link *link)
+{
+    ev_io_init(&link->readable, link_readable_cb, kv_client_fd(link->client), EV_READ);
+    ev_init(&link->due, link_due_cb);
+    link->readable.data = link->due.data = link->client;
+    ev_io_start(server->loop, &link->readable);
+}
+
+void server_link_arm(struct server *server, struct server_link *link, int most_ms)
+{
+    int ms = kv_client_timeout_ms(link->client);
+    if (most_ms >= 0 && (ms < 0 || ms > most_ms)) {
+        ms = most_ms;
+    }
+    ev_timer_stop(server->loop, &link->due);
+    if (ms == 0) {
+        ev_idle_start(server->loop, &server->again);
+    } else if (ms > 0) {
+        ev_timer_set(&link->due, ms / 1000.0, 0);
+        ev_timer_start(server->loop, &link->due);
+    }
+}
+
+void server_link_stop(struct server *server, struct server_link *link)
+{
+    ev_io_stop(server->loop, &link->readable);
+    ev_timer_stop(server->loop, &link->due);
+}
+
+struct server_tenant *server_tenant_of(struct server *server, struct gate_account *account)
+{
+    struct server_tenant *tenant;
+    LIST_FOREACH(tenant, &server->tenants, in_server)
+    {
+        if (tenant->account == account) {
+            return tenant;
+        }
+    }
+    tenant = kv_alloc(sizeof *tenant);
+    *tenant = (struct server_tenant){.server = server, .account = account};
+    LIST_INSERT_HEAD(&server->tenants, tenant, in_server);
+    return tenant;
+}
+
+static const struct redis_command *find_command(void *server, kv_slice name)
+{
+    return server_command_find(server, name);
+}
+
+static kv_status open_queue(struct server_tenant *tenant)
+{
+    struct server *server = tenant->server;
+    if (tenant->queue != NULL) {
+        return KV_OK;
+    }
+    const kv_status status = server->gate->stopping
+                                 ? KV_CLOSED
+                                 : gate_account_take(tenant->account, &tenant->link.client);
+    if (status == KV_OK) {
+        const struct gate_queue_options options = {.timeout_ms = server->gate->timeout_ms,
+                                                   .loop = server->loop,
+                                                   .pages = server->pages,
+                                                   .scripts = server->scripts,
+                                                   .room = &server->room,
+                                                   .paging = &server->paging.converts,
+                                                   .done = server_session_on_done,
+                                                   .context = server,
+                                                   .on_change = server_waiters_on_change,
+                                                   .find_command = find_command,
+                                                   .count_subscribers = server_channels_count};
+        tenant->queue = gate_queue_new(tenant->link.client, &options);
+        server_link_start(server, &tenant->link);
+    }
+    return status;
+}
+
+bool server_tenant_open(struct server_tenant *tenant)
+{
+    return open_queue(tenant) == KV_OK;
+}
+
+bool server_tenant_connect(struct server_tenant *tenant, struct gate_task *task)
+{
+    const kv_status status = open_queue(tenant);
+    if (status != KV_OK) {
+        gate_reply_failure(&task->instead, status, /* client */ NULL, /* wrote */ false);
+        server_session_on_done(task);
+    }
+    return status == KV_OK;
+}
+
+void server_tenant_add(struct server_tenant *tenant, struct gate_task *task)
+{
+    if (server_tenant_connect(tenant, task)) {
+        gate_queue_add(tenant->queue, task);
+    }
+}
+
+static void close_queue(struct server_tenant *tenant)
+{
+    server_link_stop(tenant->server, &tenant->link);
+    gate_queue_destroy(&tenant->queue);
+}
+
+static void turn_tenant(struct server_tenant *tenant)
+{
+    server_channels_turn(tenant);
+    if (tenant->queue == NULL) {
         return;
     }
-    redis_array(reply, FIELDS);
-    redis_text(reply, command->name);
-    redis_integer(reply, command->arity);
-    redis_unordered(reply, command->keys != REDIS_KEYS_NONE);
-    if (command->keys != REDIS_KEYS_NONE) {
-        redis_status(reply, redis_command_writes(command) ? "write" : "readonly");
+    gate_queue_dispatch(tenant->queue);
+    if (kv_client_timeout_ms(tenant->link.client) == 0) {
+        (void)kv_client_run(tenant->link.client, 0);
     }
-    for (int i = 0; i < 3; i++) {
-        redis_integer(reply, places[command->keys][i]);
+    server_link_arm(tenant->server, &tenant->link, gate_queue_has_news(tenant->queue) ? 0 : -1);
+    if (tenant->revoked_us == 0 && !gate_account_check(tenant->account, tenant->link.client)) {
+        tenant->revoked_us = kv_now_us();
     }
-    for (int i = 0; i < EMPTY_FIELDS; i++) {
-        redis_unordered(reply, 0);
+    const bool ended =
+        tenant->revoked_us != 0 &&
+        ((kv_client_outstanding(tenant->link.client) == 0 && !gate_queue_has_news(tenant->queue)) ||
+         kv_now_us() - tenant->revoked_us > GATE_REVOKED_GRACE_US);
+    if (ended || kv_client_is_out_of_memory(tenant->link.client)) {
+        close_queue(tenant);
     }
 }
 
-/* Without DOCS, redis-cli uses the help that it has itself. */
-static void run_command(struct redis_call *call)
+/* ---- Turns ---- */
+
+void server_touch(struct server_connection *connection)
 {
-    const struct door *door = ((const struct door_connection *)call->context)->door;
-    const bool names = redis_word_is(call, 1, "list"), infos = redis_word_is(call, 1, "info");
-    if (redis_word_is(call, 1, "count")) {
-        redis_integer(&call->reply, door->command_count);
-    } else if (infos && call->count > 2) {
-        redis_array(&call->reply, call->count - 2);
-        for (uint32_t i = 2; i < call->count; i++) {
-            describe(&call->reply, door_command_find(door, call->words[i]));
-        }
-    } else if (call->count == 1 || infos || (names && call->count == 2)) {
-        redis_array(&call->reply, door->command_count);
-        for (uint32_t slot = 0; slot < DOOR_COMMAND_SLOTS; slot++) {
-            if (door->commands[slot] != NULL && names) {
-                redis_text(&call->reply, door->commands[slot]->name);
-            } else if (door->commands[slot] != NULL) {
-                describe(&call->reply, door->commands[slot]);
-            }
-        }
-    } else {
-        redis_unknown_subcommand(call);
+    if (!connection->touched) {
+        connection->touched = true;
+        STAILQ_INSERT_TAIL(&connection->server->touched, connection, in_touched);
     }
 }
 
-const struct redis_command door_server_commands[] = {
-    {"time", 1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_time, 0},
-    {"info", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_info, 0},
-    {"config", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_config, 0},
-    {"command", -1, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_command, 0},
-    {"function", -2, REDIS_KEYS_NONE, REDIS_WAY_SESSION, run_flush_code, 0},
-    {0},
-};
+static void drop_largest(struct server *server)
+{
+    struct server_connection *connection, *largest = NULL;
+    LIST_FOREACH(connection, &server->connections, in_server)
+    {
+        if (largest == NULL || connection->memory > largest->memory) {
+            largest = connection;
+        }
+    }
+    server_connection_drop(largest);
+}
+
+/* Connections that are touched meanwhile wait for the next iteration. */
+static void turn_connections(struct server *server)
+{
+    struct server_connection *next = STAILQ_FIRST(&server->touched);
+    STAILQ_INIT(&server->touched);
+    while (next != NULL) {
+        struct server_connection *connection = next;
+        next = STAILQ_NEXT(connection, in_touched);
+        connection->touched = false;
+        server_connection_turn(connection);
+        if (server->room.connection_bytes > GATE_ROOM_BYTES) { /* [gate.md, R15] */
+            drop_largest(server);
+        }
+    }
+}
+
+static void turn_cb(struct ev_loop *loop, ev_prepare *turn, int events)
+{
+    (void)events;
+    struct server *server = turn->data;
+    struct server_tenant *tenant;
+    server_waiters_turn(server->waiters); /* first, so that no later command overtakes them */
+    server->room.reply_bytes = 0;         /* the connections count them now */
+    turn_connections(server);
+    gate_queues_resume(&server->room);
+    server_pubsub_turn(server->pubsub);
+    server_paging_turn(server);
+    LIST_FOREACH(tenant, &server->tenants, in_server)
+    {
+        turn_tenant(tenant);
+    }
+    server_channels_settle(server);
+    struct gate_counters *counters = &server->gate->counters;
+    atomic_store_explicit(&counters->redis_connections, server->connection_count,
+                          memory_order_relaxed);
+    atomic_store_explicit(&counters->redis_commands, (uint64_t)server->processed,
+                          memory_order_relaxed);
+    if (!STAILQ_EMPTY(&server->touched)) {
+        ev_idle_start(loop, &server->again);
+    }
+}
+
+/* The idle watcher only keeps the loop from waiting once. */
+static void again_cb(struct ev_loop *loop, ev_idle *again, int events)
+{
+    (void)events;
+    ev_idle_stop(loop, again);
+}
+
+/* The timer only causes an iteration, in which turn_cb does the work. */
+static void look_cb(struct ev_loop *loop, ev_timer *look, int events)
+{
+    (void)loop, (void)look, (void)events;
+}
+
+/* ---- Accepting ---- */
+
+static void accept_cb(struct ev_loop *loop, ev_io *listener, int events)
+{
+    (void)events;
+    static const char full[] = "-ERR max number of clients reached\r\n";
+    struct server *server = listener->data;
+    for (uint32_t i = 0; i < ACCEPTS_MAX; i++) {
+        const int socket = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (socket < 0 && errno != EAGAIN && errno != ECONNABORTED) {
+            ev_io_stop(loop, listener);
+            ev_timer_again(loop, &server->listener_pause);
+        }
+        if (socket < 0) {
+            return;
+        }
+        if (server->connection_count < server->connections_max) {
+            server_connection_open(server, socket);
+        } else {
+            (void)send(socket, full, sizeof full - 1, MSG_NOSIGNAL);
+            close(socket);
+        }
+    }
+}
+
+static void listener_pause_cb(struct ev_loop *loop, ev_timer *pause, int events)
+{
+    (void)events;
+    ev_timer_stop(loop, pause);
+    ev_io_start(loop, &((struct server *)pause->data)->listener);
+}
+
+struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener)
+{
+    static const struct redis_command *const own[] = {
+        server_session_commands,  server_greeting_commands,  server_info_commands,
+        server_keyspace_commands, server_procedure_commands, server_channel_commands,
+        server_script_commands,   server_pubsub_commands,    NULL};
+    const long descriptors = sysconf(_SC_OPEN_MAX) / 4 * 3;
+    struct server *server = kv_alloc(sizeof *server);
+    *server = (struct server){
+        .gate = gate,
+        .loop = loop,
+        .opened_at = ev_now(loop),
+        .connections_max = descriptors < CONNECTIONS_MAX ? (uint32_t)descriptors : CONNECTIONS_MAX};
+    STAILQ_INIT(&server->touched);
+    STAILQ_INIT(&server->published);
+    gate_room_init(&server->room, 1000 * gate->timeout_ms);
+    add_commands(server, redis_tables);
+    add_commands(server, own);
+    server_paging_open(server);
+    server->jobs = server_jobs_new(server);
+    server->waiters = server_waiters_new(server);
+    server->pubsub = server_pubsub_new(server);
+    server->sweeper = server_sweeper_new(gate);
+    server->pages = redis_cache_new(PAGE_CACHE_BYTES);
+    server->scripts = redis_cache_new(SCRIPT_CACHE_BYTES);
+    ev_io_init(&server->listener, accept_cb, listener, EV_READ);
+    ev_timer_init(&server->listener_pause, listener_pause_cb, 0, LISTENER_PAUSE_S);
+    ev_timer_init(&server->look, look_cb, 0, GATE_LOOK_MS / 1000.0);
+    ev_timer_again(loop, &server->look);
+    ev_prepare_init(&server->turn, turn_cb);
+    ev_idle_init(&server->again, again_cb);
+    ev_set_priority(&server->again, EV_MAXPRI);
+    server->listener.data = server;
+    server->listener_pause.data = server;
+    server->turn.data = server;
+    ev_io_start(loop, &server->listener);
+    ev_prepare_start(loop, &server->turn);
+    return server;
+}
+
+void server_destroy(struct server **server)
+{
+    struct server *closed = *server;
+    struct server_connection *connection;
+    struct server_tenant *tenant;
+    if (closed == NULL) {
+        return;
+    }
+    ev_io_stop(closed->loop, &closed->listener);
+    close(closed->listener.fd);
+    LIST_FOREACH(connection, &closed->connections, in_server)
+    {
+        server_connection_drop(connection);
+        server_waiters_check(connection);
+    }
+    server_jobs_destroy(&closed->jobs);
+    LIST_FOREACH(tenant, &closed->tenants, in_server)
+    {
+        close_queue(tenant);
+    }
+    server_channels_settle(closed);
+    turn_connections(closed);
+    for (struct server_tenant *next = LIST_FIRST(&closed->tenants); next != NULL;) {
+        tenant = next;
+        next = LIST_NEXT(tenant, in_server);
+        server_channels_turn(tenant);
+        kv_free(tenant);
+    }
+    server_waiters_destroy(&closed->waiters);
+    server_pubsub_destroy(&closed->pubsub);
+    server_sweeper_destroy(&closed->sweeper);
+    redis_cache_destroy(&closed->pages);
+    redis_cache_destroy(&closed->scripts);
+    ev_timer_stop(closed->loop, &closed->listener_pause);
+    ev_timer_stop(closed->loop, &closed->look);
+    ev_prepare_stop(closed->loop, &closed->turn);
+    ev_idle_stop(closed->loop, &closed->again);
+    kv_free(closed);
+    *server = NULL;
+}

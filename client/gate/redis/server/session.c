@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 
 /* Unanswered tasks of one connection: enough to fill bundles. Fewer may be reads, whose replies can
  * hold a whole value each. */
@@ -30,14 +30,14 @@
 #define NO_DATABASE                                                                                \
     "ERR this connection's SELECT was refused, so it has no database; send SELECT 0 to 15"
 
-static void unwatch(struct door_connection *connection)
+static void unwatch(struct server_connection *connection)
 {
     gate_watched_destroy(&connection->watched);
     connection->watched_count = 0;
     connection->watch_failed = false;
 }
 
-void door_session_discard(struct door_connection *connection)
+void server_session_discard(struct server_connection *connection)
 {
     unwatch(connection);
     redis_call_destroy(&connection->queued);
@@ -46,27 +46,27 @@ void door_session_discard(struct door_connection *connection)
     connection->multi_failed = false;
 }
 
-static void end_input(struct door_connection *connection)
+static void end_input(struct server_connection *connection)
 {
     connection->ending = true;
     connection->input_taken = connection->input.size;
 }
 
 /* Any maxmemory counts as reached: the gateway holds no data that it could measure. */
-static bool is_refused_for_memory(const struct door_connection *connection,
+static bool is_refused_for_memory(const struct server_connection *connection,
                                   const struct redis_call *call)
 {
     const struct redis_command *command = call->command;
-    return connection->door->maxmemory != 0 &&
+    return connection->server->maxmemory != 0 &&
            ((redis_command_writes(command) && command->way != REDIS_WAY_DELETE) ||
-            command == door_procedure_commands);
+            command == server_procedure_commands);
 }
 
 /* ---- Its own commands ---- */
 
 static void run_multi(struct redis_call *call)
 {
-    struct door_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     if (connection->in_multi) {
         redis_error(&call->reply, "ERR MULTI calls can not be nested");
         return;
@@ -80,7 +80,7 @@ static void run_multi(struct redis_call *call)
 /* The task of EXEC becomes that of the queued commands. */
 static void run_exec(struct redis_call *call)
 {
-    struct door_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     struct gate_task *task = connection->held;
     const struct redis_call *refused = connection->queued;
     while (refused != NULL && !is_refused_for_memory(connection, refused)) {
@@ -103,24 +103,24 @@ static void run_exec(struct redis_call *call)
         connection->queued = NULL;
         connection->watched = NULL;
     }
-    door_session_discard(connection);
+    server_session_discard(connection);
 }
 
 static void run_discard(struct redis_call *call)
 {
-    struct door_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     if (!connection->in_multi) {
         redis_error(&call->reply, "ERR DISCARD without MULTI");
         return;
     }
-    door_session_discard(connection);
+    server_session_discard(connection);
     redis_status(&call->reply, "OK");
 }
 
 /* WATCH runs once, in a round of its own. */
 static void run_watch(struct redis_call *call)
 {
-    struct door_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     struct redis_view *view = call->view;
     bool *known = kv_alloc_zero(view->count, sizeof *known);
     for (const struct gate_watched *old = connection->watched; old != NULL; old = old->next) {
@@ -148,21 +148,21 @@ static void run_unwatch(struct redis_call *call)
 
 static void run_reset(struct redis_call *call)
 {
-    struct door_connection *connection = call->context;
-    door_session_discard(connection);
-    door_channels_leave(connection);
+    struct server_connection *connection = call->context;
+    server_session_discard(connection);
+    server_channels_leave(connection);
     kv_buffer_close(&connection->name);
     connection->resp3 = false;
     connection->lacks_database = false;
     connection->database = 0;
-    connection->tenant = door_tenant_of(connection->door, connection->door->gate->anonymous);
+    connection->tenant = server_tenant_of(connection->server, connection->server->gate->anonymous);
     redis_status(&call->reply, "RESET");
 }
 
 /* is_allowed has checked the number. */
 static void run_select(struct redis_call *call)
 {
-    struct door_connection *connection = call->context;
+    struct server_connection *connection = call->context;
     connection->lacks_database = !redis_database_at(call, 1, &connection->database);
     redis_status(&call->reply, "OK");
 }
@@ -173,7 +173,7 @@ static void run_quit(struct redis_call *call)
     redis_status(&call->reply, "OK");
 }
 
-const struct redis_command door_session_commands[] = {
+const struct redis_command server_session_commands[] = {
     {"multi", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_multi, 0},
     {"exec", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_exec, 0},
     {"discard", 1, REDIS_KEYS_NONE, REDIS_WAY_CONTROL, run_discard, 0},
@@ -213,17 +213,17 @@ static bool is_for_strangers(const struct redis_command *command)
 
 static bool uses_database(const struct redis_command *command)
 {
-    for (const struct redis_command *at = door_keyspace_commands; at->name != NULL; at++) {
+    for (const struct redis_command *at = server_keyspace_commands; at->name != NULL; at++) {
         if (at == command) {
             return true;
         }
     }
-    return command == door_procedure_commands ||
+    return command == server_procedure_commands ||
            (command->keys != REDIS_KEYS_NONE && command->keys != REDIS_KEYS_MESSAGES);
 }
 
 /* Whether the connection may run the call. If not, the call has its error. */
-static bool is_allowed(struct door_connection *connection, struct redis_call *call)
+static bool is_allowed(struct server_connection *connection, struct redis_call *call)
 {
     const struct redis_command *command = call->command;
     if (command == NULL) {
@@ -253,11 +253,11 @@ static bool is_allowed(struct door_connection *connection, struct redis_call *ca
         redis_error(&call->reply, NO_DATABASE);
         return false;
     }
-    if (connection->database != 0 && command == door_procedure_commands) {
+    if (connection->database != 0 && command == server_procedure_commands) {
         redis_error(&call->reply, "ERR procedures work on database 0; send SELECT 0");
         return false;
     }
-    if (connection->in_multi && command->way == REDIS_WAY_ERRAND) {
+    if (connection->in_multi && command->way == REDIS_WAY_JOB) {
         redis_error(&call->reply, "ERR Command not allowed inside a transaction");
         return false;
     }
@@ -275,7 +275,7 @@ static bool is_allowed(struct door_connection *connection, struct redis_call *ca
 
 /* Clients go on after an error, and a pipeline has gone on already. What they send next must not
  * run as if the refused command had never been asked for. */
-static void on_refused(struct door_connection *connection, struct redis_call *call)
+static void on_refused(struct server_connection *connection, struct redis_call *call)
 {
     const struct redis_command *command = call->command;
     connection->multi_failed = connection->in_multi;
@@ -284,15 +284,15 @@ static void on_refused(struct door_connection *connection, struct redis_call *ca
     } else if (command != NULL && command->run == run_watch && call->count > 1) {
         connection->watch_failed = true;
     } else if (command != NULL && command->run == run_exec) {
-        door_session_discard(connection);
+        server_session_discard(connection);
     }
     call->command = NULL;
 }
 
-static void take_call(struct door_connection *connection, struct gate_task *task,
+static void take_call(struct server_connection *connection, struct gate_task *task,
                       struct redis_call *call)
 {
-    call->command = door_command_find(connection->door, call->words[0]);
+    call->command = server_command_find(connection->server, call->words[0]);
     call->context = connection;
     call->reply.resp3 = connection->resp3;
     task->calls = call;
@@ -320,7 +320,7 @@ static void take_call(struct door_connection *connection, struct gate_task *task
         connection->queued_bytes += call->bytes;
         redis_status(&task->instead, "QUEUED");
     } else {
-        door_maybe_widen(call);
+        server_maybe_widen(call);
     }
 }
 
@@ -332,18 +332,18 @@ static bool was_watch(const struct redis_reader *reader)
            strncasecmp((const char *)reader->bytes.data, "watch", size) == 0;
 }
 
-bool door_session_has_room(const struct door_connection *connection)
+bool server_session_has_room(const struct server_connection *connection)
 {
     return connection->held == NULL && !connection->blocked && connection->task_count < TASKS_MAX &&
            connection->reading_count < READING_TASKS_MAX && connection->task_bytes < TASK_BYTES_MAX;
 }
 
-void door_session_on_request(struct door_connection *connection, enum redis_read read)
+void server_session_on_request(struct server_connection *connection, enum redis_read read)
 {
     struct gate_task *task = kv_alloc(sizeof *task);
     *task = (struct gate_task){.owner = connection, .instead.resp3 = connection->resp3};
     connection->held = task;
-    connection->door->processed++;
+    connection->server->processed++;
     if (read == REDIS_READ_REQUEST) {
         take_call(connection, task, redis_call_new(&connection->reader));
     } else if (read == REDIS_READ_TOO_LARGE) {
@@ -360,7 +360,7 @@ void door_session_on_request(struct door_connection *connection, enum redis_read
     gate_task_survey(task);
     task->counted_bytes = task->bytes;
     connection->task_bytes += task->bytes;
-    door_session_advance(connection);
+    server_session_advance(connection);
 }
 
 /* ---- From a task to its reply ---- */
@@ -395,7 +395,7 @@ static bool runs_in_turn(const struct redis_call *call)
 }
 
 /* False: the task has to wait for a read that is at the store. */
-static bool follows_reads(struct door_connection *connection, struct gate_task *task)
+static bool follows_reads(struct server_connection *connection, struct gate_task *task)
 {
     struct gate_task *earlier = STAILQ_FIRST(&connection->tasks);
     for (uint32_t left = connection->unordered_count; left > 0 && task->key_count > 0;
@@ -418,53 +418,53 @@ static bool may_block(const struct gate_task *task)
                                   has_way(task, REDIS_WAY_POP, REDIS_WAY_POP));
 }
 
-static void hand_over(struct door_connection *connection, struct gate_task *task, bool errand)
+static void hand_over(struct server_connection *connection, struct gate_task *task, bool job)
 {
-    if ((errand || task->scripts) && door_scripts_begin(task)) {
+    if ((job || task->scripts) && server_scripts_begin(task)) {
         return;
     }
-    if (errand && task->calls->command == door_procedure_commands) {
+    if (job && task->calls->command == server_procedure_commands) {
         task->calls->context = task;
         task->calls->command->run(task->calls);
-    } else if (errand) {
-        door_errands_add(connection->door->errands, task);
+    } else if (job) {
+        server_jobs_add(connection->server->jobs, task);
     } else if (task->key_count > 0) {
         if (may_block(task)) {
-            door_waiters_add(task);
+            server_waiters_add(task);
         }
-        door_tenant_add(connection->tenant, task);
+        server_tenant_add(connection->tenant, task);
     } else {
         task->done = true;
     }
 }
 
-static void maybe_begin(struct door_connection *connection)
+static void maybe_begin(struct server_connection *connection)
 {
     struct gate_task *task = connection->held;
     if (task == NULL || connection->stream.socket < 0) {
         return;
     }
-    const bool errand = has_way(task, REDIS_WAY_ERRAND, REDIS_WAY_ERRAND);
-    const bool counts = door_keyspace_is_due(task);
-    if (((errand || counts) && connection->task_count > 0) ||
+    const bool job = has_way(task, REDIS_WAY_JOB, REDIS_WAY_JOB);
+    const bool counts = server_keyspace_is_due(task);
+    if (((job || counts) && connection->task_count > 0) ||
         (task->writes && connection->unordered_count > 0)) {
         return;
     }
     task->alone = is_watch(task);
-    task->sequence = connection->door->gate->orders_by_key ? 0 : connection->id;
+    task->sequence = connection->server->gate->orders_by_key ? 0 : connection->id;
     task->unordered = task->key_count > 0 && task->direct && !task->writes &&
                       connection->unordered_count == connection->task_count;
     if (!follows_reads(connection, task)) {
         return;
     }
     connection->held = NULL;
-    connection->blocked = errand || task->alone || may_block(task);
+    connection->blocked = job || task->alone || may_block(task);
     for (const struct redis_call *call = task->calls; call != NULL; call = call->next) {
         connection->blocked = connection->blocked || runs_in_turn(call);
     }
     if (task->publishes) {
         task->begun_us = kv_now_us();
-        connection->door->publishing_count++;
+        connection->server->publishing_count++;
     }
     connection->task_count++;
     if (task->unordered) {
@@ -475,40 +475,40 @@ static void maybe_begin(struct door_connection *connection)
     }
     STAILQ_INSERT_TAIL(&connection->tasks, task, in_owner);
     if (counts) {
-        door_keyspace_count(task);
+        server_keyspace_count(task);
     } else {
-        hand_over(connection, task, errand);
+        hand_over(connection, task, job);
     }
 }
 
-void door_session_on_done(struct gate_task *task)
+void server_session_on_done(struct gate_task *task)
 {
-    if ((task->waiter != NULL && door_waiters_park(task)) ||
-        (task->scripts && door_scripts_store(task))) {
+    if ((task->waiter != NULL && server_waiters_park(task)) ||
+        (task->scripts && server_scripts_store(task))) {
         return;
     }
     if (task->publishes) {
         task->published_us = kv_now_us();
-        STAILQ_INSERT_TAIL(&((struct door_connection *)task->owner)->door->published, task,
+        STAILQ_INSERT_TAIL(&((struct server_connection *)task->owner)->server->published, task,
                            in_published);
     } else {
-        door_session_finish(task);
+        server_session_finish(task);
     }
 }
 
-void door_session_finish(struct gate_task *task)
+void server_session_finish(struct gate_task *task)
 {
-    struct door_connection *connection = task->owner;
+    struct server_connection *connection = task->owner;
     const size_t bytes = gate_task_reply_bytes(task);
     task->done = true;
     task->counted_bytes += bytes;
     connection->task_bytes += bytes;
-    door_touch(connection);
+    server_touch(connection);
 }
 
 /* Commands about the connection run only now, after all earlier commands, and in a transaction only
  * if that has succeeded. */
-static void answer(struct door_connection *connection, struct gate_task *task)
+static void answer(struct server_connection *connection, struct gate_task *task)
 {
     size_t count = 0, bytes = 0;
     if (task->instead.bytes.size > 0) {
@@ -521,7 +521,7 @@ static void answer(struct door_connection *connection, struct gate_task *task)
         if (is_watch(task)) {
             connection->watch_failed = true; /* an EXEC may be on its way already */
         }
-        door_connection_send(connection, &task->instead);
+        server_connection_send(connection, &task->instead);
         return;
     }
     if (task->transaction) {
@@ -529,7 +529,7 @@ static void answer(struct door_connection *connection, struct gate_task *task)
             count++;
         }
         redis_array(&task->instead, count);
-        door_connection_send(connection, &task->instead);
+        server_connection_send(connection, &task->instead);
     }
     for (struct redis_call *call = task->calls; call != NULL; call = call->next) {
         const bool runs = runs_in_turn(call);
@@ -539,11 +539,11 @@ static void answer(struct door_connection *connection, struct gate_task *task)
             call->command->run(call);
         }
         bytes += call->reply.bytes.size;
-        door_connection_send(connection, &call->reply);
+        server_connection_send(connection, &call->reply);
     }
 }
 
-void door_session_advance(struct door_connection *connection)
+void server_session_advance(struct server_connection *connection)
 {
     struct gate_task *task;
     maybe_begin(connection);

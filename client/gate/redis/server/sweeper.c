@@ -37,7 +37,7 @@
 #define FETCHES_MAX 64
 #define CACHE_BYTES (32 * 1024 * 1024)
 
-struct door_sweeper {
+struct server_sweeper {
     const struct gate *gate;
     pthread_t thread;
     pthread_mutex_t mutex;
@@ -48,7 +48,7 @@ struct door_sweeper {
 };
 
 struct generation {
-    struct door_sweeper *sweeper;
+    struct server_sweeper *sweeper;
     kv_bytes name; /* of its record */
     kv_slice key;
     uint64_t id;
@@ -57,13 +57,13 @@ struct generation {
     struct kv_buffer stored, live;  /* ids of pages */
 };
 
-static kv_status execute(struct door_sweeper *sweeper, const kv_op *op, kv_result **ret)
+static kv_status execute(struct server_sweeper *sweeper, const kv_op *op, kv_result **ret)
 {
     return sweeper->gate->stopping ? KV_CLOSED : kv_execute(sweeper->client, op, ret);
 }
 
 /* Read the next page of the keys with a prefix. False: there is none, or *ret_failed is set. */
-static bool next_page(struct door_sweeper *sweeper, kv_op_code code, kv_slice prefix,
+static bool next_page(struct server_sweeper *sweeper, kv_op_code code, kv_slice prefix,
                       kv_result **page, bool *ret_failed)
 {
     struct kv_buffer from = {0}, to = {0};
@@ -84,7 +84,7 @@ static bool next_page(struct door_sweeper *sweeper, kv_op_code code, kv_slice pr
     return more && !*ret_failed;
 }
 
-static bool read_key(struct door_sweeper *sweeper, kv_bytes key, kv_result **result)
+static bool read_key(struct server_sweeper *sweeper, kv_bytes key, kv_result **result)
 {
     const kv_step steps[] = {{.code = KV_STEP_GET, .key = key}, {.code = KV_STEP_STAT, .key = key}};
     kv_result_free(*result);
@@ -182,7 +182,7 @@ static bool delete_pages(const struct generation *generation)
 }
 
 /* Revoke a generation that has no head, and delete its pages and then its record. */
-static void bury(struct generation *generation)
+static void delete_generation(struct generation *generation)
 {
     struct gate_record room;
     const kv_bytes dead = gate_record_of(GATE_RECORD_DEAD, 0, &room);
@@ -210,7 +210,7 @@ static void list_live(void *context)
  * only those that were replaced meanwhile. */
 static bool mark(struct generation *generation)
 {
-    struct door_sweeper *sweeper = generation->sweeper;
+    struct server_sweeper *sweeper = generation->sweeper;
     struct redis_pager *pager = &sweeper->pager;
     kv_status status = KV_NOT_FOUND;
     for (uint32_t i = 0; i < FETCHES_MAX && (status == KV_OK || status == KV_NOT_FOUND); i++) {
@@ -285,9 +285,10 @@ static void judge(struct generation *generation)
     if (generation->items == NULL) {
         if (state != GATE_RECORD_STAGING ||
             llabs(gate_unix_us() / 1000 - (int64_t)(number & INT64_MAX)) > STAGING_MS) {
-            bury(generation);
+            delete_generation(generation);
         }
-    } else if (state != GATE_RECORD_LIVE || number == 0 || generation->items->litter > number) {
+    } else if (state != GATE_RECORD_LIVE || number == 0 ||
+               generation->items->garbage_epoch > number) {
         tidy(generation);
     }
 }
@@ -310,13 +311,13 @@ static bool is_at_rest(const struct generation *generation, kv_slice record)
             ? redis_collection_open(pager, generation->key, bytes)
             : NULL;
     const bool rests =
-        items != NULL && items->home.generation == generation->id && items->litter <= swept;
+        items != NULL && items->home.generation == generation->id && items->garbage_epoch <= swept;
     redis_pager_clear(pager);
     kv_result_free(head);
     return rests;
 }
 
-static void sweep(struct door_sweeper *sweeper, kv_slice name, kv_slice record)
+static void sweep(struct server_sweeper *sweeper, kv_slice name, kv_slice record)
 {
     struct redis_name room;
     if (name.size <= REDIS_RECORD_FRONT ||
@@ -342,7 +343,7 @@ static void sweep(struct door_sweeper *sweeper, kv_slice name, kv_slice record)
     kv_buffer_close(&generation.live);
 }
 
-static void sweep_all(struct door_sweeper *sweeper)
+static void sweep_all(struct server_sweeper *sweeper)
 {
     kv_result *page = NULL;
     bool failed;
@@ -361,7 +362,7 @@ static void sweep_all(struct door_sweeper *sweeper)
 
 static void *run_sweeper(void *context)
 {
-    struct door_sweeper *sweeper = context;
+    struct server_sweeper *sweeper = context;
     for (uint64_t took_us = 0; !sweeper->gate->stopping;) {
         const uint64_t until_us = kv_now_us() + PAUSE_US + PAUSE_FACTOR * took_us;
         const struct timespec until = {(time_t)(until_us / 1000000),
@@ -377,19 +378,19 @@ static void *run_sweeper(void *context)
     return NULL;
 }
 
-struct door_sweeper *door_sweeper_new(const struct gate *gate)
+struct server_sweeper *server_sweeper_new(const struct gate *gate)
 {
-    struct door_sweeper *sweeper = kv_alloc(sizeof *sweeper);
-    *sweeper = (struct door_sweeper){.gate = gate,
-                                     .mutex = PTHREAD_MUTEX_INITIALIZER,
-                                     .woken = PTHREAD_COND_INITIALIZER,
-                                     .pager.cache = redis_cache_new(CACHE_BYTES)};
+    struct server_sweeper *sweeper = kv_alloc(sizeof *sweeper);
+    *sweeper = (struct server_sweeper){.gate = gate,
+                                       .mutex = PTHREAD_MUTEX_INITIALIZER,
+                                       .woken = PTHREAD_COND_INITIALIZER,
+                                       .pager.cache = redis_cache_new(CACHE_BYTES)};
     const int failed = pthread_create(&sweeper->thread, NULL, run_sweeper, sweeper);
     KV_ASSERT(failed == 0); /* a machine without room for a thread */
     return sweeper;
 }
 
-void door_sweeper_destroy(struct door_sweeper **sweeper)
+void server_sweeper_destroy(struct server_sweeper **sweeper)
 {
     pthread_mutex_lock(&(*sweeper)->mutex);
     pthread_cond_signal(&(*sweeper)->woken);

@@ -6,7 +6,7 @@
 #include "client/gate/access/gate.h"
 
 /* The sweeper borrows the gate. Destroy it only when gate->stopping is set. */
-struct door_sweeper *door_sweeper_new(const struct gate *gate);
-void door_sweeper_destroy(struct door_sweeper **sweeper);
+struct server_sweeper *server_sweeper_new(const struct gate *gate);
+void server_sweeper_destroy(struct server_sweeper **sweeper);
 
 #endif

@@ -10,7 +10,7 @@
 #include <uthash.h>
 #include <xxhash.h>
 
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 
 /* Of the waiters that pop from one key by the same command, the oldest so many run again together.
  * They share a round, and each one that leaves stirs the key for the rest. */
@@ -37,7 +37,7 @@
 /* A waiter in the line of one key. */
 struct place {
     TAILQ_ENTRY(place) in_line;
-    struct door_waiter *waiter;
+    struct server_waiter *waiter;
     struct line *line;
     bool outrun; /* the key changed while the waiter was in the queue */
 };
@@ -55,7 +55,7 @@ struct line {
     uint8_t key[];
 };
 
-struct door_waiter {
+struct server_waiter {
     struct gate_task *task;
     bool parked;        /* otherwise it is in the queue */
     uint64_t queued_at; /* on the waiters' clock: its last run saw all earlier changes */
@@ -67,15 +67,15 @@ struct door_waiter {
 };
 
 struct watch {
-    struct door_waiters *waiters;
+    struct server_waiters *waiters;
     bool used, opening;
     ev_tstamp needed_at;
     struct kv_buffer prefix;
-    struct door_feed feed;
+    struct server_feed feed;
 };
 
-struct door_waiters {
-    struct door *door;
+struct server_waiters {
+    struct server *server;
     struct line *lines;
     TAILQ_HEAD(, line) stirred;
     uint64_t clock; /* counts changes */
@@ -86,28 +86,28 @@ struct door_waiters {
     struct watch watches[WATCHES_MAX];
 };
 
-static struct door_connection *connection_of(const struct door_waiter *waiter)
+static struct server_connection *connection_of(const struct server_waiter *waiter)
 {
     return waiter->task->owner;
 }
 
-static struct line *line_of(const struct door_waiters *waiters, kv_slice key)
+static struct line *line_of(const struct server_waiters *waiters, kv_slice key)
 {
     struct line *line;
     HASH_FIND(hh, waiters->lines, key.data, (unsigned)key.size, line);
     return line;
 }
 
-static void schedule(struct door_waiters *waiters, struct line *line)
+static void schedule(struct server_waiters *waiters, struct line *line)
 {
     if (!line->stirred) {
         line->stirred = true;
         TAILQ_INSERT_TAIL(&waiters->stirred, line, in_stirred);
-        ev_idle_start(waiters->door->loop, &waiters->door->again);
+        ev_idle_start(waiters->server->loop, &waiters->server->again);
     }
 }
 
-static void stir(struct door_waiters *waiters, struct line *line)
+static void stir(struct server_waiters *waiters, struct line *line)
 {
     if (line != NULL) {
         line->changed_at = ++waiters->clock;
@@ -115,15 +115,15 @@ static void stir(struct door_waiters *waiters, struct line *line)
     }
 }
 
-void door_waiters_on_change(void *door, kv_slice key)
+void server_waiters_on_change(void *server, kv_slice key)
 {
-    struct door_waiters *waiters = ((struct door *)door)->waiters;
+    struct server_waiters *waiters = ((struct server *)server)->waiters;
     stir(waiters, line_of(waiters, key));
 }
 
 /* ---- Watches: in the gateway's own name, since they only say when to look. ---- */
 
-static void stir_all(struct door_waiters *waiters)
+static void stir_all(struct server_waiters *waiters)
 {
     for (struct line *line = waiters->lines; line != NULL; line = line->hh.next) {
         stir(waiters, line);
@@ -132,18 +132,18 @@ static void stir_all(struct door_waiters *waiters)
 
 static void close_watch(struct watch *watch)
 {
-    struct door *door = watch->waiters->door;
-    door_link_stop(door, &watch->feed.link);
+    struct server *server = watch->waiters->server;
+    server_link_stop(server, &watch->feed.link);
     kv_watch_close(&watch->feed.watch);
-    gate_account_give(door->gate->own, &watch->feed.link.client);
+    gate_account_give(server->gate->own, &watch->feed.link.client);
     kv_buffer_close(&watch->prefix);
     watch->used = false;
 }
 
 static void read_changes(struct watch *watch)
 {
-    struct door_waiters *waiters = watch->waiters;
-    struct door_link *link = &watch->feed.link;
+    struct server_waiters *waiters = watch->waiters;
+    struct server_link *link = &watch->feed.link;
     uint32_t count = 0;
     kv_change change;
     for (; count < CHANGES_MAX && kv_watch_next(watch->feed.watch, 0, &change); count++) {
@@ -158,9 +158,9 @@ static void read_changes(struct watch *watch)
         return;
     }
     const int ms = count == CHANGES_MAX ? 0 : kv_client_timeout_ms(link->client);
-    ev_timer_stop(waiters->door->loop, &link->due);
+    ev_timer_stop(waiters->server->loop, &link->due);
     ev_timer_set(&link->due, (ms < 0 || ms > GATE_LOOK_MS ? GATE_LOOK_MS : ms) / 1000.0, 0);
-    ev_timer_start(waiters->door->loop, &link->due);
+    ev_timer_start(waiters->server->loop, &link->due);
 }
 
 static void readable_cb(struct ev_loop *loop, ev_io *io, int events)
@@ -175,42 +175,42 @@ static void due_cb(struct ev_loop *loop, ev_timer *due, int events)
     read_changes(due->data);
 }
 
-static void open_watch(struct door_errand *errand)
+static void open_watch(struct server_job *job)
 {
-    struct watch *watch = errand->context;
-    struct door_feed *feed = &watch->feed;
-    if (gate_account_take(errand->gate->own, &feed->link.client) == KV_OK) {
+    struct watch *watch = job->context;
+    struct server_feed *feed = &watch->feed;
+    if (gate_account_take(job->gate->own, &feed->link.client) == KV_OK) {
         (void)kv_watch_open(feed->link.client, gate_bytes(kv_buffer_slice(&watch->prefix)), NULL, 0,
-                            errand->gate->timeout_ms, &feed->watch);
+                            job->gate->timeout_ms, &feed->watch);
     }
 }
 
 /* A watch that has failed to open keeps its place until the next poll. */
-static void on_watch_opened(struct door_errand *errand)
+static void on_watch_opened(struct server_job *job)
 {
-    struct watch *watch = errand->context;
-    struct door_link *link = &watch->feed.link;
+    struct watch *watch = job->context;
+    struct server_link *link = &watch->feed.link;
     watch->opening = false;
     if (watch->feed.watch != NULL) {
         ev_io_init(&link->readable, readable_cb, kv_client_fd(link->client), EV_READ);
         ev_init(&link->due, due_cb);
         link->readable.data = watch;
         link->due.data = watch;
-        ev_io_start(watch->waiters->door->loop, &link->readable);
+        ev_io_start(watch->waiters->server->loop, &link->readable);
         stir_all(watch->waiters); /* for what changed while it was being opened */
         read_changes(watch);
     }
 }
 
-static void ensure_watch(struct door_waiters *waiters, kv_slice key)
+static void ensure_watch(struct server_waiters *waiters, kv_slice key)
 {
-    struct door *door = waiters->door;
+    struct server *server = waiters->server;
     struct watch *unused = NULL;
     for (struct watch *watch = waiters->watches; watch < waiters->watches + WATCHES_MAX; watch++) {
         const kv_slice prefix = kv_buffer_slice(&watch->prefix);
         if (watch->used && prefix.size <= key.size &&
             kv_slice_equal(prefix, kv_slice_of(key.data, prefix.size))) {
-            watch->needed_at = ev_now(door->loop);
+            watch->needed_at = ev_now(server->loop);
             return;
         }
         if (unused == NULL && !watch->used) {
@@ -229,18 +229,18 @@ static void ensure_watch(struct door_waiters *waiters, kv_slice key)
         size = shortened;
     }
     *unused = (struct watch){
-        .waiters = waiters, .used = true, .opening = true, .needed_at = ev_now(door->loop)};
+        .waiters = waiters, .used = true, .opening = true, .needed_at = ev_now(server->loop)};
     kv_buffer_append(&unused->prefix, key.data, size < key.size ? size : key.size);
-    door_errands_start(
-        door->errands,
-        (struct door_errand){.work = open_watch, .finish = on_watch_opened, .context = unused});
+    server_jobs_start(
+        server->jobs,
+        (struct server_job){.work = open_watch, .finish = on_watch_opened, .context = unused});
 }
 
 /* ---- Polls ---- */
 
 /* One MGET: keys of one partition, in the name of one waiting user. */
 struct look {
-    struct door_waiters *waiters;
+    struct server_waiters *waiters;
     uint64_t number;
     kv_client *client;
     uint32_t count;
@@ -249,7 +249,7 @@ struct look {
 
 /* A list or sorted set that exists can serve a pop. Anything else, such as a stream that has been
  * read to its end, can serve a waiter only by changing. */
-static void on_seen(struct door_waiters *waiters, struct line *line, kv_slice value)
+static void on_seen(struct server_waiters *waiters, struct line *line, kv_slice value)
 {
     const enum redis_kind kind = redis_kind_of(value);
     const uint64_t hash = XXH3_64bits(value.data, value.size);
@@ -262,7 +262,7 @@ static void on_seen(struct door_waiters *waiters, struct line *line, kv_slice va
 static void on_looked(void *context, kv_status status, kv_result *result)
 {
     struct look *look = context;
-    struct door_waiters *waiters = look->waiters;
+    struct server_waiters *waiters = look->waiters;
     for (struct line *line = waiters->lines; line != NULL && status != KV_OK;
          line = line->hh.next) {
         if (line->look == look->number) {
@@ -296,7 +296,7 @@ static void send_look(struct look **look)
 }
 
 /* `looks` has the MGET that is being filled for each partition. */
-static void add_to_look(struct door_waiters *waiters, struct look **looks, kv_client *client,
+static void add_to_look(struct server_waiters *waiters, struct look **looks, kv_client *client,
                         struct line *line)
 {
     const kv_bytes key = kv_bytes_of(line->key, line->size);
@@ -319,7 +319,7 @@ static void add_to_look(struct door_waiters *waiters, struct look **looks, kv_cl
 }
 
 /* Poll the keys whose oldest waiter belongs to this tenant. */
-static void poll_tenant(struct door_waiters *waiters, const struct door_tenant *tenant)
+static void poll_tenant(struct server_waiters *waiters, const struct server_tenant *tenant)
 {
     struct look *looks[KV_GROUPS_MAX] = {NULL};
     for (struct line *line = waiters->lines; line != NULL; line = line->hh.next) {
@@ -339,16 +339,16 @@ static void poll_tenant(struct door_waiters *waiters, const struct door_tenant *
     }
 }
 
-static void poll_keys(struct door_waiters *waiters)
+static void poll_keys(struct server_waiters *waiters)
 {
-    const uint64_t users_changes = gate_accounts_changes(waiters->door->gate);
-    const struct door_tenant *tenant;
+    const uint64_t users_changes = gate_accounts_changes(waiters->server->gate);
+    const struct server_tenant *tenant;
     if (users_changes != waiters->users_changes) {
         waiters->users_changes = users_changes;
         stir_all(waiters);
         return;
     }
-    LIST_FOREACH(tenant, &waiters->door->tenants, in_door)
+    LIST_FOREACH(tenant, &waiters->server->tenants, in_server)
     {
         poll_tenant(waiters, tenant);
     }
@@ -357,7 +357,7 @@ static void poll_keys(struct door_waiters *waiters)
 static void poll_cb(struct ev_loop *loop, ev_timer *poll, int events)
 {
     (void)events;
-    struct door_waiters *waiters = poll->data;
+    struct server_waiters *waiters = poll->data;
     for (struct watch *watch = waiters->watches; watch < waiters->watches + WATCHES_MAX; watch++) {
         if (watch->used && !watch->opening &&
             (watch->feed.watch == NULL || ev_now(loop) - watch->needed_at > WATCH_IDLE_S)) {
@@ -382,10 +382,10 @@ static uint32_t place_count(const struct gate_task *task)
     return task->calls->command->keys == REDIS_KEYS_TWO ? 1 : task->key_count;
 }
 
-static void leave(struct door_waiter *waiter)
+static void leave(struct server_waiter *waiter)
 {
-    struct door_connection *connection = connection_of(waiter);
-    struct door_waiters *waiters = connection->door->waiters;
+    struct server_connection *connection = connection_of(waiter);
+    struct server_waiters *waiters = connection->server->waiters;
     for (uint32_t i = 0; i < place_count(waiter->task) && waiters->lines != NULL; i++) {
         struct line *line = waiter->places[i].line;
         TAILQ_REMOVE(&line->places, &waiter->places[i], in_line);
@@ -396,9 +396,9 @@ static void leave(struct door_waiter *waiter)
             kv_free(line);
         }
     }
-    ev_timer_stop(connection->door->loop, &waiter->timeout);
+    ev_timer_stop(connection->server->loop, &waiter->timeout);
     if (waiter->blocked) {
-        connection->door->blocked_count--;
+        connection->server->blocked_count--;
     }
     connection->waiter = NULL;
     waiter->task->waiter = NULL;
@@ -407,13 +407,13 @@ static void leave(struct door_waiter *waiter)
 
 /* End a wait with the reply of its last run. A waiter that is in the queue may have popped
  * something, so it is answered only when it is back. */
-static void expire(struct door_waiter *waiter)
+static void expire(struct server_waiter *waiter)
 {
     struct gate_task *task = waiter->task;
     waiter->expired = true;
     if (waiter->parked) {
         leave(waiter);
-        door_session_finish(task);
+        server_session_finish(task);
     }
 }
 
@@ -423,13 +423,13 @@ static void timeout_cb(struct ev_loop *loop, ev_timer *timeout, int events)
     expire(timeout->data);
 }
 
-static bool is_deserted(const struct door_connection *connection)
+static bool is_deserted(const struct server_connection *connection)
 {
     return connection->ending || connection->deaf || connection->stream.socket < 0 ||
            !gate_account_is_valid(connection->tenant->account);
 }
 
-void door_waiters_check(struct door_connection *connection)
+void server_waiters_check(struct server_connection *connection)
 {
     if (connection->waiter == NULL || !is_deserted(connection)) {
         return;
@@ -440,22 +440,22 @@ void door_waiters_check(struct door_connection *connection)
         redis_error(&task->instead, GATE_NO_AUTH);
     } else if (connection->waiter->blocked && gate_account_is_valid(connection->tenant->account)) {
         /* Its next run may be in the queue, for as long as a lock or a failover lasts. The
-         * client does not see this error: door_waiters_park replaces it. */
+         * client does not see this error: server_waiters_park replaces it. */
         task->failure = "TRYAGAIN not executed: the client has closed its connection";
     }
     expire(connection->waiter);
 }
 
-void door_waiters_add(struct gate_task *task)
+void server_waiters_add(struct gate_task *task)
 {
-    struct door_connection *connection = task->owner;
-    struct door_waiters *waiters = connection->door->waiters;
-    struct door_waiter *waiter =
+    struct server_connection *connection = task->owner;
+    struct server_waiters *waiters = connection->server->waiters;
+    struct server_waiter *waiter =
         kv_alloc_zero(1, sizeof *waiter + place_count(task) * sizeof(struct place));
     waiter->task = task;
     waiter->queued_at = waiters->clock;
-    ev_now_update(connection->door->loop);
-    waiter->added_at = ev_now(connection->door->loop);
+    ev_now_update(connection->server->loop);
+    waiter->added_at = ev_now(connection->server->loop);
     ev_init(&waiter->timeout, timeout_cb);
     waiter->timeout.data = waiter;
     connection->waiter = waiter;
@@ -480,9 +480,9 @@ void door_waiters_add(struct gate_task *task)
  * keeps its error, for example because it is in doubt, or is an XREAD without BLOCK. */
 static bool excuse_failure(struct gate_task *task)
 {
-    const struct door_connection *connection = task->owner;
+    const struct server_connection *connection = task->owner;
     struct redis_call *call = task->calls;
-    struct redis_view view = {.pager.cache = connection->door->pages};
+    struct redis_view view = {.pager.cache = connection->server->pages};
     if (!redis_reply_is_error(&task->instead, "TRYAGAIN") ||
         !gate_account_is_valid(connection->tenant->account)) {
         return false;
@@ -503,26 +503,26 @@ static bool excuse_failure(struct gate_task *task)
 
 /* Start a waiter's timeout and watches. The timeout includes its first run, which takes seconds in
  * an outage. */
-static void block(struct door_waiter *waiter)
+static void block(struct server_waiter *waiter)
 {
-    struct door *door = connection_of(waiter)->door;
+    struct server *server = connection_of(waiter)->server;
     const struct redis_call *call = waiter->task->calls;
     if (call->wait_ms > 0) {
         const ev_tstamp end = waiter->added_at + (double)call->wait_ms / 1000;
-        ev_timer_set(&waiter->timeout, end - ev_now(door->loop), 0);
-        ev_timer_start(door->loop, &waiter->timeout);
+        ev_timer_set(&waiter->timeout, end - ev_now(server->loop), 0);
+        ev_timer_start(server->loop, &waiter->timeout);
     }
     for (uint32_t i = 0; i < place_count(waiter->task); i++) {
-        ensure_watch(door->waiters, redis_key(call, i));
+        ensure_watch(server->waiters, redis_key(call, i));
     }
-    door->blocked_count++;
+    server->blocked_count++;
     waiter->blocked = true;
 }
 
-bool door_waiters_park(struct gate_task *task)
+bool server_waiters_park(struct gate_task *task)
 {
-    struct door_waiter *waiter = task->waiter;
-    struct door *door = connection_of(waiter)->door;
+    struct server_waiter *waiter = task->waiter;
+    struct server *server = connection_of(waiter)->server;
     struct redis_call *call = task->calls;
     const bool failed = task->instead.bytes.size > 0;
     const bool waits = failed ? excuse_failure(task) : call->unserved;
@@ -536,7 +536,7 @@ bool door_waiters_park(struct gate_task *task)
     for (uint32_t i = 0; i < place_count(task); i++) {
         if (waiter->places[i].outrun) {
             waiter->places[i].outrun = false;
-            schedule(door->waiters, waiter->places[i].line);
+            schedule(server->waiters, waiter->places[i].line);
         }
         waiter->places[i].line->unread = waiter->places[i].line->unread || failed;
     }
@@ -554,8 +554,8 @@ static void wake(const struct line *line)
     uint32_t alike = 0;
     TAILQ_FOREACH(place, &line->places, in_line)
     {
-        struct door_waiter *waiter = place->waiter;
-        struct door_connection *connection = connection_of(waiter);
+        struct server_waiter *waiter = place->waiter;
+        struct server_connection *connection = connection_of(waiter);
         const struct redis_command *command = waiter->task->calls->command;
         const bool pops_alike = command == first && command->way == REDIS_WAY_POP;
         if (pops_alike) {
@@ -568,18 +568,18 @@ static void wake(const struct line *line)
             place->outrun = true;
             return;
         }
-        if (is_deserted(connection) || !door_tenant_open(connection->tenant)) {
-            door_touch(connection);
+        if (is_deserted(connection) || !server_tenant_open(connection->tenant)) {
+            server_touch(connection);
         } else {
             waiter->parked = false;
             waiter->task->alone = false;
-            waiter->queued_at = connection->door->waiters->clock;
+            waiter->queued_at = connection->server->waiters->clock;
             gate_queue_add(connection->tenant->queue, waiter->task);
         }
     }
 }
 
-void door_waiters_turn(struct door_waiters *waiters)
+void server_waiters_turn(struct server_waiters *waiters)
 {
     struct line *line;
     while ((line = TAILQ_FIRST(&waiters->stirred)) != NULL) {
@@ -589,25 +589,25 @@ void door_waiters_turn(struct door_waiters *waiters)
     }
 }
 
-struct door_waiters *door_waiters_new(struct door *door)
+struct server_waiters *server_waiters_new(struct server *server)
 {
-    struct door_waiters *waiters = kv_alloc_zero(1, sizeof *waiters);
-    waiters->door = door;
+    struct server_waiters *waiters = kv_alloc_zero(1, sizeof *waiters);
+    waiters->server = server;
     TAILQ_INIT(&waiters->stirred);
     ev_timer_init(&waiters->poll, poll_cb, POLL_S, POLL_S);
     waiters->poll.data = waiters;
-    ev_timer_start(door->loop, &waiters->poll);
+    ev_timer_start(server->loop, &waiters->poll);
     return waiters;
 }
 
-void door_waiters_destroy(struct door_waiters **waiters)
+void server_waiters_destroy(struct server_waiters **waiters)
 {
     for (int i = 0; i < WATCHES_MAX; i++) {
         if ((*waiters)->watches[i].used) {
             close_watch(&(*waiters)->watches[i]);
         }
     }
-    ev_timer_stop((*waiters)->door->loop, &(*waiters)->poll);
+    ev_timer_stop((*waiters)->server->loop, &(*waiters)->poll);
     kv_free(*waiters);
     *waiters = NULL;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* wide: an MGET with more keys than a command of the store takes. It runs as an errand, and reads
+/* wide: an MGET with more keys than a command of the store takes. It runs as a job, and reads
  * its keys in parts from one snapshot of the range that they span. */
 #include <string.h>
 
 #include "client/format/operation.h"
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 
 static kv_status open_snapshot(const struct redis_call *call, kv_client *client, kv_snapshot **ret)
 {
@@ -58,18 +58,18 @@ static kv_status read_parts(struct redis_call *call, kv_snapshot *snapshot)
 
 static void run_wide_mget(struct redis_call *call)
 {
-    struct door_errand *errand = call->context;
+    struct server_job *job = call->context;
     kv_snapshot *snapshot = NULL;
-    kv_status status = gate_account_take(errand->account, &errand->client);
+    kv_status status = gate_account_take(job->account, &job->client);
     if (status == KV_OK) {
-        status = open_snapshot(call, errand->client, &snapshot);
+        status = open_snapshot(call, job->client, &snapshot);
     }
     if (status == KV_OK) {
         status = read_parts(call, snapshot);
     }
     if (status != KV_OK) {
         kv_buffer_close(&call->reply.bytes);
-        gate_reply_failure(&call->reply, status, errand->client, /* wrote */ false);
+        gate_reply_failure(&call->reply, status, job->client, /* wrote */ false);
     } else if (redis_reply_is_too_large(&call->reply)) {
         kv_buffer_close(&call->reply.bytes);
         redis_error(&call->reply, REDIS_REPLY_TOO_LARGE);
@@ -77,9 +77,9 @@ static void run_wide_mget(struct redis_call *call)
     kv_snapshot_close(&snapshot);
 }
 
-void door_maybe_widen(struct redis_call *call)
+void server_maybe_widen(struct redis_call *call)
 {
-    static const struct redis_command wide = {"mget",        -2, REDIS_KEYS_ALL, REDIS_WAY_ERRAND,
+    static const struct redis_command wide = {"mget",        -2, REDIS_KEYS_ALL, REDIS_WAY_JOB,
                                               run_wide_mget, 0};
     if (redis_key_count(call) > KV_BATCH_KEYS_MAX && strcmp(call->command->name, wide.name) == 0) {
         call->command = &wide;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* census: PUBSUB, over all gateways. Each gateway that has subscribers keeps a list of their
+/* pubsub: PUBSUB, over all gateways. Each gateway that has subscribers keeps a list of their
  * subscriptions in a key of its own, which expires soon after the gateway has gone. PUBSUB reads
  * the lists of the others, and adds this gateway's subscriptions as they are. [gate.md, R37]
  *
@@ -9,7 +9,7 @@
 
 #include "client/format/operation.h"
 #include "client/gate/redis/commands/pattern.h"
-#include "client/gate/redis/server/door_internal.h"
+#include "client/gate/redis/server/server_internal.h"
 #include "multicast/wire/packer.h"
 
 #define LIST_LAST_MS 10000
@@ -29,8 +29,8 @@ struct name {
     uint64_t count;
 };
 
-struct door_census {
-    struct door *door;
+struct server_pubsub {
+    struct server *server;
     uint8_t key[sizeof REDIS_OWN_PREFIX + sizeof(uint64_t)];
     bool changed, writing, failed;
     ev_tstamp quiet_until, renew_at; /* renew_at is 0 if there is nothing to renew */
@@ -49,9 +49,9 @@ static void add_own(void *names, bool pattern, kv_slice name)
 }
 
 /* Add this gateway's subscriptions, sort, and join equal names. Returns how many there are then. */
-static size_t complete(const struct door *door, struct kv_buffer *buffer)
+static size_t complete(const struct server *server, struct kv_buffer *buffer)
 {
-    door_channels_each(door, add_own, buffer);
+    server_channels_each(server, add_own, buffer);
     kv_buffer_reserve(buffer, 1);
     struct name *names = (struct name *)buffer->data;
     const size_t all = buffer->size / sizeof *names;
@@ -69,73 +69,73 @@ static size_t complete(const struct door *door, struct kv_buffer *buffer)
 
 /* ---- This gateway's list ---- */
 
-static void write_list(struct door_errand *errand)
+static void write_list(struct server_job *job)
 {
-    struct door_census *census = errand->context;
-    const kv_bytes key = kv_bytes_of(census->key, sizeof census->key);
-    const kv_step steps[] = {kv_step_of(census->list.size > 0 ? KV_STEP_PUT : KV_STEP_DELETE, key,
-                                        gate_bytes(kv_buffer_slice(&census->list))),
+    struct server_pubsub *pubsub = job->context;
+    const kv_bytes key = kv_bytes_of(pubsub->key, sizeof pubsub->key);
+    const kv_step steps[] = {kv_step_of(pubsub->list.size > 0 ? KV_STEP_PUT : KV_STEP_DELETE, key,
+                                        gate_bytes(kv_buffer_slice(&pubsub->list))),
                              kv_step_number(KV_STEP_LAST, key, LIST_LAST_MS)};
     const kv_op op = {
-        .code = KV_OP_TXN, .steps = steps, .step_count = census->list.size > 0 ? 2 : 1};
-    census->failed = door_execute_as_gate(errand->gate, &op, NULL) != KV_OK;
+        .code = KV_OP_TXN, .steps = steps, .step_count = pubsub->list.size > 0 ? 2 : 1};
+    pubsub->failed = server_execute_as_gate(job->gate, &op, NULL) != KV_OK;
 }
 
-static void on_written(struct door_errand *errand)
+static void on_written(struct server_job *job)
 {
-    struct door_census *census = errand->context;
-    const ev_tstamp now = ev_now(census->door->loop);
-    census->writing = false;
-    census->renew_at = census->list.size > 0 ? now + RENEW_S : 0;
-    if (census->failed) {
-        census->quiet_until = now + RENEW_S;
+    struct server_pubsub *pubsub = job->context;
+    const ev_tstamp now = ev_now(pubsub->server->loop);
+    pubsub->writing = false;
+    pubsub->renew_at = pubsub->list.size > 0 ? now + RENEW_S : 0;
+    if (pubsub->failed) {
+        pubsub->quiet_until = now + RENEW_S;
     }
-    kv_buffer_close(&census->list);
+    kv_buffer_close(&pubsub->list);
 }
 
-void door_census_turn(struct door_census *census)
+void server_pubsub_turn(struct server_pubsub *pubsub)
 {
-    const ev_tstamp now = ev_now(census->door->loop);
+    const ev_tstamp now = ev_now(pubsub->server->loop);
     struct kv_buffer buffer = {0};
-    if (census->writing || now < census->quiet_until ||
-        !(census->changed || (census->renew_at != 0 && now >= census->renew_at))) {
+    if (pubsub->writing || now < pubsub->quiet_until ||
+        !(pubsub->changed || (pubsub->renew_at != 0 && now >= pubsub->renew_at))) {
         return;
     }
-    const size_t count = complete(census->door, &buffer);
+    const size_t count = complete(pubsub->server, &buffer);
     const size_t subscriptions = buffer.size / sizeof(struct name);
     const struct name *names = (const struct name *)buffer.data;
-    for (size_t i = 0; i < count && census->list.size < LISTED_BYTES_MAX; i++) {
-        wire_pack_bool(&census->list, names[i].pattern);
-        wire_pack_bytes(&census->list, names[i].name);
-        wire_pack_uint(&census->list, names[i].count);
+    for (size_t i = 0; i < count && pubsub->list.size < LISTED_BYTES_MAX; i++) {
+        wire_pack_bool(&pubsub->list, names[i].pattern);
+        wire_pack_bytes(&pubsub->list, names[i].name);
+        wire_pack_uint(&pubsub->list, names[i].count);
     }
     kv_buffer_close(&buffer);
-    census->quiet_until = now + PAUSE_S + PAUSE_PER_NAME_S * (double)subscriptions;
-    census->changed = false;
-    census->writing = true;
-    door_errands_start(
-        census->door->errands,
-        (struct door_errand){.work = write_list, .finish = on_written, .context = census});
+    pubsub->quiet_until = now + PAUSE_S + PAUSE_PER_NAME_S * (double)subscriptions;
+    pubsub->changed = false;
+    pubsub->writing = true;
+    server_jobs_start(
+        pubsub->server->jobs,
+        (struct server_job){.work = write_list, .finish = on_written, .context = pubsub});
 }
 
-void door_census_note(struct door_census *census)
+void server_pubsub_note(struct server_pubsub *pubsub)
 {
-    census->changed = true;
+    pubsub->changed = true;
 }
 
-struct door_census *door_census_new(struct door *door)
+struct server_pubsub *server_pubsub_new(struct server *server)
 {
     const kv_slice front = REDIS_OWN_KEY("U");
-    struct door_census *census = kv_alloc_zero(1, sizeof *census);
-    census->door = door;
-    arc4random_buf(mempcpy(census->key, front.data, front.size), sizeof census->key - front.size);
-    return census;
+    struct server_pubsub *pubsub = kv_alloc_zero(1, sizeof *pubsub);
+    pubsub->server = server;
+    arc4random_buf(mempcpy(pubsub->key, front.data, front.size), sizeof pubsub->key - front.size);
+    return pubsub;
 }
 
-void door_census_destroy(struct door_census **census)
+void server_pubsub_destroy(struct server_pubsub **pubsub)
 {
-    kv_free(*census);
-    *census = NULL;
+    kv_free(*pubsub);
+    *pubsub = NULL;
 }
 
 /* ---- PUBSUB ---- */
@@ -160,10 +160,10 @@ static void reply_names(struct redis_call *call, const struct name *names, size_
     }
 }
 
-static void finish_pubsub(struct door_errand *errand)
+static void finish_pubsub(struct server_job *job)
 {
-    struct redis_call *call = errand->task->calls;
-    struct wire_reader reader = wire_reader_of(kv_buffer_slice(&errand->found));
+    struct redis_call *call = job->task->calls;
+    struct wire_reader reader = wire_reader_of(kv_buffer_slice(&job->found));
     struct kv_buffer buffer = {0};
     while (wire_reader_rest(&reader) > 0) {
         struct name name = {.pattern = wire_read_bool(&reader)};
@@ -173,7 +173,7 @@ static void finish_pubsub(struct door_errand *errand)
             kv_buffer_append(&buffer, &name, sizeof name);
         }
     }
-    const size_t count = complete(((struct door_connection *)call->context)->door, &buffer);
+    const size_t count = complete(((struct server_connection *)call->context)->server, &buffer);
     if (redis_word_is(call, 1, "numsub")) {
         redis_array(&call->reply, 2 * (size_t)(call->count - 2));
         for (uint32_t i = 2; i < call->count; i++) {
@@ -188,22 +188,22 @@ static void finish_pubsub(struct door_errand *errand)
     kv_buffer_close(&buffer);
 }
 
-static kv_status read_lists(struct door_errand *errand)
+static kv_status read_lists(struct server_job *job)
 {
-    const struct door *door = ((const struct door_connection *)errand->task->owner)->door;
-    const kv_slice own = kv_slice_of(door->census->key, sizeof door->census->key);
+    const struct server *server = ((const struct server_connection *)job->task->owner)->server;
+    const kv_slice own = kv_slice_of(server->pubsub->key, sizeof server->pubsub->key);
     kv_op op = {.code = KV_OP_SCAN,
                 .from = gate_bytes(REDIS_OWN_KEY("U")),
                 .to = gate_bytes(REDIS_OWN_KEY("V"))};
     struct kv_buffer from = {0};
     kv_status status = KV_OK;
-    for (bool more = true; more && errand->found.size < READ_BYTES_MAX;) {
+    for (bool more = true; more && job->found.size < READ_BYTES_MAX;) {
         kv_result *page = NULL;
-        status = door_execute_as_gate(errand->gate, &op, &page);
+        status = server_execute_as_gate(job->gate, &op, &page);
         for (uint32_t row = 0; row < kv_result_count(page); row++) {
             const kv_bytes list = kv_result_value(page, row);
             if (!kv_slice_equal(gate_slice(kv_result_key(page, row)), own)) {
-                kv_buffer_append(&errand->found, list.data, list.size);
+                kv_buffer_append(&job->found, list.data, list.size);
             }
         }
         more = kv_result_more(page) &&
@@ -217,7 +217,7 @@ static kv_status read_lists(struct door_errand *errand)
 
 static void run_pubsub(struct redis_call *call)
 {
-    struct door_errand *errand = call->context;
+    struct server_job *job = call->context;
     if (!(redis_word_is(call, 1, "channels") && call->count <= 3 &&
           call->words[call->count - 1].size <= REDIS_PATTERN_BYTES_MAX) &&
         !(redis_word_is(call, 1, "numpat") && call->count == 2) &&
@@ -225,19 +225,19 @@ static void run_pubsub(struct redis_call *call)
         redis_unknown_subcommand(call);
         return;
     }
-    if (!gate_account_reads_messages(errand->account)) {
+    if (!gate_account_reads_messages(job->account)) {
         redis_error(&call->reply, "NOPERM a user with prefixes cannot use PUBSUB");
         return;
     }
-    const kv_status status = read_lists(errand);
+    const kv_status status = read_lists(job);
     if (status == KV_OK) {
-        errand->finish = finish_pubsub;
+        job->finish = finish_pubsub;
     } else {
         gate_reply_failure(&call->reply, status, /* client */ NULL, /* wrote */ false);
     }
 }
 
-const struct redis_command door_census_commands[] = {
-    {"pubsub", -2, REDIS_KEYS_NONE, REDIS_WAY_ERRAND, run_pubsub, 0},
+const struct redis_command server_pubsub_commands[] = {
+    {"pubsub", -2, REDIS_KEYS_NONE, REDIS_WAY_JOB, run_pubsub, 0},
     {0},
 };

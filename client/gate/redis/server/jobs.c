@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* jobs: commands that take many operations, or block, run on other threads, each with a client
+ * of its own. A connection has one job at a time, which bounds their queue. */
+#include "client/gate/redis/server/server_internal.h"
+#include "multicast/base/assert.h"
+
+/* The threads mostly wait. There are enough that a few long KEYS do not block other commands. */
+#define THREADS 8
+
+STAILQ_HEAD(line, server_job);
+
+struct server_jobs {
+    struct server *server;
+    ev_async returned;
+    pthread_t threads[THREADS];
+    pthread_mutex_t mutex; /* of what follows */
+    pthread_cond_t changed;
+    struct line waiting, done;
+    bool closing;
+};
+
+static void run_job(struct server_job *job)
+{
+    if (job->work != NULL) {
+        job->work(job);
+        return;
+    }
+    struct redis_call *call = job->task->calls;
+    call->context = job;
+    if (!job->gate->stopping) {
+        call->command->run(call);
+    }
+    gate_account_give(job->account, &job->client);
+}
+
+static void *run_thread(void *context)
+{
+    struct server_jobs *jobs = context;
+    pthread_mutex_lock(&jobs->mutex);
+    while (!jobs->closing || !STAILQ_EMPTY(&jobs->waiting)) {
+        struct server_job *job = STAILQ_FIRST(&jobs->waiting);
+        if (job == NULL) {
+            pthread_cond_wait(&jobs->changed, &jobs->mutex);
+            continue;
+        }
+        STAILQ_REMOVE_HEAD(&jobs->waiting, in_line);
+        pthread_mutex_unlock(&jobs->mutex);
+        run_job(job);
+        pthread_mutex_lock(&jobs->mutex);
+        STAILQ_INSERT_TAIL(&jobs->done, job, in_line);
+        ev_async_send(jobs->server->loop, &jobs->returned);
+    }
+    pthread_mutex_unlock(&jobs->mutex);
+    return NULL;
+}
+
+static void finish_done(struct server_jobs *jobs)
+{
+    pthread_mutex_lock(&jobs->mutex);
+    struct server_job *next = STAILQ_FIRST(&jobs->done);
+    STAILQ_INIT(&jobs->done);
+    pthread_mutex_unlock(&jobs->mutex);
+    while (next != NULL) {
+        struct server_job *job = next;
+        next = STAILQ_NEXT(job, in_line);
+        if (job->work == NULL) {
+            job->task->calls->context = job->task->owner;
+        }
+        if (job->finish != NULL) {
+            job->finish(job);
+        }
+        if (job->work == NULL) {
+            server_session_on_done(job->task);
+        }
+        kv_buffer_close(&job->found);
+        kv_free(job);
+    }
+}
+
+static void returned_cb(struct ev_loop *loop, ev_async *returned, int events)
+{
+    (void)loop, (void)events;
+    finish_done(returned->data);
+}
+
+struct server_jobs *server_jobs_new(struct server *server)
+{
+    struct server_jobs *jobs = kv_alloc(sizeof *jobs);
+    *jobs = (struct server_jobs){
+        .server = server, .mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
+    STAILQ_INIT(&jobs->waiting);
+    STAILQ_INIT(&jobs->done);
+    ev_async_init(&jobs->returned, returned_cb);
+    jobs->returned.data = jobs;
+    ev_async_start(server->loop, &jobs->returned);
+    for (uint32_t i = 0; i < THREADS; i++) {
+        const int failed = pthread_create(&jobs->threads[i], NULL, run_thread, jobs);
+        KV_ASSERT(failed == 0); /* a machine without room for a few threads */
+    }
+    return jobs;
+}
+
+void server_jobs_add(struct server_jobs *jobs, struct gate_task *task)
+{
+    const struct server_connection *connection = task->owner;
+    server_jobs_start(jobs,
+                      (struct server_job){.account = connection->tenant->account, .task = task});
+}
+
+void server_jobs_start(struct server_jobs *jobs, struct server_job job)
+{
+    struct server_job *copy = kv_alloc(sizeof *copy);
+    *copy = job;
+    copy->gate = jobs->server->gate;
+    pthread_mutex_lock(&jobs->mutex);
+    STAILQ_INSERT_TAIL(&jobs->waiting, copy, in_line);
+    pthread_cond_signal(&jobs->changed);
+    pthread_mutex_unlock(&jobs->mutex);
+}
+
+kv_status server_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret)
+{
+    kv_client *client = NULL;
+    kv_status status = gate->stopping ? KV_CLOSED : gate_account_take(gate->own, &client);
+    if (status == KV_OK) {
+        status = kv_execute(client, op, ret);
+    }
+    gate_account_give(gate->own, &client);
+    return status;
+}
+
+void server_jobs_destroy(struct server_jobs **jobs)
+{
+    struct server_jobs *closed = *jobs;
+    pthread_mutex_lock(&closed->mutex);
+    closed->closing = true;
+    pthread_cond_broadcast(&closed->changed);
+    pthread_mutex_unlock(&closed->mutex);
+    for (uint32_t i = 0; i < THREADS; i++) {
+        pthread_join(closed->threads[i], NULL);
+    }
+    finish_done(closed);
+    ev_async_stop(closed->server->loop, &closed->returned);
+    kv_free(closed);
+    *jobs = NULL;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* server: serves the Redis protocol on a libev loop, in the thread that runs that. */
+#ifndef CLIENT_GATE_REDIS_SERVER_SERVER_H
+#define CLIENT_GATE_REDIS_SERVER_SERVER_H
+
+#include <ev.h>
+
+#include "client/gate/access/gate.h"
+
+struct server;
+
+/* Takes a socket that listens and does not block. Gate and loop are borrowed until it is
+ * destroyed. */
+struct server *server_new(struct gate *gate, struct ev_loop *loop, int listener);
+
+/* When gate->stopping is set. Closes all connections; NULL inside is fine. */
+void server_destroy(struct server **server);
+
+#endif

@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* server_internal: what the files of the server share.
+ *
+ *   server.c      accepts connections; before the loop waits, it serves them and then the queues
+ *   connection.c  bytes in and out, and their limits
+ *   session.c     which command may begin; MULTI and WATCH; replies in order
+ *   greeting.c    commands about the connection
+ *   info.c        commands about the gateway
+ *   jobs.c        threads for commands that block
+ *   keyspace.c    commands about all keys
+ *   channels.c    subscriptions
+ *   pubsub.c      PUBSUB
+ *   waiters.c     BLPOP and the other blocking commands
+ *   scripts.c     SCRIPT
+ *   sweeper.c     deletes unused pages
+ *   wide.c        an MGET of very many keys
+ *   paging.c      the cluster's setting
+ *
+ * Callbacks only note that a connection has work (server_touch). It is served, and perhaps freed,
+ * before the loop next waits. */
+#ifndef CLIENT_GATE_REDIS_SERVER_SERVER_INTERNAL_H
+#define CLIENT_GATE_REDIS_SERVER_SERVER_INTERNAL_H
+
+#include <pthread.h>
+
+#include "client/gate/access/account.h"
+#include "client/gate/redis/batch/queue.h"
+#include "client/gate/redis/server/pubsub.h"
+#include "client/gate/redis/server/server.h"
+#include "client/gate/redis/server/paging.h"
+#include "client/gate/redis/server/sweeper.h"
+#include "client/gate/access/tls.h"
+
+/* The version of Redis whose commands these are; clients choose theirs by it. */
+#define SERVER_REDIS_VERSION "7.0.15"
+
+/* A client that the loop runs. */
+struct server_link {
+    kv_client *client; /* NULL: none */
+    ev_io readable;
+    ev_timer due;
+};
+
+enum server_feed_kind { SERVER_FEED_MESSAGES, SERVER_FEED_KEYS, SERVER_FEEDS };
+
+/* What the connections of one account share. */
+struct server_tenant {
+    LIST_ENTRY(server_tenant) in_server;
+    struct server *server;
+    struct gate_account *account; /* NULL: of those who have yet to log in */
+    struct server_link link;
+    struct gate_queue *queue;
+    uint32_t waiting_calls; /* procedures.c */
+
+    /* For INFO's Keyspace section: the keys that its user sees in each database. [gate.md, R43] */
+    int64_t key_counts[REDIS_DATABASES];
+    uint64_t recount_us; /* until then a plain INFO reuses them */
+
+    uint64_t revoked_us; /* when the account was first seen to be invalid; 0: it is valid */
+
+    LIST_HEAD(, server_connection) subscribers;
+    bool reads_messages; /* as of the last turn */
+    uint64_t heard;      /* the timestamp of the last messages that its feed has brought */
+    struct server_feed {
+        struct server_link link;
+        kv_watch *watch;
+    } feeds[SERVER_FEEDS];
+};
+
+/* Work on a thread of jobs.c. That of a command is its call's context. */
+struct server_job {
+    const struct gate *gate;
+    struct gate_account *account;
+    kv_client *client;                      /* of the account, if it takes one; it is given back */
+    struct gate_account *login;             /* that AUTH has found */
+    struct server_feed feeds[SERVER_FEEDS]; /* opened for the tenant */
+    uint64_t deadline_us;                   /* of its walks over keys; 0: each page has --timeout */
+    struct kv_buffer found;                 /* for `finish` */
+    void *context;
+    void (*work)(struct server_job *job);   /* NULL: the command of the task */
+    void (*finish)(struct server_job *job); /* then on the loop's thread; may be NULL */
+    struct gate_task *task;
+    STAILQ_ENTRY(server_job) in_line;
+};
+
+struct server_connection {
+    LIST_ENTRY(server_connection) in_server, in_subscribers;
+    STAILQ_ENTRY(server_connection) in_touched;
+    struct server *server;
+    struct server_tenant *tenant;
+    struct gate_stream stream; /* when that is closed, it stays until its tasks are done */
+    ev_io io;
+    ev_timer stalled, nameless;
+    bool touched;
+    bool ending; /* nothing more is read; it closes when all is answered */
+    bool deaf;   /* sending has failed: its commands still run, and replies are discarded */
+    struct kv_buffer input, output;
+    size_t input_taken, output_sent;
+    size_t memory; /* as the server has counted it */
+    struct redis_reader reader;
+
+    /* session.c */
+    STAILQ_HEAD(, gate_task) tasks; /* begun, in the order of their replies */
+    struct gate_task *held;         /* the next task, which has to wait for earlier ones */
+    uint32_t task_count, unordered_count, reading_count;
+    size_t task_bytes;
+    bool blocked; /* by the last task */
+    bool in_multi, multi_failed;
+    struct redis_call *queued, **queued_end;
+    size_t queued_bytes;
+    struct gate_watched *watched;
+    uint32_t watched_count;
+    bool watch_failed;
+    uint32_t database, queued_database; /* queued: after the SELECTs since MULTI */
+    bool lacks_database;                /* its last SELECT was refused */
+    struct server_waiter *waiter;       /* of its last task */
+
+    int64_t id;
+    ev_tstamp opened_at;
+    bool resp3;
+    struct kv_buffer name;
+    struct server_subscription *subscriptions;
+    uint32_t subscription_count;
+};
+
+/* Places for commands by name: a power of two, and half of them stay free. */
+#define SERVER_COMMAND_SLOTS 1024
+
+/* The size of notify-keyspace-events: Redis has 15 letters. */
+#define SERVER_EVENTS_BYTES 16
+
+/* Parameters of CONFIG that tune encodings which the gateway does not have. */
+#define SERVER_TUNINGS 9
+
+struct server {
+    struct gate *gate;
+    struct ev_loop *loop;
+    ev_io listener;
+    ev_timer listener_pause;
+    ev_timer look; /* makes a turn, in which revoked accounts are noticed */
+    ev_prepare turn;
+    ev_idle again;
+    LIST_HEAD(, server_connection) connections;
+    STAILQ_HEAD(server_touched, server_connection) touched;
+    LIST_HEAD(, server_tenant) tenants;
+    struct server_jobs *jobs;
+    struct server_waiters *waiters;
+    struct server_pubsub *pubsub;
+    struct server_sweeper *sweeper;
+    struct server_paging paging;
+    struct redis_cache *pages, *scripts;
+    const struct redis_command *commands[SERVER_COMMAND_SLOTS];
+    uint32_t command_count, connection_count, connections_max, blocked_count;
+    struct gate_room room;
+    int64_t accepted, processed;
+    ev_tstamp opened_at;
+    int64_t maxmemory; /* CONFIG SET */
+    int64_t tunings[SERVER_TUNINGS];
+    char events[SERVER_EVENTS_BYTES];
+
+    /* channels.c */
+    uint32_t publishing_count;          /* tasks with a PUBLISH that have begun and are not done */
+    STAILQ_HEAD(, gate_task) published; /* such tasks that the store has answered */
+    struct server_subscription *departed; /* ended subscriptions that they may still count */
+    uint32_t departed_count;
+};
+
+extern const struct redis_command server_session_commands[], server_greeting_commands[],
+    server_info_commands[], server_keyspace_commands[], server_channel_commands[],
+    server_procedure_commands[], server_script_commands[], server_pubsub_commands[];
+
+/* ---- server.c ---- */
+
+void server_touch(struct server_connection *connection);
+
+/* Names are compared without regard to case. NULL: there is no such command. */
+const struct redis_command *server_command_find(const struct server *server, kv_slice name);
+
+struct server_tenant *server_tenant_of(struct server *server, struct gate_account *account);
+
+/* Give the tenant a client and a queue, unless it has them. False: that has failed, and the task is
+ * done, with its error. */
+bool server_tenant_open(struct server_tenant *tenant);
+bool server_tenant_connect(struct server_tenant *tenant, struct gate_task *task);
+/* Give a task with keys to the tenant's queue. */
+void server_tenant_add(struct server_tenant *tenant, struct gate_task *task);
+
+/* Have the loop run link->client; wake it for the client's next deadline, or after `most_ms` if
+ * that is not negative. */
+void server_link_start(struct server *server, struct server_link *link);
+void server_link_arm(struct server *server, struct server_link *link, int most_ms);
+void server_link_stop(struct server *server, struct server_link *link);
+
+/* ---- connection.c ---- */
+
+void server_connection_open(struct server *server, int socket);
+
+/* Read requests, start commands and send replies as far as possible. This may free the
+ * connection. */
+void server_connection_turn(struct server_connection *connection);
+
+/* Close the socket now, and discard unsent replies. */
+void server_connection_drop(struct server_connection *connection);
+
+/* Append a reply to the connection's output. */
+void server_connection_send(struct server_connection *connection, const struct redis_reply *reply);
+
+/* ---- session.c ---- */
+
+/* Whether the connection takes another request; take what the reader has just finished. */
+bool server_session_has_room(const struct server_connection *connection);
+void server_session_on_request(struct server_connection *connection, enum redis_read read);
+
+/* Send the replies that are next and ready, and begin what has waited for them. */
+void server_session_advance(struct server_connection *connection);
+void server_session_on_done(struct gate_task *task);
+
+/* As server_session_on_done, without the wait of a task that publishes. */
+void server_session_finish(struct gate_task *task);
+
+/* Leave MULTI, and watch nothing. */
+void server_session_discard(struct server_connection *connection);
+
+/* ---- jobs.c ---- */
+
+struct server_jobs *server_jobs_new(struct server *server);
+void server_jobs_add(struct server_jobs *jobs, struct gate_task *task);
+
+/* Work that is no command. Its `finish` is always called, and has to end the task, if there is
+ * one. */
+void server_jobs_start(struct server_jobs *jobs, struct server_job job);
+
+/* On a job's thread: an operation with the gateway's own identity. */
+kv_status server_execute_as_gate(const struct gate *gate, const kv_op *op, kv_result **ret);
+
+/* Waits for the jobs that are running. All their tasks are done then. */
+void server_jobs_destroy(struct server_jobs **jobs);
+
+/* ---- channels.c ---- */
+
+/* Pass on what the tenant's watches have seen; close them when nobody listens. */
+void server_channels_turn(struct server_tenant *tenant);
+void server_channels_leave(struct server_connection *connection);
+
+/* Finish the tasks in server->published whose messages have reached this gateway's subscribers. */
+void server_channels_settle(struct server *server);
+
+/* Count this gateway's subscriptions that cover a channel; visit all of its subscriptions. */
+int64_t server_channels_count(void *server, kv_slice channel);
+void server_channels_each(const struct server *server,
+                          void (*visit)(void *context, bool pattern, kv_slice name), void *context);
+
+/* ---- keyspace.c ---- */
+
+/* On a job's thread, as its user. False: the call has its error. */
+bool server_delete_own_keys(struct redis_call *call, kv_slice prefix);
+
+/* Whether the task is an INFO that needs new counts of keys; count them, and finish the task. */
+bool server_keyspace_is_due(const struct gate_task *task);
+void server_keyspace_count(struct gate_task *task);
+
+/* ---- info.c ---- */
+
+/* Whether the call is an INFO that prints this section. */
+bool server_info_has_section(const struct redis_call *call, const char *name);
+
+/* ---- wide.c ---- */
+
+/* Make a job of a bound call that is an MGET with too many keys for one command of the
+ * store. */
+void server_maybe_widen(struct redis_call *call);
+
+/* ---- waiters.c ---- */
+
+struct server_waiters *server_waiters_new(struct server *server);
+void server_waiters_destroy(struct server_waiters **waiters);
+
+/* Add a task that may block before it goes to the queue, and park it when it is back. True: the
+ * task waits, and is not done. */
+void server_waiters_add(struct gate_task *task);
+bool server_waiters_park(struct gate_task *task);
+
+void server_waiters_on_change(void *server, kv_slice key);
+
+/* End the wait of a connection whose client or user has gone. */
+void server_waiters_check(struct server_connection *connection);
+
+/* Give the waiters of keys that have changed to their queues. */
+void server_waiters_turn(struct server_waiters *waiters);
+
+/* ---- scripts.c: true if they have taken the task. ---- */
+
+/* A task with scripts or SCRIPT begins; one with scripts is back from the queue. */
+bool server_scripts_begin(struct gate_task *task);
+bool server_scripts_store(struct gate_task *task);
+
+#endif
