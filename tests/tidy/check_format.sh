@@ -1,7 +1,12 @@
 #!/usr/bin/env bash
-# All C code is formatted as .clang-format says.
+# All C code is formatted as .clang-format says. clang-format does not wrap comments, so the width of
+# lines is checked separately, in the files that are not in released_files.txt.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. tests/tidy/files.sh
+project_files '*.c' '*.h' | grep -vxFf tests/tidy/released_files.txt | xargs awk '
+    length > 100 { print "check_format: " FILENAME ":" FNR " is wider than 100 columns"; failed = 1 }
+    END { exit failed }'
 if ! command -v clang-format >/dev/null; then
     echo "check_format: clang-format is not installed" >&2
     exit 1
@@ -10,6 +15,5 @@ if [[ "$(clang-format --version)" != *"version 14."* ]]; then
     echo "check_format: skipped; the format is that of clang-format 14, and other versions differ in details"
     exit 77
 fi
-. tests/tidy/files.sh
 project_files '*.c' '*.h' | xargs clang-format --dry-run -Werror
 echo "check_format: ok"
