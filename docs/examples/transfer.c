@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Moves money in an interactive transaction, and adds up all accounts in a snapshot.
- * usage: transfer HOST:PORT FROM TO AMOUNT */
+ * usage: transfer HOST:PORT acct:FROM acct:TO AMOUNT */
 #include <kv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define AMOUNT_MAX 1000000000
 
 struct transfer {
     kv_bytes accounts[2];
@@ -70,19 +72,40 @@ static kv_status add_up(kv_client *client, long *total)
     return status;
 }
 
+/* An account is a key that begins with "acct:", because add_up reads only those. */
+static bool is_account(const char *key)
+{
+    return strncmp(key, "acct:", 5) == 0;
+}
+
+static bool read_transfer(const char *from, const char *to, const char *amount,
+                          struct transfer *ret)
+{
+    char *end = NULL;
+    ret->accounts[0] = kv_bytes_of(from, strlen(from));
+    ret->accounts[1] = kv_bytes_of(to, strlen(to));
+    ret->amount = strtol(amount, &end, 10);
+    const bool is_amount = *end == '\0' && ret->amount > 0 && ret->amount <= AMOUNT_MAX;
+    return is_amount && is_account(from) && is_account(to) && strcmp(from, to) != 0;
+}
+
 int main(int argc, char **argv)
 {
     kv_client *client = NULL;
-    if (argc != 5 || strcmp(argv[2], argv[3]) == 0 ||
+    struct transfer transfer;
+    if (argc != 5 || !read_transfer(argv[2], argv[3], argv[4], &transfer) ||
         kv_client_open(argv[1], NULL, &client) != KV_OK) {
-        fputs("usage: transfer HOST:PORT FROM TO AMOUNT, with two different accounts\n", stderr);
+        fprintf(stderr,
+                "usage: transfer HOST:PORT acct:FROM acct:TO AMOUNT\n"
+                "The accounts must differ, and the amount must be 1 to %d.\n",
+                AMOUNT_MAX);
         return 2;
     }
-    struct transfer transfer = {{{argv[2], strlen(argv[2])}, {argv[3], strlen(argv[3])}},
-                                strtol(argv[4], NULL, 10)};
     long total = 0;
     kv_status status = kv_transact(client, pay, &transfer, 0);
-    status = status == KV_OK ? add_up(client, &total) : status;
+    if (status == KV_OK) {
+        status = add_up(client, &total);
+    }
     if (status == KV_OK) {
         printf("paid; all accounts have %ld\n", total);
     } else {

@@ -48,6 +48,11 @@ node="$(ctl status -o json | jq -r '.nodes[0].endpoint')"
 expect 0 transfer "$node" acct:ann acct:cy 50
 gives "$out" "paid; all accounts have 100" "a transfer"
 expect 1 transfer "$node" acct:ann acct:cy 50
+for amount in -50 0 5x "" 99999999999999999999; do
+    expect 2 transfer "$node" acct:ann acct:cy "$amount"
+done
+expect 2 transfer "$node" acct:ann cy 5
+expect 2 transfer "$node" ann acct:cy 5
 gives "$(ctl scan --prefix acct: | joined)" "acct:ann=20 acct:bob=30 acct:cy=50 " "the accounts"
 
 say "pages of one snapshot fit together, in both directions"
