@@ -83,7 +83,7 @@ static void add_op(const char *name, enum wire_op op, uint32_t keys_max)
 {
     wire_command_begin(&command, op);
     command.key_count = keys_max < 3 ? keys_max : 3;
-    if (op != WIRE_OP_TXN && op != WIRE_OP_VIEW) { /* their own tests follow */
+    if (op != WIRE_OP_TXN && op != WIRE_OP_VIEW) { /* see add_step and add_ranges */
         add_command(name, wire_op_lists_keys(op) ? "rows of the answer"
                           : keys_max > 0         ? "keys"
                                                  : "no key");
@@ -135,6 +135,29 @@ static bool may_use(const struct wire_user *user, enum wire_op op, struct wire_r
     return wire_command_forbidden(&command, user) == NULL;
 }
 
+static void add_range(const char *name, enum wire_op op, enum wire_range_use use)
+{
+    const struct wire_range inside = {TEXT("in/a"), TEXT("in/b")};
+    const struct wire_range outside = {TEXT("in/a"), TEXT("out")};
+    const char *verdicts[WIRE_USER_NODE];
+    for (enum wire_user_role role = WIRE_USER_READER; role <= WIRE_USER_NODE; role++) {
+        const struct wire_user user = {
+            .role = role, .prefix_count = role < WIRE_USER_ADMIN, .prefixes = {TEXT("in/")}};
+        verdicts[role - 1] = may_use(&user, op, outside, use)  ? "yes"
+                             : may_use(&user, op, inside, use) ? "its own"
+                                                               : "no";
+    }
+    add_row(name, "a range", verdicts);
+}
+
+static void add_ranges(void)
+{
+    add_range("VIEW (a snapshot)", WIRE_OP_VIEW, WIRE_RANGE_GUARD);
+    add_range("a SCAN with versions", WIRE_OP_SCAN, WIRE_RANGE_GUARD);
+    add_range("a TXN's range guard", WIRE_OP_TXN, WIRE_RANGE_GUARD);
+    add_range("a TXN's range delete", WIRE_OP_TXN, WIRE_RANGE_DELETE_ELSE);
+}
+
 static void a_range_must_lie_within_one_prefix(void **state)
 {
     (void)state;
@@ -168,6 +191,7 @@ static void the_page_says_who_may_do_what(void **state)
     assert_true(fread(page, 1, sizeof page - 1, file) > 0);
     (void)fclose(file);
     add_everything();
+    add_ranges();
     for (const struct row *row = rows; row < rows + ROWS_MAX && row->cells[0] != '\0'; row++) {
         snprintf(line, sizeof line, "| %.1023s | %.511s |\n", row->names, row->cells);
         missing += strstr(page, line) == NULL;
