@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* calls: what the files of kvcalls share (docs/bench.md, "Procedures"). */
+/* calls: what the files of kvcalls share (docs/bench/procedures.md). */
 #ifndef BENCH_CALLS_H
 #define BENCH_CALLS_H
 

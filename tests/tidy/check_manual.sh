@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
-# Each page of the manual stays short, each link to a heading finds it, and the table of docs/limits.md says what the compiler makes of the sources.
+# Each page of the manual stays short, each link to a heading finds it, each version in the
+# changelog has highlights, and the table of docs/limits.md says what the compiler makes of the
+# sources.
 set -euo pipefail
 cd "$(dirname "$0")/../../docs"
 status=0
 complain() { echo "check_manual: $*"; status=1; }
 
 for page in ../{README,CONTRIBUTING}.md {README,quickstart,concepts,guarantees,limits}.md \
-    {kvctl,client,gate,redis-apps,procedures,operations,security,services,problems,compatibility,bench,catch-up}.md \
-    {rebalancing,isolation}.md {operations,reference}/*.md; do
+    {kvctl,client,gate,gate-redis,gate-http,redis-apps,procedures,operations,security,services,problems,compatibility,bench,catch-up}.md \
+    {rebalancing,isolation}.md {bench,operations,reference}/*.md; do
     words="$(wc -w <"$page")"
     [ "$words" -le 2500 ] || complain "$page has $words words; a page for users has at most 2500"
 done
@@ -16,7 +18,15 @@ while IFS=':#' read -r page target heading; do
     target="${target#](}"
     [ -z "$target" ] && file="$page" || file="$(dirname "$page")/$target"
     sed -n 's/^#\+ //p; s/^<a id="\(.*\)"><\/a>$/\1/p' "$file" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-' | grep -x "$heading" >/dev/null || complain "$page: $file has no #$heading"
-done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../{README,CONTRIBUTING}.md ./*.md ./*/*.md)
+done < <(grep -oE '\]\(([a-zA-Z0-9./-]+\.md)?#[^)]+' ../{README,CONTRIBUTING,CHANGELOG}.md ./*.md ./*/*.md)
+
+while read -r version; do
+    complain "CHANGELOG.md: $version must begin with one to ten highlights"
+done < <(awk 'function finish() { if (version != "" && (count < 1 || count > 10)) print version }
+              /^## / { finish(); version = $2; count = sections = 0 }
+              /^### / { counting = ++sections == 1 && $2 == "Highlights" }
+              /^\* / && sections > 0 && counting { count++ }
+              END { finish() }' ../CHANGELOG.md)
 
 declare -A units=([bytes]=1 [MiB]=$((1 << 20)) [GiB]=$((1 << 30)) [day]=86400000 [days]=86400000)
 declare -A claims

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* export_walk: the rows that 'kvctl export' writes, from one snapshot. [gate.md, R39]
+/* export_walk: the rows that 'kvctl export' writes, from one snapshot. [gate.md, R44]
  *
  * A prefix selects keys in every Redis database. The record and pages of a paged collection come
  * directly before its head. Pages that no head reaches, and the gateway's transient keys, are left

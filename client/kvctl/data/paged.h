@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* paged: what export and import know about the gateway's keys. [gate.md, R30 to R32, R39]
+/* paged: what export and import know about the gateway's keys. [gate.md, R30 to R32, R44]
  *
  * A large Redis collection is a head under its own key, a record, and the pages that the head
  * reaches. These rows are exported and imported together or not at all. One thread at a time. */
