@@ -161,6 +161,8 @@ void raft_roll_restore(struct raft *raft);
 void raft_roll_tick(struct raft *raft);
 /* Found the group, if all others were blank. */
 void raft_maybe_found(struct raft *raft);
+wire_tag raft_second_round_tag(const struct raft *raft);
+void raft_send_second_round(struct raft *raft); /* once all others have answered the first */
 void raft_found(struct raft *raft, const struct wire_roll *founders);
 void raft_on_roll_call(struct raft *raft, const struct wire_message *message);
 void raft_on_roll_reply(struct raft *raft, const struct wire_message *message);

@@ -28,9 +28,8 @@ void raft_on_roll_call(struct raft *raft, const struct wire_message *message)
     struct wire_roll_reply reply = {.tag = raft->settings.tag, .asked = call->tag};
     uint64_t after = 0; /* BLANK promises nothing */
     if (raft->blank) {
-        const struct wire_roll_member *heard = raft_roll_find(&raft->caller.heard, from);
         reply.state = WIRE_ROLL_BLANK;
-        if (heard == NULL || heard->tag.value != call->tag.value) {
+        if (raft_roll_find(&raft->caller.heard, from) == NULL) {
             raft->caller.call_at = raft->now; /* it is up: ask it, too */
         }
     } else if (raft_is_founder(raft, from, call->tag)) {

@@ -11,7 +11,10 @@
  *    majority of three.
  *    Nor do those found a group who had data and cannot read them: else damage on all members would leave an empty
  *    group that serves, and nobody would look for what is left.
- * 3. An answer repeats the tag of the question, so that no answer to a former life counts. */
+ * 3. An answer repeats the tag of the question, so that no answer to a former life counts.
+ * 4. Answers of different times do not show that all were blank at once: one member may have
+ *    bootstrapped since, and another may have lost its data. So the caller asks a second time when
+ *    it has heard all of them. */
 #include "multicast/raft/raft_internal.h"
 
 const struct wire_roll_member *raft_roll_find(const struct wire_roll *roll, kv_node_id node)
@@ -90,6 +93,29 @@ void raft_found(struct raft *raft, const struct wire_roll *founders)
     raft_emit_hard_state(raft);
 }
 
+static bool raft_has_heard_all(const struct raft *raft)
+{
+    return raft->caller.heard.count + 1 == raft->settings.bootstrap.count;
+}
+
+/* The tag of the second round depends on all answers of the first, so an answer that repeats it was
+ * given after them. Earlier versions answer it like any other call. */
+wire_tag raft_second_round_tag(const struct raft *raft)
+{
+    const struct wire_roll *heard = &raft->caller.heard;
+    struct kv_prng mixer;
+    kv_prng_init(&mixer, raft->settings.tag.value);
+    for (uint32_t i = 0; i < heard->count; i++) {
+        kv_prng_init(&mixer, kv_prng_next(&mixer) ^ heard->members[i].tag.value);
+    }
+    return (wire_tag){kv_prng_next(&mixer) | 1};
+}
+
+static bool raft_is_confirmed(const struct raft *raft, const struct wire_roll_member *heard)
+{
+    return (raft->caller.confirmed >> (heard - raft->caller.heard.members) & 1) != 0;
+}
+
 void raft_maybe_found(struct raft *raft)
 {
     const struct wire_config *bootstrap = &raft->settings.bootstrap;
@@ -103,7 +129,7 @@ void raft_maybe_found(struct raft *raft)
         if (kv_node_equal(node, raft->settings.self)) {
             founders.members[founders.count++] =
                 (struct wire_roll_member){node, raft->settings.tag};
-        } else if (heard != NULL) {
+        } else if (heard != NULL && raft_is_confirmed(raft, heard)) {
             founders.members[founders.count++] = *heard;
         }
     }
@@ -117,6 +143,18 @@ static void raft_send_roll_call(struct raft *raft, kv_node_id to)
 {
     raft_emit_message(raft, WIRE_MESSAGE_ROLL_CALL, to, 0 /* after: it promises nothing */)
         ->as.roll_call = (struct wire_roll_call){raft->settings.tag, raft->caller.term};
+}
+
+/* These calls name no term, so that no leader takes them for those of another emptied disk. */
+void raft_send_second_round(struct raft *raft)
+{
+    const struct wire_roll *heard = &raft->caller.heard;
+    for (uint32_t i = 0; i < heard->count && raft_has_heard_all(raft); i++) {
+        if (!raft_is_confirmed(raft, &heard->members[i])) {
+            raft_emit_message(raft, WIRE_MESSAGE_ROLL_CALL, heard->members[i].node, 0 /* after */)
+                ->as.roll_call = (struct wire_roll_call){.tag = raft_second_round_tag(raft)};
+        }
+    }
 }
 
 void raft_roll_tick(struct raft *raft)
@@ -141,6 +179,7 @@ void raft_roll_tick(struct raft *raft)
     if (asks_leader) {
         raft_send_roll_call(raft, caller->leader);
     }
+    raft_send_second_round(raft);
     /* From a heartbeat to an election timeout: often enough to be there when the others are. */
     uint64_t pause = caller->pause_us == 0 ? raft->settings.heartbeat_us : 2 * caller->pause_us;
     caller->pause_us =

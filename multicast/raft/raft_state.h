@@ -85,6 +85,7 @@ struct raft_incoming {
 /* A blank member: what it has been told (raft_roll_call.c). */
 struct raft_caller {
     struct wire_roll heard; /* other members that were blank in this life of ours */
+    uint32_t confirmed;     /* a bit for each place in `heard` that has answered the second round */
     kv_node_id leader;      /* of `term`, as far as we were told */
     kv_term term;           /* the highest that was named */
     kv_instant call_at;

@@ -77,6 +77,10 @@ static void open_witness(struct node *node)
         status = file_open(NULL, peers->path.text, exists ? FILE_WRITE : FILE_CREATE, &peers->file,
                            &error);
     }
+    if (status == STATUS_OK) {
+        /* Also if the file exists: an earlier start may have been killed before this sync. */
+        status = file_sync_name(NULL, peers->path.text, &error);
+    }
     if (status != STATUS_OK) {
         node_complain(node, NODE_WARN, "%s; a rollback of a data directory may go undetected",
                       error.text);

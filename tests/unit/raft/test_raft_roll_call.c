@@ -236,6 +236,31 @@ static void an_emptied_member_promises_nothing(void **state)
     cluster_close(&cluster);
 }
 
+/* 1 has heard that 3 is blank, and is then cut off while 2 and 3 commit. Then 2 loses its disk. */
+static void an_answer_from_before_the_bootstrap_founds_nothing(void **state)
+{
+    (void)state;
+    struct raft_event event = {.kind = RAFT_EVENT_BOOTSTRAP, .allowed = false};
+    open_new(3);
+    cluster.cut[1][2] = cluster.cut[2][1] = true; /* only 3 hears from all */
+    assert_int_equal(cluster_step(&cluster, 3, event), STATUS_OK);
+    cluster_run(&cluster, A_WHILE_US);
+    cluster_isolate(&cluster, 1, true);
+    event.allowed = true;
+    assert_int_equal(cluster_step(&cluster, 3, event), STATUS_OK);
+    assert_int_equal(cluster_propose(&cluster, cluster_elect(&cluster), 1), STATUS_OK);
+    cluster_run(&cluster, A_WHILE_US);
+    assert_true(raft_commit(cluster_raft(&cluster, 3)).value > 0);
+
+    cluster_heal(&cluster);
+    cluster_isolate(&cluster, 3, true);
+    empty(2);
+    cluster_run(&cluster, A_WHILE_US);
+    assert_true(is_blank(1));
+    assert_true(is_blank(2));
+    cluster_close(&cluster);
+}
+
 /* One was emptied, one never had anything, and the one that has everything is down. */
 static void a_majority_of_empty_disks_founds_nothing(void **state)
 {
@@ -487,6 +512,7 @@ int main(void)
         cmocka_unit_test(blank_members_found_no_group_until_one_is_allowed_to),
         cmocka_unit_test(a_founder_keeps_its_proof_for_the_others),
         cmocka_unit_test(an_emptied_member_promises_nothing),
+        cmocka_unit_test(an_answer_from_before_the_bootstrap_founds_nothing),
         cmocka_unit_test(a_majority_of_empty_disks_founds_nothing),
         cmocka_unit_test(an_emptied_member_comes_back_as_a_voter_with_the_log),
         cmocka_unit_test(an_emptied_member_comes_back_by_a_snapshot),
