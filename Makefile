@@ -118,6 +118,10 @@ elastic: everything ## throughput while partitions are added and retired, a node
 catch-up: all ## what it costs when a node comes back, also over a link of 140 ms (root)
 	@bench/scripts/catch_up.sh $(BUILD)/bin
 
+.PHONY: regions
+regions: all ## a cluster across three regions, beside etcd, and with broken links (root)
+	@bench/scripts/regions.sh $(BUILD)/bin
+
 scaling: everything ## throughput on 1 to 8 partitions, every node under the same CPU quota (root)
 	@bench/scripts/scaling.sh $(BUILD)/bin
 

@@ -1,14 +1,17 @@
 """A link between two network namespaces with a delay and a rate, for kernels without netem.
 
-usage: delay_link.py DEVICE DEVICE DELAY_MS BYTES_PER_SECOND
+usage: delay_link.py DEVICE DEVICE DELAY_MS BYTES_PER_SECOND [FILE]
 
 It creates both TUN devices, prints "ready", and forwards packets until it is killed. The delay
 applies to each direction. A packet that would wait more than 100 ms for the rate is dropped.
+On SIGHUP it reads a new delay and a packet loss in percent from FILE, as in "15 0".
 """
 import collections
 import fcntl
 import os
+import random
 import select
+import signal
 import struct
 import sys
 import time
@@ -28,6 +31,7 @@ class Direction:
     def __init__(self, source: int, target: int, delay_s: float, rate: float) -> None:
         self.source, self.target, self.delay_s, self.rate = source, target, delay_s, rate
         self.busy_until = 0.0
+        self.loss = 0.0
         self.packets: collections.deque[tuple[float, bytes]] = collections.deque()
 
     def receive(self, now: float) -> None:
@@ -36,7 +40,7 @@ class Direction:
                 packet = os.read(self.source, 65536)
             except OSError:  # there is none, or the namespace has ended
                 return
-            if self.busy_until < now + QUEUE_S:
+            if self.busy_until < now + QUEUE_S and random.random() >= self.loss:
                 self.busy_until = max(self.busy_until, now) + len(packet) / self.rate
                 self.packets.append((self.busy_until + self.delay_s, packet))
 
@@ -48,10 +52,19 @@ class Direction:
                 pass  # the device is down
 
 
+def configure(directions: list[Direction], path: str) -> None:
+    with open(path, encoding="ascii") as file:
+        delay_ms, loss_percent = file.read().split()
+    for direction in directions:
+        direction.delay_s, direction.loss = float(delay_ms) / 1000, float(loss_percent) / 100
+
+
 def main() -> None:
     first, second = open_tun(sys.argv[1]), open_tun(sys.argv[2])
     delay_s, rate = float(sys.argv[3]) / 1000, float(sys.argv[4])
     directions = [Direction(first, second, delay_s, rate), Direction(second, first, delay_s, rate)]
+    if len(sys.argv) > 5:
+        signal.signal(signal.SIGHUP, lambda *_: configure(directions, sys.argv[5]))
     print("ready", flush=True)
     while True:
         due = [direction.packets[0][0] for direction in directions if direction.packets]

@@ -144,7 +144,8 @@ struct client_event {
     struct client_submit submit;
     uint32_t slot;
     const struct wire_message *message;
-    kv_epoch epoch; /* of its frame */
+    kv_epoch epoch;         /* of its frame */
+    uint64_t round_trip_us; /* of a WELCOME: of its connection, by the kernel; 0: not known */
     const bool *
         slow; /* TIME: by node id, whether bytes are still on their way to or from it; NULL: none are */
 };
@@ -190,15 +191,19 @@ struct client_completion {
     kv_node_id node;   /* the same */
     kv_index index;
     kv_timestamp timestamp;
-    uint32_t attempts;   /* sendings, on all legs */
-    uint32_t partitions; /* that the last attempt went to */
-    bool via_oracle;     /* it went to the oracle, too, or to it alone */
-    const char *why;     /* a fixed text; "" when answered */
+    uint32_t attempts;      /* sendings, on all legs */
+    uint32_t partitions;    /* that the last attempt went to */
+    bool via_oracle;        /* it went to the oracle, too, or to it alone */
+    const char *why;        /* a fixed text; "" when answered */
+    kv_node_id unreachable; /* a leader that its replicas name, but that is silent here; or none */
 };
 
 struct client_effect {
     enum client_effect_kind kind;
     uint32_t slot;
+    /* CONNECT: a slot that reaches this node and is about to be disconnected, so that its
+     * connection may be taken over; or CLIENT_SLOTS_MAX. */
+    uint32_t predecessor;
     union {
         kv_slice endpoint;
         struct client_send send;

@@ -5,6 +5,7 @@
 
 #include "client/core/client.h"
 #include "client/core/client_gather.h"
+#include "client/core/client_map.h"
 #include "client/core/client_places.h"
 #include "client/core/client_scan.h"
 #include "multicast/base/round_trip.h"
@@ -56,28 +57,6 @@ struct client_session {
 };
 TAILQ_HEAD(client_session_list, client_session);
 
-struct client_endpoint {
-    bool connected;
-    bool refused;
-    struct kv_buffer text;
-};
-
-struct client_node {
-    bool known;
-    enum wire_refusal_reason foreign; /* its last word was such a refusal; 0: it was none */
-    bool connected;
-    kv_instant heard;
-    kv_instant silent_until;
-    uint32_t endpoint_size;
-    uint8_t endpoint[WIRE_ENDPOINT_BYTES_MAX];
-};
-
-struct client_group {
-    struct wire_config config; /* count 0: not known */
-    kv_node_id leader;
-    uint32_t rotation;
-};
-
 /* How many placed keys each partition has: the oracle's word, and what was created since. */
 struct client_loads {
     kv_instant good_until; /* 0: never asked */
@@ -124,8 +103,9 @@ struct client {
     kv_instant hello_last;
     uint64_t hello_us; /* patience with the next one */
     uint32_t hello_turn, spare_turn;
-    bool searching;        /* the next hello goes to everybody */
-    kv_node_id hello_node; /* that was greeted last */
+    bool searching;         /* the next hello goes to everybody */
+    uint64_t round_trip_us; /* client_round_trip_us */
+    kv_node_id hello_node;  /* that was greeted last */
     char refusal[CLIENT_REFUSAL_BYTES_MAX];
 
     enum wire_policy policy;
@@ -256,6 +236,8 @@ void client_pause_busy(struct client *client, struct client_operation *operation
                        struct client_leg *leg);
 void client_pause_for(struct client *client, struct client_operation *operation,
                       struct client_leg *leg, uint64_t pause_us);
+/* The attempt will go to these leaders soon, so their connections are made now. */
+void client_prepare_legs(struct client *client, const struct client_operation *operation);
 /* An ordered attempt has been answered: note how long it took. */
 void client_note_response(struct client *client, const struct client_operation *operation);
 /* What is due on the legs. */
@@ -296,5 +278,6 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
 bool client_is_silent(const struct client *client, kv_node_id node);
 void client_heard(struct client *client, kv_node_id node);
 uint32_t client_connect_node(struct client *client, kv_node_id node);
+void client_greet_node(struct client *client, kv_node_id node);
 
 #endif

@@ -69,7 +69,9 @@
 #define CLIENT_HELLO_US_MAX (2 * 1000 * 1000)
 #define CLIENT_REFRESH_US   (1000 * 1000)
 
-/* Endpoints that a new client greets together when the first one is silent. */
+/* Endpoints that a new client greets together: at first, so that the nearest one answers and the
+ * connections to the leaders are made meanwhile; and when those are silent. */
+#define CLIENT_HELLOS_FIRST  3
 #define CLIENT_HELLOS_SECOND 4
 
 /* Age at which a session is exchanged for a new one, so that the groups' session floors move. */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_map: nodes, groups and limits, and how they are learnt.
  *
- * 1. Until the first WELCOME, the client greets one endpoint, then a few, then the rest, and then
- *    all in turn. It waits longer after each step.
- * 2. After it, nodes are connected when something is sent to them, and the endpoints only serve
- *    again when all nodes are silent, or in a search.
+ * 1. Until the first WELCOME, the client greets a few endpoints, then some more, then the rest, and
+ *    then all in turn. It waits longer after each step.
+ * 2. After it, the nodes take over those connections. Other nodes are connected when something is
+ *    sent to them, and the endpoints only serve again when all nodes are silent, or in a search.
  * 3. A refusal concerns one endpoint. When all have refused, what waits for the map is told so at
  *    once. */
 #include "client/core/client_internal.h"
@@ -31,14 +31,22 @@ static uint32_t client_slot_of(kv_node_id node)
     return CLIENT_ENDPOINTS_MAX + node.value - 1U;
 }
 
+static void client_emit_connect(struct client *client, uint32_t slot, kv_slice endpoint,
+                                uint32_t predecessor)
+{
+    struct client_effect *effect = client_emit(client, CLIENT_EFFECT_CONNECT, slot);
+    effect->as.endpoint = endpoint;
+    effect->predecessor = predecessor;
+}
+
 uint32_t client_connect_node(struct client *client, kv_node_id id)
 {
     struct client_node *node = &client->nodes[id.value];
     KV_ASSERT(node->known);
     if (!node->connected) {
         node->connected = true;
-        client_emit(client, CLIENT_EFFECT_CONNECT, client_slot_of(id))->as.endpoint =
-            kv_slice_of(node->endpoint, node->endpoint_size);
+        client_emit_connect(client, client_slot_of(id), client_node_endpoint(client, id),
+                            CLIENT_SLOTS_MAX);
     }
     return client_slot_of(id);
 }
@@ -48,8 +56,8 @@ static uint32_t client_connect_endpoint(struct client *client, uint32_t i)
     struct client_endpoint *endpoint = &client->endpoints[i];
     if (!endpoint->connected) {
         endpoint->connected = true;
-        client_emit(client, CLIENT_EFFECT_CONNECT, i)->as.endpoint =
-            kv_buffer_slice(&endpoint->text);
+        endpoint->greeted_at = client->now;
+        client_emit_connect(client, i, kv_buffer_slice(&endpoint->text), CLIENT_SLOTS_MAX);
     }
     return i;
 }
@@ -78,20 +86,35 @@ static void client_greet(struct client *client, uint32_t slot, kv_node_id node)
     client->hello_last = client->now;
 }
 
+void client_greet_node(struct client *client, kv_node_id node)
+{
+    struct client_distance *distance = &client->nodes[node.value].distance;
+    if (distance->greeted_at.us == 0) {
+        distance->greeted_at = client->now;
+    }
+    client_greet(client, client_connect_node(client, node), node);
+}
+
+static kv_node_id client_node_at(const struct client *client, kv_slice endpoint)
+{
+    for (kv_node_id id = {1}; id.value <= KV_NODES_MAX; id.value++) {
+        if (kv_slice_equal(client_node_endpoint(client, id), endpoint)) {
+            return id;
+        }
+    }
+    return KV_NODE_NONE;
+}
+
 static bool client_knows_node_at(const struct client *client, kv_slice endpoint)
 {
-    bool knows = false;
-    for (uint16_t id = 1; id <= KV_NODES_MAX && !knows; id++) {
-        knows = kv_slice_equal(client_node_endpoint(client, (kv_node_id){id}), endpoint);
-    }
-    return knows;
+    return client_node_at(client, endpoint).value != 0;
 }
 
 static void client_greet_all(struct client *client)
 {
     for (kv_node_id node = {1}; node.value <= KV_NODES_MAX; node.value++) {
         if (client->nodes[node.value].known) {
-            client_greet(client, client_connect_node(client, node), node);
+            client_greet_node(client, node);
         }
     }
     for (uint32_t i = 0; i < client->endpoint_count; i++) {
@@ -110,8 +133,8 @@ static bool client_greets_next_at_once(const struct client *client)
     if (client->hellos_at_once > 0) {
         return sent % client->hellos_at_once != 0;
     }
-    return !client->map_known && sent < client->endpoint_count && sent != 1 &&
-           sent != 1 + CLIENT_HELLOS_SECOND;
+    return !client->map_known && sent < client->endpoint_count && sent != CLIENT_HELLOS_FIRST &&
+           sent != CLIENT_HELLOS_FIRST + CLIENT_HELLOS_SECOND;
 }
 
 static void client_greet_endpoints(struct client *client)
@@ -132,7 +155,7 @@ void client_say_hello(struct client *client)
     if (kv_node_equal(node, KV_NODE_NONE)) {
         client_greet_endpoints(client);
     } else {
-        client_greet(client, client_connect_node(client, node), node);
+        client_greet_node(client, node);
     }
     client->hello_at = kv_instant_add(client->now, client->hello_us);
     client->hello_us = client_backoff(client->hello_us, CLIENT_HELLO_US_MAX, 1);
@@ -164,6 +187,7 @@ static void client_learn_nodes(struct client *client, const struct wire_welcome 
             memcpy(node->endpoint, endpoint.data, endpoint.size);
             node->endpoint_size = (uint32_t)endpoint.size;
             node->connected = false;
+            node->distance = (struct client_distance){0};
         }
     }
     for (kv_node_id id = {1}; id.value <= KV_NODES_MAX; id.value++) {
@@ -311,13 +335,34 @@ void client_on_refusal(struct client *client, uint32_t slot, const struct wire_r
     }
 }
 
-static void client_begin(struct client *client)
+/* Another connection to the same node would cost three round trips. */
+static void client_leave_endpoint(struct client *client, uint32_t slot, kv_node_id id)
 {
+    struct client_node *node = &client->nodes[id.value];
+    if (node->known && !node->connected) {
+        node->connected = true;
+        node->distance.greeted_at = client->endpoints[slot].greeted_at;
+        client_emit_connect(client, client_slot_of(id), client_node_endpoint(client, id), slot);
+    }
+    client->endpoints[slot].connected = false;
+    (void)client_emit(client, CLIENT_EFFECT_DISCONNECT, slot);
+}
+
+static void client_begin(struct client *client, const struct client_event *event)
+{
+    const kv_node_id from =
+        event->message->from.value <= KV_NODES_MAX ? event->message->from : KV_NODE_NONE;
+    if (event->slot < client->endpoint_count && client->endpoints[event->slot].connected) {
+        client_leave_endpoint(client, event->slot, from); /* whatever address it was given */
+    }
     for (uint32_t i = 0; i < client->endpoint_count; i++) {
         if (client->endpoints[i].connected) {
-            client->endpoints[i].connected = false;
-            (void)client_emit(client, CLIENT_EFFECT_DISCONNECT, i);
+            const kv_slice address = kv_buffer_slice(&client->endpoints[i].text);
+            client_leave_endpoint(client, i, client_node_at(client, address));
         }
+    }
+    if (client->nodes[from.value].known) {
+        client_distance_on_welcome(client, from, event);
     }
     struct client_operation *operation;
     while ((operation = TAILQ_FIRST(&client->waiting_map)) != NULL) {
@@ -377,7 +422,10 @@ void client_on_welcome(struct client *client, const struct client_event *event)
             (kv_slice){NULL, 0});
         return;
     }
-    if ((client->homes_move &&
+    const bool of_other_id = client->level.epoch.value != 0 && event->epoch.value != 0 &&
+                             event->epoch.value != client->level.epoch.value;
+    if (of_other_id ||
+        (client->homes_move &&
          (welcome->directory.size == 0 || welcome->partitions < client->partitions)) ||
         welcome->partitions < 1 || welcome->partitions >= KV_GROUPS_MAX ||
         (client->map_known && welcome->map_version < client->map_version)) {
@@ -402,7 +450,7 @@ void client_on_welcome(struct client *client, const struct client_event *event)
     client->hello_us = CLIENT_HELLO_US;
     client->searching = false;
     client->map_known = true;
-    client_begin(client);
+    client_begin(client, event);
 }
 
 kv_slice client_cluster_name(const struct client *client)

@@ -36,6 +36,8 @@ static void client_on_not_leader(struct client *client, struct client_operation 
     const kv_node_id hint = response->reply->leader;
     const bool latest = client_is_latest(leg, from);
     client->counters.redirects++;
+    group->named = hint.value <= KV_NODES_MAX ? hint : KV_NODE_NONE;
+    group->named_at = client->now;
     client_resolve(leg, from);
     if (client_maybe_end_abandoned(client, operation)) {
         return;
@@ -301,6 +303,9 @@ static void client_on_answered(struct client *client, struct client_operation *o
         struct client_group *group = &client->groups[leg->group.value];
         if (kv_node_equal(group->leader, KV_NODE_NONE) || client_is_silent(client, group->leader)) {
             group->leader = response->from;
+        }
+        if (operation->op != WIRE_OP_LOCK && operation->op != WIRE_OP_CALL) {
+            client_distance_on_answer(group, client->now.us - operation->launched.us);
         }
     }
     if (wire_answer_decode(response->reply->body, &client->answer) != STATUS_OK) {

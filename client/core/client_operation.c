@@ -214,6 +214,9 @@ void client_tell(struct client *client, struct client_operation *operation,
         .via_oracle = via_oracle,
         .why = why,
     };
+    if (result == CLIENT_IN_DOUBT || result == CLIENT_UNAVAILABLE) {
+        effect->as.complete.unreachable = client_distance_missed_leader(client, operation);
+    }
     if (reply != NULL) {
         effect->as.complete.index = reply->index;
         effect->as.complete.timestamp = reply->timestamp;
@@ -363,6 +366,10 @@ static const char *client_why_sent(const struct client_operation *operation)
 /* Why an operation has no answer at its deadline. */
 static const char *client_why(const struct client *client, const struct client_operation *operation)
 {
+    if (client_distance_missed_leader(client, operation).value != 0) {
+        return "the leader of a group that this operation needs cannot be reached from here, and a "
+               "client must reach every node";
+    }
     switch (operation->state) {
     case CLIENT_OPERATION_WAITING:
         return client_why_waiting(client, operation);

@@ -264,6 +264,9 @@ void client_start(struct client *client, struct client_operation *operation)
             client_launch(client, operation);
             return;
         }
+        if (client->session == NULL) {
+            client_prepare_legs(client, operation); /* while the session is registered */
+        }
         client_wait(operation, &client->waiting_session);
         client_wake_at(client, operation->deadline);
         client_pump(client);

@@ -74,7 +74,7 @@ static kv_node_id client_choose(struct client *client, const struct client_opera
         group->rotation = index + 1;
     }
     if (operation->mode == WIRE_REQUEST_STALE && group->config.count > 0) {
-        group->rotation = (uint32_t)kv_prng_below(&client->prng, group->config.count);
+        group->rotation = client_distance_choose(client, group);
     } else if (!leg->around && !kv_node_equal(group->leader, KV_NODE_NONE) &&
                client_can_ask(client, group->leader, leg->avoid)) {
         return group->leader;
@@ -159,6 +159,16 @@ static kv_group_set client_legs_wanted(const struct client_operation *operation)
                : operation->destinations;
 }
 
+void client_prepare_legs(struct client *client, const struct client_operation *operation)
+{
+    for (kv_group_set left = client_legs_wanted(operation); left.bits != 0;) {
+        const kv_node_id leader = client->groups[kv_group_set_take(&left).value].leader;
+        if (leader.value != 0 && client->nodes[leader.value].known) {
+            (void)client_connect_node(client, leader);
+        }
+    }
+}
+
 static void client_reserve_legs(struct client_operation *operation, uint32_t count)
 {
     if (count > operation->more_capacity + 1) {
@@ -227,8 +237,9 @@ void client_send(struct client *client, struct client_operation *operation, stru
     leg->target = node;
     leg->sent_at = client->now;
     leg->slow_looks = 0;
-    leg->wake = kv_instant_add(client->now,
-                               leg->timeout_us + kv_prng_below(&client->prng, leg->timeout_us / 4));
+    const uint64_t patience_us = client_distance_patience_us(client, leg);
+    leg->wake =
+        kv_instant_add(client->now, patience_us + kv_prng_below(&client->prng, patience_us / 4));
     client_book(operation, leg, node);
     client_wake_at(client, kv_instant_min(leg->wake, operation->deadline));
     operation->sendings++;
@@ -256,11 +267,13 @@ void client_send(struct client *client, struct client_operation *operation, stru
 
 /* ---- Again ---- */
 
-static bool client_is_too_late(const struct client_operation *operation,
+static bool client_is_too_late(const struct client *client,
+                               const struct client_operation *operation,
                                const struct client_leg *leg)
 {
     const uint64_t part_us = (operation->deadline.us - operation->began.us) / CLIENT_QUIET_PARTS;
-    const uint64_t quiet_us = part_us < CLIENT_QUIET_US_MAX ? part_us : CLIENT_QUIET_US_MAX;
+    const uint64_t most_us = CLIENT_QUIET_US_MAX + client->round_trip_us;
+    const uint64_t quiet_us = part_us < most_us ? part_us : most_us;
     return operation->role == CLIENT_ROLE_USER && !operation->read_only && !operation->doubt &&
            !client_is_unresolved(leg) && leg->wake.us + quiet_us > operation->deadline.us;
 }
@@ -271,7 +284,7 @@ void client_pause_for(struct client *client, struct client_operation *operation,
     leg->state = CLIENT_LEG_PAUSED;
     leg->wake =
         kv_instant_add(client->now, pause_us / 2 + kv_prng_below(&client->prng, pause_us / 2 + 1));
-    if (client_is_too_late(operation, leg)) {
+    if (client_is_too_late(client, operation, leg)) {
         leg->wake = KV_INSTANT_NEVER;
     }
     client_wake_at(client, kv_instant_min(leg->wake, operation->deadline));

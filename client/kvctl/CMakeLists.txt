@@ -15,10 +15,10 @@ kv_library(kvctl_commands
   data/export.c data/import.c data/import_redis.c data/rows.c data/rows_csv.c data/rows_json.c data/transfer.c
   data/export_walk.c data/import_paged.c data/paged.c data/redis_link.c data/rows_source.c
   local/cluster.c local/cluster_file.c local/cluster_fill.c local/cluster_gate.c
-  local/cluster_remove.c local/cluster_secure.c local/cluster_wait.c local/demo.c local/keygen.c
+  local/cluster_remove.c local/cluster_secure.c local/cluster_wait.c local/cluster_zones.c local/demo.c local/keygen.c
   local/local_commands.c local/process.c
   admin/admin_commands.c admin/elastic.c admin/elastic_nodes.c admin/elastic_partitions.c
-  admin/elastic_rebalance.c admin/placement.c admin/procedures.c admin/procedures_new.c
+  admin/elastic_rebalance.c admin/elastic_zones.c admin/placement.c admin/procedures.c admin/procedures_new.c
   admin/procedures_tags.c admin/status.c admin/users.c admin/workers.c
   backup/backup.c backup/backup_commands.c backup/backup_series.c backup/restore.c backup/salvage.c
   LIBS kv_base kv_command kv_backup kv_endpoints kv_file kv_format kv_keys_make kv_net kv_node_config PkgConfig::JANSSON PkgConfig::EDIT PkgConfig::HIREDIS)

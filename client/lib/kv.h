@@ -465,7 +465,20 @@ const char *kv_cluster_status_node_alarm(const kv_cluster_status *status, uint32
  * keys. "refused": how often. "key_ends": Unix time. "trouble": why a new key or mode is not in force. "users": their version. */
 const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_t i,
                                         const char *name);
+/* The zone of node i; "" if it has none, or has not answered. */
+const char *kv_cluster_status_node_zone(const kv_cluster_status *status, uint32_t i);
 void kv_cluster_status_free(kv_cluster_status *status);
+
+/* An upper estimate of the round trip to any node, in microseconds; 0 before the first answer. Add a
+ * few of them to a deadline that assumes a short link. */
+uint64_t kv_client_round_trip_us(const kv_client *client);
+
+/* Store where the leader of a group, or of KV_ALL_GROUPS, should be (docs/operations/zones.md).
+ * `places` lists zones and node ids, best first, with commas between those of equal rank: "a,b 7".
+ * "" or "any" removes the preference. The leaders move afterwards. KV_INVALID: there is no such
+ * group, zone or node. KV_REFUSED: this user is no admin, or the feature level is below 15. */
+#define KV_ALL_GROUPS UINT32_MAX
+kv_status kv_prefer_leaders(kv_client *client, uint32_t group, const char *places);
 
 /* Ask the leader of a group to hand over to `node` (0: any). KV_OK: the hand-over has begun. KV_UNAVAILABLE: no leader was found, or it
  * could not. KV_INVALID: there is no such group. */

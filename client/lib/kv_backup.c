@@ -4,6 +4,7 @@
  * As the other questions about the cluster they go past the core, straight to nodes. Which node has the image of a group is not known
  * before it is asked: the believed leader first, then the others in turn. Once a node has given a chunk, the following ones are asked for
  * ahead, so that a distant node's link stays busy. Whatever goes wrong then, the next chunk is asked for alone again. */
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
 
 /* Time that one node is given to answer before the next is asked. */
@@ -54,7 +55,7 @@ static uint32_t send_request(kv_client *client, uint32_t group, kv_node_id node,
 static bool await_answer(kv_client *client, struct kv_listener *listener, const bool *answered,
                          kv_node_id node, uint64_t until_us)
 {
-    const uint64_t patience_us = kv_now_us() + BACKUP_ANSWER_US;
+    const uint64_t patience_us = kv_now_us() + kv_patience_us(client, BACKUP_ANSWER_US);
     uint64_t answer_us = patience_us < until_us ? patience_us : until_us;
     client->listener = listener;
     kv_turn(client);

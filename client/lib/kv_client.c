@@ -111,9 +111,6 @@ static bool kv_read_options(const kv_client_options *given, kv_client_options *r
         }
         memcpy(ret, given, given->struct_size < sizeof *ret ? given->struct_size : sizeof *ret);
     }
-    if (ret->timeout_ms == 0) {
-        ret->timeout_ms = KV_TIMEOUT_MS_DEFAULT;
-    }
     if (ret->outstanding_max == 0) {
         ret->outstanding_max = CLIENT_OUTSTANDING_MAX;
     }
@@ -192,7 +189,8 @@ kv_status kv_client_open(const char *endpoints, const kv_client_options *options
         kv_free(client);
         return status;
     }
-    client->timeout_ms = wanted.timeout_ms;
+    client->timeout_is_default = wanted.timeout_ms == 0;
+    client->timeout_ms = client->timeout_is_default ? KV_TIMEOUT_MS_DEFAULT : wanted.timeout_ms;
     client->outstanding_max = wanted.outstanding_max;
     client->process = getpid();
     if (settings.cluster_name.size > 0) {
@@ -283,11 +281,16 @@ static void kv_flush(kv_client *client)
 
 /* ---- Effects ---- */
 
-static void kv_connect(kv_client *client, uint32_t slot, kv_slice endpoint)
+static void kv_connect(kv_client *client, const struct client_effect *effect)
 {
+    const kv_slice endpoint = effect->as.endpoint;
     char text[WIRE_ENDPOINT_BYTES_MAX + 1];
     (void)snprintf(text, sizeof text, "%.*s", (int)endpoint.size, (const char *)endpoint.data);
-    if (net_client_connect(client->net, slot, text) != STATUS_OK) {
+    if (effect->predecessor != CLIENT_SLOTS_MAX &&
+        net_client_move(client->net, effect->predecessor, effect->slot, text)) {
+        return;
+    }
+    if (net_client_connect(client->net, effect->slot, text) != STATUS_OK) {
         kv_set_error(client, "cannot connect to %s: %s", text, strerror(errno));
     }
 }
@@ -323,7 +326,7 @@ void kv_carry_out(kv_client *client)
         }
         switch (effect.kind) {
         case CLIENT_EFFECT_CONNECT:
-            kv_connect(client, effect.slot, effect.as.endpoint);
+            kv_connect(client, &effect);
             break;
         case CLIENT_EFFECT_DISCONNECT:
             net_client_disconnect(client->net, effect.slot);
@@ -385,12 +388,16 @@ static void kv_on_message(kv_client *client, uint32_t slot)
         }
         return;
     }
-    kv_feed(client, &(struct client_event){.kind = CLIENT_EVENT_MESSAGE,
-                                           .now = kv_now(),
-                                           .slot = slot,
-                                           .message = message,
-                                           .epoch = client->reader.epoch});
-    if (message->kind == WIRE_MESSAGE_WELCOME) {
+    const bool welcomes = message->kind == WIRE_MESSAGE_WELCOME;
+    kv_feed(client,
+            &(struct client_event){.kind = CLIENT_EVENT_MESSAGE,
+                                   .now = kv_now(),
+                                   .slot = slot,
+                                   .message = message,
+                                   .epoch = client->reader.epoch,
+                                   .round_trip_us =
+                                       welcomes ? net_client_round_trip_us(client->net, slot) : 0});
+    if (welcomes) {
         kv_discovery_on_welcome(client);
     }
     if (message->kind == WIRE_MESSAGE_REFUSAL && kv_client_is_orphaned(client)) {

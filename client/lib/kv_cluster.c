@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
 
 /* Pause before a hand-over is asked for again: a leader that is being elected needs about that
@@ -272,11 +273,28 @@ static void kv_refresh_map(kv_client *client, const kv_cluster_status *status)
     }
 }
 
-static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *nodes,
-                                    uint64_t until_us, kv_cluster_status **ret)
+/* When a question is given up. A patient one gets more time once the nodes turn out to be far. */
+struct kv_time_limit {
+    uint64_t until_us;
+    uint64_t near_until_us; /* 0: it is not patient */
+};
+
+/* False: the time is over. */
+static bool kv_has_time(const kv_client *client, struct kv_time_limit *limit)
 {
-    if (!kv_find_cluster(client, until_us)) {
-        return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
+    if (limit->near_until_us != 0 && kv_now_us() >= limit->until_us) {
+        limit->until_us = kv_patience_us(client, limit->near_until_us);
+    }
+    return kv_may_wait(client, limit->until_us);
+}
+
+static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *nodes,
+                                    struct kv_time_limit limit, kv_cluster_status **ret)
+{
+    while (!kv_find_cluster(client, limit.until_us)) {
+        if (!kv_has_time(client, &limit)) {
+            return client_refusal(client->core)[0] != '\0' ? KV_REFUSED : kv_no_answer(client);
+        }
     }
     kv_cluster_status *status = kv_try_alloc(client, sizeof *status);
     if (status == NULL) {
@@ -289,8 +307,8 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
     const uint32_t asked = listener.left;
     client->listener = &listener.listener;
     kv_turn(client);
-    while (listener.left > 0 && kv_may_wait(client, until_us)) {
-        kv_wait(client, until_us);
+    while (listener.left > 0 && kv_has_time(client, &limit)) {
+        kv_wait(client, limit.until_us);
         kv_turn(client);
     }
     client->listener = NULL;
@@ -320,15 +338,29 @@ static kv_status kv_status_of_nodes(kv_client *client, const struct kv_nodes *no
     return KV_OK;
 }
 
-kv_status kv_cluster_status_of_node(kv_client *client, uint32_t node, uint64_t timeout_ms,
-                                    kv_cluster_status **ret)
+static kv_status kv_status_within(kv_client *client, uint32_t node, struct kv_time_limit limit,
+                                  kv_cluster_status **ret)
 {
     *ret = NULL;
     if (client == NULL || client->in_callback || node > KV_NODES_MAX) {
         return KV_INVALID;
     }
     const struct kv_nodes nodes = kv_nodes_of(node);
-    return kv_status_of_nodes(client, &nodes, kv_instant_add(kv_now(), timeout_ms * 1000).us, ret);
+    return kv_status_of_nodes(client, &nodes, limit, ret);
+}
+
+kv_status kv_cluster_status_of_node(kv_client *client, uint32_t node, uint64_t timeout_ms,
+                                    kv_cluster_status **ret)
+{
+    const uint64_t until_us = kv_instant_add(kv_now(), timeout_ms * 1000).us;
+    return kv_status_within(client, node, (struct kv_time_limit){.until_us = until_us}, ret);
+}
+
+kv_status kv_cluster_status_patiently(kv_client *client, uint32_t node, uint64_t near_ms,
+                                      kv_cluster_status **ret)
+{
+    const uint64_t until_us = kv_now_us() + near_ms * 1000;
+    return kv_status_within(client, node, (struct kv_time_limit){until_us, until_us}, ret);
 }
 
 kv_status kv_cluster_status_get(kv_client *client, uint64_t timeout_ms, kv_cluster_status **ret)
@@ -374,6 +406,11 @@ const char *kv_cluster_status_node_note(const kv_cluster_status *status, uint32_
         }
     }
     return strcmp(name, "why") == 0 && more->why != NULL ? more->why : "";
+}
+
+const char *kv_cluster_status_node_zone(const kv_cluster_status *status, uint32_t i)
+{
+    return kv_cluster_status_node_note(status, i, "zone");
 }
 
 uint32_t kv_cluster_status_partitions(const kv_cluster_status *status)
@@ -454,7 +491,7 @@ static bool kv_ask_transfer(kv_client *client, struct kv_transfer_listener *list
                             kv_node_id asked, uint32_t group, uint32_t node, uint64_t until_us)
 {
     struct wire_message *question = &client->message_out;
-    const uint64_t patience_us = kv_now_us() + KV_TRANSFER_ANSWER_US;
+    const uint64_t patience_us = kv_now_us() + kv_patience_us(client, KV_TRANSFER_ANSWER_US);
     const uint64_t answer_us = patience_us < until_us ? patience_us : until_us;
     question->kind = WIRE_MESSAGE_TRANSFER_REQUEST;
     question->group = (kv_group_id){(uint16_t)group};
@@ -633,7 +670,8 @@ static kv_status kv_look_at(kv_client *client, struct kv_nodes *nodes, uint64_t 
 {
     const uint64_t patience_us =
         timeout_ms / 2 < KV_NODE_ANSWER_US / 1000 ? timeout_ms * 1000 / 2 : KV_NODE_ANSWER_US;
-    const kv_status status = kv_status_of_nodes(client, nodes, kv_now_us() + patience_us, ret);
+    const kv_status status = kv_status_of_nodes(
+        client, nodes, (struct kv_time_limit){.until_us = kv_now_us() + patience_us}, ret);
     for (uint32_t i = 0; status == KV_OK && i < (*ret)->node_count; i++) {
         if (!(*ret)->nodes[i].reachable) {
             *down = (*ret)->nodes[i].node;

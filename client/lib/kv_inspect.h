@@ -15,6 +15,14 @@ typedef void (*kv_inspect_cb)(void *context, uint32_t node, kv_bytes answer);
 kv_status kv_inspect(kv_client *client, const kv_cluster_status *status, uint32_t node,
                      const char *question, uint64_t timeout_ms, kv_inspect_cb each, void *context);
 
+/* How long to wait for answers that nearby nodes would give within near_us. It costs a system call
+ * for each connection. */
+uint64_t kv_patience_us(const kv_client *client, uint64_t near_us);
+
+/* kv_cluster_status_of_node, with near_ms for nearby nodes and more for distant ones. */
+kv_status kv_cluster_status_patiently(kv_client *client, uint32_t node, uint64_t near_ms,
+                                      kv_cluster_status **ret);
+
 /* Whether a node has ever answered this client, and none refuses its user now. */
 bool kv_is_welcome(const kv_client *client);
 

@@ -144,7 +144,8 @@ struct kv_client {
     kv_node_id imagers[KV_GROUPS_MAX]; /* who had the last piece of a group's; none: not known */
     kv_cluster_id cluster;             /* 0: not known yet */
     uint64_t timeout_ms;
-    int completed; /* since the run began */
+    bool timeout_is_default; /* the program has not chosen it */
+    int completed;           /* since the run began */
     bool in_callback;
     pid_t process;
     uint64_t frames_in, frames_out, frames_dropped;
@@ -232,6 +233,9 @@ bool kv_is_slow(kv_client *client, kv_node_id node);
 const char *kv_link_why(const kv_client *client, kv_node_id node);
 /* Add that to the last error, for as many links as it has room. */
 void kv_explain_silence(kv_client *client);
+
+/* Append this leader to the error, unless it is none or kv_explain_silence will name it. */
+void kv_name_unreachable(kv_client *client, kv_node_id node);
 
 /* kv_operation.c */
 void kv_call_free(kv_client *client, struct kv_call *call);

@@ -3,7 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/core/client_distance.h"
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
+
+/* A new client connects, gets the map, connects to another node, and asks it. */
+#define QUESTION_ROUND_TRIPS 8
 
 static uint32_t slot_of(kv_node_id node)
 {
@@ -21,6 +26,33 @@ bool kv_is_slow(kv_client *client, kv_node_id node)
 const char *kv_link_why(const kv_client *client, kv_node_id node)
 {
     return net_client_why(client->net, slot_of(node));
+}
+
+uint64_t kv_client_round_trip_us(const kv_client *client)
+{
+    return client->spent ? 0 : client_round_trip_us(client->core);
+}
+
+uint64_t kv_patience_us(const kv_client *client, uint64_t near_us)
+{
+    uint64_t longest_us = kv_client_round_trip_us(client);
+    for (uint32_t slot = 0; slot < CLIENT_SLOTS_MAX && !client->spent; slot++) {
+        const uint64_t us = net_client_round_trip_us(client->net, slot);
+        longest_us = us > longest_us ? us : longest_us;
+    }
+    return near_us + QUESTION_ROUND_TRIPS * longest_us;
+}
+
+void kv_name_unreachable(kv_client *client, kv_node_id node)
+{
+    if (node.value == 0 || client->spent || kv_link_why(client, node)[0] != '\0') {
+        return;
+    }
+    const kv_slice endpoint = client_node_endpoint(client->core, node);
+    const size_t at = strlen(client->error);
+    (void)snprintf(client->error + at, sizeof client->error - at, "; node %u (%.*s): no answer",
+                   (unsigned)node.value, (int)endpoint.size,
+                   endpoint.size == 0 ? "" : (const char *)endpoint.data);
 }
 
 void kv_explain_silence(kv_client *client)

@@ -104,17 +104,18 @@ static void kv_on_renewed(void *context, kv_status status, kv_result *result)
 }
 
 /* How long an answer is waited for: the next renewal is a new question, whatever has become of this one. */
-static uint64_t kv_answer_us(uint64_t ttl_us)
+static uint64_t kv_answer_us(const kv_client *client, uint64_t ttl_us)
 {
     const uint64_t share_us = ttl_us / LOCK_RENEWALS;
-    return share_us < LOCK_ANSWER_US_MIN ? LOCK_ANSWER_US_MIN : share_us;
+    const uint64_t least_us = LOCK_ANSWER_US_MIN + 2 * kv_client_round_trip_us(client);
+    return share_us < least_us ? least_us : share_us;
 }
 
 static void kv_held_renew(struct kv_held *held, uint64_t now)
 {
     const kv_op op = {.code = KV_OP_KEEPALIVE,
                       .token = held->token,
-                      .deadline_us = kv_now_us() + kv_answer_us(held->ttl_us)};
+                      .deadline_us = kv_now_us() + kv_answer_us(held->client, held->ttl_us)};
     KV_ASSERT(!held->asking && !held->lost && !held->left);
     held->asked_at = now;
     held->renew_at = now + LOCK_RETRY_US;

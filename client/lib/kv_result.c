@@ -208,6 +208,7 @@ void kv_complete(kv_client *client, const struct client_completion *completion)
     } else {
         kv_set_error(client, "%s (requests sent: %u)", completion->why, completion->attempts);
         if (status == KV_UNAVAILABLE || status == KV_IN_DOUBT) {
+            kv_name_unreachable(client, completion->unreachable);
             kv_explain_silence(client);
         }
         kv_maybe_blame_level(client, call, completion);

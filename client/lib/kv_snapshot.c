@@ -17,8 +17,12 @@
 /* Rounds after which keys that keep expiring no longer keep a snapshot from opening (SN6). */
 #define ROUNDS_STRICT 4
 
-/* How long to wait for an answer that the snapshot can do without. */
+/* How long to wait for an answer that the snapshot can do without, if its node is near. */
 #define BRIEF_US 100000
+
+/* A pause may last this many round trips, or this long (kv_pause.h). */
+#define PAUSE_ROUND_TRIPS 10
+#define PAUSE_US          250000
 
 /* After this time a read asks every view, so that none of them is dropped as idle. Nodes keep
  * a view for a minute and five seconds. */
@@ -52,6 +56,12 @@ struct kv_snapshot {
 };
 
 /* ---- Requests to several groups at once ---- */
+
+/* The request may have to connect, and its node may have to ask its followers. */
+static uint64_t soon_us(const kv_snapshot *snapshot, uint64_t near_us)
+{
+    return kv_now_us() + near_us + 4 * kv_client_round_trip_us(snapshot->client);
+}
 
 static void on_reply(void *context, kv_status status, kv_result *result)
 {
@@ -130,7 +140,7 @@ static void tell_all(kv_snapshot *snapshot, int64_t bits)
     const uint32_t first = bits == WIRE_VIEW_CLOSE ? 1 : 0; /* the oracle has no view to close */
     for (uint32_t g = first; g <= snapshot->count; g++) {
         if (snapshot->views[g].node.value != 0) {
-            ask_view(snapshot, g, bits, kv_now_us() + BRIEF_US);
+            ask_view(snapshot, g, bits, soon_us(snapshot, BRIEF_US));
         }
     }
     (void)await_replies(snapshot);
@@ -143,6 +153,7 @@ static void tell_all(kv_snapshot *snapshot, int64_t bits)
 struct round {
     bool stable;      /* every partition has confirmed the view of an earlier round */
     uint64_t wait_us; /* before a pause is possible */
+    bool granted;     /* some leader has not said so */
 };
 
 static struct round judge_round(kv_snapshot *snapshot)
@@ -165,6 +176,7 @@ static struct round judge_round(kv_snapshot *snapshot)
         } else if (number > round.wait_us) {
             round.wait_us = number;
         }
+        round.granted = round.granted || has_view || number == 0;
         view->node = result->node;
         if (result->hint > snapshot->count) { /* SN7 */
             snapshot->count = result->hint;
@@ -193,17 +205,44 @@ static void note_dates(kv_snapshot *snapshot)
     }
 }
 
-static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t until_us)
+/* [SN8] Over long links, the rest that leaders take after another opener's pause can outlast the
+ * default timeout. A timeout that the program has chosen holds. */
+static uint64_t extended_us(const kv_client *client, uint64_t until_us)
+{
+    const uint64_t pause_us = PAUSE_ROUND_TRIPS * kv_client_round_trip_us(client);
+    return client->timeout_is_default ? until_us + WIRE_VIEW_PAUSE_COST * pause_us : until_us;
+}
+
+/* [SN8] How long to wait after a round. Leaders that have paused in vain need their rest too, or
+ * they and the others would refuse in turns for ever. */
+static uint64_t gap_after(const kv_snapshot *snapshot, uint32_t number, struct round round,
+                          uint64_t began_us)
+{
+    if (round.wait_us == 0) {
+        return number > ROUNDS_EAGER ? ROUND_GAP_US : 0;
+    }
+    const uint64_t round_trip_us = kv_client_round_trip_us(snapshot->client);
+    const uint64_t longest_us = MAX(PAUSE_US, PAUSE_ROUND_TRIPS * round_trip_us);
+    const uint64_t wasted_us = round.granted ? MIN(kv_now_us() - began_us, longest_us) : 0;
+    return MAX(round.wait_us, WIRE_VIEW_PAUSE_COST * wasted_us);
+}
+
+static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t deadline_us)
 {
     const bool may_pause = (snapshot->flags & KV_SNAPSHOT_NO_PAUSE) == 0;
     const int64_t bits = (snapshot->flags & KV_SNAPSHOT_FOR_WATCH) != 0 ? WIRE_VIEW_FOR_WATCH : 0;
     bool asks_oracle = true; /* it only holds back moves, and may be down */
     for (uint32_t number = 1;; number++) {
         const bool pauses = may_pause && number > ROUNDS_UNPAUSED;
+        const uint64_t began_us = kv_now_us();
+        const uint64_t until_us = extended_us(snapshot->client, deadline_us);
+        const uint64_t answer_us =
+            MIN(until_us,
+                kv_instant_add((kv_instant){began_us}, snapshot->client->timeout_ms * 1000).us);
         for (uint32_t g = pauses && asks_oracle ? 0 : 1; g <= snapshot->count; g++) {
             const int64_t date_bit = snapshot->keeps_date[g] ? WIRE_VIEW_KEEP_DATE : 0;
             ask_view(snapshot, g, bits | date_bit | (pauses ? WIRE_VIEW_PAUSE : 0),
-                     g == 0 ? kv_now_us() + BRIEF_US : until_us);
+                     g == 0 ? MIN(answer_us, soon_us(snapshot, BRIEF_US)) : answer_us);
         }
         kv_status status = await_replies(snapshot);
         if (number > ROUNDS_STRICT) {
@@ -212,10 +251,7 @@ static kv_status find_quiet_moment(kv_snapshot *snapshot, uint64_t until_us)
         const struct round round = judge_round(snapshot);
         asks_oracle = asks_oracle && snapshot->replies[0].status == KV_OK;
         forget_replies(snapshot);
-        uint64_t gap_us = round.wait_us;
-        if (gap_us == 0 && number > ROUNDS_EAGER) {
-            gap_us = ROUND_GAP_US;
-        }
+        const uint64_t gap_us = gap_after(snapshot, number, round, began_us);
         if (status == KV_OK && !round.stable && kv_now_us() + gap_us >= until_us) {
             status = KV_UNAVAILABLE;
             kv_set_error(snapshot->client,
@@ -448,7 +484,7 @@ static kv_status look_up(kv_snapshot *snapshot, struct lookup *lookup, bool beli
         touched[g] = command->key_count == 0 && believed && lookup->touches;
         if (touched[g]) {
             command->keys[command->key_count++] = lookup->rows[0].key;
-            until_us = MIN(until_us, kv_now_us() + TOUCH_WAIT_US);
+            until_us = MIN(until_us, soon_us(snapshot, TOUCH_WAIT_US));
         }
         if (command->key_count > 0) {
             ask(snapshot, g, /* leader */ false, until_us);

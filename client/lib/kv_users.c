@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/kv_inspect.h"
 #include "client/lib/kv_internal.h"
 #include "multicast/base/clock.h"
 
@@ -47,7 +48,7 @@ static kv_status begin(kv_client *client)
     for (uint32_t i = 0; i < OBEY_LOOKS && level < WIRE_LEVEL_USERS;
          i++) { /* it may have risen since, or be about to */
         (void)kv_client_run(client, i == 0 ? 0 : OBEY_LOOK_MS);
-        level = kv_cluster_status_get(client, OBEY_LOOK_MS, &status) == KV_OK
+        level = kv_cluster_status_patiently(client, 0, OBEY_LOOK_MS, &status) == KV_OK
                     ? kv_cluster_status_level(status)
                     : level;
         kv_cluster_status_free(status);
@@ -67,7 +68,7 @@ static void await_obeyed(kv_client *client, int64_t version)
     for (uint32_t look = 0; look < OBEY_LOOKS && !all && !client->keys.turned_away; look++) {
         kv_cluster_status *status = NULL;
         (void)kv_client_run(client, OBEY_LOOK_MS);
-        all = kv_cluster_status_get(client, OBEY_LOOK_MS, &status) == KV_OK;
+        all = kv_cluster_status_patiently(client, 0, OBEY_LOOK_MS, &status) == KV_OK;
         for (uint32_t i = 0; all && i < kv_cluster_status_nodes(status); i++) {
             all = strtoll(kv_cluster_status_node_note(status, i, "users"), NULL, 10) >= version ||
                   kv_cluster_status_node_note(status, i, "why")[0] != '\0';

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "client/survey/links.h"
 #include "client/survey/recovery.h"
 #include "client/survey/survey.h"
 #include "multicast/net/names.h"
@@ -131,6 +132,43 @@ static void count_behind(const kv_cluster_status *status, uint32_t place, struct
     }
 }
 
+/* The place in the status of the leader that the replicas follow, if only this client does not
+ * reach it; else the number of nodes. */
+static uint32_t unreachable_leader(const kv_cluster_status *status, uint32_t group, uint64_t term)
+{
+    uint64_t named = 0;
+    for (uint32_t i = 0; i < kv_cluster_status_members(status); i++) {
+        const kv_member_status member = kv_cluster_status_member(status, i);
+        if (member.group == group && member.term == term && member.leader != 0) {
+            named = member.leader;
+        }
+    }
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const kv_node_status node = kv_cluster_status_node(status, i);
+        if (node.node == named && !node.reachable &&
+            survey_is_reached_by_peers(status, node.node)) {
+            return i;
+        }
+    }
+    return kv_cluster_status_nodes(status);
+}
+
+static void judge_leaderless(const kv_cluster_status *status, uint32_t group, struct health *health)
+{
+    const uint32_t place = unreachable_leader(status, group, health->groups[group].term);
+    const kv_node_status leader = kv_cluster_status_node(status, place);
+    if (place == kv_cluster_status_nodes(status)) {
+        find(health, PROBLEM_NO_LEADER, "%s has no leader", name_of(group).text);
+        return;
+    }
+    json_t *finding =
+        find(health, PROBLEM_LEADER_UNREACHABLE,
+             "%s is led by node %u (%s), which cannot be reached from here; a client must reach "
+             "every node, so check the network between this machine and that one",
+             name_of(group).text, leader.node, leader.endpoint);
+    json_object_set_new(finding, "node", json_integer(leader.node));
+}
+
 static void judge_group(const kv_cluster_status *status, const struct node_config *config,
                         uint32_t group, struct health *health)
 {
@@ -153,7 +191,7 @@ static void judge_group(const kv_cluster_status *status, const struct node_confi
     }
     judged->members = size_of(status, config, group, judged->reachable);
     if (judged->leader == 0) {
-        find(health, PROBLEM_NO_LEADER, "%s has no leader", name.text);
+        judge_leaderless(status, group, health);
     }
     if (judged->reachable * 2 <= judged->members) {
         find(health, PROBLEM_NO_QUORUM, "%s has no quorum: %u of %u replicas are reachable%s",
@@ -327,7 +365,10 @@ static void judge_links_to(const kv_cluster_status *status, uint32_t place, stru
     char name[sizeof "link.4294967295"];
     char unheard[sizeof "unheard.4294967295"];
     if (why[0] != '\0') {
-        find(health, PROBLEM_NODE_DOWN, "node %u (%s): %s", to.node, to.endpoint, why);
+        find(health, PROBLEM_NODE_DOWN, "node %u (%s): %s%s", to.node, to.endpoint, why,
+             survey_is_reached_by_peers(status, to.node)
+                 ? "; other nodes reach it, but it cannot be reached from here"
+                 : "");
     }
     (void)snprintf(name, sizeof name, "link.%u", to.node);
     (void)snprintf(unheard, sizeof unheard, "unheard.%u", to.node);

@@ -42,10 +42,21 @@ json_t *survey_text(const void *bytes, size_t size)
     return json != NULL ? json : escaped(bytes, size, false);
 }
 
+kv_status survey_status(kv_client *client, uint32_t node, uint64_t timeout_ms,
+                        kv_cluster_status **ret)
+{
+    return timeout_ms == 0 ? kv_cluster_status_patiently(client, node, SURVEY_TIMEOUT_MS, ret)
+                           : kv_cluster_status_of_node(client, node, timeout_ms, ret);
+}
+
 kv_status survey_open(struct survey *survey, kv_client *client, uint64_t timeout_ms)
 {
     *survey = (struct survey){.timeout_ms = timeout_ms};
-    return kv_cluster_status_get(client, timeout_ms, &survey->status);
+    const kv_status status = survey_status(client, /* all */ 0, timeout_ms, &survey->status);
+    if (timeout_ms == 0) {
+        survey->timeout_ms = kv_patience_us(client, UINT64_C(1000) * SURVEY_TIMEOUT_MS) / 1000;
+    }
+    return status;
 }
 
 static void forget_answers(struct survey *survey)

@@ -15,7 +15,7 @@
 #include "client/lib/kv.h"
 #include "multicast/base/limits.h"
 
-/* What nodes get for an answer by default; one that is down takes all of it. */
+/* What nearby nodes get for an answer by default; one that is down takes all of it. */
 #define SURVEY_TIMEOUT_MS 1000
 
 /* All zero: none. */
@@ -27,7 +27,11 @@ struct survey {
     json_t *answers[KV_NODES_MAX + 1];
 };
 
-/* Find the nodes. Statuses of kv_cluster_status_get; close it in any case. */
+/* kv_cluster_status_of_node. A timeout of 0 is the default, which grows with the round trips. */
+kv_status survey_status(kv_client *client, uint32_t node, uint64_t timeout_ms,
+                        kv_cluster_status **ret);
+
+/* Find the nodes, with such a timeout. Statuses of kv_cluster_status_get; close it in any case. */
 kv_status survey_open(struct survey *survey, kv_client *client, uint64_t timeout_ms);
 void survey_close(struct survey *survey);
 
@@ -43,8 +47,8 @@ kv_status survey_ask(struct survey *survey, kv_client *client, uint32_t node, js
  *   verdict    a few words; they begin with "serving", "not healthy" or "unavailable"
  *   problems   sentences: what makes `kvctl status` fail, and nodes that do not answer
  *   advice     sentences that leave its exit code at 0
- *   tables     nodes, groups, commands, locks, slow: arrays of objects whose fields are the
- *              columns; _ms and _bytes name units */
+ *   tables     nodes, links, groups, commands, locks, slow: arrays of objects whose fields are
+ *              the columns; _ms and _bytes name units */
 kv_status survey_view(struct survey *last, kv_client *client, uint64_t timeout_ms, json_t **ret);
 
 /* The last `most` slow commands in the answers to "report", oldest first. */

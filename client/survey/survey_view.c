@@ -6,11 +6,13 @@
 
 #include "client/survey/health.h"
 #include "client/survey/latency.h"
+#include "client/survey/links.h"
 #include "client/survey/survey.h"
 
 /* Rows that fit a screen; `kvctl locks` and `kvctl slow` have all. */
 #define LOCK_ROWS_MAX 20
 #define SLOW_ROWS_MAX 5
+#define LINK_ROWS_MAX 20
 
 /* What the oracle says of a lock: "held write TOKEN CLIENT AGE LEFT". */
 #define LOCK_TEXT_BYTES 160
@@ -204,6 +206,9 @@ static json_t *verdict_of(const struct view *view, const struct health *health)
     if (has_finding(health, PROBLEM_NO_LEADER)) {
         return json_string("unavailable: a group has no leader");
     }
+    if (has_finding(health, PROBLEM_LEADER_UNREACHABLE)) {
+        return json_string("unavailable: a leader cannot be reached from here");
+    }
     if (!health->healthy) {
         return json_string("not healthy");
     }
@@ -233,9 +238,10 @@ static json_t *view_of(const struct survey *now, const struct survey *before, kv
     for (uint32_t group = 0; group <= kv_cluster_status_partitions(now->status); group++) {
         json_array_append_new(groups, group_row(&view, group));
     }
-    json_t *tables = json_pack("{so so so so so}", "nodes", nodes, "groups", groups, "commands",
-                               command_rows(&view), "locks", lock_rows(&view, client), "slow",
-                               survey_slow(now, SLOW_ROWS_MAX));
+    json_t *tables = json_pack("{so so so so so so}", "nodes", nodes, "links",
+                               survey_link_rows(now->status, LINK_ROWS_MAX), "groups", groups,
+                               "commands", command_rows(&view), "locks", lock_rows(&view, client),
+                               "slow", survey_slow(now, SLOW_ROWS_MAX));
     json_t *verdict = verdict_of(&view, &health);
     health_close(&health);
     return json_pack("{so si sI so so so sI sb so so so so}", "cluster",

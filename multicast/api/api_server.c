@@ -247,7 +247,7 @@ static multicast_status make_config(const multicast_cluster *cluster, struct nod
         ret->nodes[i].node.value = (uint16_t)node->node;
         snprintf(ret->nodes[i].endpoint, sizeof ret->nodes[i].endpoint, "%s", node->endpoint);
     }
-    node_config_spread(ret);
+    node_config_spread(ret, NODE_CONFIG_MEMBERS_DEFAULT);
     return MULTICAST_OK;
 }
 

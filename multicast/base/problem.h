@@ -19,12 +19,15 @@ enum problem_flag {
     PROBLEM_PLAIN = 0,
     PROBLEM_ALARM = 1,   /* sets the metric kv_alarm */
     PROBLEM_UNREADY = 2, /* the node cannot serve: /readyz fails */
+    PROBLEM_GUESS = 8,   /* `doctor` prints it as a note, which does not change its exit code */
     PROBLEM_PRIVATE = 4 /* its text may name keys; without the right to all, one gets the summary */
 };
 
 /* X(NAME, "name", severity, source, flag, "summary"). Name and severity identify a row. */
 #define PROBLEM_MAP(X)                                                                             \
     X(NO_LEADER, "no_leader", UNHEALTHY, STATUS, PLAIN, "a group has no leader")                   \
+    X(LEADER_UNREACHABLE, "leader_unreachable", UNHEALTHY, STATUS, PLAIN,                          \
+      "a group's leader cannot be reached from here")                                              \
     X(NO_QUORUM, "no_quorum", UNHEALTHY, STATUS, PLAIN, "a group has no quorum")                   \
     X(DATA_SUSPECT, "data_suspect", UNHEALTHY, NODE, ALARM,                                        \
       "a node's data contradicts what its peers recorded")                                         \
@@ -62,6 +65,12 @@ enum problem_flag {
       "a group does not answer another group")                                                     \
     X(SHARED_MACHINE, "shared_machine", ADVICE, NODE, PLAIN,                                       \
       "a group has several replicas on one machine")                                               \
+    X(SHARED_ZONE, "shared_zone", ADVICE, NODE, PLAIN,                                             \
+      "the loss of one zone would take a group's majority")                                        \
+    X(SHARED_HOST, "shared_host", ADVICE, NODE, GUESS,                                             \
+      "unlabelled nodes with one host name have a group's majority")                               \
+    X(BAD_LINK, "bad_link", ADVICE, NODE, PLAIN,                                                   \
+      "a link between nodes loses packets, or has lately failed")                                  \
     X(ORACLE_RETRIED, "oracle_retried", ADVICE, NODE, ALARM,                                       \
       "the oracle had to dispatch a command again")                                                \
     X(OUTVOTED, "outvoted", ADVICE, STATUS, PLAIN, "a replica was outvoted on calls")              \
@@ -71,6 +80,8 @@ enum problem_flag {
     X(IN_MEMORY, "in_memory", ADVICE, DOCTOR, PLAIN, "the data directory is on tmpfs")             \
     X(DISK_LOW, "disk_low", ADVICE, DOCTOR, PLAIN,                                                 \
       "free disk space is below four times the reserve")                                           \
+    X(LONG_LINK, "long_link", ADVICE, DOCTOR, PLAIN,                                               \
+      "a round trip is too long for the election timeout")                                         \
     X(CLOCK, "clock", ADVICE, DOCTOR, PLAIN, "clocks differ")                                      \
     X(FILE_LIMIT, "file_limit", ADVICE, DOCTOR, PLAIN, "the limit on open files is low")           \
     X(VERSIONS, "versions", ADVICE, DOCTOR, PLAIN, "an upgrade is not finished")                   \

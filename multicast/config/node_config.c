@@ -120,6 +120,19 @@ static enum status read_machine(struct reader *reader, const yaml_node_t *node,
     return STATUS_OK;
 }
 
+static enum status read_zone(struct reader *reader, const yaml_node_t *node,
+                             char ret[WIRE_MACHINE_BYTES_MAX + 1])
+{
+    if (node == NULL) {
+        return STATUS_OK;
+    }
+    if (!wire_is_zone(config_yaml_text(node))) {
+        return fail(reader, node, "zone must be a name of " WIRE_ZONE_FORM);
+    }
+    snprintf(ret, WIRE_MACHINE_BYTES_MAX + 1, "%s", config_yaml_text(node));
+    return STATUS_OK;
+}
+
 static enum status read_node(struct reader *reader, const yaml_node_t *node)
 {
     struct node_config *config = reader->config;
@@ -129,8 +142,8 @@ static enum status read_node(struct reader *reader, const yaml_node_t *node)
     if (config->node_count == KV_NODES_MAX) {
         return fail(reader, node, "more than %d nodes", KV_NODES_MAX);
     }
-    enum { ID, ENDPOINT, LISTEN, MACHINE, KEYS };
-    static const char *const keys[] = {"id", "endpoint", "listen", "machine", NULL};
+    enum { ID, ENDPOINT, LISTEN, MACHINE, ZONE, KEYS };
+    static const char *const keys[] = {"id", "endpoint", "listen", "machine", "zone", NULL};
     const yaml_node_t *values[KEYS] = {0};
     struct node_config_node read = {0};
     uint64_t id = 0;
@@ -138,7 +151,8 @@ static enum status read_node(struct reader *reader, const yaml_node_t *node)
         read_number(reader, values[ID], "a node's id", 1, KV_NODES_MAX, &id) != STATUS_OK ||
         read_endpoint(reader, values[ENDPOINT], "endpoint", read.endpoint) != STATUS_OK ||
         read_endpoint(reader, values[LISTEN], "listen", read.listen) != STATUS_OK ||
-        read_machine(reader, values[MACHINE], read.machine) != STATUS_OK) {
+        read_machine(reader, values[MACHINE], read.machine) != STATUS_OK ||
+        read_zone(reader, values[ZONE], read.zone) != STATUS_OK) {
         return STATUS_INVALID;
     }
     read.node.value = (uint16_t)id;
@@ -269,17 +283,18 @@ static enum status read_root(struct reader *reader, const yaml_node_t *root)
                : fail(reader, values[SECURITY], "security must be none, both or keys");
 }
 
-static bool share_machine(const struct node_config_node *a, const struct node_config_node *b)
+static uint32_t crowding_of(const struct node_config_node *a, const struct node_config_node *b)
 {
-    return a->machine[0] != '\0' && strcmp(a->machine, b->machine) == 0;
+    return wire_crowding((struct wire_site){a->zone, a->machine},
+                         (struct wire_site){b->zone, b->machine});
 }
 
-static bool has_shared_machine(const struct node_config *config)
+static bool has_shared_site(const struct node_config *config)
 {
     bool shared = false;
     for (uint32_t i = 0; i < config->node_count; i++) {
         for (uint32_t j = 0; j < i; j++) {
-            shared = shared || share_machine(&config->nodes[i], &config->nodes[j]);
+            shared = shared || crowding_of(&config->nodes[i], &config->nodes[j]) > 0;
         }
     }
     return shared;
@@ -295,9 +310,7 @@ static uint32_t cost_of(const struct node_config *config, uint32_t g,
         return UINT32_MAX;
     }
     for (uint32_t i = 0; i < group->count; i++) {
-        cost += share_machine(node, node_config_find(config, group->members[i].node))
-                    ? KV_GROUPS_MAX
-                    : 0;
+        cost += KV_GROUPS_MAX * crowding_of(node, node_config_find(config, group->members[i].node));
     }
     for (uint32_t other = 0; other < config->group_count; other++) {
         cost += wire_config_find(&config->groups[other], node->node) != NULL;
@@ -316,11 +329,10 @@ static kv_node_id cheapest_node(const struct node_config *config, uint32_t g)
     return best->node;
 }
 
-void node_config_spread(struct node_config *config)
+void node_config_spread(struct node_config *config, uint32_t size)
 {
-    const bool shared = has_shared_machine(config);
-    uint32_t size = config->node_count < NODE_CONFIG_MEMBERS_DEFAULT ? config->node_count
-                                                                     : NODE_CONFIG_MEMBERS_DEFAULT;
+    const bool shared = has_shared_site(config);
+    size = config->node_count < size ? config->node_count : size;
     for (uint32_t g = 0; g < config->group_count; g++) {
         struct wire_config *group = &config->groups[g];
         if (group->count != 0) {
@@ -356,7 +368,7 @@ static enum status check_relations(struct reader *reader, const yaml_node_t *roo
             }
         }
     }
-    node_config_spread(config);
+    node_config_spread(config, NODE_CONFIG_MEMBERS_DEFAULT);
     return STATUS_OK;
 }
 
@@ -441,7 +453,7 @@ void node_config_single(struct node_config *ret, const char *endpoint, uint32_t 
         .name = "dev", .partitions = partitions, .node_count = 1, .group_count = partitions + 1};
     ret->nodes[0].node = (kv_node_id){1};
     snprintf(ret->nodes[0].endpoint, sizeof ret->nodes[0].endpoint, "%s", endpoint);
-    node_config_spread(ret);
+    node_config_spread(ret, NODE_CONFIG_MEMBERS_DEFAULT);
 }
 
 const struct node_config_node *node_config_find(const struct node_config *config, kv_node_id node)
@@ -481,6 +493,7 @@ kv_group_set node_config_to_directory(const struct node_config *config, uint32_t
         node->state = WIRE_NODE_IN;
         memcpy(node->endpoint, config->nodes[i].endpoint, sizeof node->endpoint);
         memcpy(node->machine, config->nodes[i].machine, sizeof node->machine);
+        memcpy(node->zone, config->nodes[i].zone, sizeof node->zone);
     }
     for (uint16_t g = 0; g < config->group_count; g++) {
         wanted->founders[g] = wanted->voters[g] = ret->members[g].config = config->groups[g];
@@ -503,6 +516,7 @@ void node_config_of_directory(const struct wire_directory *directory, struct nod
             *node = (struct node_config_node){.node = {id}};
             memcpy(node->endpoint, wanted->nodes[id].endpoint, sizeof node->endpoint);
             memcpy(node->machine, wanted->nodes[id].machine, sizeof node->machine);
+            memcpy(node->zone, wanted->nodes[id].zone, sizeof node->zone);
         }
     }
     for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {

@@ -7,6 +7,7 @@
  *       - id: 1
  *         endpoint: tcp://127.0.0.1:7401
  *         listen: tcp://0.0.0.0:7401   # optional
+ *         zone: eu-a                   # optional
  *         machine: db1                 # optional
  *     groups:                      # optional; default: three members each, spread over the nodes
  *       - id: 0
@@ -17,7 +18,7 @@
 #define KV_NODE_CONFIG_H
 
 #include "multicast/base/status.h"
-#include "multicast/wire/directory.h"
+#include "multicast/wire/zones.h"
 
 #define NODE_CONFIG_NAME_BYTES_MAX 64
 #define NODE_CONFIG_ERROR_BYTES    512
@@ -47,6 +48,7 @@ struct node_config {
         char endpoint[WIRE_ENDPOINT_BYTES_MAX];   /* what others are told */
         char listen[WIRE_ENDPOINT_BYTES_MAX];     /* "": the same */
         char machine[WIRE_MACHINE_BYTES_MAX + 1]; /* "": it shares none */
+        char zone[WIRE_MACHINE_BYTES_MAX + 1];    /* the same */
     } nodes[KV_NODES_MAX];
     uint32_t group_count; /* partitions + 1; groups[g] is group g */
     struct wire_config groups[KV_GROUPS_MAX];
@@ -65,8 +67,9 @@ KV_MUST_CHECK enum status node_config_read(const char *path, struct node_config 
 void node_config_single(struct node_config *ret, const char *endpoint, uint32_t partitions);
 
 /* Members for the groups that have none: group g on the nodes g, g+1, g+2 (modulo the number of nodes), which spreads
- * leaders and load. If nodes share machines: on the least loaded nodes of different machines. */
-void node_config_spread(struct node_config *config);
+ * leaders and load. If nodes share zones or machines: on the least loaded nodes that share least.
+ * `size`: 1..KV_MEMBERS_MAX; a group gets fewer if there are fewer nodes. */
+void node_config_spread(struct node_config *config, uint32_t size);
 
 /* The node with this id, or NULL. */
 const struct node_config_node *node_config_find(const struct node_config *config, kv_node_id node);

@@ -86,6 +86,20 @@ static enum status direct_connect(void *self, uint32_t slot, const char *text)
     return STATUS_OK;
 }
 
+bool direct_move(void *self, uint32_t from, uint32_t to, const char *text)
+{
+    struct direct *direct = self;
+    struct names_endpoint endpoint;
+    KV_ASSERT(direct->made[from] != NULL && direct->made[to] == NULL);
+    if (!names_parse(text, &endpoint) || endpoint.port == 0) {
+        return false;
+    }
+    direct->made[to] = direct->made[from];
+    direct->made[from] = NULL;
+    link_reassign(direct->made[to], &endpoint, to);
+    return true;
+}
+
 /* ---- Insight ---- */
 
 static size_t direct_waiting(const void *self, uint32_t slot)

@@ -186,9 +186,12 @@ void link_fail(struct link *link, const char *why)
         link_forget_output(link);
         pause_link(link);
         link->target->pause_us = 0; /* no round has failed yet */
-    } else {
-        try_next_address(link);
+        return;
     }
+    if (link->output.written > 0) { /* frames had begun to leave before the other side's READY */
+        link_forget_output(link);
+    }
+    try_next_address(link);
 }
 
 static void begin_round(struct link *link)
@@ -226,6 +229,12 @@ struct link *link_connect(struct link_set *set, const struct names_endpoint *end
     link->reader.role = ZMTP_DEALER;
     begin_round(link);
     return link;
+}
+
+void link_reassign(struct link *link, const struct names_endpoint *endpoint, uint32_t slot)
+{
+    link->target->slot = slot;
+    link->target->endpoint = *endpoint;
 }
 
 void link_hurry(struct link *link)
@@ -287,8 +296,8 @@ void link_adopt(struct link_set *set, int fd)
     }
 }
 
-/* Only now may frames leave: libzmq closes a connection on which one comes before its own READY
- * has left. */
+/* Without TLS only now may frames leave: libzmq closes a connection on which one comes before its
+ * own READY has left. */
 void link_on_ready(struct link *link)
 {
     KV_ASSERT(link->state == LINK_HELLO);

@@ -75,6 +75,11 @@ int link_socket(const struct link *link);
 /* Whether an accepted link is a node's, which is read however many frames clients have begun. */
 void link_trust(struct link *link, bool trusted);
 
+struct net_quality link_quality(const struct link *link);
+
+/* A link that was made keeps its connection, and has this slot and endpoint from now on. */
+void link_reassign(struct link *link, const struct names_endpoint *endpoint, uint32_t slot);
+
 /* The other side is known to be back: do not pause before the next attempt. */
 void link_hurry(struct link *link);
 

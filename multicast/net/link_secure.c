@@ -85,6 +85,9 @@ static void on_proven(struct link *link)
         link_distrust(link, "presented another node's certificate");
     } else if (link_say_hello(link)) {
         link_note_input(link, LINK_INPUT_READY); /* its hello may have come along */
+        if (link->output.frames > 0) {
+            link_write_on(link); /* libzmq has no TLS, so frames need not wait a round trip */
+        }
     }
 }
 

@@ -19,7 +19,7 @@ struct net_server {
     const struct net_server_transport *transport;
     void *self;
     struct net_counters counters;
-    struct net_faults *faults; /* by node id; NULL until the first one is set */
+    struct net_faults *faults; /* by node id, 0 for clients; NULL until the first one is set */
     char endpoint[NAMES_ENDPOINT_BYTES];
     bool exposed; /* it listens on more than the loopback */
 };
@@ -107,8 +107,12 @@ static uint64_t release_held(struct net_server *server, uint32_t peer, uint64_t 
     struct net_faults *faults = &server->faults[peer];
     struct net_held *held;
     while ((held = net_faults_take(faults, now_us)) != NULL) {
-        (void)server->transport->send(server->self, peer, held->lane,
-                                      kv_slice_of(held->bytes, held->size));
+        const kv_slice frame = kv_slice_of(held->bytes, held->size);
+        if (peer == KV_NODE_NONE.value) {
+            (void)server->transport->answer(server->self, &held->route, held->lane, frame);
+        } else {
+            (void)server->transport->send(server->self, peer, held->lane, frame);
+        }
         kv_free(held);
     }
     return faults->first == NULL ? UINT64_MAX : faults->first->due_us;
@@ -120,7 +124,7 @@ static uint64_t release_due(struct net_server *server)
     uint64_t rest_us = WAIT_US_MAX;
     if (server->faults != NULL) {
         const uint64_t now_us = kv_monotonic_us();
-        for (uint32_t peer = 1; peer <= KV_NODES_MAX; peer++) {
+        for (uint32_t peer = 0; peer <= KV_NODES_MAX; peer++) {
             rest_us = net_min(rest_us, release_held(server, peer, now_us) - now_us);
         }
     }
@@ -134,7 +138,7 @@ void net_server_close(struct net_server **server)
     if (closed == NULL) {
         return;
     }
-    for (uint32_t peer = 1; closed->faults != NULL && peer <= KV_NODES_MAX; peer++) {
+    for (uint32_t peer = 0; closed->faults != NULL && peer <= KV_NODES_MAX; peer++) {
         while (closed->faults[peer].first != NULL) {
             kv_free(net_faults_take(&closed->faults[peer], UINT64_MAX));
         }
@@ -156,11 +160,12 @@ void net_server_fault(struct net_server *server, kv_node_id peer, struct net_fau
 {
     if (server->faults == NULL) {
         server->faults = kv_alloc_zero(KV_NODES_MAX + 1, sizeof *server->faults);
-        for (uint32_t i = 1; i <= KV_NODES_MAX; i++) {
+        for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
             kv_prng_init(&server->faults[i].prng, i);
         }
     }
-    struct net_faults *faults = &server->faults[slot_of(peer)];
+    KV_ASSERT(peer.value <= KV_NODES_MAX);
+    struct net_faults *faults = &server->faults[peer.value];
     faults->fault = fault;
     if (fault.delay_us == 0 && fault.bytes_per_second == 0) { /* mended is mended at once */
         faults->busy_until_us = 0;
@@ -221,12 +226,29 @@ void net_server_send_peer(struct net_server *server, kv_node_id peer, enum net_l
     (void)release_held(server, slot, now_us);
 }
 
+static bool hinders(const struct net_fault *fault)
+{
+    return fault->cut_out || fault->delay_us > 0 || fault->drop_permille > 0 ||
+           fault->bytes_per_second > 0;
+}
+
 void net_server_send_route(struct net_server *server, const struct net_route *route,
                            enum net_lane lane, kv_slice frame)
 {
     KV_ASSERT(route->size <= NET_ROUTE_BYTES_MAX);
     KV_ASSERT(frame.size <= (size_t)KV_FRAME_BYTES_MAX);
-    count_sent(server, server->transport->answer(server->self, route, lane, frame), frame.size);
+    if (server->faults == NULL || !hinders(&server->faults[KV_NODE_NONE.value].fault)) {
+        count_sent(server, server->transport->answer(server->self, route, lane, frame), frame.size);
+        return;
+    }
+    struct net_faults *faults = &server->faults[KV_NODE_NONE.value];
+    const uint64_t now_us = kv_monotonic_us();
+    const bool held = net_faults_hold(faults, now_us, lane, frame);
+    if (held) {
+        faults->last->route = *route;
+    }
+    count_sent(server, held, frame.size);
+    (void)release_held(server, KV_NODE_NONE.value, now_us);
 }
 
 size_t net_server_waiting(const struct net_server *server, kv_node_id peer)
@@ -407,12 +429,7 @@ int net_client_fd(struct net_client *client)
     return client->transport->fd(client->self);
 }
 
-/* ---- Keys ---- */
-
-bool net_server_is_local(const struct net_server *server)
-{
-    return !server->exposed;
-}
+/* ---- What only links can do ---- */
 
 static bool has_links(const struct net_server *server)
 {
@@ -422,6 +439,57 @@ static bool has_links(const struct net_server *server)
 static struct link *link_of(const struct net_server *server, const struct net_route *route)
 {
     return has_links(server) ? direct_link_of(server->self, route) : NULL;
+}
+
+struct net_quality net_server_quality(const struct net_server *server, kv_node_id peer)
+{
+    const struct link *link =
+        has_links(server) ? direct_link_in(server->self, slot_of(peer)) : NULL;
+    struct net_quality quality = link == NULL ? (struct net_quality){0} : link_quality(link);
+    if (server->faults != NULL) {
+        quality.packets += server->faults[peer.value].dropped;
+        quality.retransmissions += server->faults[peer.value].dropped;
+    }
+    return quality;
+}
+
+uint64_t net_server_round_trip_us(const struct net_server *server, const struct net_route *route)
+{
+    const struct link *link = link_of(server, route);
+    return (link == NULL ? 0 : link_quality(link).round_trip_us) +
+           (server->faults == NULL ? 0 : server->faults[KV_NODE_NONE.value].fault.delay_us);
+}
+
+uint64_t net_client_round_trip_us(const struct net_client *client, uint32_t slot)
+{
+    return insight_into(client, slot) == NULL
+               ? 0
+               : link_quality(direct_link_in(client->self, slot)).round_trip_us;
+}
+
+bool net_client_move(struct net_client *client, uint32_t from, uint32_t to, const char *endpoint)
+{
+    if (client->transport != &direct_client_transport ||
+        net_client_endpoint(client, from) == NULL || net_client_endpoint(client, to) != NULL) {
+        return false;
+    }
+    const size_t size = strlen(endpoint) + 1;
+    char *copy = memcpy(kv_alloc(size), endpoint, size);
+    if (!direct_move(client->self, from, to, endpoint)) {
+        kv_free(copy);
+        return false;
+    }
+    client->endpoints[to] = copy;
+    kv_free(client->endpoints[from]);
+    client->endpoints[from] = NULL;
+    return true;
+}
+
+/* ---- Keys ---- */
+
+bool net_server_is_local(const struct net_server *server)
+{
+    return !server->exposed;
 }
 
 bool net_server_secure(struct net_server *server, struct keys *keys, bool closed)

@@ -58,6 +58,14 @@ struct net_flow {
     bool arriving; /* frames from there take their time to come */
 };
 
+/* What the kernel knows of a connection; zero if there is none, or under libzmq. The counts begin
+ * again with each connection. */
+struct net_quality {
+    uint64_t round_trip_us;   /* the shortest of the last minutes */
+    uint64_t packets;         /* that were sent with data */
+    uint64_t retransmissions; /* of them, without those that the other side says it had already */
+};
+
 struct net_counters {
     uint64_t frames_in, frames_out, bytes_in, bytes_out;
     uint64_t dropped_in;  /* messages that are no frames */
@@ -116,6 +124,10 @@ size_t net_server_backlog(const struct net_server *server, kv_node_id peer);
 /* How bytes move to and from a peer; may cost a system call. */
 struct net_flow net_server_flow(struct net_server *server, kv_node_id peer);
 
+/* Of the connection to a peer, or of the one by which a frame has come. Each is a system call. */
+struct net_quality net_server_quality(const struct net_server *server, kv_node_id peer);
+uint64_t net_server_round_trip_us(const struct net_server *server, const struct net_route *route);
+
 /* Why a peer is not connected; "" if it is, or if that is not known. */
 const char *net_server_why(const struct net_server *server, kv_node_id peer);
 
@@ -159,7 +171,7 @@ uint64_t net_server_refused(const struct net_server *server); /* those at the ha
 bool net_server_next_route(const struct net_server *server, uint32_t *place, struct net_route *ret);
 
 /* What a test does to the frames between this server and a peer, under every transport. All but
- * cut_in concern those that leave. Zero is no fault. */
+ * cut_in concern those that leave. Zero is no fault. KV_NODE_NONE stands for all clients. */
 struct net_fault {
     bool cut_in, cut_out;
     uint32_t delay_us;
@@ -169,8 +181,8 @@ struct net_fault {
 
 void net_server_fault(struct net_server *server, kv_node_id peer, struct net_fault fault);
 
-/* The faults of all peers from lines like "2 cut_in delay_us=500"; false: the text has another
- * form. */
+/* The faults of all peers from lines like "2 cut_in delay_us=500" or "clients delay_us=500"; false:
+ * the text has another form. */
 bool net_faults_parse(const char *text, struct net_fault ret[KV_NODES_MAX + 1]);
 
 struct net_client;
@@ -188,6 +200,10 @@ KV_MUST_CHECK enum status net_client_connect(struct net_client *client, uint32_t
                                              const char *endpoint);
 void net_client_disconnect(struct net_client *client, uint32_t slot);
 
+/* Let a free slot take over the connection of another one, which becomes free. If that connection
+ * ends, the next one goes to `endpoint`. False: the transport cannot, and nothing has changed. */
+bool net_client_move(struct net_client *client, uint32_t from, uint32_t to, const char *endpoint);
+
 /* What a slot was connected to; NULL: it is free. Valid until that changes. */
 const char *net_client_endpoint(const struct net_client *client, uint32_t slot);
 
@@ -197,6 +213,7 @@ KV_MUST_CHECK enum status net_client_send(struct net_client *client, uint32_t sl
 
 /* As those of a server. */
 struct net_flow net_client_flow(struct net_client *client, uint32_t slot);
+uint64_t net_client_round_trip_us(const struct net_client *client, uint32_t slot);
 const char *net_client_why(const struct net_client *client, uint32_t slot);
 KV_MUST_CHECK enum status net_client_receive(struct net_client *client, uint32_t *ret_slot,
                                              kv_slice *ret_frame);

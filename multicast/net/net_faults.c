@@ -12,8 +12,11 @@
 bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_lane lane, kv_slice frame)
 {
     const struct net_fault *fault = &faults->fault;
-    if (fault->cut_out || kv_prng_chance(&faults->prng, fault->drop_permille, PERMILLE) ||
-        faults->bytes + frame.size > NET_PEER_BYTES_MAX) {
+    if (fault->cut_out || faults->bytes + frame.size > NET_PEER_BYTES_MAX) {
+        return false;
+    }
+    if (kv_prng_chance(&faults->prng, fault->drop_permille, PERMILLE)) {
+        faults->dropped++;
         return false;
     }
     faults->busy_until_us = faults->busy_until_us > now_us ? faults->busy_until_us : now_us;
@@ -79,13 +82,18 @@ bool net_faults_parse(const char *text, struct net_fault ret[KV_NODES_MAX + 1])
 {
     static const char blanks[] = " \t\r\n";
     memset(ret, 0, (KV_NODES_MAX + 1) * sizeof *ret);
-    uint32_t peer = 0;
+    struct net_fault *fault = NULL;
     for (text += strspn(text, blanks); *text != '\0'; text += strspn(text, blanks)) {
         const kv_slice word = kv_slice_of(text, strcspn(text, blanks));
-        const bool is_peer = *text >= '0' && *text <= '9';
-        const bool known =
-            is_peer ? read_number(word, "", KV_NODES_MAX, &peer) : read_word(word, &ret[peer]);
-        if (!known || peer == 0) {
+        uint32_t peer = 0;
+        if (*text >= '0' && *text <= '9') {
+            if (!read_number(word, "", KV_NODES_MAX, &peer) || peer == 0) {
+                return false;
+            }
+            fault = &ret[peer];
+        } else if (kv_slice_equal(word, kv_slice_of_text("clients"))) {
+            fault = &ret[KV_NODE_NONE.value];
+        } else if (fault == NULL || !read_word(word, fault)) {
             return false;
         }
         text += word.size;

@@ -13,6 +13,7 @@ struct net_held {
     struct net_held *next;
     uint64_t sent_us, due_us;
     enum net_lane lane;
+    struct net_route route; /* of an answer to a client */
     size_t size;
     uint8_t bytes[];
 };
@@ -24,9 +25,10 @@ struct net_faults {
     struct net_held *first, *last;
     size_t bytes;
     uint64_t busy_until_us; /* when bytes_per_second has carried all that was sent */
+    uint64_t dropped;       /* by drop_permille; they count as retransmissions */
 };
 
-/* Hold a frame until it is due; false: it is lost. */
+/* Hold a frame until it is due, as `faults->last`; false: it is lost. */
 bool net_faults_hold(struct net_faults *faults, uint64_t now_us, enum net_lane lane,
                      kv_slice frame);
 

@@ -83,6 +83,9 @@ struct link *direct_link_of(const void *self, const struct net_route *route);
 struct link *direct_link_in(const void *self, uint32_t slot);
 struct net_route direct_route_of(const struct link *link);
 
+/* As net_client_move, for a connected and a free slot. False: the endpoint has no valid form. */
+bool direct_move(void *self, uint32_t from, uint32_t to, const char *text);
+
 static inline struct timespec net_timespec(uint64_t us)
 {
     return (struct timespec){.tv_sec = (time_t)(us / KV_US_PER_S),

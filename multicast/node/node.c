@@ -96,6 +96,8 @@ enum status node_open(const struct node_settings *settings, struct node **ret,
     node->self = settings->self;
     node->cluster = wire_cluster_id(kv_slice_of_text(node->config->name));
     node->now = node->started = node_clock();
+    node->pings.mesh.self = node->self;
+    node->pings.mesh.started = node->started;
     node->stop_by = KV_INSTANT_NEVER;
     node->level.in_force.number = WIRE_LEVEL_FIRST;
     node->peers.file = -1;
@@ -267,6 +269,7 @@ void node_close(struct node **node)
     node_waiters_close(&closed->waiters);
     node_watches_close(&closed->watches);
     wire_frame_reader_close(&closed->reader);
+    wire_frame_reader_close(&closed->relayed);
     wire_frame_writer_close(&closed->local);
     kv_buffer_close(&closed->record);
     kv_buffer_close(&closed->piece);

@@ -93,6 +93,13 @@ struct node_member *node_member_of(struct node *node, kv_group_id group)
     return position == 0 ? NULL : &node->members[position - 1];
 }
 
+bool node_defers_to_leader(const struct node *node, const struct node_member *member)
+{
+    const struct raft *raft = order_raft(member->order);
+    return node->level.in_force.number >= WIRE_LEVEL_ZONES && raft_role(raft) != RAFT_LEADER &&
+           raft_leader(raft).value != 0;
+}
+
 struct wire_member_status node_member_status(const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);

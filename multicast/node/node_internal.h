@@ -25,6 +25,7 @@
 #include "multicast/node/node_outbox.h"
 #include "multicast/node/node_pace.h"
 #include "multicast/node/membership/node_peers.h"
+#include "multicast/node/membership/node_pings.h"
 #include "multicast/node/storage/node_records.h"
 #include "multicast/node/storage/node_retention.h"
 #include "multicast/node/storage/node_space.h"
@@ -132,6 +133,7 @@ struct node {
     struct node_outbox outbox;
     struct node_level level;
     struct node_peers peers;
+    struct node_pings pings;
     struct node_origin origin;
     struct node_waiters waiters;
     struct node_meter meter;
@@ -141,7 +143,8 @@ struct node {
     struct node_crew crew;
     struct node_sync sync;
     struct wire_frame_reader reader;
-    struct wire_frame_writer local; /* what members of this node say to each other, being read */
+    struct wire_frame_reader relayed; /* of the frame inside a RELAY */
+    struct wire_frame_writer local;   /* what members of this node say to each other, being read */
     struct node_member members[KV_GROUPS_MAX]; /* hosted ones, dense */
     uint32_t member_count;
     uint8_t member_of[KV_GROUPS_MAX]; /* group -> position in members + 1; 0: not hosted */
@@ -184,6 +187,9 @@ void node_problem(struct kv_buffer *notes, enum problem kind, const char *format
 /* The member of a group, or NULL. */
 struct node_member *node_member_of(struct node *node, kv_group_id group);
 struct wire_member_status node_member_status(const struct node_member *member);
+
+/* [mesh.md, M7] Whether this replica leaves it to its leader to tell what a command has done. */
+bool node_defers_to_leader(const struct node *node, const struct node_member *member);
 
 /* Feed a member one raft event (kind and arguments set; now is filled in). */
 enum status node_step_raft(struct node *node, struct node_member *member, struct raft_event event);

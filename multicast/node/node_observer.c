@@ -58,9 +58,11 @@ void node_facts(struct node *node, struct node_facts *ret)
         .peers_unreachable = node_links_down(node),
         .workers = node_crew_status(node).workers,
         .member_count = node->member_count,
+        .election_timeout_us = node->settings.election_timeout_us,
     };
     node_problems_find(node, ret->problems);
     node_catch_up_facts(node, ret->catch_up);
+    node_pings_facts(node, ret->links);
     snprintf(ret->endpoint, sizeof ret->endpoint, "%s", net_server_endpoint(node->net));
     for (uint32_t i = 0; i < node->member_count; i++) {
         ret->members[i] = facts_of(node, &node->members[i]);

@@ -99,6 +99,14 @@ struct node_catch_up_facts {
     uint64_t done_bytes, left_bytes, bytes_per_second;
 };
 
+/* The link to another node (node_mesh.h). */
+struct node_link_facts {
+    kv_node_id node; /* none: there is no such peer */
+    bool bad;
+    uint64_t round_trip_us; /* 0: not known */
+    uint64_t retransmissions;
+};
+
 /* How a node is at one moment. It has no pointers, so a copy may go to another thread. Counts are
  * since the node was opened. */
 struct node_facts {
@@ -122,6 +130,8 @@ struct node_facts {
         bool compacting, compaction_failed; /* an operator waits for one; the last had no room */
     } members[KV_GROUPS_MAX];
     struct node_catch_up_facts catch_up[KV_NODES_MAX + 1]; /* by node id */
+    struct node_link_facts links[KV_NODES_MAX + 1];        /* the same */
+    uint64_t election_timeout_us;
 };
 
 void node_facts(struct node *node, struct node_facts *ret);

@@ -19,6 +19,7 @@ void node_outbox_open(struct node_outbox *outbox, struct net_server *net, kv_clu
 void node_outbox_close(struct node_outbox *outbox)
 {
     wire_frame_writer_close(&outbox->alone.frame);
+    wire_frame_writer_close(&outbox->inner);
     for (uint32_t i = 0; i <= KV_NODES_MAX; i++) {
         wire_frame_writer_close(&outbox->at_once[i]);
         wire_frame_writer_close(&outbox->after_sync[i]);
@@ -79,6 +80,9 @@ static struct cargo cargo_of(const struct wire_message *message)
 
 static bool is_bulk(struct node_outbox *outbox, const struct wire_message *message)
 {
+    if (message->kind == WIRE_MESSAGE_RELAY) {
+        return message->as.relay.frame.size > NODE_OUTBOX_PROMPT_BYTES_MAX;
+    }
     if (message->kind != WIRE_MESSAGE_APPEND) {
         return message->kind == WIRE_MESSAGE_SNAPSHOT_CHUNK ||
                cargo_of(message).bytes.size > NODE_OUTBOX_PROMPT_BYTES_MAX;
@@ -152,11 +156,10 @@ static bool can_wait(enum wire_message_kind kind)
            kind == WIRE_MESSAGE_SIGNAL_ACK;
 }
 
-enum status node_outbox_add(struct node_outbox *outbox, const struct wire_message *message,
-                            bool after_sync)
+static enum status add_direct(struct node_outbox *outbox, const struct wire_message *message,
+                              bool after_sync)
 {
     kv_node_id peer = message->to;
-    KV_ASSERT(peer.value >= 1 && peer.value <= KV_NODES_MAX);
     outbox->peer_last = peer.value > outbox->peer_last ? peer.value : outbox->peer_last;
     struct wire_frame_writer *frame =
         after_sync ? &outbox->after_sync[peer.value] : &outbox->at_once[peer.value];
@@ -182,6 +185,39 @@ enum status node_outbox_add(struct node_outbox *outbox, const struct wire_messag
         status = wire_frame_add(frame, message);
     }
     return status;
+}
+
+bool node_outbox_is_relayed(enum wire_message_kind kind)
+{
+#define X(NAME, name, number, from, to, purpose) kind == WIRE_MESSAGE_##NAME ||
+    return WIRE_ORDER_MESSAGES(X) WIRE_APPLICATION_MESSAGES(X)
+                   kind == WIRE_MESSAGE_ACCESS_REQUEST ||
+           kind == WIRE_MESSAGE_ACCESS_REPLY;
+#undef X
+}
+
+/* Its frame has no stamp, because it may overtake frames on the direct link, or follow them. */
+static enum status add_relayed(struct node_outbox *outbox, const struct wire_message *message,
+                               bool after_sync)
+{
+    begin_to_peer(outbox, message->to, &outbox->inner);
+    const enum status status = wire_frame_add(&outbox->inner, message);
+    KV_ASSERT(status == STATUS_OK);
+    const struct wire_message relay = {
+        .kind = WIRE_MESSAGE_RELAY,
+        .to = outbox->via[message->to.value],
+        .as.relay = {.target = message->to, .frame = wire_frame_finish(&outbox->inner)}};
+    return add_direct(outbox, &relay, after_sync);
+}
+
+enum status node_outbox_add(struct node_outbox *outbox, const struct wire_message *message,
+                            bool after_sync)
+{
+    KV_ASSERT(message->to.value >= 1 && message->to.value <= KV_NODES_MAX);
+    if (outbox->via[message->to.value].value != 0 && node_outbox_is_relayed(message->kind)) {
+        return add_relayed(outbox, message, after_sync);
+    }
+    return add_direct(outbox, message, after_sync);
 }
 
 static void begin_to_route(const struct node_outbox *outbox, struct node_outbox_route *to)

@@ -28,8 +28,10 @@ struct node_outbox {
     struct wire_level level; /* of frames to peers */
     kv_epoch told_epoch;     /* to clients */
     struct wire_stamp stamp;
-    bool stamped[KV_NODES_MAX + 1]; /* peers whose frames carry it */
-    bool muted[KV_NODES_MAX + 1];   /* peers whose frames are dropped (node_origin.h) */
+    bool stamped[KV_NODES_MAX + 1];   /* peers whose frames carry it */
+    bool muted[KV_NODES_MAX + 1];     /* peers whose frames are dropped (node_origin.h) */
+    kv_node_id via[KV_NODES_MAX + 1]; /* the node that relays to a peer, or none (node_mesh.h) */
+    struct wire_frame_writer inner;   /* of a RELAY */
     kv_instant now;
     uint64_t
         patience_us; /* what nobody waits for leaves with the next frame, or this late (multicast rule 40) */
@@ -64,6 +66,10 @@ void node_outbox_close(struct node_outbox *outbox);
  * and send first) or to this node (the message is lost, like any other may be). */
 KV_MUST_CHECK enum status node_outbox_add(struct node_outbox *outbox,
                                           const struct wire_message *message, bool after_sync);
+
+/* Whether messages of this kind bypass a broken link. Raft's do not: a group needs only a majority,
+ * and its entries could overload the other links. */
+bool node_outbox_is_relayed(enum wire_message_kind kind);
 
 /* Send a small message to another node at once, in a frame of its own, even if that is muted. */
 void node_outbox_send_alone(struct node_outbox *outbox, const struct wire_message *message);

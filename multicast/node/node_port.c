@@ -2,10 +2,15 @@
 /* node_port: what an application says through its member. */
 #include "multicast/node/node_internal.h"
 
+#define ROUND_TRIPS_PER_TIMEOUT 5
+
 struct node_port node_port_of(struct node *node, struct node_member *member)
 {
+    const uint64_t measured_us = node->pings.mesh.longest_us;
+    const uint64_t most_us = node->settings.election_timeout_us / ROUND_TRIPS_PER_TIMEOUT;
     node_meter_step(node);
     return (struct node_port){
+        .round_trip_us = measured_us < most_us ? measured_us : most_us,
         .node = node,
         .member = member,
         .now = node->now,
@@ -52,6 +57,15 @@ void node_port_dismiss(const struct node_port *port, kv_message_id id)
 {
     struct net_route route;
     (void)node_waiters_take(&port->node->waiters, port->member->group, id, &route);
+}
+
+uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token)
+{
+    KV_ASSERT(token < port->member->read_capacity);
+    const struct node *node = port->node;
+    const uint64_t client_us =
+        net_server_round_trip_us(node->net, &port->member->reads[token].route);
+    return client_us > node->pings.mesh.longest_us ? client_us : node->pings.mesh.longest_us;
 }
 
 static void send_to(const struct node_port *port, struct wire_message *message, kv_node_id to)

@@ -38,6 +38,8 @@ struct node_port {
     const struct wire_directory *directory; /* the node's copy */
     const struct wire_config *members;      /* of its group */
     kv_group_set silent;                    /* node_port_submit refuses messages to these groups */
+    /* The longest between any nodes, but at most a fifth of the election timeout [mesh.md, M7]. */
+    uint64_t round_trip_us;
 };
 
 /* Inputs are borrowed until the call returns. */
@@ -50,6 +52,9 @@ void node_port_dismiss(const struct node_port *port, kv_message_id id);
 void node_port_answer_read(const struct node_port *port, const struct node_read_answer *answer);
 void node_port_refuse_read(const struct node_port *port,
                            uint64_t token); /* the body is no valid read */
+
+/* The longest round trip between any nodes, or to the client of this read if that is longer. */
+uint64_t node_port_read_round_trip_us(const struct node_port *port, uint64_t token);
 
 /* A message of the kinds SIGNAL, SIGNAL_REQUEST, SIGNAL_ACK or FORWARD: to `to` if that is set,
  * else to the leader of its group or to all of its members. Sender and speaker are filled in. It

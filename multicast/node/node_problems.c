@@ -119,6 +119,7 @@ void node_problems_notes(const struct node *node, struct kv_buffer *ret)
         note_unheard(node, node->config->nodes[i].node, ret);
     }
     note_recovering(node, ret);
+    node_pings_problems(node, ret);
     node_directory_notes(node, ret);
 }
 

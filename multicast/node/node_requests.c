@@ -129,7 +129,8 @@ void node_on_ordered(struct node *node, struct node_member *member, const struct
     enum node_admission admission =
         member->application.ops->admit(member->application.state, request, &answer);
     bool leads = raft_role(order_raft(member->order)) == RAFT_LEADER;
-    if (admission != NODE_RECORDED && admission != NODE_MALFORMED && !leads) {
+    const bool replays = admission == NODE_RECORDED && !node_defers_to_leader(node, member);
+    if (!replays && admission != NODE_MALFORMED && !leads) {
         node_answer_outcome(node, route, member->group, request->id, WIRE_OUTCOME_NOT_LEADER);
         return;
     }

@@ -70,6 +70,7 @@ void node_on_hello(struct node *node, const struct net_route *route, const struc
         .value_bytes_max = KV_VALUE_BYTES_MAX,
         .command_keys_max = level >= WIRE_LEVEL_LARGE ? KV_COMMAND_KEYS_MAX : KV_BATCH_KEYS_MAX,
         .session_outstanding_max = KV_SESSION_OUTSTANDING_MAX,
+        .longest_us = node->pings.mesh.own.longest_us,
     };
     node_outbox_answer(&node->outbox, &back, &message);
     kv_buffer_close(&room);
@@ -92,6 +93,7 @@ void node_on_status_request(struct node *node, const struct net_route *route,
     node_problems_notes(node, &notes);
     node_links_notes(node, &notes);
     node_catch_up_notes(node, &notes);
+    node_pings_notes(node, &notes);
     if (!node_guard_sees_all(node, route)) {
         node_problems_hide_keys(&notes);
     }

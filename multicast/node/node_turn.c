@@ -22,6 +22,9 @@ static bool on_application_message(struct node *node, struct node_member *member
     if (member->application.ops->message == NULL || !order_hear(member->order, message)) {
         return false;
     }
+    if (message->kind == WIRE_MESSAGE_SIGNAL_REQUEST && node_defers_to_leader(node, member)) {
+        return true;
+    }
     node_meter_vote(node, NODE_STATION_VOTE_HEARD, member->group, message);
     member->application.ops->message(member->application.state, &port, message);
     return true;
@@ -157,6 +160,8 @@ static bool on_peer(struct node *node, const struct wire_message *message)
         return on_application_message(node, member, message);
     case WIRE_MESSAGE_GREETING:
     case WIRE_MESSAGE_ORIGIN:
+    case WIRE_MESSAGE_PING:
+    case WIRE_MESSAGE_RELAY:
     case WIRE_MESSAGE_NEWS:
         WIRE_CASES_OF(ASKED)
         WIRE_CASES_OF(ANSWERED)
@@ -174,6 +179,30 @@ static bool is_of_this_epoch(const struct node *node, const struct wire_frame_re
 static bool is_known(const struct node *node, kv_node_id peer)
 {
     return node_config_find(node->config, peer) != NULL;
+}
+
+/* [mesh.md, M4] A relay passes a frame on only to its target, so no frame can circle. */
+static void on_relay(struct node *node, const struct wire_relay *relay)
+{
+    struct wire_frame_reader *inner = &node->relayed;
+    struct wire_message message = {
+        .kind = WIRE_MESSAGE_RELAY, .to = relay->target, .as.relay = *relay};
+    if (!kv_node_equal(relay->target, node->self)) {
+        (void)!node_outbox_add(&node->outbox, &message, false); /* the protocols resend */
+        return;
+    }
+    if (wire_frame_open(inner, relay->frame) != STATUS_OK || !is_of_this_epoch(node, inner) ||
+        !kv_node_equal(inner->to, node->self) || kv_node_equal(inner->from, node->self) ||
+        !is_known(node, inner->from)) {
+        node->frames_dropped++;
+        return;
+    }
+    while (wire_frame_next(inner, &message) == STATUS_OK) {
+        if (node_outbox_is_relayed(message.kind) && node_space_takes_message(node, &message) &&
+            !node_door_on_peer(node, &message)) {
+            node->frames_dropped += on_peer(node, &message) ? 0 : 1;
+        }
+    }
 }
 
 /* A message of another node; `heard`: node_peers_on_frame. */
@@ -195,6 +224,12 @@ static void on_node(struct node *node, const struct wire_message *message, bool 
         node_origin_on_message(node, &node->reader, &message->as.origin);
     } else if (message->kind == WIRE_MESSAGE_GREETING) {
         node_peers_on_greeting(node, &node->reader, &message->as.greeting);
+    } else if (message->kind == WIRE_MESSAGE_PING) {
+        if (is_of_this_epoch(node, &node->reader)) {
+            node_mesh_on_ping(&node->pings.mesh, message->from, &message->as.ping, node->now);
+        }
+    } else if (heard && message->kind == WIRE_MESSAGE_RELAY) {
+        on_relay(node, &message->as.relay);
     } else if (heard && message->kind == WIRE_MESSAGE_HELLO) {
         node_level_on_hello(node, message->from, &message->as.hello);
     } else if (heard && message->kind == WIRE_MESSAGE_TRANSFER_REQUEST) {

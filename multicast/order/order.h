@@ -196,6 +196,9 @@ void order_set_level(struct order *order, uint16_t level);
  * application whose groups vote on shared messages may ask for it. It may change at any time. */
 void order_set_offers(struct order *order, bool offers);
 
+/* [I7] The longest round trip between nodes: no group is expected to answer sooner. */
+void order_set_round_trip(struct order *order, uint64_t us);
+
 /* [I10] The groups for which this replica, if it leads, refuses new messages. */
 kv_group_set order_silent_groups(const struct order *order);
 

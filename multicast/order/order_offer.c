@@ -20,6 +20,11 @@ void order_set_offers(struct order *order, bool offers)
     order->offers.wanted = offers;
 }
 
+void order_set_round_trip(struct order *order, uint64_t us)
+{
+    order->offers.round_trip_us = us;
+}
+
 /* [I2, I17] Nobody votes on a LEVEL, so a veto could not stop it. */
 enum wire_entry_kind order_proposal_kind(const struct order *order, kv_message_id id)
 {
@@ -95,8 +100,10 @@ static kv_instant patience_ends(const struct order *order, const struct order_me
     const struct order_pace *pace = &order->offers.paces[group.value];
     const kv_instant since =
         pace->heard_at.us > message->offer.since.us ? pace->heard_at : message->offer.since;
+    const uint64_t seen_us = expected_us(pace, order->now);
+    const uint64_t least_us = order->offers.round_trip_us;
     return kv_instant_add(since, (order->settings.patience_us << doublings) +
-                                     2 * expected_us(pace, order->now));
+                                     2 * (seen_us > least_us ? seen_us : least_us));
 }
 
 static void maybe_veto(struct order *order, struct order_message *message, kv_group_set missing,

@@ -13,8 +13,9 @@
 
 /* A leader's knowledge of the other groups. It affects no safety rule and is not saved. */
 struct order_offers {
-    bool wanted;         /* order_set_offers */
-    kv_group_set silent; /* groups that have sent no fact since they caused a veto */
+    bool wanted;            /* order_set_offers */
+    uint64_t round_trip_us; /* order_set_round_trip */
+    kv_group_set silent;    /* groups that have sent no fact since they caused a veto */
     struct order_pace {
         kv_instant heard_at; /* when the group's last fact on an offer came */
         uint64_t last_us;    /* how long that offer had waited, unless it met an outage */

@@ -97,21 +97,22 @@ void wire_frame_set_level(struct wire_frame_writer *writer, struct wire_level le
 /* Fields in the tail of a message. */
 static inline uint32_t tail_of(enum wire_message_kind kind, uint16_t version)
 {
-#define X(NAME, name, level, fields)                                                               \
+    uint32_t count = 0;
+#define X(NAME, name, part, level, fields)                                                         \
     if (kind == WIRE_MESSAGE_##NAME && version >= (level)) {                                       \
-        return fields;                                                                             \
+        count += (fields);                                                                         \
     }
     WIRE_TAIL_MAP(X)
 #undef X
-    return 0;
+    return count;
 }
 
 static void pack_tail(struct kv_buffer *packer, const struct wire_message *message,
                       uint16_t version)
 {
-#define X(NAME, name, level, fields)                                                               \
+#define X(NAME, name, part, level, fields)                                                         \
     if (message->kind == WIRE_MESSAGE_##NAME && version >= (level)) {                              \
-        wire_pack_##name##_tail(packer, &message->as.name);                                        \
+        wire_pack_##name##_##part(packer, &message->as.name);                                      \
     }
     WIRE_TAIL_MAP(X)
 #undef X
@@ -245,9 +246,9 @@ static void read_rest(struct wire_reader *reader, uint32_t elements, uint32_t kn
     const uint16_t version = reader->frame->version;
     const uint32_t tail = tail_of(ret->kind, version);
     wire_reader_require(reader, version >= WIRE_LEVEL_EPOCH && elements >= known + tail);
-#define X(NAME, name, level, fields)                                                               \
-    if (ret->kind == WIRE_MESSAGE_##NAME && tail > 0) {                                            \
-        wire_read_##name##_tail(reader, &ret->as.name);                                            \
+#define X(NAME, name, part, level, fields)                                                         \
+    if (ret->kind == WIRE_MESSAGE_##NAME && version >= (level)) {                                  \
+        wire_read_##name##_##part(reader, &ret->as.name);                                          \
     }
     WIRE_TAIL_MAP(X)
 #undef X

@@ -100,6 +100,7 @@ void wire_read_welcome(struct wire_reader *reader, struct wire_welcome *ret)
     ret->command_keys_max = wire_read_u32(reader);
     ret->session_outstanding_max = wire_read_u32(reader);
     ret->directory = (kv_slice){0};
+    ret->longest_us = 0;
 }
 
 void wire_pack_welcome_tail(struct kv_buffer *packer, const struct wire_welcome *message)
@@ -110,6 +111,16 @@ void wire_pack_welcome_tail(struct kv_buffer *packer, const struct wire_welcome 
 void wire_read_welcome_tail(struct wire_reader *reader, struct wire_welcome *ret)
 {
     ret->directory = wire_read_bytes(reader, WIRE_DIRECTORY_BYTES_MAX);
+}
+
+void wire_pack_welcome_distance(struct kv_buffer *packer, const struct wire_welcome *message)
+{
+    wire_pack_uint(packer, message->longest_us);
+}
+
+void wire_read_welcome_distance(struct wire_reader *reader, struct wire_welcome *ret)
+{
+    ret->longest_us = wire_read_u32(reader);
 }
 
 /* Something is asked of at least one group, and a read of exactly one. */

@@ -51,6 +51,8 @@ enum {
     WIRE_FIELDS_GREETING = 5,
     WIRE_FIELDS_ORIGIN = 8,
     WIRE_FIELDS_NEWS = 2,
+    WIRE_FIELDS_PING = 7,
+    WIRE_FIELDS_RELAY = 2,
     WIRE_FIELDS_ROLL_CALL = 2,
     WIRE_FIELDS_ROLL_REPLY = 6,
     WIRE_FIELDS_ADMITTED = 3,
@@ -75,19 +77,21 @@ enum {
 WIRE_MESSAGE_MAP(X)
 #undef X
 
-/* X(NAME, name, level, fields) Messages that have a tail in frames of this level and above. */
+/* X(NAME, name, part, level, fields) Messages that have a tail in frames of this level and above.
+ * The parts of one tail are listed in their order. */
 #define WIRE_TAIL_MAP(X)                                                                           \
-    X(WELCOME, welcome, WIRE_LEVEL_ELASTIC, 1)                                                     \
-    X(WATCH_REQUEST, watch_request, WIRE_LEVEL_TRUST, 1)                                           \
-    X(WATCH_REPLY, watch_reply, WIRE_LEVEL_TRUST, 1)                                               \
-    X(DONE, done, WIRE_LEVEL_CROSS, 1)                                                             \
-    X(FORGET, forget, WIRE_LEVEL_CROSS, 1)                                                         \
-    X(STATUS_REPLY, status_reply, WIRE_LEVEL_EPOCH, 5)
+    X(WELCOME, welcome, tail, WIRE_LEVEL_ELASTIC, 1)                                               \
+    X(WELCOME, welcome, distance, WIRE_LEVEL_ZONES, 1)                                             \
+    X(WATCH_REQUEST, watch_request, tail, WIRE_LEVEL_TRUST, 1)                                     \
+    X(WATCH_REPLY, watch_reply, tail, WIRE_LEVEL_TRUST, 1)                                         \
+    X(DONE, done, tail, WIRE_LEVEL_CROSS, 1)                                                       \
+    X(FORGET, forget, tail, WIRE_LEVEL_CROSS, 1)                                                   \
+    X(STATUS_REPLY, status_reply, tail, WIRE_LEVEL_EPOCH, 5)
 
 /* The reader of the message itself leaves the fields of the tail as they are for a frame without one. */
-#define X(NAME, name, level, fields)                                                               \
-    void wire_pack_##name##_tail(struct kv_buffer *packer, const struct wire_##name *message);     \
-    void wire_read_##name##_tail(struct wire_reader *reader, struct wire_##name *ret);
+#define X(NAME, name, part, level, fields)                                                         \
+    void wire_pack_##name##_##part(struct kv_buffer *packer, const struct wire_##name *message);   \
+    void wire_read_##name##_##part(struct wire_reader *reader, struct wire_##name *ret);
 WIRE_TAIL_MAP(X)
 #undef X
 

@@ -2,16 +2,18 @@
 /* directory: see the header. As msgpack, one behind the other:
  *
  *   moves  founded  partitions  homes  version  name  retired  rebalance  wanted homes
- *   [[id, state, endpoint, machine if any] ...]  [[founders, voters, members, index] ...]
- *     tags  [name, hash ...]  [tag, mode ...]        unless all of that is zero
+ *   [[id, state, endpoint, machine, zone] ...]  [[founders, voters, members, index] ...]
+ *     tags  [name, hash ...]  [tag, mode ...]        unless that and the next line are zero
+ *     [group, leader preference ...]                 if there ever was one
  *
- * Homes are a byte for each bucket; none if they are those of the founding. A configuration is nil
- * where it is not known. */
+ * A node's empty labels are left out from the end. Homes are a byte for each bucket; none if they
+ * are those of the founding. A configuration is nil where it is not known. */
 #include "multicast/wire/directory.h"
 
 #include <string.h>
 
 #include "multicast/wire/codec_internal.h"
+#include "multicast/wire/zones.h"
 
 enum { NODE_FIELDS = 3, GROUP_FIELDS = 4 };
 
@@ -155,46 +157,6 @@ void wire_wanted_even(struct wire_wanted *wanted)
     }
 }
 
-bool wire_is_machine(const char *name)
-{
-    size_t size = 0;
-    for (char c; (c = name[size]) != '\0'; size++) {
-        if ((c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_') {
-            return false;
-        }
-    }
-    return size >= 1 && size <= WIRE_MACHINE_BYTES_MAX;
-}
-
-bool wire_wanted_has_machines(const struct wire_wanted *wanted)
-{
-    bool has = false;
-    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
-        has = has || wanted->nodes[id].machine[0] != '\0';
-    }
-    return has;
-}
-
-void wire_wanted_drop_machines(struct wire_wanted *wanted)
-{
-    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
-        wanted->nodes[id].machine[0] = '\0';
-    }
-}
-
-uint32_t wire_wanted_neighbours(const struct wire_wanted *wanted, const struct wire_config *members,
-                                kv_node_id node)
-{
-    const kv_slice machine = kv_slice_of_text(wanted->nodes[node.value].machine);
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < members->count && machine.size > 0; i++) {
-        const kv_node_id other = members->members[i].node;
-        count += !kv_node_equal(other, node) &&
-                 kv_slice_equal(kv_slice_of_text(wanted->nodes[other.value].machine), machine);
-    }
-    return count;
-}
-
 /* ---- Bytes ---- */
 
 static void pack_homes(struct kv_buffer *ret, const struct wire_homes *homes,
@@ -216,9 +178,6 @@ static void pack_members(struct kv_buffer *ret, const struct wire_config *config
 static void pack_procedures(struct kv_buffer *ret, bool tags,
                             const struct wire_procedures *procedures)
 {
-    if (!tags && procedures->module_count + procedures->mode_count == 0) {
-        return;
-    }
     wire_pack_bool(ret, tags);
     wire_pack_array(ret, 2 * procedures->module_count);
     for (uint32_t i = 0; i < procedures->module_count; i++) {
@@ -229,6 +188,36 @@ static void pack_procedures(struct kv_buffer *ret, bool tags,
     for (uint32_t i = 0; i < procedures->mode_count; i++) {
         wire_pack_text(ret, kv_slice_of_text(procedures->modes[i].tag));
         wire_pack_uint(ret, procedures->modes[i].mode);
+    }
+}
+
+static void pack_preferences(struct kv_buffer *ret, const struct wire_preferences *preferences)
+{
+    uint32_t count = 0;
+    for (uint32_t g = 0; g <= WIRE_PREFERENCE_OF_ALL; g++) {
+        count += preferences->of[g][0] != '\0';
+    }
+    wire_pack_array(ret, 2 * count);
+    for (uint32_t g = 0; g <= WIRE_PREFERENCE_OF_ALL; g++) {
+        if (preferences->of[g][0] != '\0') {
+            wire_pack_uint(ret, g);
+            wire_pack_text(ret, kv_slice_of_text(preferences->of[g]));
+        }
+    }
+}
+
+static void pack_node(struct kv_buffer *ret, uint32_t id, const struct wire_directory_node *node)
+{
+    const uint32_t labels = node->zone[0] != '\0' ? 2 : node->machine[0] != '\0';
+    wire_pack_array(ret, NODE_FIELDS + labels);
+    wire_pack_uint(ret, id);
+    wire_pack_uint(ret, node->state);
+    wire_pack_text(ret, kv_slice_of_text(node->endpoint));
+    if (labels >= 1) {
+        wire_pack_text(ret, kv_slice_of_text(node->machine));
+    }
+    if (labels == 2) {
+        wire_pack_text(ret, kv_slice_of_text(node->zone));
     }
 }
 
@@ -253,14 +242,7 @@ void wire_directory_encode(const struct wire_directory *directory, struct kv_buf
     wire_pack_array(ret, nodes);
     for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
         if (wanted->nodes[id].state != WIRE_NODE_NONE) {
-            const kv_slice machine = kv_slice_of_text(wanted->nodes[id].machine);
-            wire_pack_array(ret, NODE_FIELDS + (machine.size > 0));
-            wire_pack_uint(ret, id);
-            wire_pack_uint(ret, wanted->nodes[id].state);
-            wire_pack_text(ret, kv_slice_of_text(wanted->nodes[id].endpoint));
-            if (machine.size > 0) {
-                wire_pack_text(ret, machine);
-            }
+            pack_node(ret, id, &wanted->nodes[id]);
         }
     }
     wire_pack_array(ret, wanted->group_count);
@@ -271,7 +253,13 @@ void wire_directory_encode(const struct wire_directory *directory, struct kv_buf
         pack_members(ret, &directory->members[g].config);
         wire_pack_uint(ret, directory->members[g].index.value);
     }
-    pack_procedures(ret, directory->homes.tags, &wanted->procedures);
+    if (directory->homes.tags || wanted->preferences.present ||
+        wanted->procedures.module_count + wanted->procedures.mode_count > 0) {
+        pack_procedures(ret, directory->homes.tags, &wanted->procedures);
+    }
+    if (wanted->preferences.present) {
+        pack_preferences(ret, &wanted->preferences);
+    }
 }
 
 static void read_homes(struct wire_reader *reader, struct wire_homes *ret)
@@ -315,6 +303,35 @@ static void read_procedures(struct wire_reader *reader, struct wire_procedures *
     }
 }
 
+static void read_preferences(struct wire_reader *reader, struct wire_preferences *ret)
+{
+    ret->present = true;
+    const uint32_t fields = wire_read_array(reader, 2 * (WIRE_PREFERENCE_OF_ALL + 1));
+    for (uint32_t i = 0; i < fields / 2; i++) {
+        const uint64_t group = wire_read_uint(reader, WIRE_PREFERENCE_OF_ALL);
+        read_name(reader, ret->of[group], sizeof ret->of[group]);
+    }
+}
+
+static void read_node(struct wire_reader *reader, struct wire_wanted *ret)
+{
+    const uint32_t fields = wire_read_array(reader, NODE_FIELDS + 2);
+    wire_reader_require(reader, fields >= NODE_FIELDS);
+    struct wire_directory_node *node = &ret->nodes[wire_read_some_node(reader).value];
+    node->state = wire_read_choice(reader, WIRE_NODE_IN, WIRE_NODE_OUT);
+    read_name(reader, node->endpoint, sizeof node->endpoint);
+    const bool has_zone = fields == NODE_FIELDS + 2;
+    if (fields > NODE_FIELDS) {
+        read_name(reader, node->machine, sizeof node->machine);
+        wire_reader_require(reader, wire_is_machine(node->machine) ||
+                                        (has_zone && node->machine[0] == '\0'));
+    }
+    if (has_zone) {
+        read_name(reader, node->zone, sizeof node->zone);
+        wire_reader_require(reader, wire_is_zone(node->zone));
+    }
+}
+
 static bool are_partitions(const struct wire_homes *homes, uint32_t group_count)
 {
     uint32_t strays = 0;
@@ -343,15 +360,7 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
     wanted->rebalance = wire_read_choice(&reader, WIRE_REBALANCE_OFF, WIRE_REBALANCE_ON);
     read_homes(&reader, &wanted->homes);
     for (uint32_t left = wire_read_array(&reader, KV_NODES_MAX); left > 0; left--) {
-        const uint32_t fields = wire_read_array(&reader, NODE_FIELDS + 1);
-        wire_reader_require(&reader, fields >= NODE_FIELDS);
-        struct wire_directory_node *node = &wanted->nodes[wire_read_some_node(&reader).value];
-        node->state = wire_read_choice(&reader, WIRE_NODE_IN, WIRE_NODE_OUT);
-        read_name(&reader, node->endpoint, sizeof node->endpoint);
-        if (fields > NODE_FIELDS) {
-            read_name(&reader, node->machine, sizeof node->machine);
-            wire_reader_require(&reader, wire_is_machine(node->machine));
-        }
+        read_node(&reader, wanted);
     }
     wanted->group_count = wire_read_array(&reader, KV_GROUPS_MAX);
     for (uint32_t g = 0; g < wanted->group_count; g++) {
@@ -364,6 +373,9 @@ enum status wire_directory_decode(kv_slice bytes, struct wire_directory *ret)
     if (wire_reader_rest(&reader) > 0) {
         ret->homes.tags = wire_read_bool(&reader);
         read_procedures(&reader, &wanted->procedures);
+    }
+    if (wire_reader_rest(&reader) > 0) {
+        read_preferences(&reader, &wanted->preferences);
     }
     const bool sound = wire_reader_finish(&reader) == STATUS_OK &&
                        ret->partitions < wanted->group_count &&

@@ -57,6 +57,16 @@ struct wire_procedures {
 #define WIRE_MACHINE_BYTES_MAX 63
 #define WIRE_MACHINE_FORM      "1 to 63 lower-case letters, digits, '.', '-' or '_'"
 
+/* Of one leader preference (zones.h). */
+#define WIRE_PREFERENCE_BYTES_MAX 127
+
+/* Where the operator wants the leaders: for each group, and last for all groups. "": anywhere. */
+#define WIRE_PREFERENCE_OF_ALL KV_GROUPS_MAX
+struct wire_preferences {
+    bool present; /* any has ever been set; a map without them leaves the oracle's as they are */
+    char of[KV_GROUPS_MAX + 1][WIRE_PREFERENCE_BYTES_MAX + 1];
+};
+
 struct wire_wanted {
     uint64_t version; /* 0: as the cluster file says; the oracle knows no nodes and members then */
     char name[WIRE_CLUSTER_NAME_BYTES_MAX + 1];
@@ -64,6 +74,7 @@ struct wire_wanted {
         enum wire_node_state state;
         char endpoint[WIRE_ENDPOINT_BYTES_MAX];
         char machine[WIRE_MACHINE_BYTES_MAX + 1]; /* [N9] "": it shares none */
+        char zone[WIRE_MACHINE_BYTES_MAX + 1];    /* the same */
     } nodes[KV_NODES_MAX + 1];
     uint32_t group_count; /* those that are not born yet, too */
     struct wire_config founders[KV_GROUPS_MAX];
@@ -72,6 +83,7 @@ struct wire_wanted {
     struct wire_homes homes;
     enum wire_rebalance rebalance;
     struct wire_procedures procedures;
+    struct wire_preferences preferences;
 };
 
 struct wire_directory {
@@ -107,17 +119,6 @@ bool wire_wanted_may_follow(const struct wire_wanted *wanted, const struct wire_
 /* Spread the wanted homes evenly over the partitions that are not retired, of which there is one at
  * least; as few as possible change. */
 void wire_wanted_even(struct wire_wanted *wanted);
-
-bool wire_is_machine(const char *name);
-
-/* Whether any node names its machine. Such a directory is encoded in the form of
- * WIRE_LEVEL_TRIM. */
-bool wire_wanted_has_machines(const struct wire_wanted *wanted);
-void wire_wanted_drop_machines(struct wire_wanted *wanted);
-
-/* How many of `members`, other than `node` itself, are on the machine of `node`. */
-uint32_t wire_wanted_neighbours(const struct wire_wanted *wanted, const struct wire_config *members,
-                                kv_node_id node);
 
 /* Append at most WIRE_DIRECTORY_BYTES_MAX. STATUS_CORRUPT: *ret is undefined. */
 void wire_directory_encode(const struct wire_directory *directory, struct kv_buffer *ret);

@@ -41,11 +41,13 @@ enum {
     WIRE_LEVEL_LARGE = 13,
     /* OFFER, PLACE and VETO entries, and what they add to saved states. */
     WIRE_LEVEL_OFFERS = 14,
+    /* Zones and leader preferences in the cluster map; PING and RELAY between nodes. */
+    WIRE_LEVEL_ZONES = 15,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_OFFERS
+#define WIRE_VERSION     WIRE_LEVEL_ZONES
 
 /* A level, and the cluster that has it. */
 struct wire_level {

@@ -11,6 +11,7 @@
 #include "multicast/wire/message_access.h"
 #include "multicast/wire/message_backup.h"
 #include "multicast/wire/message_inspect.h"
+#include "multicast/wire/message_link.h"
 #include "multicast/wire/message_order.h"
 #include "multicast/wire/message_operator.h"
 #include "multicast/wire/message_roll.h"
@@ -63,6 +64,8 @@
     X(COMPARE, compare, 31, MEMBER, MEMBER, "digests of the state at positions of the sequence")   \
     X(GREETING, greeting, 43, NODE, NODE, "who I am, and what I last saw of you")                  \
     X(ORIGIN, origin, 45, NODE, NODE, "where my data come from, and whether we may bootstrap")     \
+    X(PING, ping, 46, NODE, NODE, "when your last PING came, and how my links are")                \
+    X(RELAY, relay, 47, NODE, NODE, "a frame that bypasses a broken link")                         \
     X(NEWS, news, 44, NODE, NODE, "where I am, and my copy of the directory")
 
 /* What clients ask of a node. */
@@ -211,7 +214,8 @@ struct wire_welcome {
     uint32_t value_bytes_max;
     uint32_t command_keys_max;
     uint32_t session_outstanding_max;
-    kv_slice directory; /* the node's copy; from WIRE_LEVEL_ELASTIC on */
+    kv_slice directory;  /* the node's copy; from WIRE_LEVEL_ELASTIC on */
+    uint32_t longest_us; /* of the node's round trips to its peers; from WIRE_LEVEL_ZONES on */
 };
 
 /* How a request is to be served. */

@@ -81,7 +81,7 @@ struct wire_origin {
     bool exists;     /* the sender knows that the cluster is older than the addressee's directory */
 };
 
-/* An encoded directory (directory.h) with all nodes and groups has two thirds as much. */
+/* An encoded directory (directory.h) with all nodes and groups fits (test_zones.c). */
 #define WIRE_DIRECTORY_BYTES_MAX ((size_t)80 * 1024)
 
 struct wire_news {

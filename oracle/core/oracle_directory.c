@@ -5,35 +5,24 @@
  * Members finish commands in different orders, so each part has its own guard. What is wanted
  * changes at the delivery of DIRECTORY, and no vote depends on it but through a decision in the
  * log. A home changes behind a fence; the number of partitions under the variable of births. */
-#include <string.h>
-
 #include "multicast/wire/fields.h"
+#include "multicast/wire/zones.h"
 #include "oracle/core/oracle_internal.h"
-
-/* [N9] A kvctl of version 0.2 writes back a map without labels. */
-static void keep_machines(const struct wire_wanted *wanted, struct wire_wanted *next)
-{
-    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
-        if (next->nodes[id].machine[0] == '\0') {
-            memcpy(next->nodes[id].machine, wanted->nodes[id].machine, WIRE_MACHINE_BYTES_MAX + 1);
-        }
-    }
-}
 
 enum wire_verdict oracle_directory_change(struct oracle_machine *machine)
 {
     struct wire_wanted *wanted = &machine->directory.wanted;
     struct wire_directory *next = kv_alloc(sizeof *next);
     enum wire_verdict verdict = WIRE_VERDICT_UNSUPPORTED;
-    const bool sound =
-        wire_directory_decode(machine->command.values[0], next) == STATUS_OK &&
-        (machine->context.level >= WIRE_LEVEL_TRIM || !wire_wanted_has_machines(&next->wanted));
+    const bool sound = wire_directory_decode(machine->command.values[0], next) == STATUS_OK &&
+                       (wire_wanted_level(&next->wanted) == WIRE_LEVEL_FIRST ||
+                        wire_wanted_level(&next->wanted) <= machine->context.level);
     if (sound &&
         (next->wanted.version != wanted->version + 1 || next->founded != machine->partitions)) {
         verdict = WIRE_VERDICT_MISMATCH;
     } else if (sound && wire_wanted_may_follow(wanted, &next->wanted)) {
         verdict = WIRE_VERDICT_OK;
-        keep_machines(wanted, &next->wanted);
+        wire_wanted_inherit(&next->wanted, wanted); /* [N9] */
         *wanted = next->wanted;
         if (!oracle_is_elastic(machine)) {
             machine->elastic_since = machine->context.timestamp;

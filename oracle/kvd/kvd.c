@@ -238,7 +238,7 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .config = config,
         .self = {(uint16_t)options->node},
         .pause_us = options->never_pauses    ? 0
-                    : options->pause_us == 0 ? KV_PAUSE_US_DEFAULT
+                    : options->pause_us == 0 ? KV_PAUSE_UNCAPPED
                                              : options->pause_us,
         .state_bytes = options->state_bytes == 0 ? APPLICATION_STATE_BYTES : options->state_bytes};
     const struct node_host host = application_host(context.calls);
@@ -250,7 +250,9 @@ static int run_node(const struct kvd_options *options, struct node_config *confi
         .unsafe_no_sync = options->unsafe_no_sync,
         .stop_fd = open_stop_signal(),
         .trace = monitor_log_shows(NODE_DEBUG) ? TRACE_DECISION : TRACE_NONE,
-        .election_timeout_us = options->dev ? DEV_ELECTION_TIMEOUT_US : 0,
+        .election_timeout_us = options->dev && options->election_timeout_us == 0
+                                   ? DEV_ELECTION_TIMEOUT_US
+                                   : options->election_timeout_us,
         .bootstrap_wait_us =
             options->dev || getenv("KVD_NEW_CLUSTER") != NULL ? 0 : BOOTSTRAP_WAIT_US,
         .memory_bytes = options->memory_bytes,

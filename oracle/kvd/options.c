@@ -23,6 +23,9 @@
 
 #define PROCEDURES_SECONDS_MAX 3600
 
+/* Heartbeats are ten times as frequent, and a sync has to fit between two elections. */
+#define ELECTION_US_MIN 100000
+
 /* getopt_long answers with this plus an option's place in the table; its own answers are below. */
 #define OPTION_BASE 256
 
@@ -83,6 +86,14 @@ static void set_pause(struct kvd_options *options, const struct row *row, const 
     options->never_pauses = strcmp(value, "0") == 0;
     if (!options->never_pauses) {
         set_number(options, row, value);
+    }
+}
+
+static void set_election(struct kvd_options *options, const struct row *row, const char *value)
+{
+    set_number(options, row, value);
+    if (options->election_timeout_us < ELECTION_US_MIN) {
+        usage_error("--election-ms must be at least 100, not '%s'", value);
     }
 }
 
@@ -172,8 +183,10 @@ static const struct row table[] = {
      NUMBER(log_bytes_max, MIB, MIB)},
     {"write-buffer-mib", "N", "memory for changes that are not yet in a checkpoint (512)",
      NUMBER(memory_bytes, MIB, MIB)},
-    {"snapshot-pause-ms", "N", "longest pause of writers for opening a snapshot; 0: none (250)",
-     set_pause, offsetof(struct kvd_options, pause_us), 1000, 1000},
+    {"snapshot-pause-ms", "N", "longest pause of writers for a snapshot; 0: none (250, or more)",
+     set_pause, offsetof(struct kvd_options, pause_us), 10000, 1000},
+    {"election-ms", "N", "elect another leader after N to 2N ms of silence (1000)", set_election,
+     offsetof(struct kvd_options, election_timeout_us), 60000, 1000},
     {"state-gib-max", "N", "maximum size of one group's checkpoints, in GiB (256)",
      NUMBER(state_bytes, 1024, GIB)},
     {"checkpoint-mib", "N", "checkpoint a group after N MiB of log (32)",

@@ -42,6 +42,9 @@ enum {
     WIRE_VIEW_KEEP_DATE = 16
 };
 
+/* After a pause a leader grants no other for this many times its length. */
+#define WIRE_VIEW_PAUSE_COST 10
+
 /* `number` of a MOVE that the oracle wants, not a person. */
 enum { WIRE_MOVE_OWN = 1 };
 

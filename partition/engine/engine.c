@@ -72,6 +72,7 @@ void engine_step(struct engine *engine, const struct engine_event *event,
     engine->steps++;
     engine->now = event->now.us > engine->now.us ? event->now : engine->now;
     engine->jobs.max = event->jobs_max < ENGINE_JOBS_MAX ? event->jobs_max : ENGINE_JOBS_MAX;
+    engine->gate.round_trip_us = event->round_trip_us;
     engine_on_gate_time(engine);
     if (event->leads != engine->leads) {
         engine_on_role(engine, event->leads);

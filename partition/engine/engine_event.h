@@ -31,7 +31,8 @@ struct engine_event {
     bool paused;     /* for every kind: start no errand or expiry [snapshots.md, SN8] */
     const struct wire_directory *directory; /* the node's copy, for every kind; NULL: none */
     const struct wire_config *members;      /* of the group, at a leader; NULL: not known */
-    kv_group_set silent; /* for every kind: the order takes no message for these groups now */
+    kv_group_set silent;    /* for every kind: the order takes no message for these groups now */
+    uint64_t round_trip_us; /* for every kind: the longest between nodes; 0: not known */
     struct wire_entry *entry;
     kv_timestamp timestamp; /* DELIVER: final, unless it is vetoed */
     kv_timestamp cursor;    /* DELIVER, RESOLVED: all up to it is delivered; zero: `timestamp` */

@@ -5,10 +5,6 @@
 
 #include "partition/engine/engine_internal.h"
 
-/* How long a bucket waits for the next of those in front to finish, at least: a few exchanges with
- * other groups. */
-#define PATIENCE_US 20000
-
 /* How long it waits for running batches of calls: twice the default limit of one batch. */
 #define BATCH_PATIENCE_US 120000000
 
@@ -243,7 +239,8 @@ static kv_instant patient_until(const struct engine *engine, struct engine_fence
         fence->blocked = fence->run->blocked;
         fence->moved_at = engine->now;
     }
-    return kv_instant_add(fence->moved_at, kv_round_trip_retry_us(engine->round_trip, PATIENCE_US));
+    return kv_instant_add(fence->moved_at,
+                          kv_round_trip_retry_us(engine->round_trip, engine_exchanges_us(engine)));
 }
 
 /* Blame a lock if there is one in front, else whoever has been there longest. */

@@ -9,7 +9,18 @@
 #include "partition/engine/engine_internal.h"
 
 /* So long that the gate is closed for a small part of the time. */
-#define GATE_PAUSE_US 200000
+#define GATE_PAUSE_US     200000
+#define GATE_PAUSE_FACTOR 4
+
+/* How long a few exchanges with other groups take: at least, and in round trips. */
+#define EXCHANGES_US_MIN      20000
+#define EXCHANGES_ROUND_TRIPS 4
+
+uint64_t engine_exchanges_us(const struct engine *engine)
+{
+    const uint64_t us = EXCHANGES_ROUND_TRIPS * engine->gate.round_trip_us;
+    return us > EXCHANGES_US_MIN ? us : EXCHANGES_US_MIN;
+}
 
 enum engine_open engine_open_of(const struct engine_run *run)
 {
@@ -65,6 +76,7 @@ void engine_gate_leave(struct engine *engine, struct engine_run *run)
 void engine_gate_close(struct engine *engine, uint64_t time_us)
 {
     engine->gate = (struct engine_gate){.closed = true,
+                                        .round_trip_us = engine->gate.round_trip_us,
                                         .position = engine->delivered,
                                         .timestamp = engine->cursor,
                                         .since = engine->now,
@@ -98,7 +110,8 @@ void engine_gate_open(struct engine *engine)
             engine_fence_advance(engine, run);
         }
     }
-    engine->gate = (struct engine_gate){.at = KV_INSTANT_NEVER};
+    engine->gate =
+        (struct engine_gate){.at = KV_INSTANT_NEVER, .round_trip_us = engine->gate.round_trip_us};
 }
 
 /* Who waits for his turn at this group alone, behind a lock, has executed nowhere: he may as well stand behind the gate.
@@ -123,8 +136,10 @@ void engine_on_gate_time(struct engine *engine)
         engine_cut_leave(engine);
         engine_gate_open(engine);
     } else if (engine->gate.closed) {
+        const uint64_t pause_us = GATE_PAUSE_FACTOR * engine_exchanges_us(engine);
         engine_gate_open(engine);
-        engine->gate.at = kv_instant_add(engine->now, GATE_PAUSE_US);
+        engine->gate.at =
+            kv_instant_add(engine->now, pause_us > GATE_PAUSE_US ? pause_us : GATE_PAUSE_US);
     } else {
         engine->gate.at = KV_INSTANT_NEVER; /* it may be closed again */
     }

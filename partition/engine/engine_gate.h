@@ -15,6 +15,7 @@ struct engine_gate {
     kv_timestamp timestamp; /* closed: of the last of those */
     kv_instant since;       /* closed: when */
     kv_instant at;          /* when it is opened; open: when it may be closed again, NEVER: now */
+    uint64_t round_trip_us; /* of the last event */
 };
 
 /* What of a run in `waiting` may be done elsewhere and is not done here; counted, because it is asked with each message while a gate is
@@ -39,6 +40,10 @@ void engine_gate_leave(struct engine *engine, struct engine_run *run);
 
 /* Close it behind what is delivered, for so long at most; open it, and whose turn has come is put into `ready`. */
 void engine_gate_close(struct engine *engine, uint64_t time_us);
+
+/* How long a few exchanges with other groups take. */
+uint64_t engine_exchanges_us(const struct engine *engine);
+
 void engine_gate_open(struct engine *engine);
 
 /* The closed gate is reached: who waits in front of it for his turn does so behind it from now on. */

@@ -10,13 +10,11 @@
  * 2. So that new commands cannot keep it waiting for ever, the gate is closed (engine_gate.c): what
  *    is delivered from now on takes its places and has no turn, and the read does not wait for it.
  * 3. A command that waits for another group may wait long, and the gate must not hold up the rest
- *    as long. It opens after GATE_US, and the read waits for 1, or for the next gate.
+ *    as long. It opens after a few exchanges, and the read waits for 1, or for the next gate.
  * 4. The gate of a mark (engine_cut.c) may stay closed so long that followers execute the
- *    commands behind it and answer their resends. After GATE_US a read waits for those too. */
+ *    commands behind it and answer their resends. After a few exchanges a read waits for those
+ *    too. Until then, followers stay silent [mesh.md, M7]. */
 #include "partition/engine/engine_internal.h"
-
-/* A few exchanges with other groups. */
-#define GATE_US 20000
 
 static bool is_below(kv_slice key, kv_slice bound)
 {
@@ -123,7 +121,7 @@ static bool must_wait(struct engine *engine, const struct machine_view *view, ui
     TAILQ_FOREACH(run, &engine->waiting, link)
     {
         if (run->gated && run->position > position &&
-            engine->now.us - engine->gate.since.us < GATE_US) {
+            engine->now.us - engine->gate.since.us < engine_exchanges_us(engine)) {
             return false;
         }
         run->stuck = !strict && is_stuck(run);
@@ -182,6 +180,6 @@ void engine_scan_advance(struct engine *engine)
     const bool may_close = !engine->gate.closed && engine->gate.at.us == KV_INSTANT_NEVER.us &&
                            TAILQ_EMPTY(&engine->ready); /* who has his turn will have had it */
     if (may_close && !TAILQ_EMPTY(&engine->scans)) {
-        engine_gate_close(engine, GATE_US);
+        engine_gate_close(engine, engine_exchanges_us(engine));
     }
 }

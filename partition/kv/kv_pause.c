@@ -4,8 +4,8 @@
 
 #include "partition/command/footprint.h"
 
-/* A pause uses up the allowance of so many times its length. */
-#define COST 10
+/* Three rounds of two round trips each, and the commands that are under way. */
+#define ROUND_TRIPS 10
 
 /* Allowance that can be saved up: 25 ms of pauses. */
 #define BURST_US 250000
@@ -23,9 +23,22 @@ static uint32_t find(const struct kv_pause *pause, const struct wire_command *vi
     return at;
 }
 
-uint64_t kv_pause_begin(struct kv_pause *pause, const struct wire_command *view, kv_instant now)
+static uint64_t allowed_us(const struct kv_pause *pause, uint64_t round_trip_us)
 {
-    if (pause->longest_us == 0 || find(pause, view) < pause->count) {
+    const uint64_t needed_us = ROUND_TRIPS * round_trip_us;
+    if (pause->cap_us != KV_PAUSE_UNCAPPED) {
+        return pause->cap_us;
+    }
+    if (needed_us > KV_PAUSE_US_MAX) {
+        return KV_PAUSE_US_MAX;
+    }
+    return needed_us > KV_PAUSE_US_DEFAULT ? needed_us : KV_PAUSE_US_DEFAULT;
+}
+
+uint64_t kv_pause_begin(struct kv_pause *pause, const struct wire_command *view,
+                        uint64_t round_trip_us, kv_instant now)
+{
+    if (pause->cap_us == 0 || find(pause, view) < pause->count) {
         return 0;
     }
     if (pause->count == KV_PAUSE_OPENERS_MAX) {
@@ -33,6 +46,10 @@ uint64_t kv_pause_begin(struct kv_pause *pause, const struct wire_command *view,
     }
     if (!pause->active && !kv_instant_reached(pause->allowed, now)) {
         return pause->allowed.us - now.us;
+    }
+    const uint64_t longest_us = allowed_us(pause, round_trip_us);
+    if (!pause->active || longest_us > pause->longest_us) {
+        pause->longest_us = longest_us;
     }
     pause->began = pause->active ? pause->began : now;
     pause->active = true;
@@ -69,7 +86,8 @@ void kv_pause_tick(struct kv_pause *pause, kv_instant now)
         pause->allowed.us = pause->began.us - BURST_US;
     }
     /* A node that was stopped meanwhile does not pay for that time. */
-    pause->allowed.us += COST * (lasted < pause->longest_us ? lasted : pause->longest_us);
+    pause->allowed.us +=
+        WIRE_VIEW_PAUSE_COST * (lasted < pause->longest_us ? lasted : pause->longest_us);
     kv_pause_close(pause);
 }
 

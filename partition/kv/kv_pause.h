@@ -3,21 +3,26 @@
  * [snapshots.md, SN8] Not replicated; safety never depends on it. Pure.
  *
  * Openers that overlap in time share one pause. It ends when the last of them resumes, or after
- * `longest_us`. Pauses take at most a tenth of the time, apart from a short burst. */
+ * the time that its rounds may need. Pauses take at most a tenth of the time, apart from a short
+ * burst. */
 #ifndef PARTITION_KV_KV_PAUSE_H
 #define PARTITION_KV_KV_PAUSE_H
 
 #include "multicast/base/clock.h"
 #include "partition/command/command.h"
 
+/* Without a cap, a pause may last ten round trips, but at least and at most this long. */
 #define KV_PAUSE_US_DEFAULT 250000
+#define KV_PAUSE_US_MAX     5000000
+#define KV_PAUSE_UNCAPPED   UINT64_MAX
 
 /* Openers in one pause. */
 #define KV_PAUSE_OPENERS_MAX 64
 
-/* Zero-initialise, and set longest_us. */
+/* Zero-initialise, and set cap_us. */
 struct kv_pause {
-    uint64_t longest_us; /* 0: it never pauses */
+    uint64_t cap_us;     /* the operator's; 0: it never pauses; or KV_PAUSE_UNCAPPED */
+    uint64_t longest_us; /* of the pause that is active */
     bool active;
     kv_instant began;
     kv_instant allowed; /* when the next one may begin */
@@ -30,8 +35,10 @@ struct kv_pause {
     } openers[KV_PAUSE_OPENERS_MAX];
 };
 
-/* Pause the range of a VIEW. Returns 0, or in how many microseconds it should ask again. */
-uint64_t kv_pause_begin(struct kv_pause *pause, const struct wire_command *view, kv_instant now);
+/* Pause the range of a VIEW. Returns 0, or in how many microseconds it should ask again.
+ * `round_trip_us` is the longest on the opener's way. */
+uint64_t kv_pause_begin(struct kv_pause *pause, const struct wire_command *view,
+                        uint64_t round_trip_us, kv_instant now);
 
 /* That VIEW's opener needs the pause no longer. */
 void kv_pause_resume(struct kv_pause *pause, const struct wire_command *view);

@@ -102,10 +102,13 @@ for command in status "node list" "partition list" "cluster status" "where count
     check_fields $command
 done
 
-say "it reads and changes a cluster map that has machine labels, and they stay"
-expect 0 kvctl node label 1 db1
+say "it reads and changes a cluster map that has labels and preferences, and they stay"
+expect 0 kvctl node label 1 db1 --zone east
+expect 0 kvctl leader prefer east 2
 expect 0 "${bins[old]}/kvctl" rebalance off
-has "the label" db1 "$(kvctl node list)"
+has "the machine" db1 "$(kvctl node list)"
+has "the zone" east "$(kvctl node list)"
+same "the preference" "east 2" "$(kvctl leader prefer -o json | jq -r .preferred)"
 
 say "its own tests of the gateway, with these programs"
 # libmicrohttpd 1.0 answers an unknown transfer coding itself, also in the released gateway.

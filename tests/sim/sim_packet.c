@@ -84,6 +84,8 @@ static struct attachments attachments_of(struct wire_message *message)
     case WIRE_MESSAGE_CHECKPOINT_REPLY:
     case WIRE_MESSAGE_COMPARE:
     case WIRE_MESSAGE_ORIGIN:
+    case WIRE_MESSAGE_PING:
+    case WIRE_MESSAGE_RELAY:
     case WIRE_MESSAGE_NEWS:
     case WIRE_MESSAGE_BACKUP_REQUEST:
     case WIRE_MESSAGE_BACKUP_REPLY:

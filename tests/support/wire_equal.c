@@ -329,6 +329,21 @@ static bool equal_news(const struct wire_news *a, const struct wire_news *b)
     return SAME_BYTES(endpoint) && SAME_BYTES(directory);
 }
 
+static bool equal_ping(const struct wire_ping *a, const struct wire_ping *b)
+{
+    bool same =
+        SAME(started_us) && SAME(sent_us) && SAME(echo_us) && SAME(held_us) && SAME(longest_us);
+    for (size_t i = 0; i < WIRE_NODE_SET_WORDS; i++) {
+        same = same && SAME(reached.words[i]) && SAME(bad.words[i]);
+    }
+    return same;
+}
+
+static bool equal_relay(const struct wire_relay *a, const struct wire_relay *b)
+{
+    return SAME(target.value) && SAME_BYTES(frame);
+}
+
 static bool equal_refusal(const struct wire_refusal *a, const struct wire_refusal *b)
 {
     return SAME(reason) && SAME(version_min) && SAME(version_max) && SAME_BYTES(text);

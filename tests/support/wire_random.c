@@ -543,6 +543,21 @@ void wire_random_message(struct wire_random *random, enum wire_message_kind kind
                                               any64(random),
                                               wire_random_number(random, 1) == 1};
         return;
+    case WIRE_MESSAGE_PING:
+        ret->as.ping = (struct wire_ping){.started_us = any64(random),
+                                          .sent_us = any64(random),
+                                          .echo_us = any64(random),
+                                          .held_us = any64(random),
+                                          .longest_us = any32(random)};
+        for (size_t i = 0; i < WIRE_NODE_SET_WORDS; i++) {
+            ret->as.ping.reached.words[i] = any64(random);
+            ret->as.ping.bad.words[i] = any64(random);
+        }
+        return;
+    case WIRE_MESSAGE_RELAY:
+        ret->as.relay.target.value = (uint16_t)kv_prng_between(&random->prng, 1, KV_NODES_MAX);
+        ret->as.relay.frame = wire_random_bytes(random, KV_BODY_BYTES_MAX);
+        return;
     case WIRE_MESSAGE_NEWS:
         ret->as.news = (struct wire_news){wire_random_bytes(random, WIRE_ENDPOINT_BYTES_MAX - 1),
                                           kv_slice_of_text("directory")};

@@ -7,4 +7,4 @@ if [ -z "${KV_OWN_NETWORK:-}" ]; then
     KV_OWN_NETWORK=1 exec unshare -rnm bash "$0"
 fi
 ip link set lo up
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

@@ -88,8 +88,9 @@ static void conditions_close(struct conditions *conditions)
 
 /* ---- GET ---- */
 
-/* A read that takes longer is taken to wait for a lock or a leader. */
-#define QUICK_READ_US 250000
+/* A read that takes longer than both is taken to wait for a lock or a leader. */
+#define QUICK_READ_US          250000
+#define QUICK_READ_ROUND_TRIPS 4
 
 /* Text is served as text, so that a browser shows it. */
 static const char *type_of(kv_bytes value)
@@ -114,7 +115,8 @@ static bool read_value(struct http_request *request, kv_op op, kv_status *ret_st
     if (!http_reserve(request, room)) {
         return false;
     }
-    const uint64_t soon_us = kv_now_us() + QUICK_READ_US;
+    const uint64_t soon_us = kv_now_us() + QUICK_READ_US +
+                             QUICK_READ_ROUND_TRIPS * kv_client_round_trip_us(request->client);
     op.deadline_us = soon_us < until_us ? soon_us : 0;
     *ret_status = http_execute(request, &op, ret);
     if (*ret_status != KV_UNAVAILABLE || op.deadline_us == 0) {

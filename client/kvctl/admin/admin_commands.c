@@ -59,8 +59,9 @@ static const struct kvctl_command commands[] = {
     {"partition even", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_PARTITION_RETIRE,
      kvctl_run_elastic, "spread the buckets evenly, and wait until they have moved",
      "\n  kvctl partition even\n"},
-    {"node add", "HOST:PORT", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE)),
-     KVCTL_ELASTIC_NODE_ADD, kvctl_run_elastic, "register a new node and print its start command",
+    {"node add", "HOST:PORT", 1, 1,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)), KVCTL_ELASTIC_NODE_ADD,
+     kvctl_run_elastic, "register a new node and print its start command",
      "\n  kvctl node add 10.0.0.4:7400\n  kvctl node add db1:7401 --machine db1\n"},
     {"node remove", "NODE", 1, 1, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
      KVCTL_ELASTIC_NODE_REMOVE, kvctl_run_elastic,
@@ -68,19 +69,21 @@ static const struct kvctl_command commands[] = {
      "The node may be down. Its id is never reused.\n"
      "\n"
      "  kvctl node remove 3\n"},
-    {"node replace", "NODE HOST:PORT", 2, 2, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE)),
-     KVCTL_ELASTIC_NODE_REMOVE, kvctl_run_elastic,
-     "add a node, move another node's replicas to it, and remove that one",
+    {"node replace", "NODE HOST:PORT", 2, 2,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)), KVCTL_ELASTIC_NODE_REMOVE,
+     kvctl_run_elastic, "add a node, move another node's replicas to it, and remove that one",
      "\n  kvctl node replace 2 10.0.0.5:7400\n"},
     {"node even", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(REPLICAS)),
      KVCTL_ELASTIC_NODE_EVEN, kvctl_run_elastic,
      "spread the replicas evenly over the running nodes", "\n  kvctl node even --replicas 3\n"},
-    {"node label", "NODE MACHINE", 2, 2, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_NODE_LABEL,
-     kvctl_run_elastic, "record which machine a node runs on",
-     "Replicas of one group are placed on different machines. This command moves none;\n"
-     "'kvctl node even' does.\n"
+    {"node label", "NODE [MACHINE]", 1, 2,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)), KVCTL_ELASTIC_NODE_LABEL,
+     kvctl_run_elastic, "record the machine and zone of a node",
+     "Replicas of one group are placed in different zones, and then on different machines. "
+     "This command moves none; 'kvctl node even' does.\n"
      "\n"
-     "  kvctl node label 1 db1\n"},
+     "  kvctl node label 1 db1\n"
+     "  kvctl node label 1 --zone eu-a\n"},
     {"node list", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_NODE_LIST,
      kvctl_run_elastic, "list the nodes with their replica counts", "\n  kvctl node list\n"},
     {"rebalance plan", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_REBALANCE,
@@ -141,6 +144,16 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl leader transfer 1\n"
      "  kvctl leader transfer oracle --to 2\n"},
+    {"leader prefer", "[ZONE|NODE...]", 0, KV_NODES_MAX,
+     KVCTL_SET(KVCTL_WITH_CLIENT, KVCTL_WITH(GROUP)), KVCTL_ELASTIC_LEADER_PREFER,
+     kvctl_run_elastic, "show or choose where the leaders should be",
+     "Name zones or node ids, best first. Places that are joined by a comma share the leaders. "
+     "Leaders move there within seconds, and return after a failure. A group's own preference "
+     "comes before that for all groups; 'any' removes one.\n"
+     "\n"
+     "  kvctl leader prefer eu-a,eu-b us\n"
+     "  kvctl leader prefer 3 --group 2\n"
+     "  kvctl leader prefer any\n"},
     {"checkpoint", "[NODE]", 0, 1, KVCTL_SET(KVCTL_WITH_CLIENT), 0, kvctl_run_checkpoint,
      "write checkpoints now",
      "Nodes write checkpoints automatically. Use this before a planned restart, or to shrink "
@@ -186,8 +199,8 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl audit\n"},
     {"cluster add-node", "", 0, 0,
-     KVCTL_SET(KVCTL_WITH_LOCAL, KVCTL_WITH(KVD), KVCTL_WITH(MACHINE)), KVCTL_ELASTIC_ADD_NODE,
-     kvctl_run_elastic, "add a node to a local cluster, and start it",
+     KVCTL_SET(KVCTL_WITH_LOCAL, KVCTL_WITH(KVD), KVCTL_WITH(MACHINE), KVCTL_WITH(ZONE)),
+     KVCTL_ELASTIC_ADD_NODE, kvctl_run_elastic, "add a node to a local cluster, and start it",
      "\n  kvctl cluster add-node\n"},
     {"cluster export", "", 0, 0, KVCTL_SET(KVCTL_WITH_CLIENT), KVCTL_ELASTIC_EXPORT,
      kvctl_run_elastic, "print a cluster file for the cluster's current layout",

@@ -9,13 +9,11 @@
 
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/local/cluster.h"
+#include "client/survey/survey.h"
 
 /* Between two looks; between two lines of progress where they cannot replace each other. */
 #define LOOK_MS 100
 #define TELL_US 5000000
-
-/* How long the nodes have for a status. */
-#define ASK_MS 1000
 
 /* Tries of a change: each failure is another one's success, or a copy that is a moment old. */
 #define CHANGES_MAX 50
@@ -92,7 +90,7 @@ enum kvctl_exit kvctl_elastic_wait(struct kvctl_elastic *elastic, const char *fo
 void kvctl_elastic_ask(struct kvctl_elastic *elastic)
 {
     kv_cluster_status_free(elastic->status);
-    (void)kv_cluster_status_get(elastic->client, ASK_MS, &elastic->status);
+    (void)survey_status(elastic->client, /* all */ 0, /* the default */ 0, &elastic->status);
 }
 
 bool kvctl_elastic_is_up(const struct kvctl_elastic *elastic, kv_node_id node)

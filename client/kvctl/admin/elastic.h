@@ -11,6 +11,7 @@
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_directory.h"
+#include "multicast/wire/zones.h"
 
 /* X(NAME, name) */
 #define KVCTL_ELASTIC_MAP(X)                                                                       \
@@ -19,6 +20,7 @@
     X(NODE_EVEN, node_even)                                                                        \
     X(NODE_LABEL, node_label)                                                                      \
     X(NODE_LIST, node_list)                                                                        \
+    X(LEADER_PREFER, leader_prefer)                                                                \
     X(ADD_NODE, cluster_add_node)                                                                  \
     X(EXPORT, cluster_export)                                                                      \
     X(PARTITION_ADD, partition_add)                                                                \
@@ -83,10 +85,14 @@ enum kvctl_exit kvctl_elastic_number(const struct kvctl_elastic *elastic, const 
 void kvctl_elastic_result(const struct kvctl_elastic *elastic, json_t *json, const char *format,
                           ...) __attribute__((format(printf, 3, 4)));
 
-/* Add the nodes that have the fewest members to a group, from other machines if possible, until it
- * has `size`. False: there are too few. */
+/* Add the nodes that have the fewest members to a group, from other zones and machines if possible,
+ * until it has `size`. False: there are too few. */
 bool kvctl_fill_group(const struct kvctl_elastic *elastic, struct wire_wanted *wanted,
                       uint32_t group, uint32_t size);
+
+/* elastic_zones.c: give the node that is added the labels of the options. Once nodes have labels
+ * of a kind, it needs one too. */
+enum kvctl_exit kvctl_label_added(const struct kvctl_elastic *elastic, struct wire_wanted *wanted);
 
 /* Add or retire partitions of the local cluster in `path` until --partitions serve, and watch.
  * Prints no result. */

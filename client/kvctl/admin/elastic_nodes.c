@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* elastic_nodes: node add, remove, replace, even, label and list; cluster add-node and export. */
+/* elastic_nodes: node add, remove, replace, even and list; cluster add-node and export. */
 #include <limits.h>
 #include <string.h>
 
@@ -7,6 +7,7 @@
 #include "client/kvctl/local/cluster_file.h"
 #include "client/kvctl/admin/elastic.h"
 #include "client/kvctl/local/security.h"
+#include "client/lib/kv_inspect.h"
 #include "multicast/net/net.h"
 #include "multicast/wire/codec.h"
 
@@ -31,12 +32,13 @@ static uint32_t members_on(const struct wire_wanted *wanted, kv_node_id node)
     return count;
 }
 
-/* The lower, the better as one of these voters: first a node on a machine of its own [N9], then the
- * node that takes another one's place, then those that are up, then those with few members. */
+/* The lower, the better as one of these voters: first a node in a zone and on a machine of its own
+ * [N9], then the node that takes another one's place, then those that are up, then those with few
+ * members. */
 static uint32_t burden_of(const struct kvctl_elastic *elastic, const struct wire_wanted *wanted,
                           const struct wire_config *voters, kv_node_id node)
 {
-    const uint32_t shared = wire_wanted_neighbours(wanted, voters, node) * 4 * KV_GROUPS_MAX;
+    const uint32_t shared = wire_wanted_crowding(wanted, voters, node) * 4 * KV_GROUPS_MAX;
     return kv_node_equal(node, elastic->added)
                ? shared
                : shared + 1 + members_on(wanted, node) +
@@ -175,7 +177,8 @@ static bool is_taken(const struct kvctl_elastic *elastic, kv_node_id *ret)
     const struct wire_wanted *wanted = &elastic->directory.wanted;
     const struct wire_message hello = {.kind = WIRE_MESSAGE_HELLO,
                                        .as.hello = {WIRE_VERSION_MIN, WIRE_VERSION}};
-    const uint64_t end_us = kv_now_us() + UINT64_C(1000) * PROBE_MS;
+    const uint64_t end_us =
+        kv_now_us() + kv_patience_us(elastic->client, UINT64_C(1000) * PROBE_MS);
     struct wire_frame_writer question = {0};
     struct wire_frame_reader answer = {0};
     struct net_client *client = NULL;
@@ -235,40 +238,6 @@ static enum kvctl_exit read_endpoint(struct kvctl_elastic *elastic, const char *
                       elastic->command->name, elastic->endpoint);
 }
 
-/* [N9] */
-static enum kvctl_exit label(const struct kvctl_elastic *elastic, struct wire_directory_node *node,
-                             const char *machine)
-{
-    if (!wire_is_machine(machine)) {
-        return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
-                          "%s: '%s' is not a machine name; use " WIRE_MACHINE_FORM,
-                          elastic->command->name, machine);
-    }
-    if (elastic->status == NULL || kv_cluster_status_level(elastic->status) < WIRE_LEVEL_TRIM) {
-        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "%s: machine labels require feature level %d; upgrade all nodes",
-                          elastic->command->name, WIRE_LEVEL_TRIM);
-    }
-    (void)snprintf(node->machine, sizeof node->machine, "%s", machine);
-    return KVCTL_EXIT_OK;
-}
-
-/* Without a label, a new node would pass for a machine of its own. */
-static enum kvctl_exit label_added(const struct kvctl_elastic *elastic, struct wire_wanted *wanted)
-{
-    if (elastic->options->machine != NULL) {
-        return label(elastic, &wanted->nodes[elastic->added.value], elastic->options->machine);
-    }
-    if (wanted->nodes[elastic->added.value].machine[0] == '\0' &&
-        wire_wanted_has_machines(wanted)) {
-        return kvctl_fail(elastic->options, KVCTL_EXIT_USAGE,
-                          "%s: the nodes of this cluster have machine labels; name the new "
-                          "node's machine with --machine (see 'kvctl node list')",
-                          elastic->command->name);
-    }
-    return KVCTL_EXIT_OK;
-}
-
 /* [N1] Above all ids that there ever were. */
 static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
 {
@@ -292,7 +261,7 @@ static enum kvctl_exit edit_add(struct kvctl_elastic *elastic, struct wire_wante
     elastic->added.value = last + 1;
     wanted->nodes[last + 1].state = WIRE_NODE_IN;
     memcpy(wanted->nodes[last + 1].endpoint, elastic->endpoint, sizeof elastic->endpoint);
-    return label_added(elastic, wanted);
+    return kvctl_label_added(elastic, wanted);
 }
 
 static enum node_security security_of(const struct kvctl_elastic *elastic)
@@ -421,11 +390,11 @@ static enum kvctl_exit edit_remove(struct kvctl_elastic *elastic, struct wire_wa
         }
         code = elastic->added.value == 0 || kv_node_equal(elastic->added, leaving)
                    ? edit_add(elastic, wanted)
-                   : label_added(elastic, wanted);
+                   : kvctl_label_added(elastic, wanted);
         for (uint32_t g = 0; g < wanted->group_count && code == KVCTL_EXIT_OK; g++) {
             struct wire_config others = wanted->voters[g];
             wire_config_remove(&others, leaving);
-            if (wire_wanted_neighbours(wanted, &others, elastic->added) == 0) {
+            if (wire_wanted_crowding(wanted, &others, elastic->added) == 0) {
                 swap_voter(&wanted->voters[g], leaving, elastic->added);
             } /* else resize() finds the best node */
         }
@@ -481,7 +450,7 @@ enum kvctl_exit kvctl_node_remove(struct kvctl_elastic *elastic)
 }
 
 /* The heaviest voter for which there is a clearly better node; none if there is none. It need not
- * be the heaviest of all, whose machine may have no other node. */
+ * be the heaviest of all, whose zone or machine may have no other node. */
 static kv_node_id worth_moving(const struct kvctl_elastic *elastic,
                                const struct wire_wanted *wanted, const struct wire_config *voters)
 {
@@ -527,33 +496,6 @@ enum kvctl_exit kvctl_node_even(struct kvctl_elastic *elastic)
     return code == KVCTL_EXIT_OK ? kvctl_node_list(elastic) : code;
 }
 
-/* ---- node label ---- */
-
-static enum kvctl_exit edit_label(struct kvctl_elastic *elastic, struct wire_wanted *wanted)
-{
-    struct wire_directory_node *node = &wanted->nodes[elastic->subject];
-    if (node->state == WIRE_NODE_NONE || node->state == WIRE_NODE_OUT) {
-        return kvctl_fail(elastic->options, KVCTL_EXIT_CONDITION,
-                          "node label: there is no node %u; see 'kvctl node list'",
-                          elastic->subject);
-    }
-    return label(elastic, node, elastic->arguments.words[1]);
-}
-
-enum kvctl_exit kvctl_node_label(struct kvctl_elastic *elastic)
-{
-    const char *machine = elastic->arguments.words[1];
-    enum kvctl_exit code =
-        kvctl_elastic_number(elastic, elastic->arguments.words[0], KV_NODES_MAX, &elastic->subject);
-    code = code == KVCTL_EXIT_OK ? kvctl_elastic_change(elastic, edit_label) : code;
-    if (code == KVCTL_EXIT_OK) {
-        kvctl_elastic_result(elastic,
-                             json_pack("{si ss}", "node", elastic->subject, "machine", machine),
-                             "node %u is on machine %s", elastic->subject, machine);
-    }
-    return code;
-}
-
 /* ---- node list, cluster export ---- */
 
 static void list_node(const struct kvctl_elastic *elastic, kv_node_id node,
@@ -584,20 +526,33 @@ static void list_node(const struct kvctl_elastic *elastic, kv_node_id node,
     if (wire_wanted_has_machines(&directory->wanted)) {
         kvctl_table_add(table, "%s", machine == NULL ? "-" : machine);
     }
-    json_array_append_new(
-        list, json_pack("{si ss ss sb si si ss* ss*}", "node", node.value, "endpoint",
-                        entry->endpoint, "state", states[entry->state], "reachable", up, "members",
-                        members, "leads", leads, "lacks_procedures", lacked, "machine", machine));
+    const char *zone = entry->zone[0] == '\0' ? NULL : entry->zone;
+    if (wire_wanted_has_zones(&directory->wanted)) {
+        kvctl_table_add(table, "%s", zone == NULL ? "-" : zone);
+    }
+    json_array_append_new(list,
+                          json_pack("{si ss ss sb si si ss* ss* ss*}", "node", node.value,
+                                    "endpoint", entry->endpoint, "state", states[entry->state],
+                                    "reachable", up, "members", members, "leads", leads,
+                                    "lacks_procedures", lacked, "machine", machine, "zone", zone));
 }
 
 enum kvctl_exit kvctl_node_list(struct kvctl_elastic *elastic)
 {
-    static const char *const heads[] = {"NODE", "ENDPOINT", "STATE", "MEMBERS", "LEADS", "MACHINE"};
-    const uint32_t unused = wire_wanted_has_machines(&elastic->directory.wanted) ? 0 : 1;
-    struct kvctl_table table = {.columns = (uint32_t)(sizeof heads / sizeof heads[0]) - unused};
+    static const char *const heads[] = {"NODE", "ENDPOINT", "STATE", "MEMBERS", "LEADS"};
+    const uint32_t always = sizeof heads / sizeof heads[0];
+    const bool machines = wire_wanted_has_machines(&elastic->directory.wanted);
+    const bool zones = wire_wanted_has_zones(&elastic->directory.wanted);
+    struct kvctl_table table = {.columns = always + machines + zones};
     json_t *list = json_array();
-    for (uint32_t i = 0; i < table.columns; i++) {
+    for (uint32_t i = 0; i < always; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
+    }
+    if (machines) {
+        kvctl_table_add(&table, "MACHINE");
+    }
+    if (zones) {
+        kvctl_table_add(&table, "ZONE");
     }
     for (uint16_t id = 1; id <= KV_NODES_MAX; id++) {
         if (elastic->directory.wanted.nodes[id].state != WIRE_NODE_NONE) {
@@ -650,8 +605,12 @@ static enum kvctl_exit add_locally(struct kvctl_elastic *elastic, struct kvctl_c
     memcpy(node->endpoint, elastic->endpoint, sizeof node->endpoint);
     memcpy(node->machine, elastic->directory.wanted.nodes[node->node.value].machine,
            sizeof node->machine);
+    memcpy(node->zone, elastic->directory.wanted.nodes[node->node.value].zone, sizeof node->zone);
     if (!kvctl_cluster_file_write(file, /* write_groups */ true, path, error, sizeof error)) {
         return kvctl_fail(elastic->options, KVCTL_EXIT_FAILURE, "cluster add-node: %s", error);
+    }
+    if (kvctl_cluster_write_delays(cluster, /* the stored ones */ NULL) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_FAILURE;
     }
     return file->security > NODE_SECURITY_NONE
                ? kvctl_keygen_missing(elastic->options, cluster->local.directory, file, NULL)

@@ -10,9 +10,7 @@
 #include "client/kvctl/data/request.h"
 #include "client/kvctl/cli/target.h"
 #include "client/format/shown.h"
-
-/* How long the nodes have to say who leads what. */
-#define STATUS_TIMEOUT_MS 1000
+#include "client/survey/survey.h"
 
 /* ---- where ---- */
 
@@ -285,7 +283,7 @@ static enum kvctl_exit list_partitions(const struct kvctl_request *request,
     kv_cluster_status *cluster = NULL;
     kv_status status = kvctl_execute(client, &request->op, &result);
     if (status == KV_OK) {
-        status = kv_cluster_status_get(*client, STATUS_TIMEOUT_MS, &cluster);
+        status = survey_status(*client, /* all */ 0, /* the default */ 0, &cluster);
     }
     enum kvctl_exit code = KVCTL_EXIT_OK;
     if (status != KV_OK) {

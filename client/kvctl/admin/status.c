@@ -8,9 +8,8 @@
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
-
-/* How long the nodes have for an answer to status; a node on the same continent needs less. */
-#define STATUS_TIMEOUT_MS 1000
+#include "client/lib/kv_inspect.h"
+#include "client/survey/survey.h"
 
 /* How often a hand-over is looked at, and the default time between two pictures of status -w. */
 #define TRANSFER_POLL_MS    50
@@ -32,8 +31,7 @@ static enum kvctl_exit print_status(const struct kvctl_options *options,
 {
     kv_cluster_status *status = NULL;
     struct health health;
-    const kv_status got =
-        kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &status);
+    const kv_status got = survey_status(client, /* all */ 0, options->timeout_ms, &status);
     if (got == KV_UNAVAILABLE) {
         return report_silence(options, target, client);
     }
@@ -90,11 +88,11 @@ static uint32_t leader_of(kv_client *client, uint32_t group, uint64_t end_us)
     kv_cluster_status *status = NULL;
     uint32_t leader = 0;
     /* A node that is down takes all the time that it is given: so little at first. */
-    for (uint64_t ms = STATUS_TIMEOUT_MS / 16; leader == 0 && ms <= STATUS_TIMEOUT_MS; ms *= 4) {
-        if (ms > STATUS_TIMEOUT_MS / 16 && kv_now_us() + ms * 1000 > end_us) {
+    for (uint64_t ms = SURVEY_TIMEOUT_MS / 16; leader == 0 && ms <= SURVEY_TIMEOUT_MS; ms *= 4) {
+        if (ms > SURVEY_TIMEOUT_MS / 16 && kv_now_us() + ms * 1000 > end_us) {
             break;
         }
-        if (kv_cluster_status_get(client, ms, &status) != KV_OK) {
+        if (kv_cluster_status_patiently(client, /* all */ 0, ms, &status) != KV_OK) {
             continue;
         }
         struct health health;

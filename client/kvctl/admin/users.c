@@ -9,12 +9,10 @@
 #include "client/kvctl/admin/admin_commands.h"
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
+#include "client/survey/survey.h"
 
 /* Of what stdin has for a password: more is a wrong file. */
 #define PASSWORD_BYTES_MAX 1024
-
-/* For the nodes to say that they are there. */
-#define STATUS_TIMEOUT_MS 1000
 
 /* Never from the command line, which all can see. *ret borrows from *text. */
 static enum kvctl_exit read_password(const struct kvctl_options *options, struct kv_buffer *text,
@@ -229,8 +227,7 @@ enum kvctl_exit kvctl_run_audit(const struct kvctl_command *command,
         return code;
     }
     json_t *rows = json_array();
-    kv_status status =
-        kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &nodes);
+    kv_status status = survey_status(client, /* all */ 0, options->timeout_ms, &nodes);
     for (uint32_t i = 0; status == KV_OK && i < kv_cluster_status_nodes(nodes); i++) {
         const kv_node_status node = kv_cluster_status_node(nodes, i);
         if (node.reachable) {

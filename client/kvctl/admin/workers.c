@@ -7,9 +7,7 @@
 #include "client/kvctl/cli/command.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
-
-/* How long the nodes have for an answer. */
-#define WORKERS_TIMEOUT_MS 1000
+#include "client/survey/survey.h"
 
 /* Of one job, in microseconds. */
 static double mean(uint64_t total_us, uint64_t jobs)
@@ -62,8 +60,7 @@ static void print_json(const kv_cluster_status *status, uint32_t only)
 static enum kvctl_exit show(const struct kvctl_options *options, kv_client *client, uint32_t only)
 {
     kv_cluster_status *status = NULL;
-    const kv_status got = kv_cluster_status_of_node(
-        client, only, kvctl_timeout_ms(options, WORKERS_TIMEOUT_MS), &status);
+    const kv_status got = survey_status(client, only, options->timeout_ms, &status);
     if (got != KV_OK) {
         return kvctl_fail_status(options, client, got, "workers");
     }
@@ -112,8 +109,8 @@ enum kvctl_exit kvctl_run_workers(const struct kvctl_command *command,
     enum kvctl_exit code = read_words(options, &arguments, &workers, &node);
     code = code == KVCTL_EXIT_OK ? kvctl_connect_any(options, &client) : code;
     if (code == KVCTL_EXIT_OK && arguments.count > 0) {
-        const kv_status status =
-            kv_set_workers(client, node, workers, kvctl_timeout_ms(options, WORKERS_TIMEOUT_MS));
+        const kv_status status = kv_set_workers(
+            client, node, workers, kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT));
         if (status != KV_OK) {
             code = kvctl_fail_status(options, client, status, "workers");
         }

@@ -10,6 +10,7 @@
 #include "client/kvctl/cli/report.h"
 #include "client/kvctl/cli/target.h"
 #include "client/lib/kv_directory.h"
+#include "client/lib/kv_inspect.h"
 #include "multicast/base/clock.h"
 #include "partition/backup/backup_chain.h"
 
@@ -66,7 +67,7 @@ static enum kvctl_exit look_at_cluster(struct backup *backup)
     const uint64_t until_us = kv_now_us() + backup->options->timeout_ms * 1000;
     kv_status got;
     do {
-        got = kv_cluster_status_get(backup->client, STATUS_MS, &status);
+        got = kv_cluster_status_patiently(backup->client, /* all */ 0, STATUS_MS, &status);
     } while (got == KV_UNAVAILABLE && kv_now_us() < until_us && !kvctl_interrupted());
     if (got != KV_OK) {
         return fail_status(backup, got, "the cluster does not answer");

@@ -15,7 +15,15 @@
 
 /* Rather than begin a write so shortly before its deadline that it could be in doubt: it is not
  * executed. */
-#define WRITE_MS_LEAST 50
+#define WRITE_MS_LEAST    50
+#define WRITE_ROUND_TRIPS 3
+
+static bool is_too_late(const kv_client *client, const kv_op *op, uint64_t pause_ms)
+{
+    const uint64_t trips_us =
+        client == NULL ? 0 : WRITE_ROUND_TRIPS * kv_client_round_trip_us(client);
+    return kv_now_us() + (pause_ms + WRITE_MS_LEAST) * 1000 + trips_us >= op->deadline_us;
+}
 
 /* Holders that were seen one behind the other: then the operation stands in line as well. */
 #define HOLDERS_MAX 3
@@ -195,7 +203,7 @@ static kv_status write_behind_locks(kvctl_execute_once execute, kv_client **clie
         const bool found = find_holder(execute, client, op, false, &holder);
         holders += found && (holder.clock != seen.clock || holder.group != seen.group);
         seen = holder;
-        if (kv_now_us() + (pause_ms + WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
+        if (is_too_late(*client, op, pause_ms)) {
             return KV_LOCKED;
         }
         kv_result_free(*ret);
@@ -216,7 +224,7 @@ static bool stays_locked(kvctl_execute_once execute, kv_client **client, const k
                                find_holder(execute, client, op, false, &holder);
          seen = holder) {
         holders += holder.clock != seen.clock || holder.group != seen.group;
-        if (kv_now_us() + (LOOK_MS_MAX + WRITE_MS_LEAST) * 1000 >= op->deadline_us) {
+        if (is_too_late(*client, op, LOOK_MS_MAX)) {
             return true;
         }
         kvctl_pause(LOOK_MS_MAX);

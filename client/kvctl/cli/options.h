@@ -128,6 +128,12 @@
     X(NAME, "name", 0, "NAME", TEXT(name), "name of a new cluster; default: demo")                 \
     X(MACHINE, "machine", 0, "NAME", TEXT(machine),                                                \
       "the machine that the new node runs on, which it may share with others")                     \
+    X(ZONE, "zone", 0, "NAME", TEXT(zone), "the zone or region that the node runs in")             \
+    X(ZONES, "zones", 0, "NAME,...", TEXT(zones),                                                  \
+      "zones of a new cluster, which its nodes get in turn; clients are in the first")             \
+    X(DELAY, "delay", 0, "TIME|A:B=TIME,...", TEXT(delay),                                         \
+      "simulated round trip between all zones of a new cluster, or between two")                   \
+    X(GROUP, "group", 0, "GROUP", TEXT(group), "only this partition, or 'oracle'")                 \
     X(RECEIPT, "receipt", 0, NULL, SWITCH,                                                         \
       "print the signed answer of a service, for 'service verify'")                                \
     X(ANYWAY, "anyway", 0, NULL, SWITCH,                                                           \
@@ -188,7 +194,7 @@ struct kvctl_options {
     const char *charset, *source_password_file, *gateway_password_file;
     uint64_t lease_ttl_ms;
     uint64_t wait_ms;
-    const char *identity, *role, *machine;
+    const char *identity, *role, *machine, *zone, *zones, *delay, *group;
     const char *prefixes[KVCTL_PREFIXES_MAX]; /* `prefix` is the last one */
     uint32_t prefix_count, days;
     kv_policy policy;

@@ -75,7 +75,7 @@ static kv_client_options client_options_of(const struct kvctl_options *options,
 {
     return (kv_client_options){
         .struct_size = sizeof(kv_client_options),
-        .timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT),
+        .timeout_ms = options->timeout_ms, /* the library has the same default */
         .cluster_name = target->endpoints.cluster,
         .cluster_path = target->endpoints.file,
     };
@@ -103,7 +103,7 @@ enum kvctl_exit kvctl_connect(const struct kvctl_options *options,
                               const struct kvctl_target *target, kv_client **ret)
 {
     const kv_client_options client_options = client_options_of(options, target);
-    client_timeout_ms = client_options.timeout_ms;
+    client_timeout_ms = kvctl_timeout_ms(options, KVCTL_TIMEOUT_MS_DEFAULT);
     *ret = NULL;
     const kv_status status = kv_client_open(target->endpoints.list, &client_options, ret);
     if (status == KV_INVALID && !net_transport_named(NULL, &(enum net_transport){0})) {

@@ -52,8 +52,7 @@ static enum kvctl_exit begin(struct tracing *trace, kv_client *client, kv_bytes 
     }
     struct kv_buffer hex = {0};
     kvctl_encode(KVCTL_ENCODING_HEX, key, &hex);
-    kv_status status =
-        survey_open(&trace->survey, client, kvctl_timeout_ms(trace->options, SURVEY_TIMEOUT_MS));
+    kv_status status = survey_open(&trace->survey, client, trace->options->timeout_ms);
     if (status == KV_OK) {
         status = survey_ask(
             &trace->survey, client, 0,

@@ -89,7 +89,7 @@ enum kvctl_exit kvctl_compact(struct kvctl_inspect *inspect)
                           arguments.words[0]);
     }
     /* A node that is down would take all of a long --timeout. */
-    const kv_status status = survey_open(&inspect->survey, inspect->client, SURVEY_TIMEOUT_MS);
+    const kv_status status = survey_open(&inspect->survey, inspect->client, /* the default */ 0);
     if (status != KV_OK) {
         return kvctl_fail_status(options, inspect->client, status, "compact");
     }

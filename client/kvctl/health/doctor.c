@@ -2,11 +2,13 @@
 /* doctor: the nodes' reports, judged. Each finding says what to do. It changes nothing and puts no
  * load on a disk. */
 #include <stdarg.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/health/inspect.h"
 #include "client/survey/latency.h"
+#include "client/survey/links.h"
 
 /* Each write waits for a sync, and a spinning disk of its own is faster than this. */
 #define SYNC_MEDIAN_MS_MAX 20
@@ -16,10 +18,14 @@
 #define CLOCK_APART_US_MAX 500e3
 /* The usual 1024 are fewer than a thousand clients. */
 #define FILES_LEAST 4096
+/* All links of five nodes; the metrics have the others. */
+#define LINK_ROWS_MAX 20
 /* Free space in reserves: time to act before writes are refused. */
 #define RESERVES_LEAST 4
+/* An election takes two round trips and two syncs, and has to fit into its timeout. */
+#define ROUND_TRIPS_PER_ELECTION 3
 
-#define MIB            (1024.0 * 1024)
+#define MIB                      (1024.0 * 1024)
 
 struct doctor {
     const struct survey *survey;
@@ -30,6 +36,7 @@ struct doctor {
 
 /* One that has given a report. */
 struct patient {
+    uint32_t place; /* in the status */
     kv_node_status node;
     const char *version;
     json_t *report;
@@ -39,16 +46,18 @@ __attribute__((format(printf, 4, 5))) static void find(struct doctor *doctor, en
                                                        const char *advice, const char *format, ...)
 {
     const bool grave = problem_table[kind].severity == PROBLEM_UNHEALTHY;
+    const bool guess = problem_table[kind].flag == PROBLEM_GUESS;
+    const char *mild = guess ? "note" : "warning";
     va_list arguments;
     va_start(arguments, format);
     json_array_append_new(doctor->findings,
-                          json_pack("{ss ss so? ss ss}", "verdict", grave ? "problem" : "warning",
+                          json_pack("{ss ss so? ss ss}", "verdict", grave ? "problem" : mild,
                                     "check", doctor->check, "finding",
                                     json_vsprintf(format, arguments), "advice", advice, "kind",
                                     problem_table[kind].name));
     va_end(arguments);
     doctor->has_problem = doctor->has_problem || grave;
-    doctor->has_warning = doctor->has_warning || !grave;
+    doctor->has_warning = doctor->has_warning || (!grave && !guess);
 }
 
 static const json_t *machine_field(const struct patient *patient, const char *name)
@@ -120,7 +129,7 @@ static void check_space(struct doctor *doctor, const struct patient *patient)
 static struct patient patient_at(const struct doctor *doctor, uint32_t place)
 {
     const kv_node_status node = kv_cluster_status_node(doctor->survey->status, place);
-    return (struct patient){node,
+    return (struct patient){place, node,
                             kv_cluster_status_node_note(doctor->survey->status, place, "version"),
                             doctor->survey->answers[node.node]};
 }
@@ -186,6 +195,45 @@ static void check_ports(struct doctor *doctor, const struct patient *patient)
     }
 }
 
+/* A bad link is a problem that its node reports (check_health). */
+static void check_distance(struct doctor *doctor, const struct patient *patient)
+{
+    const kv_cluster_status *status = doctor->survey->status;
+    const json_t *settings = json_object_get(patient->report, "settings");
+    const double election_ms = strtod(survey_word(settings, "--election-ms"), NULL);
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        const uint32_t peer = kv_cluster_status_node(status, i).node;
+        const struct survey_link link = survey_link_of(status, patient->place, peer);
+        const double ms = (double)link.round_trip_us / 1e3;
+        if (election_ms > 0 && ROUND_TRIPS_PER_ELECTION * ms > election_ms) {
+            find(doctor, PROBLEM_LONG_LINK,
+                 "start all nodes with an --election-ms of five times the longest round trip",
+                 "node %u has a round trip of %.0f ms to node %u, and an election timeout of %.0f "
+                 "ms",
+                 patient->node.node, ms, peer, election_ms);
+        }
+    }
+}
+
+static void list_links(struct doctor *doctor)
+{
+    json_t *rows = survey_link_rows(doctor->survey->status, LINK_ROWS_MAX);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        const char *state = survey_word(row, "state");
+        const bool good = strcmp(state, "good") == 0 || strcmp(state, "unknown") == 0;
+        json_t *text =
+            json_sprintf("node %.0f to node %.0f: round trip %.2f ms, %.0f retransmissions%s%s",
+                         survey_number(row, "from"), survey_number(row, "to"),
+                         survey_number(row, "round_trip_ms"), survey_number(row, "retransmissions"),
+                         good ? "" : ", ", good ? "" : state);
+        json_array_append_new(doctor->findings,
+                              json_pack("{ss ss so sO}", "verdict", good ? "ok" : "note", "check",
+                                        "links", "finding", text, "link", row));
+    }
+    json_decref(rows);
+}
+
 static void check_answers(struct doctor *doctor)
 {
     for (uint32_t i = 0; i < kv_cluster_status_nodes(doctor->survey->status); i++) {
@@ -197,8 +245,11 @@ static void check_answers(struct doctor *doctor)
         } else if (patient.report == NULL) {
             doctor->check = "ports";
             find(doctor, PROBLEM_NODE_DOWN,
-                 "start its kvd, or open the port; if it is permanently lost, run 'kvctl node "
-                 "replace'",
+                 survey_is_reached_by_peers(doctor->survey->status, patient.node.node)
+                     ? "other nodes reach it; open its port to this machine, because a client "
+                       "must reach every node"
+                     : "start its kvd, or open the port; if it is permanently lost, run 'kvctl "
+                       "node replace'",
                  "node %u does not answer at %s, so it was not examined", patient.node.node,
                  patient.node.endpoint);
         }
@@ -225,10 +276,14 @@ static void check_nodes(struct doctor *doctor)
     static const struct {
         const char *name;
         void (*run)(struct doctor *doctor, const struct patient *patient);
-    } checks[] = {{"ports", check_ports},           {"sync", check_sync},
-                  {"clock", check_clock},           {"limits", check_limits},
-                  {"space", check_space},           {"versions", check_version},
-                  {"configuration", check_settings}};
+    } checks[] = {{"ports", check_ports},
+                  {"sync", check_sync},
+                  {"clock", check_clock},
+                  {"limits", check_limits},
+                  {"space", check_space},
+                  {"versions", check_version},
+                  {"configuration", check_settings},
+                  {"distance", check_distance}};
     const uint32_t nodes = kv_cluster_status_nodes(doctor->survey->status);
     for (size_t c = 0; c < sizeof checks / sizeof checks[0]; c++) {
         const size_t before = json_array_size(doctor->findings);
@@ -277,6 +332,7 @@ enum kvctl_exit kvctl_doctor(struct kvctl_inspect *inspect)
     check_health(&doctor, inspect->target.config, kv_client_key_ends(inspect->client));
     check_answers(&doctor);
     check_nodes(&doctor);
+    list_links(&doctor);
     if (inspect->options->output == KVCTL_OUTPUT_JSON) {
         kvctl_print_records_result(inspect->options, doctor.findings);
     } else {

@@ -161,6 +161,10 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
         if (machine[0] != '\0') {
             json_object_set_new(node, "machine", json_string(machine));
         }
+        const char *zone = kv_cluster_status_node_zone(status, i);
+        if (zone[0] != '\0') {
+            json_object_set_new(node, "zone", json_string(zone));
+        }
         kvctl_health_calls_json(status, i, node);
         json_array_append_new(nodes, node);
     }
@@ -174,17 +178,35 @@ json_t *kvctl_health_json(const kv_cluster_status *status, const struct health *
 
 /* ---- Tables ---- */
 
+static bool has_label(const kv_cluster_status *status, const char *name)
+{
+    bool has = false;
+    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
+        has = has || kv_cluster_status_node_note(status, i, name)[0] != '\0';
+    }
+    return has;
+}
+
+static void add_label(struct kvctl_table *table, const char *label)
+{
+    kvctl_table_add(table, "%s", label[0] == '\0' ? "-" : label);
+}
+
 static void print_nodes(const kv_cluster_status *status, FILE *file)
 {
-    bool labelled = false;
-    for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
-        labelled = labelled || kv_cluster_status_node_note(status, i, "machine")[0] != '\0';
-    }
-    struct kvctl_table table = {.columns = labelled ? 7 : 6};
-    static const char *const heads[] = {"NODE",  "ENDPOINT", "STATE",  "UPTIME",
-                                        "SYNCS", "DROPPED",  "MACHINE"};
-    for (size_t i = 0; i < table.columns; i++) {
+    static const char *const heads[] = {"NODE", "ENDPOINT", "STATE", "UPTIME", "SYNCS", "DROPPED"};
+    const uint32_t always = sizeof heads / sizeof heads[0];
+    const bool machines = has_label(status, "machine");
+    const bool zones = has_label(status, "zone");
+    struct kvctl_table table = {.columns = always + machines + zones};
+    for (size_t i = 0; i < always; i++) {
         kvctl_table_add(&table, "%s", heads[i]);
+    }
+    if (machines) {
+        kvctl_table_add(&table, "MACHINE");
+    }
+    if (zones) {
+        kvctl_table_add(&table, "ZONE");
     }
     for (uint32_t i = 0; i < kv_cluster_status_nodes(status); i++) {
         const kv_node_status node = kv_cluster_status_node(status, i);
@@ -200,9 +222,11 @@ static void print_nodes(const kv_cluster_status *status, FILE *file)
                 kvctl_table_add(&table, "-");
             }
         }
-        if (labelled) {
-            const char *machine = kv_cluster_status_node_note(status, i, "machine");
-            kvctl_table_add(&table, "%s", machine[0] == '\0' ? "-" : machine);
+        if (machines) {
+            add_label(&table, kv_cluster_status_node_note(status, i, "machine"));
+        }
+        if (zones) {
+            add_label(&table, kv_cluster_status_node_zone(status, i));
         }
     }
     kvctl_table_print(&table, file);

@@ -21,8 +21,8 @@ static enum kvctl_exit judge(const struct kvctl_inspect *inspect, kv_status stat
 enum kvctl_exit kvctl_inspect_ask(struct kvctl_inspect *inspect, uint32_t node, json_t *question)
 {
     survey_close(&inspect->survey);
-    const kv_status status = survey_open(&inspect->survey, inspect->client,
-                                         kvctl_timeout_ms(inspect->options, SURVEY_TIMEOUT_MS));
+    const kv_status status =
+        survey_open(&inspect->survey, inspect->client, inspect->options->timeout_ms);
     if (status != KV_OK) {
         json_decref(question);
         return judge(inspect, status);
@@ -82,8 +82,8 @@ static enum kvctl_exit top(struct kvctl_inspect *inspect)
     const uint64_t rounds = options->count != 0 ? options->count : screen ? UINT64_MAX : 1;
     for (uint64_t round = 0; !kvctl_interrupted(); round++) {
         json_t *view = NULL;
-        const kv_status status = survey_view(&inspect->survey, inspect->client,
-                                             kvctl_timeout_ms(options, SURVEY_TIMEOUT_MS), &view);
+        const kv_status status =
+            survey_view(&inspect->survey, inspect->client, options->timeout_ms, &view);
         if (screen && status == KV_OK) {
             fputs("\033[H\033[2J", stdout); /* home and erase */
         }

@@ -20,6 +20,7 @@
 #include "client/kvctl/cli/target.h"
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
+#include "client/survey/survey.h"
 #include "multicast/file/file.h"
 
 /* How often a new cluster is made on other ports before we give up: two collisions in a row mean
@@ -29,9 +30,6 @@
 /* How long nodes may take until they serve, and to end after SIGTERM. */
 #define SERVE_TIMEOUT_MS 15000
 #define STOP_GRACE_MS    10000
-
-/* How long the nodes have for an answer to cluster status. */
-#define STATUS_TIMEOUT_MS 1000
 
 /* Bytes of --name. */
 #define CLUSTER_NAME_BYTES_MAX NODE_CONFIG_NAME_BYTES_MAX
@@ -201,6 +199,9 @@ static enum kvctl_exit describe(struct kvctl_cluster *cluster)
                        : options->partitions == 0 ? PARTITIONS_DEFAULT
                                                   : options->partitions;
     file->node_count = options->nodes == 0 ? NODES_DEFAULT : options->nodes;
+    if (kvctl_cluster_choose_zones(cluster) != KVCTL_EXIT_OK) {
+        return KVCTL_EXIT_USAGE;
+    }
     for (uint32_t i = 0; i < file->node_count; i++) {
         file->nodes[i].node = (kv_node_id){(uint16_t)(i + 1)};
     }
@@ -234,6 +235,10 @@ static enum kvctl_exit compare(const struct kvctl_cluster *cluster)
                       (options->partitions == 0 || options->partitions == file->partitions) &&
                       (options->replicas == 0 || options->replicas == file->groups[0].count) &&
                       (options->name == NULL || strcmp(options->name, file->name) == 0);
+    if (same && (options->zones != NULL || options->delay != NULL)) {
+        kvctl_note(options, "note: %s holds a cluster already, so --zones and --delay are ignored",
+                   cluster->local.directory);
+    }
     return same
                ? KVCTL_EXIT_OK
                : kvctl_fail(options, KVCTL_EXIT_USAGE,
@@ -287,6 +292,9 @@ static enum kvctl_exit start_once(struct kvctl_cluster *cluster, enum kvctl_wait
     }
     if (code == KVCTL_EXIT_OK && cluster->created && cluster->file.security == NODE_SECURITY_KEYS) {
         code = kvctl_keygen_missing(options, cluster->local.directory, &cluster->file, NULL);
+    }
+    if (code == KVCTL_EXIT_OK && cluster->created && options->delay != NULL) {
+        code = kvctl_cluster_write_delays(cluster, options->delay);
     }
     if (code == KVCTL_EXIT_OK && cluster->backup != NULL && cluster->load == NULL) {
         code = kvctl_cluster_fill(cluster);
@@ -462,9 +470,7 @@ static enum kvctl_exit print_health(const struct kvctl_cluster *cluster, kv_clie
     struct kv_endpoints_error other;
     const bool taken = kv_endpoints_are_taken(cluster->local.directory, &cluster->file, &other);
     const kv_status got =
-        taken
-            ? KV_REFUSED
-            : kv_cluster_status_get(client, kvctl_timeout_ms(options, STATUS_TIMEOUT_MS), &status);
+        taken ? KV_REFUSED : survey_status(client, /* all */ 0, options->timeout_ms, &status);
     const bool answered = got == KV_OK;
     if (answered) {
         health_of(status, &cluster->file, &health);

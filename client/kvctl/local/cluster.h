@@ -84,4 +84,12 @@ json_t *kvctl_cluster_nodes_json(const struct kvctl_cluster *cluster);
 /* --dir, $KV_CLUSTER or ./kv-cluster. */
 const char *kvctl_cluster_path(const struct kvctl_options *options);
 
+/* cluster_zones.c: give the nodes of a new cluster the zones of the options, and check --delay.
+ * Without --nodes, each zone gets a node. */
+enum kvctl_exit kvctl_cluster_choose_zones(struct kvctl_cluster *cluster);
+
+/* Store these delays, and give each node its share. NULL: those that are stored, if any. */
+#define KVCTL_DELAYS_NAME "delays"
+enum kvctl_exit kvctl_cluster_write_delays(const struct kvctl_cluster *cluster, const char *delays);
+
 #endif

@@ -25,6 +25,9 @@ void kvctl_cluster_file_print(const struct node_config *config, bool write_group
     for (uint32_t i = 0; i < config->node_count; i++) {
         fprintf(stream, "  - id: %u\n    endpoint: %s\n", (unsigned)config->nodes[i].node.value,
                 config->nodes[i].endpoint);
+        if (config->nodes[i].zone[0] != '\0') {
+            fprintf(stream, "    zone: \"%s\"\n", config->nodes[i].zone);
+        }
         if (config->nodes[i].machine[0] != '\0') {
             fprintf(stream, "    machine: \"%s\"\n", config->nodes[i].machine);
         }
@@ -74,14 +77,7 @@ bool kvctl_cluster_file_is_made(const char *path)
 
 void kvctl_cluster_file_place(struct node_config *config, uint32_t replicas)
 {
-    uint32_t count = replicas > config->node_count ? config->node_count : replicas;
-    count = count > KV_MEMBERS_MAX ? KV_MEMBERS_MAX : count;
     config->group_count = config->partitions + 1;
-    for (uint32_t g = 0; g < config->group_count; g++) {
-        config->groups[g].count = count;
-        for (uint32_t i = 0; i < count; i++) {
-            config->groups[g].members[i] = (struct wire_config_member){
-                .node = config->nodes[(g + i) % config->node_count].node, .voter = true};
-        }
-    }
+    memset(config->groups, 0, sizeof config->groups);
+    node_config_spread(config, replicas > KV_MEMBERS_MAX ? KV_MEMBERS_MAX : replicas);
 }

@@ -20,7 +20,7 @@
 /* Below node-N and gate. */
 static const char *const ours[] = {
     "",
-    "/@(log|pid|addresses|password|paging)?(.new)",
+    "/@(log|links|pid|addresses|password|paging)?(.new)",
     DATA,
     DATA "/@(DIRECTORY|IDENTITY|META|LOCK|PEERS|ALARM|CLOSED|USERS|AUDIT)?(.new)",
     DATA "/@(wal|state|procedures)",
@@ -72,6 +72,15 @@ static void remove_node(const struct kvctl_cluster *cluster, uint32_t node,
     fts_close(walk);
 }
 
+static void remove_delays(const struct kvctl_cluster *cluster)
+{
+    struct file_path path;
+    if (cluster->file.nodes[0].zone[0] != '\0' &&
+        file_path_join(&path, cluster->local.directory, KVCTL_DELAYS_NAME, NULL) == STATUS_OK) {
+        (void)unlink(path.text);
+    }
+}
+
 enum kvctl_exit kvctl_cluster_remove(const struct kvctl_cluster *cluster)
 {
     struct file_error error = {""};
@@ -84,6 +93,7 @@ enum kvctl_exit kvctl_cluster_remove(const struct kvctl_cluster *cluster)
     if (error.text[0] == '\0' &&
         kvctl_cluster_file_is_made(path.text)) { /* last: the next try needs it */
         kvctl_cluster_remove_keys(cluster);
+        remove_delays(cluster);
         remove_file(path.text, &error);
     }
     return error.text[0] == '\0' ? KVCTL_EXIT_OK

@@ -13,6 +13,7 @@
 #include "client/kvctl/local/local_commands.h"
 #include "client/kvctl/local/security.h"
 #include "client/kvctl/cli/target.h"
+#include "client/lib/kv_inspect.h"
 #include "multicast/net/keys.h"
 
 #define TIMEOUT_MS_DEFAULT 15000
@@ -126,7 +127,7 @@ static enum kvctl_exit await_all(const struct kvctl_cluster *cluster, enum node_
     code = code == KVCTL_EXIT_OK ? kvctl_connect(options, &target, &client) : code;
     for (bool done = false; !done && code == KVCTL_EXIT_OK; kvctl_pause(done ? 0 : PAUSE_MS)) {
         kv_cluster_status *status = NULL;
-        if (kv_cluster_status_get(client, ANSWER_MS, &status) == KV_OK) {
+        if (kv_cluster_status_patiently(client, /* all */ 0, ANSWER_MS, &status) == KV_OK) {
             done = have_all(status, security, &why);
             link_key(cluster, security == NODE_SECURITY_NONE ? 0 : kv_cluster_status_id(status));
         } else {

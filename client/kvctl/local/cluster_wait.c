@@ -14,6 +14,7 @@
 #include "client/kvctl/local/cluster.h"
 #include "client/kvctl/health/health.h"
 #include "client/kvctl/cli/target.h"
+#include "client/lib/kv_inspect.h"
 
 /* How long the nodes have for one answer, and the pause between two questions: a new cluster is
  * up within some hundred ms. */
@@ -209,7 +210,7 @@ static bool is_ready(struct kvctl_cluster *cluster, kv_client *client, uint32_t 
 {
     kv_cluster_status *status = NULL;
     bool ready = false;
-    if (kv_cluster_status_get(client, ASK_TIMEOUT_MS, &status) != KV_OK) {
+    if (kv_cluster_status_patiently(client, /* all */ 0, ASK_TIMEOUT_MS, &status) != KV_OK) {
         return false;
     }
     if (node != 0) {

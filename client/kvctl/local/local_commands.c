@@ -23,6 +23,7 @@ static const struct kvctl_command commands[] = {
      "\n"
      "  kvctl cluster start\n"
      "  kvctl cluster start --dir /tmp/kv --nodes 5 --partitions 4\n"
+     "  kvctl cluster start --dir /tmp/far --zones eu,us,asia --delay 70ms\n"
      "  eval \"$(kvctl cluster start -q)\"\n"},
     {"cluster secure", "", 0, 0, KVCTL_SET(KVCTL_WITH_LOCAL), 0, kvctl_run_cluster_secure,
      "require mutual TLS on a running cluster",

@@ -9,7 +9,8 @@
 #define KVCTL_WITH_LOCAL KVCTL_WITH(DIR), KVCTL_WITH(IDENTITY), KVCTL_WITH(TIMEOUT)
 #define KVCTL_WITH_NEW_CLUSTER                                                                     \
     KVCTL_WITH_LOCAL, KVCTL_WITH(SECURE), KVCTL_WITH(NODES), KVCTL_WITH(PARTITIONS),               \
-        KVCTL_WITH(REPLICAS), KVCTL_WITH(NAME), KVCTL_WITH(KVD)
+        KVCTL_WITH(REPLICAS), KVCTL_WITH(NAME), KVCTL_WITH(KVD), KVCTL_WITH(ZONES),                \
+        KVCTL_WITH(DELAY)
 
 extern const struct kvctl_command_group kvctl_local_commands;
 

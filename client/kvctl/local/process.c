@@ -254,7 +254,16 @@ pid_t kvctl_process_start(const struct kvctl_local *local, uint32_t node, off_t 
     snprintf(procedures, sizeof(procedures), "%s/procedures", local->directory);
     (void)setenv("KVD_PROCEDURES", procedures, 0); /* no option: an older kvd would refuse it */
     char *words[] = {kvd, "--config", config, "--node", number, "--dir", data, NULL};
-    return kvctl_process_start_with(local, node, words, ret_log, error, error_size);
+    const char *links = kvctl_node_path(local, node, KVCTL_LINKS_NAME);
+    const bool delayed = getenv("KV_LINK_FAULTS") == NULL && access(links, F_OK) == 0;
+    if (delayed) {
+        (void)setenv("KV_LINK_FAULTS", links, 1);
+    }
+    const pid_t pid = kvctl_process_start_with(local, node, words, ret_log, error, error_size);
+    if (delayed) {
+        (void)unsetenv("KV_LINK_FAULTS");
+    }
+    return pid;
 }
 
 int kvctl_process_run_self(const char *const *words)

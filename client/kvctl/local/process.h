@@ -83,4 +83,7 @@ bool kvctl_log_has(const struct kvctl_local *local, uint32_t node, off_t from, c
 /* A port of 127.0.0.1 that nobody listens on, other than those taken. 0 if there is none. */
 uint16_t kvctl_free_port(const uint16_t *taken, uint32_t taken_count);
 
+/* A node that has this file in its directory gets it as $KV_LINK_FAULTS (cluster_zones.c). */
+#define KVCTL_LINKS_NAME "links"
+
 #endif

@@ -332,15 +332,13 @@ kv_slice node_guard_map(const struct node *node, const struct net_route *route,
 {
     const struct wire_procedures *all = &node->directory.copy.wanted.procedures;
     const bool hides = all->mode_count > 0 && !node_guard_sees_all(node, route);
-    if (!hides && !wire_wanted_has_machines(&node->directory.copy.wanted)) {
+    if (!hides && wire_wanted_level(&node->directory.copy.wanted) == WIRE_LEVEL_FIRST) {
         return kv_buffer_slice(&node->directory.bytes);
     }
     const struct wire_user *user = wire_users_at(&node->door.users, route->user);
     struct wire_directory *map = memcpy(kv_alloc(sizeof *map), &node->directory.copy, sizeof *map);
     struct wire_procedures *shown = &map->wanted.procedures;
-    if (route->version < WIRE_LEVEL_TRIM) {
-        wire_wanted_drop_machines(&map->wanted);
-    }
+    wire_wanted_limit(&map->wanted, route->version);
     shown->mode_count = hides ? 0 : all->mode_count;
     for (uint32_t i = 0; hides && i < all->mode_count && user != NULL; i++) {
         if (wire_prefixes_reach(user->prefixes, user->prefix_count,

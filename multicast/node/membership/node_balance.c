@@ -2,6 +2,9 @@
 /* node_balance: see the header. */
 #include "multicast/node/membership/node_balance.h"
 
+#include <string.h>
+#include <xxhash.h>
+
 #include "multicast/node/node_internal.h"
 
 /* A node begins at most one transfer in this time. */
@@ -16,19 +19,26 @@
 #define SUSPENDED_US UINT64_C(3600000000)
 
 /* A full node says so at every look, and is believed for a few of them. */
-#define FULL_US (UINT64_C(4) * LOOK_US)
+#define FULL_US    (UINT64_C(4) * LOOK_US)
 
-void node_balance_prefer(const struct node_config *config, kv_node_id ret[KV_GROUPS_MAX])
+#define RANK_UNFIT (WIRE_RANK_UNNAMED + 1)
+
+/* A new preference has to wait only so many looks. */
+#define PROMPT_LOOKS 2
+
+void node_balance_prefer(const struct node_config *config, const struct node_balance_ranks *ranks,
+                         kv_node_id ret[KV_GROUPS_MAX])
 {
     uint8_t leads[KV_NODES_MAX + 1] = {0};
     for (uint32_t g = 0; g < config->group_count; g++) {
+        uint64_t least = UINT64_MAX;
         ret[g] = KV_NODE_NONE;
         for (uint32_t i = 0; i < config->groups[g].count; i++) {
             const struct wire_config_member *one = &config->groups[g].members[i];
             const uint16_t id = one->node.value;
-            const uint16_t best = ret[g].value;
-            if (one->voter &&
-                (best == 0 || leads[id] < leads[best] || (leads[id] == leads[best] && id < best))) {
+            const uint64_t cost = (uint64_t)ranks->of[g][i] << 32 | (uint32_t)leads[id] << 16 | id;
+            if (one->voter && cost < least) {
+                least = cost;
                 ret[g] = one->node;
             }
         }
@@ -90,31 +100,47 @@ static void note_full(struct node_balance *balance, kv_node_id id, kv_instant un
     *slot = (struct node_balance_full){id, until};
 }
 
-/* A voter that keeps up and has room, or none. The search begins at different replicas, so that
- * the groups of one node spread over the others. */
+static bool is_fit(const struct node *node, const struct node_member *member, kv_node_id id)
+{
+    return (member == NULL || !is_full(node, member, id)) &&
+           node_mesh_is_well(&node->pings.mesh, id);
+}
+
+/* A voter that keeps up and has room, if possible one that is well; or none. The search begins at
+ * different replicas, so that the groups of one node spread over the others. */
 static kv_node_id successor_with_room(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
     const struct wire_config *replicas = raft_config(raft);
     const uint32_t first = replicas->count == 0 ? 0 : member->group.value / replicas->count;
+    kv_node_id best = KV_NODE_NONE;
+    uint32_t least = UINT32_MAX;
     for (uint32_t i = 0; i < replicas->count; i++) {
         const kv_node_id id = replicas->members[(first + i) % replicas->count].node;
-        if (!is_full(node, member, id) && raft_keeps_up(raft, id, member->balance.commit)) {
-            return id;
+        const uint32_t rank =
+            is_fit(node, member, id)
+                ? wire_preference_rank(&node->directory.copy.wanted, member->group, id)
+                : RANK_UNFIT;
+        if (rank < least && !is_full(node, member, id) &&
+            raft_keeps_up(raft, id, member->balance.commit)) {
+            least = rank;
+            best = id;
         }
     }
-    return KV_NODE_NONE;
+    return best;
 }
 
-static bool knows_full_replica(const struct node *node, const struct node_member *member)
+/* Whether nothing speaks for or against any replica, so that Raft can choose among them. */
+static bool are_all_alike(const struct node *node, const struct node_member *member)
 {
     const struct wire_config *replicas = raft_config(order_raft(member->order));
+    bool alike = true;
     for (uint32_t i = 0; i < replicas->count; i++) {
-        if (is_full(node, member, replicas->members[i].node)) {
-            return true;
-        }
+        const kv_node_id id = replicas->members[i].node;
+        const uint32_t rank = wire_preference_rank(&node->directory.copy.wanted, member->group, id);
+        alike = alike && is_fit(node, member, id) && rank == WIRE_RANK_UNNAMED;
     }
-    return false;
+    return alike;
 }
 
 /* Neither --keep-leaders nor an operator's choice prevents this, because the group takes no
@@ -138,7 +164,7 @@ static void give_up_groups(struct node *node)
 
 enum status node_balance_transfer(struct node *node, struct node_member *member, kv_node_id target)
 {
-    if (target.value == 0 && knows_full_replica(node, member)) {
+    if (target.value == 0 && !are_all_alike(node, member)) {
         return transfer(node, member, successor_with_room(node, member));
     }
     if (!node->space.is_low && is_full(node, member, target)) {
@@ -149,14 +175,66 @@ enum status node_balance_transfer(struct node *node, struct node_member *member,
 
 /* ---- Balance ---- */
 
+/* [elastic.md, N10] Returns the groups that have a voter which a preference names. The others keep
+ * their even share whoever is unfit, so that a failure does not shuffle them. */
+static kv_group_set rank_voters(struct node *node, struct node_balance_ranks *ret)
+{
+    const struct wire_wanted *wanted = &node->directory.copy.wanted;
+    kv_group_set named = {0};
+    for (kv_group_id group = {0}; group.value < node->config->group_count; group.value++) {
+        const struct wire_config *replicas = &node->config->groups[group.value];
+        uint32_t *ranks = ret->of[group.value];
+        for (uint32_t i = 0; i < replicas->count; i++) {
+            ranks[i] = wire_preference_rank(wanted, group, replicas->members[i].node);
+            if (replicas->members[i].voter && ranks[i] != WIRE_RANK_UNNAMED) {
+                named.bits |= kv_group_set_of(group).bits;
+            }
+        }
+        for (uint32_t i = 0; i < replicas->count && kv_group_set_has(named, group); i++) {
+            if (!is_fit(node, node_member_of(node, group), replicas->members[i].node)) {
+                ranks[i] = RANK_UNFIT;
+            }
+        }
+    }
+    return named;
+}
+
+static uint64_t digest_preferences(const struct node *node, kv_group_id group)
+{
+    const struct wire_preferences *preferences = &node->directory.copy.wanted.preferences;
+    const char *own = preferences->of[group.value];
+    const char *common = preferences->of[WIRE_PREFERENCE_OF_ALL];
+    if (own[0] == '\0' && common[0] == '\0') {
+        return 0;
+    }
+    return XXH3_64bits_withSeed(own, strlen(own), XXH3_64bits(common, strlen(common)));
+}
+
+/* A new preference replaces an operator's earlier transfer, and takes effect soon. */
+static void follow_choice(const struct node *node, struct node_member *member, kv_node_id preferred)
+{
+    struct node_balance *balance = &member->balance;
+    const uint64_t preferences = digest_preferences(node, member->group);
+    if (preferences != balance->preferences) {
+        balance->steady = STEADY_LOOKS - PROMPT_LOOKS;
+        balance->failures = 0;
+        balance->suspended = (kv_instant){0};
+    } else if (!kv_node_equal(preferred, balance->preferred)) {
+        balance->steady = 0;
+    }
+    balance->preferences = preferences;
+    balance->preferred = preferred;
+}
+
 /* Returns whether it is time to hand over. */
 static bool look(struct node *node, struct node_member *member, kv_node_id preferred)
 {
     struct node_balance *balance = &member->balance;
     const struct raft *raft = order_raft(member->order);
+    follow_choice(node, member, preferred);
     const bool keeps_up = raft_can_serve(raft) && raft_config_is_settled(raft) &&
-                          !is_full(node, member, preferred) &&
-                          raft_keeps_up(raft, preferred, balance->commit);
+                          raft_keeps_up(raft, preferred, balance->commit) &&
+                          is_fit(node, member, preferred);
     const bool follows = kv_node_equal(raft_leader(raft), preferred);
     balance->commit = raft_commit(raft);
     balance->steady = keeps_up ? balance->steady + 1 : 0;
@@ -168,6 +246,7 @@ static bool look(struct node *node, struct node_member *member, kv_node_id prefe
 
 void node_balance_tick(struct node *node)
 {
+    struct node_balance_ranks ranks;
     kv_node_id preferred[KV_GROUPS_MAX] = {{0}};
     bool begun = false;
     if (!kv_instant_reached(node->balance_at, node->now)) {
@@ -179,13 +258,15 @@ void node_balance_tick(struct node *node)
         give_up_groups(node);
         return;
     }
-    if (!node->settings.balances_leaders) {
-        return;
-    }
-    node_balance_prefer(node->config, preferred);
+    const kv_group_set named = rank_voters(node, &ranks);
+    node_balance_prefer(node->config, &ranks, preferred);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
         const kv_node_id to = preferred[member->group.value];
+        const bool asked = kv_group_set_has(named, member->group);
+        if (!asked && !node->settings.balances_leaders) {
+            continue;
+        }
         /* A backup's snapshot is made by the leader. */
         if (!look(node, member, to) || begun || node_backup_holds(node, member) ||
             transfer(node, member, to) != STATUS_OK) {
@@ -194,8 +275,9 @@ void node_balance_tick(struct node *node)
         begun = true;
         member->balance.steady = 0;
         member->balance.failures += member->balance.failures < DOUBLINGS_MAX;
-        node_report(node, "group %u: transfers the leadership to node %u, to balance the leaders",
-                    (unsigned)member->group.value, (unsigned)to.value);
+        node_report(node, "group %u: transfers the leadership to node %u, %s",
+                    (unsigned)member->group.value, (unsigned)to.value,
+                    asked ? "to follow the leader preference" : "to balance the leaders");
     }
 }
 

@@ -5,6 +5,9 @@
  * over when that node has kept up for a while. This is Raft's ordinary transfer, so maps that
  * differ cost time only.
  *
+ * The operator's preferences (zones.h) come before an even spread. No group goes to a node that is
+ * unwell (node_mesh.h): the next choice of a preference takes its place.
+ *
  * A leader whose disk is full rejects writes that its group could take. So such a node tells the
  * other replicas, gives up its groups to those that have room, and is given none.
  *
@@ -20,6 +23,8 @@ struct wire_message;
 
 /* Of one replica. */
 struct node_balance {
+    kv_node_id preferred; /* at the last look */
+    uint64_t preferences; /* a digest of those that applied then */
     uint32_t steady;      /* looks in a row at which the preferred leader had kept up */
     uint32_t followed;    /* and at which it has led */
     uint32_t failures;    /* transfers since it last led for long */
@@ -31,8 +36,14 @@ struct node_balance {
     } full[KV_MEMBERS_MAX]; /* replicas that have said that their disk is full */
 };
 
-/* In the order of the groups, the voter that leads the fewest so far. Pure. */
-void node_balance_prefer(const struct node_config *config, kv_node_id ret[KV_GROUPS_MAX]);
+/* For each group and each place in its configuration. The lower, the better as its leader. */
+struct node_balance_ranks {
+    uint32_t of[KV_GROUPS_MAX][KV_MEMBERS_MAX];
+};
+
+/* In the order of the groups, the voter of the best rank that leads the fewest so far. Pure. */
+void node_balance_prefer(const struct node_config *config, const struct node_balance_ranks *ranks,
+                         kv_node_id ret[KV_GROUPS_MAX]);
 
 /* Every few milliseconds. */
 void node_balance_tick(struct node *node);

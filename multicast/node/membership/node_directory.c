@@ -40,22 +40,34 @@ static void encode(const struct wire_directory *directory, struct kv_buffer *ret
 {
     struct wire_directory *told = memcpy(kv_alloc(sizeof *told), directory, sizeof *told);
     if (told->wanted.version == 0) {
-        wire_wanted_drop_machines(&told->wanted);
+        wire_wanted_limit(&told->wanted, WIRE_LEVEL_FIRST);
     }
     wire_directory_encode(told, ret);
     kv_free(told);
 }
 
-/* [N9] Give the nodes without a label that of the cluster file. Returns whether there were any. */
-static bool label_from_file(const struct node_config *file, struct wire_wanted *wanted)
+static bool fill_label(char label[WIRE_MACHINE_BYTES_MAX + 1], const char *from_file)
+{
+    if (label[0] != '\0' || from_file[0] == '\0') {
+        return false;
+    }
+    (void)snprintf(label, WIRE_MACHINE_BYTES_MAX + 1, "%s", from_file);
+    return true;
+}
+
+/* [N9] Give the nodes without a label that of the cluster file, as far as this feature level has
+ * such labels. Returns whether there were any. */
+static bool label_from_file(const struct node_config *file, uint16_t level,
+                            struct wire_wanted *wanted)
 {
     bool changed = false;
     for (uint32_t i = 0; i < file->node_count; i++) {
         struct wire_directory_node *entry = &wanted->nodes[file->nodes[i].node.value];
-        if (entry->state == WIRE_NODE_IN && entry->machine[0] == '\0' &&
-            file->nodes[i].machine[0] != '\0') {
-            memcpy(entry->machine, file->nodes[i].machine, sizeof entry->machine);
-            changed = true;
+        if (entry->state == WIRE_NODE_IN && level >= WIRE_LEVEL_TRIM) {
+            changed |= fill_label(entry->machine, file->nodes[i].machine);
+        }
+        if (entry->state == WIRE_NODE_IN && level >= WIRE_LEVEL_ZONES) {
+            changed |= fill_label(entry->zone, file->nodes[i].zone);
         }
     }
     return changed;
@@ -196,7 +208,7 @@ enum status node_directory_open(struct node *node, struct node_error *error)
         return status;
     }
     if (directory->copy.wanted.version == 0) {
-        (void)label_from_file(file, &directory->copy.wanted);
+        (void)label_from_file(file, WIRE_VERSION, &directory->copy.wanted);
     }
     directory->config = *file;
     node->config = &directory->config;
@@ -322,8 +334,8 @@ static void maybe_change(struct node *node, struct node_member *oracle)
         }
         next->wanted.version = directory->copy.wanted.version + 1;
     }
-    if (node->level.in_force.number >= WIRE_LEVEL_TRIM && next->wanted.version > 0 &&
-        label_from_file(node->settings.config, &next->wanted)) {
+    if (next->wanted.version > 0 &&
+        label_from_file(node->settings.config, node->level.in_force.number, &next->wanted)) {
         next->wanted.version = directory->copy.wanted.version + 1;
     }
     if (next->wanted.version > directory->copy.wanted.version) {
@@ -455,38 +467,6 @@ void node_directory_turn(struct node *node)
     spread(node);
 }
 
-/* Only the oracle's leader reports it, so that it is said once. */
-static void note_shared_machines(const struct node *node, struct kv_buffer *ret)
-{
-    const struct wire_wanted *wanted = &node->directory.copy.wanted;
-    bool leads = false;
-    uint32_t count = 0;
-    uint32_t first = 0;
-    const char *machine = NULL;
-    for (uint32_t i = 0; i < node->member_count; i++) {
-        leads = leads || (kv_group_equal(node->members[i].group, KV_GROUP_ORACLE) &&
-                          raft_role(order_raft(node->members[i].order)) == RAFT_LEADER);
-    }
-    for (uint32_t g = wanted->group_count; leads && g-- > 0;) {
-        const struct wire_config *voters = &wanted->voters[g];
-        for (uint32_t i = 0; i < voters->count; i++) {
-            if (wire_wanted_neighbours(wanted, voters, voters->members[i].node) > 0) {
-                machine = wanted->nodes[voters->members[i].node.value].machine;
-                first = g;
-                count++;
-                break;
-            }
-        }
-    }
-    if (count > 0) {
-        node_problem(ret, PROBLEM_SHARED_MACHINE,
-                     "%u of %u groups have several replicas on one machine (group %u on %s), and "
-                     "may stop if it fails; run 'kvctl node even', after adding a node on another "
-                     "machine if there are fewer machines than replicas",
-                     count, wanted->group_count, first, machine);
-    }
-}
-
 void node_directory_notes(const struct node *node, struct kv_buffer *ret)
 {
     const struct wire_directory *copy = &node->directory.copy;
@@ -506,10 +486,7 @@ void node_directory_notes(const struct node *node, struct kv_buffer *ret)
         node_note(ret, "directory=%" PRIu64, copy->wanted.version);
     }
     node_note(ret, "voters=%s", sizes);
-    if (copy->wanted.nodes[node->self.value].machine[0] != '\0') {
-        node_note(ret, "machine=%s", copy->wanted.nodes[node->self.value].machine);
-    }
-    note_shared_machines(node, ret);
+    node_sites_notes(node, ret);
     for (uint32_t i = 0; i < node->member_count; i++) {
         const struct node_application *application = &node->members[i].application;
         if (application->ops->notes != NULL) {

@@ -56,11 +56,14 @@ void node_directory_on_stranger(struct node *node, kv_node_id from);
 /* Write the file with these members. False: that has failed, and nothing has changed. */
 bool node_directory_save(struct node *node, kv_group_set hosted);
 
-/* Append its notes for a status. */
 /* [isolation.md, I2] Whether leaders here log offers, by the settings and the map. */
 bool node_directory_wants_offers(const struct node *node);
 
+/* Append its notes for a status. */
 void node_directory_notes(const struct node *node, struct kv_buffer *ret);
+
+/* node_sites.c: append this node's labels, and the problems of replicas that fail together. */
+void node_sites_notes(const struct node *node, struct kv_buffer *ret);
 
 /* node_members.c: open the members that are wanted, and close those that are gone. */
 void node_members_follow(struct node *node);

@@ -332,7 +332,7 @@ enum status node_identity_settle(const char *directory, const struct node_identi
         report(text, report_context);
         config->partitions = identity->partitions;
         config->group_count = identity->partitions + 1;
-        node_config_spread(config); /* those that are missing */
+        node_config_spread(config, NODE_CONFIG_MEMBERS_DEFAULT); /* those that are missing */
     }
     for (uint32_t g = 0; g < config->group_count; g++) {
         if (identity->groups[g].count == 0 ||

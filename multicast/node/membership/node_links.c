@@ -118,7 +118,7 @@ static void read_faults(struct node *node)
     }
     kv_buffer_append(&text, "", 1);
     const bool sound = net_faults_parse((const char *)text.data, faults);
-    for (uint16_t id = 1; id <= KV_NODES_MAX && sound; id++) {
+    for (uint16_t id = 0; id <= KV_NODES_MAX && sound; id++) {
         net_server_fault(node->net, (kv_node_id){id}, faults[id]);
     }
     node_report(node, "injected link faults in %s: %s", node->settings.faults_path,

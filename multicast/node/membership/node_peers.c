@@ -10,9 +10,10 @@
  * killed node forgets no more than this of what it has seen, and a busy one does not feel it. */
 #define TICK_US 20000
 
-/* Peers are waited for this long behind the first one: longer than a link takes to come back,
- * shorter than the first election. */
-#define GREETINGS_US 750000
+/* Peers are waited for this part of an election timeout after the first one: longer than a link
+ * takes to come back, and shorter than the first election. */
+#define GREETINGS_PERCENT 75
+#define GREETINGS_US_MIN  750000
 
 /* For so long a node without a cluster id ticks even when it is idle, so that it bootstraps
  * soon. */
@@ -304,7 +305,9 @@ void node_peers_on_greeting(struct node *node, const struct wire_frame_reader *f
 
     const bool first = peer->tag.value == 0;
     *peer = (struct node_peer){.tag = greeting->tag};
-    peers->start_at = kv_instant_min(peers->start_at, kv_instant_add(node->now, GREETINGS_US));
+    const uint64_t part_us = node->settings.election_timeout_us * GREETINGS_PERCENT / 100;
+    const uint64_t wait_us = part_us > GREETINGS_US_MIN ? part_us : GREETINGS_US_MIN;
+    peers->start_at = kv_instant_min(peers->start_at, kv_instant_add(node->now, wait_us));
     peers->start_seen = seen.stamp.start > peers->start_seen ? seen.stamp.start : peers->start_seen;
     const enum node_copy copy =
         first ? node_witness_judge(&peers->witness, seen) : NODE_COPY_CURRENT;
@@ -364,6 +367,7 @@ void node_peers_turn(struct node *node)
     node_level_tick(node);
     ask_around(node);
     show_progress(node);
+    node_pings_tick(node);
     node_balance_tick(node);
     node_doubts_tick(node);
     if (peers->changed) {

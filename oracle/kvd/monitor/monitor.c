@@ -17,8 +17,8 @@
 
 /* Without a turn for so long a node has lost its leaderships; and after the second time it is no
  * mere slow sync. */
-#define UNREADY_US (3 * NODE_ELECTION_TIMEOUT_US)
-#define DEAD_US    (30 * NODE_ELECTION_TIMEOUT_US)
+#define UNREADY_TIMEOUTS 3
+#define DEAD_TIMEOUTS    30
 
 /* Between two lines on slow commands: when one is slow, thousands are. */
 #define SLOW_LINE_US 1000000
@@ -212,9 +212,12 @@ void monitor_snapshot(struct monitor *monitor, struct monitor_snapshot *ret)
     pthread_mutex_unlock(&monitor->snapshot_lock);
 }
 
-static const char *why_hangs(const struct monitor_snapshot *snapshot, uint64_t patience_us)
+static const char *why_hangs(const struct monitor_snapshot *snapshot, uint64_t timeouts)
 {
-    return kv_now_us() > snapshot->at.us + patience_us
+    const uint64_t set_us = snapshot->facts.election_timeout_us;
+    const uint64_t timeout_us =
+        set_us > NODE_ELECTION_TIMEOUT_US ? set_us : NODE_ELECTION_TIMEOUT_US;
+    return kv_now_us() > snapshot->at.us + timeouts * timeout_us
                ? "the node is not responding; check its disk"
                : NULL;
 }
@@ -222,7 +225,7 @@ static const char *why_hangs(const struct monitor_snapshot *snapshot, uint64_t p
 /* One that replays a long log must not be killed for it. */
 const char *monitor_why_dead(const struct monitor_snapshot *snapshot)
 {
-    return snapshot->at.us == 0 ? NULL : why_hangs(snapshot, DEAD_US);
+    return snapshot->at.us == 0 ? NULL : why_hangs(snapshot, DEAD_TIMEOUTS);
 }
 
 const char *monitor_why_unready(const struct monitor_snapshot *snapshot)
@@ -245,7 +248,7 @@ const char *monitor_why_unready(const struct monitor_snapshot *snapshot)
             return problem_table[kind].summary;
         }
     }
-    return why_hangs(snapshot, UNREADY_US);
+    return why_hangs(snapshot, UNREADY_TIMEOUTS);
 }
 
 bool monitor_shows_counts(const struct monitor *monitor, const struct node_facts *facts)

@@ -51,7 +51,7 @@ static json_t *digest_of(const struct node_config *file)
 static json_t *settings_of(const struct monitor *monitor, const struct node *node)
 {
     const struct node_settings *settings = node_settings_in_force(node);
-    return json_pack("{so* ss so so so so so}", "the cluster file",
+    return json_pack("{so* ss so so so so so so}", "the cluster file",
                      settings->config_path == NULL ? NULL : digest_of(node_file_in_force(node)),
                      "security", node_security_name(monitor->snapshot.facts.security),
                      "--log-mib-max", json_sprintf("%" PRIu64, settings->log_bytes_max >> 20),
@@ -59,7 +59,8 @@ static json_t *settings_of(const struct monitor *monitor, const struct node *nod
                      "--checkpoint-seconds",
                      json_sprintf("%" PRIu64, settings->checkpoint_us / 1000000), "--scrub-seconds",
                      json_sprintf("%" PRIu64, settings->scrub_us / 1000000), "--reserve-mib",
-                     json_sprintf("%" PRIu64, settings->reserve_bytes >> 20));
+                     json_sprintf("%" PRIu64, settings->reserve_bytes >> 20), "--election-ms",
+                     json_sprintf("%" PRIu64, settings->election_timeout_us / 1000));
 }
 
 static json_t *machine_of(const struct node_settings *settings)

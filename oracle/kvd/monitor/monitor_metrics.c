@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* monitor_metrics: Prometheus' text format 0.0.4. A name that ends in _total is a counter, any
  * other number a gauge. */
+#include <dirent.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "oracle/kvd/monitor/monitor_internal.h"
 
@@ -72,6 +75,13 @@
     X("kv_catch_up_done_bytes", done_bytes, "Bytes that a recovering peer has received.")          \
     X("kv_catch_up_left_bytes", left_bytes, "Bytes that a recovering peer still lacks.")           \
     X("kv_catch_up_bytes_per_second", bytes_per_second, "Rate at which a peer recovers.")
+
+#define LINK_METRICS(X)                                                                            \
+    X("kv_peer_round_trip_seconds", (double)link->round_trip_us / 1e6,                             \
+      "Round trip to a peer; 0 if it is not known.")                                               \
+    X("kv_peer_retransmissions_total", link->retransmissions,                                      \
+      "TCP packets to a peer that had to be sent again.")                                          \
+    X("kv_peer_link_bad", link->bad, "1 if the link to a peer is down, unstable or lossy.")
 
 #define LABELS_BYTES 96
 
@@ -156,6 +166,45 @@ static void write_turned_away(const struct monitor *monitor, FILE *out)
     }
 }
 
+/* Without /proc these are left out. */
+static void write_memory(FILE *out)
+{
+    char line[LABELS_BYTES];
+    FILE *file = fopen("/proc/self/statm", "re");
+    if (file == NULL) {
+        return;
+    }
+    if (fgets(line, sizeof line, file) != NULL) {
+        const double page_bytes = (double)sysconf(_SC_PAGESIZE);
+        char *rest = NULL;
+        write_number(out, "process_virtual_memory_bytes", strtod(line, &rest) * page_bytes,
+                     "Virtual memory, including the address space reserved for checkpoints.");
+        write_number(out, "process_resident_memory_bytes", strtod(rest, NULL) * page_bytes,
+                     "Resident memory, including mapped checkpoint pages.");
+    }
+    (void)fclose(file);
+}
+
+static void write_descriptors(FILE *out)
+{
+    struct rlimit limit = {0};
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        write_number(out, "process_max_fds", (double)limit.rlim_cur,
+                     "Limit on open file descriptors.");
+    }
+    DIR *directory = opendir("/proc/self/fd");
+    if (directory == NULL) {
+        return;
+    }
+    uint64_t count = 0;
+    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        count += entry->d_name[0] != '.';
+    }
+    (void)closedir(directory);
+    write_number(out, "process_open_fds", (double)count - 1 /* that of the directory */,
+                 "Open file descriptors.");
+}
+
 static void write_process(const struct monitor *monitor, FILE *out)
 {
     struct rusage usage = {0};
@@ -168,6 +217,8 @@ static void write_process(const struct monitor *monitor, FILE *out)
                  "User and system CPU time.");
     write_number(out, "kv_resident_memory_peak_bytes", (double)usage.ru_maxrss * 1024,
                  "Peak resident memory, including mapped checkpoint pages.");
+    write_memory(out);
+    write_descriptors(out);
 }
 
 static bool is_alarmed(const struct node_facts *facts)
@@ -205,6 +256,20 @@ static void write_catch_up(const struct node_facts *facts, FILE *out)
 #undef X
 }
 
+static void write_links(const struct node_facts *facts, FILE *out)
+{
+#define X(name, number, help)                                                                      \
+    write_head(out, name, type_of(name), help);                                                    \
+    for (unsigned peer = 1; peer <= KV_NODES_MAX; peer++) {                                        \
+        const struct node_link_facts *link = &facts->links[peer];                                  \
+        if (link->node.value != 0) {                                                               \
+            fprintf(out, "%s{peer=\"%u\"} %.15g\n", name, peer, (double)(number));                 \
+        }                                                                                          \
+    }
+    LINK_METRICS(X)
+#undef X
+}
+
 static void write_facts(const struct monitor *monitor, const struct node_facts *facts, FILE *out)
 {
     /* What is left of a text is quoted in JSON as in a label. */
@@ -217,6 +282,7 @@ static void write_facts(const struct monitor *monitor, const struct node_facts *
     fputs("} 1\n", out);
     write_problems(facts, out);
     write_catch_up(facts, out);
+    write_links(facts, out);
 #define X(name, number, help) write_number(out, name, (double)(number), help);
     NODE_METRICS(X)
 #undef X

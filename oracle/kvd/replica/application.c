@@ -292,6 +292,7 @@ static void step(struct application *application, const struct node_port *port,
     event.jobs_max = ENGINE_JOBS_MAX; /* without workers, the node's thread does them */
     event.members = port->members;
     event.silent = port->silent;
+    event.round_trip_us = port->round_trip_us;
     event.paused = application->pause.active;
     event.batch_held = application->seat.held > 0;
     calls_seat_enter(&application->seat);
@@ -384,9 +385,11 @@ static bool answers_pause(struct application *application, const struct node_por
                           uint64_t token)
 {
     const struct wire_command *view = &application->command;
-    const uint64_t wait_us = (view->number & WIRE_VIEW_PAUSE) != 0
-                                 ? kv_pause_begin(&application->pause, view, port->now)
-                                 : 0;
+    uint64_t wait_us = 0;
+    if ((view->number & WIRE_VIEW_PAUSE) != 0) {
+        wait_us = kv_pause_begin(&application->pause, view,
+                                 node_port_read_round_trip_us(port, token), port->now);
+    }
     if (wait_us == 0 && application->oracle.ops == NULL) {
         return false;
     }
@@ -665,7 +668,7 @@ struct node_application application_new(kv_group_id group, void *context)
             &machine, getrandom(&seed, sizeof seed, 0) == sizeof seed ? seed : kv_unix_us());
     }
     application->group = group;
-    application->pause.longest_us = given->pause_us;
+    application->pause.cap_us = given->pause_us;
     calls_seat_open(&application->seat, given->calls);
     application->oracle = is_oracle ? machine : (struct machine){0};
     application->engine = engine_new(group, machine, 0);

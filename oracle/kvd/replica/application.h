@@ -19,7 +19,7 @@ struct application_context {
 
     struct calls_host *calls; /* NULL: calls are refused */
     uint64_t state_bytes;     /* a multiple of 4096 */
-    uint64_t pause_us;        /* the longest pause for a snapshot; 0: none */
+    uint64_t pause_us;        /* kv_pause.cap_us */
     struct machine (*machine)(kv_group_id group,
                               uint32_t partitions); /* of a partition; NULL: the KV machine */
 };

@@ -198,6 +198,18 @@ void check_nodes_on_checkpoint(const struct host *host, kv_group_id group, kv_in
     check_promise(host, group, (kv_term){0}, index);
 }
 
+/* A relay passes on what another node has promised. */
+static void check_relayed(const struct host *host, kv_slice frame)
+{
+    static struct wire_frame_reader reader;
+    static struct wire_message message;
+    if (wire_frame_open(&reader, frame) == STATUS_OK && reader.from.value == host->node &&
+        wire_frame_next(&reader, &message) == STATUS_OK && message.kind == WIRE_MESSAGE_ACK) {
+        const struct wire_ack *ack = &message.as.ack;
+        check_promise(host, ack->speaker.group, ack->speaker.term, ack->index);
+    }
+}
+
 void check_nodes_on_send(const struct host *host, kv_slice frame)
 {
     static struct wire_frame_reader reader;
@@ -215,6 +227,8 @@ void check_nodes_on_send(const struct host *host, kv_slice frame)
         } else if (message.kind == WIRE_MESSAGE_ACK) {
             const struct wire_ack *ack = &message.as.ack;
             check_promise(host, ack->speaker.group, ack->speaker.term, ack->index);
+        } else if (message.kind == WIRE_MESSAGE_RELAY) {
+            check_relayed(host, message.as.relay.frame);
         }
     }
 }

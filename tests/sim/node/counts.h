@@ -9,6 +9,9 @@ enum count_scope { COUNT_IN_CLUSTER, COUNT_IN_BFT, COUNT_IN_BOTH, COUNT_IN_GATEW
 #define COUNT_MAP(X)                                                                               \
     X(APART, CLUSTER, "clusters with a group on nodes of its own")                                 \
     X(DISTANT, CLUSTER, "distant groups")                                                          \
+    X(ZONES, CLUSTER, "clusters with zones and delays between them")                               \
+    X(PREFERRED, CLUSTER, "groups that were led from their preferred place")                       \
+    X(BROKEN_LINKS, CLUSTER, "commands on two groups whose leaders had no link")                   \
     X(OUTAGES, CLUSTER, "outages of a whole group")                                                \
     X(ISOLATION_PROBES, CLUSTER, "commands sent while another partition was stopped")              \
     X(SERIAL, CLUSTER, "operations in histories that were found strictly serializable")            \

@@ -145,6 +145,14 @@ static void cut_off(struct host *host)
     cut_routes(host->machine->number, to, from, false);
 }
 
+static void break_link(struct host *host)
+{
+    const uint64_t other = host_bit(hosts_any());
+    cut_routes(host->machine->number, other, other, true);
+    endure_for(os_spread(OS_SECOND, OUTAGE_US_MAX), true);
+    cut_routes(host->machine->number, other, other, false);
+}
+
 static void reset_connections(struct host *host)
 {
     network_reset(os_one_in(2) ? host->machine->number : (uint32_t)os_between(0, OS_MACHINES - 1));
@@ -224,6 +232,7 @@ static const struct fault {
     {"clock jump", set_clock},
     {"outage of a group", stop_group},
     {"distant group", move_group_away},
+    {"broken link", break_link},
 };
 
 #define KINDS (sizeof kinds / sizeof kinds[0])

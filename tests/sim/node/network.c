@@ -85,14 +85,19 @@ static void drop_inbox(struct link *link)
     link->inbox_bytes = 0;
 }
 
-static uint64_t draw_latency(const struct link *link)
+static uint64_t distance_us(const struct link *link)
 {
     const bool far = (network.distant >> link->from & 1) != (network.distant >> link->to & 1);
+    return (far ? network.distance_us : 0) +
+           network.between_zones_us[network.zones[link->from]][network.zones[link->to]];
+}
+
+static uint64_t draw_latency(const struct link *link)
+{
     const uint64_t slow_us = network.slow_us[link->from] + network.slow_us[link->to];
     const uint64_t spike_us = network.spike_us[link->from];
     return (spike_us != 0 && os_one_in(SPIKE_ONE_IN) ? os_between(0, spike_us) : 0) +
-           (far ? network.distance_us : 0) +
-           os_between(network.latency_us / 2, 2 * network.latency_us + slow_us);
+           distance_us(link) + os_between(network.latency_us / 2, 2 * network.latency_us + slow_us);
 }
 
 static struct link *new_link(struct link_set *set, uint32_t from, uint32_t to)
@@ -339,14 +344,30 @@ int link_set_fd(const struct link_set *set)
 
 /* ---- Links ---- */
 
-struct link *link_connect(struct link_set *set, const struct names_endpoint *endpoint,
-                          uint32_t slot)
+static uint32_t machine_at(const struct names_endpoint *endpoint)
 {
     const char *last_dot = strrchr(endpoint->host, '.');
     KV_ASSERT(last_dot != NULL);
     const uint32_t to = (uint32_t)strtoul(last_dot + 1, NULL, 10);
     KV_ASSERT(to < OS_MACHINES);
-    struct link *link = new_link(set, set->process->machine->number, to);
+    return to;
+}
+
+/* A simulated machine has one address, so only a node that has moved gets another one here. */
+void link_reassign(struct link *link, const struct names_endpoint *endpoint, uint32_t slot)
+{
+    link->slot = slot;
+    if (link->to != machine_at(endpoint)) {
+        hang_up(link);
+        pause_link(link, "connection closed");
+        link->to = machine_at(endpoint);
+    }
+}
+
+struct link *link_connect(struct link_set *set, const struct names_endpoint *endpoint,
+                          uint32_t slot)
+{
+    struct link *link = new_link(set, set->process->machine->number, machine_at(endpoint));
     link->is_made = true;
     link->slot = slot;
     link->why = "no answer yet";
@@ -591,4 +612,12 @@ void network_on_exit(const struct os_process *process)
             link_set_destroy(&set);
         }
     }
+}
+
+/* ---- What the kernel would know ---- */
+
+struct net_quality link_quality(const struct link *link)
+{
+    const uint64_t one_way_us = network.latency_us / 2 + distance_us(link);
+    return (struct net_quality){.round_trip_us = link->is_open ? 2 * one_way_us : 0};
 }

@@ -11,11 +11,15 @@
 
 #include "tests/sim/node/os.h"
 
+#define NETWORK_ZONES 3
+
 extern struct network {
     uint64_t latency_us;           /* the usual time of a frame */
     uint64_t slow_us[OS_MACHINES]; /* frames to and from a machine take up to this much longer */
     uint64_t distant;              /* machines, as bits, that are far from all others */
     uint64_t distance_us;          /* what that adds to each frame */
+    uint8_t zones[OS_MACHINES];    /* of each machine */
+    uint64_t between_zones_us[NETWORK_ZONES][NETWORK_ZONES]; /* what they add to each frame */
     uint64_t spike_us
         [OS_MACHINES]; /* on connections that it makes, some frames take up to this much longer */
     uint32_t bloat;    /* each byte counts so many times, so that links fill up */

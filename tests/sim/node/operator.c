@@ -112,8 +112,9 @@ void operator_lay_out(uint32_t nodes, uint32_t replicas, uint32_t partitions)
     FILE *text = open_memstream((char **)&file.data, &file.size);
     fprintf(text, "cluster: " WORLD_NAME "\npartitions: %u\nnodes:\n", partitions);
     for (uint32_t i = 0; i < nodes; i++) {
-        fprintf(text, "  - {id: %u, endpoint: \"tcp://%s\"}\n", i + 1,
-                host_address(&world.hosts[i]).of);
+        fprintf(text, "  - {id: %u, endpoint: \"tcp://%s\"%s%s}\n", i + 1,
+                host_address(&world.hosts[i]).of, world.zones ? ", zone: " : "",
+                world.zones ? world_zone(&world.hosts[i]).of : "");
     }
     fputs("groups:\n", text);
     const uint32_t shared = nodes - replicas * (uint32_t)__builtin_popcountll(world.apart.bits);
@@ -399,6 +400,8 @@ static const struct task {
     {"audits health", audit_health, 3},
     {"lets a node come back", operator_await_return, 12},
     {"stops a partition", operator_stop_partition, 32},
+    {"prefers leaders", operator_prefer_leaders, 3},
+    {"breaks a link", operator_break_link, 6},
     {"restarts all nodes", restart_all, 1},
     {"administers", administer, 2},
     {"manages a user", manage_user, 3},

@@ -61,6 +61,11 @@ bool operator_await_return(void);
 
 bool operator_stop_partition(void);
 
+/* ---- operator_zones.c ---- */
+
+bool operator_prefer_leaders(void);
+bool operator_break_link(void);
+
 /* ---- operator_planner.c ---- */
 
 bool operator_rebalance(void);

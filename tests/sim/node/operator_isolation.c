@@ -143,6 +143,9 @@ bool operator_stop_partition(void)
         return false;
     }
     operator_settle();
+    if (world.level_held == 0) {
+        operator_insist("upgrade"); /* nothing is isolated while the level rises (guarantees.md) */
+    }
     if (!can_stop(isolation.stopped)) {
         return false;
     }

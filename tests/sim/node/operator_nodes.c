@@ -97,10 +97,22 @@ static int start_when_named(void *context)
     return 0;
 }
 
+/* Labels need the newest feature level, and that needs all nodes. */
+static void allow_labels(void)
+{
+    if (world.zones) {
+        operator_insist("upgrade");
+    }
+}
+
 static void add(struct host *host, const char *command)
 {
+    struct world_text zone = {""};
+    if (world.zones) {
+        zone = world_format(" --zone %s", world_zone(host).of);
+    }
     struct os_process *helper = os_spawn(&world.machines[0], "operator", start_when_named, host);
-    operator_insist_or(world_format("%s %s", command, host_address(host).of).of,
+    operator_insist_or(world_format("%s %s%s", command, host_address(host).of, zone.of).of,
                        KVCTL_EXIT_CONDITION /* a try that got no answer has added it */);
     (void)os_join(helper);
 }
@@ -116,6 +128,7 @@ static void switch_off(struct host *host)
 
 static void replace(struct host *old)
 {
+    allow_labels();
     if (os_one_in(2) && can_lose(old)) {
         host_disable(old, false); /* for good */
     }
@@ -154,6 +167,7 @@ bool operator_add_node(void)
     if (hosts_count() >= NODES_MAX) {
         return false;
     }
+    allow_labels();
     add(spare_host(), "node add");
     if (!os_one_in(4)) {
         operator_insist("node even");
@@ -176,6 +190,7 @@ bool operator_change_replicas(void)
 {
     const uint32_t replicas = replicas_now() != 3 ? 3 : (uint32_t)os_between(1, 5);
     while (hosts_count() < replicas) {
+        allow_labels();
         add(spare_host(), "node add");
     }
     operator_insist(world_format("node even --replicas %u", replicas).of);
@@ -223,7 +238,7 @@ bool operator_retire_partition(void)
     const struct wire_directory *map = hosts_map();
     const kv_group_id group = {(uint16_t)os_between(1, map->partitions)};
     const uint32_t buckets = wire_homes_count(&map->wanted.homes, group);
-    const uint64_t step_us = network.latency_us + world.machines[1].disk->sync_us +
+    const uint64_t step_us = network.latency_us + world.zones_us + world.machines[1].disk->sync_us +
                              (network.distant != 0 ? network.distance_us : 0);
     if (kv_group_set_has(map->wanted.retired, group) || buckets == KV_BUCKETS ||
         buckets * step_us > RETIRE_US || (buckets > FEW_BUCKETS && !os_one_in(4))) {

@@ -275,3 +275,7 @@ mutate(multicast/bft/replica/replica_disk.c
 mutate(multicast/bft/counter/counter_file.c
   "file_sync(file->io, file->handle, file->path, error)"
   "(PLANTED(BFT_COUNTER_SYNC) ? STATUS_OK : @OLD@)")
+
+mutate(multicast/node/membership/node_pings.c
+  "node->outbox.via[id.value] = via;"
+  "node->outbox.via[id.value] = PLANTED(NO_RELAY) ? KV_NODE_NONE : via;")

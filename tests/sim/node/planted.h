@@ -36,6 +36,7 @@
     X(READ_NOT_CONFIRMED_AGAIN, "read_not_confirmed_again", 200)                                   \
     X(LOCAL_ACK_BEFORE_SYNC, "local_ack_before_sync", 50)                                          \
     X(CHECKPOINT_FORGETS_MOVES, "checkpoint_forgets_moves", 200)                                   \
+    X(NO_RELAY, "no_relay", 300)                                                                   \
     X(NO_VETO, "no_veto", 100)                                                                     \
     X(LONE_REPLICA_UNSEEN, "lone_replica_unseen", 1000)
 

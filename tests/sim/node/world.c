@@ -88,6 +88,32 @@ static void draw_apart(void)
     }
 }
 
+struct world_text world_zone(const struct host *host)
+{
+    return world_format("z%u", (unsigned)network.zones[host->machine->number]);
+}
+
+/* Hosts take turns, as a careful operator would place them. Half of the zones are far apart. */
+static void draw_zones(void)
+{
+    const bool regions = os_one_in(2);
+    world.zones = true;
+    os_count(COUNT_ZONES);
+    for (uint32_t i = 0; i < OS_MACHINES; i++) {
+        const bool is_host = i >= 1 && i <= WORLD_HOSTS;
+        network.zones[i] =
+            (uint8_t)(is_host ? i % NETWORK_ZONES : os_between(0, NETWORK_ZONES - 1));
+    }
+    for (uint32_t a = 0; a < NETWORK_ZONES; a++) {
+        for (uint32_t b = 0; b < a; b++) {
+            const uint64_t us =
+                regions ? os_spread(5 * OS_MS, 70 * OS_MS) : os_spread(200, 2 * OS_MS);
+            network.between_zones_us[a][b] = network.between_zones_us[b][a] = us;
+            world.zones_us = us > world.zones_us ? us : world.zones_us;
+        }
+    }
+}
+
 static bool meets_need(void)
 {
     switch (world.need) {
@@ -121,6 +147,9 @@ static int begin(void *unused)
            world.machines[1].disk->sync_us);
     os_say("groups %" PRIx64 " are apart; machines %04" PRIx64 " are %" PRIu64 " us away",
            world.apart.bits, network.distant, network.distance_us);
+    if (world.zones) {
+        os_say("zones are up to %" PRIu64 " us apart", world.zones_us);
+    }
     if (!meets_need()) {
         os_finish();
     }
@@ -172,6 +201,9 @@ void world_run(void)
     network.distance_us = os_spread(10 * OS_MS, 100 * OS_MS);
     network.latency_us = os_spread(50, 10 * OS_MS);
     network.bloat = os_one_in(4) ? (uint32_t)os_spread(16, 512) : 1;
+    if (!world.bft && !world.gateways && os_one_in(3)) {
+        draw_zones();
+    }
     if (world.gateways) {
         gate_run_draw_world();
     }

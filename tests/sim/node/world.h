@@ -68,6 +68,8 @@ extern struct world {
     /* Unless it is the default, each start of a node draws its patience, and if it is mixed, also
      * whether the node offers. */
     enum { WORLD_ISOLATION_DEFAULT, WORLD_ISOLATION_ON, WORLD_ISOLATION_MIXED } isolation;
+    bool zones;        /* nodes are labelled with the zones of network.h */
+    uint64_t zones_us; /* the longest delay between two of them */
     bool secure;       /* all connections have certificates */
     bool keeps_little; /* nodes keep no log for absent replicas, so that snapshots are common */
     bool procedures;   /* hosts have a file of them */
@@ -93,6 +95,9 @@ static inline uint64_t host_bit(const struct host *host)
 }
 
 struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Of a host, if world.zones is set. */
+struct world_text world_zone(const struct host *host);
 
 /* In a secure world, put the certificate of a node, or else of a user, on a machine as WORLD_KEY.
  * Programs take it from there. */

@@ -133,6 +133,7 @@ static void bench_keep_completion(struct bench *bench, const struct client_compl
                                       .via_oracle = completion->via_oracle,
                                       .group = completion->group.value};
     bench_copy(kept->why, sizeof kept->why, kv_slice_of_text(completion->why));
+    kept->unreachable = completion->unreachable.value;
     assert_int_equal(completion->answer != NULL, completion->result == CLIENT_ANSWERED);
     if (completion->answer != NULL) {
         kept->verdict = completion->answer->verdict;
@@ -165,6 +166,7 @@ static enum status bench_step(struct bench *bench, struct client_event event)
         switch (effect->kind) {
         case CLIENT_EFFECT_CONNECT:
             bench->connects++;
+            bench->takeovers += effect->predecessor != CLIENT_SLOTS_MAX;
             break;
         case CLIENT_EFFECT_DISCONNECT:
             bench->disconnects++;
@@ -243,7 +245,15 @@ void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window)
     struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
     bench_fill_welcome(&message, "bench", partitions, window);
     message.as.welcome.version = bench->version != 0 ? bench->version : WIRE_LEVEL_FIRST;
+    message.as.welcome.longest_us = bench->longest_us;
     bench_message(bench, 0, 1, &message);
+}
+
+void bench_welcome_from(struct bench *bench, uint16_t node)
+{
+    struct wire_message message = {.kind = WIRE_MESSAGE_WELCOME};
+    bench_fill_welcome(&message, "bench", 1, KV_SESSION_OUTSTANDING_MAX);
+    bench_message(bench, CLIENT_ENDPOINTS_MAX + node - 1U, node, &message);
 }
 
 void bench_welcome_named(struct bench *bench, uint32_t slot, const char *name)
@@ -256,6 +266,7 @@ void bench_welcome_named(struct bench *bench, uint32_t slot, const char *name)
 void bench_begin(struct bench *bench, uint32_t partitions)
 {
     bench_advance(bench, 0);
+    assert_int_equal(bench_expect_send(bench).kind, WIRE_MESSAGE_HELLO);
     assert_int_equal(bench_expect_send(bench).kind, WIRE_MESSAGE_HELLO);
     bench_welcome(bench, partitions, KV_SESSION_OUTSTANDING_MAX);
 }

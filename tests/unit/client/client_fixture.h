@@ -67,6 +67,7 @@ struct bench_completion {
     char first_value[32];
     char last_key[32];
     char why[128];
+    uint16_t unreachable;
 };
 
 /* What an ordered id was first sent with. */
@@ -83,11 +84,13 @@ struct bench {
     struct trace trace;
     kv_instant now;
     uint64_t next_session;
-    uint16_t version; /* of bench_welcome; 0: the first */
+    uint16_t version;    /* of bench_welcome; 0: the first */
+    uint32_t longest_us; /* the same */
     bool slow[KV_NODES_MAX + 1];
     uint32_t send_count, send_next;
     struct bench_send sends[BENCH_SENDS_MAX];
     uint32_t connects, disconnects;
+    uint32_t takeovers; /* connects that have a predecessor */
     uint32_t completion_count;
     struct bench_completion completions[BENCH_COMPLETIONS_MAX];
     struct kv_buffer answer;
@@ -103,6 +106,7 @@ void bench_advance(struct bench *bench, uint64_t us);
 /* Step a message from a node (through its slot; node 0: through endpoint `slot`). */
 void bench_message(struct bench *bench, uint32_t slot, uint16_t from, struct wire_message *message);
 void bench_welcome(struct bench *bench, uint32_t partitions, uint32_t window);
+void bench_welcome_from(struct bench *bench, uint16_t node); /* by its slot; of one partition */
 void bench_welcome_named(struct bench *bench, uint32_t slot, const char *name);
 
 /* Say hello and be welcomed by a cluster of so many partitions. */

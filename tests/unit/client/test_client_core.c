@@ -52,9 +52,9 @@ static void three_silent_neighbours_cost_a_new_client_one_wait(void **state)
     client_destroy(&bench->client);
     bench->client = client_new(&settings, bench->now);
     bench_advance(bench, CLIENT_HELLO_US - 1);
-    assert_int_equal(bench->connects, 1);
+    assert_int_equal(bench->connects, 3);
     bench_advance(bench, 1);
-    assert_int_equal(bench->connects, 5);
+    assert_int_equal(bench->connects, 7);
     bench_advance(bench, 2 * CLIENT_HELLO_US);
     assert_int_equal(bench->connects, 9);
 }
@@ -108,6 +108,7 @@ static void patience_with_greetings_grows_up_to_its_limit(void **state)
     struct bench *bench = *state;
     bench_advance(bench, 60 * SECOND);
     uint64_t last_us = bench_expect_send(bench).at_us;
+    assert_int_equal(bench_expect_send(bench).at_us, last_us); /* to the other endpoint */
     uint64_t patience_us = CLIENT_HELLO_US;
     while (bench->send_next < bench->send_count) {
         const uint64_t at_us = bench_expect_send(bench).at_us;
@@ -421,7 +422,10 @@ static void a_stale_read_may_go_to_any_member(void **state)
     bench_begin(bench, 1);
     for (uintptr_t tag = 1; tag <= 50; tag++) {
         assert_int_equal(bench_submit_command(bench, tag, &command, SECOND, true), STATUS_OK);
-        const struct bench_send send = bench_expect_send(bench);
+        struct bench_send send = bench_expect_send(bench);
+        for (; send.kind == WIRE_MESSAGE_HELLO; send = bench_expect_send(bench)) {
+            bench_welcome_from(bench, send.to.value); /* all are equally near */
+        }
         assert_int_equal(send.mode, WIRE_REQUEST_STALE);
         asked[send.to.value] = true;
         bench_answer(bench, &send, WIRE_VERDICT_OK);

@@ -141,7 +141,7 @@ static void a_read_of_several_partitions_is_ordered_and_one_of_a_single_one_is_n
         assert_int_equal(bench_submit_command(bench, 2, bench_command(WIRE_OP_MGET, single, ""),
                                               SECOND, stale_ok != 0),
                          STATUS_OK);
-        const struct bench_send send = bench_expect_send(bench);
+        const struct bench_send send = bench_next_request(bench, 0);
         assert_int_equal(send.mode, stale_ok ? WIRE_REQUEST_STALE : WIRE_REQUEST_READ);
         assert_int_equal(send.owner_count, 0);
         assert_true(kv_session_is_none(send.id.session));

@@ -347,7 +347,7 @@ static void where_teaches_what_is_newer(void **state)
                                               bench_command(WIRE_OP_WHERE, keys, ""), SECOND,
                                               stale_ok != 0),
                          STATUS_OK);
-        const struct bench_send send = bench_expect_send(bench);
+        const struct bench_send send = bench_next_request(bench, 0);
         assert_int_equal(send.group.value, 0);
         assert_int_equal(send.mode, stale_ok ? WIRE_REQUEST_STALE : WIRE_REQUEST_READ);
         static struct wire_answer answer;

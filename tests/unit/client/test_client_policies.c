@@ -142,10 +142,11 @@ static void the_client_has_a_policy_that_an_operation_may_override(void **state)
 {
     (void)state;
     struct bench *bench = bench_new(1, 4);
-    struct client_settings settings = {.outstanding_max = 4,
-                                       .policy = WIRE_POLICY_BORROW,
-                                       .endpoint_count = 1,
-                                       .endpoints = {kv_slice_of_text("tcp://a:1")}};
+    struct client_settings settings = {
+        .outstanding_max = 4,
+        .policy = WIRE_POLICY_BORROW,
+        .endpoint_count = 2,
+        .endpoints = {kv_slice_of_text("tcp://a:1"), kv_slice_of_text("tcp://b:1")}};
     client_destroy(&bench->client);
     bench->client = client_new(&settings, bench->now);
     (void)bench_begin_session(bench, PARTITIONS);

@@ -208,6 +208,26 @@ static void a_scan_waits_for_a_bucket_that_may_have_arrived(void **state)
     expect_that_a_scan_waits(together, 0);
 }
 
+/* The scan waits for a vote that does not come. [mesh.md, M7] */
+static void a_scan_holds_back_later_writes_for_four_round_trips(void **state)
+{
+    struct together *together = *state;
+    struct together_member *leader = together_leader(together, 1);
+    together->round_trip_us = 50000;
+    order_put_two(together, next(together), together_key(1, 0), 1, together_key(2, 0), 2, "first");
+    apply_all(together, leader);
+    (void)scan(together, 1, "", "");
+    const kv_message_id later = next(together);
+    order_put(together, later, together_key(1, 1), 1, "later");
+    apply_all(together, leader);
+    together->now.us += 4 * together->round_trip_us - 1;
+    together_tick(together, leader);
+    assert_int_equal(verdict_of(together, later), 0);
+    together->now.us++;
+    together_tick(together, leader);
+    assert_int_equal(verdict_of(together, later), WIRE_VERDICT_OK);
+}
+
 /* A follower has no gate: it executes the put and answers its resend. */
 static void a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed(void **state)
 {
@@ -397,6 +417,7 @@ int main(void)
         TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_not_decided),
         TEST(a_scan_waits_for_a_write_behind_a_lock_that_is_being_released),
         TEST(a_scan_waits_for_a_bucket_that_may_have_arrived),
+        TEST(a_scan_holds_back_later_writes_for_four_round_trips),
         TEST(a_scan_during_a_backup_misses_no_write_that_a_follower_has_executed),
         TEST(a_watch_gives_the_changes_of_a_key_in_the_order_of_execution),
         TEST(a_replica_that_loaded_the_waiter_reports_a_gap),

@@ -278,6 +278,7 @@ static void step(struct together *together, struct together_member *member,
     event.now = together->now;
     event.leads = leads(together, member);
     event.directory = together->directory;
+    event.round_trip_us = together->round_trip_us;
     engine_step(member->engine, &event, &member->effects);
     engine_check(member->engine);
     const struct engine_effects *effects = &member->effects;

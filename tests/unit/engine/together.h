@@ -75,6 +75,7 @@ struct together {
     struct reference *reference;            /* that has run everything ordered so far */
     uint64_t clock;
     kv_instant now;
+    uint64_t round_trip_us; /* that the engines are told */
     struct together_watcher watchers[TOGETHER_GROUPS];
     uint32_t watched; /* changes that the last check has found */
     uint32_t submits; /* commands that the oracle has asked to have ordered */

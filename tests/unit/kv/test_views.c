@@ -293,9 +293,9 @@ static void a_view_is_not_confirmed_after_a_date_in_its_range(void **state)
 
 static void a_pause_holds_only_the_writers_of_its_range(void **state)
 {
-    struct kv_pause pause = {.longest_us = KV_PAUSE_US_DEFAULT};
+    struct kv_pause pause = {.cap_us = KV_PAUSE_UNCAPPED};
     (void)state;
-    assert_int_equal(kv_pause_begin(&pause, view_of("b", "d", 1, 0), (kv_instant){1}), 0);
+    assert_int_equal(kv_pause_begin(&pause, view_of("b", "d", 1, 0), 0, (kv_instant){1}), 0);
     for (const char *key = "abcd"; *key != '\0'; key++) {
         wire_command_begin(&command, WIRE_OP_DELETE);
         command.keys[command.key_count++] = kv_slice_of(key, 1);
@@ -308,16 +308,35 @@ static void a_pause_holds_only_the_writers_of_its_range(void **state)
 
 static void an_opener_that_never_resumes_gets_a_tenth_of_the_time(void **state)
 {
-    struct kv_pause pause = {.longest_us = KV_PAUSE_US_DEFAULT};
+    struct kv_pause pause = {.cap_us = KV_PAUSE_UNCAPPED};
     uint64_t paused_ms = 0;
     (void)state;
     for (kv_instant now = {1000000}; now.us < 101000000; now.us += 1000) {
-        (void)kv_pause_begin(&pause, view_of("", "", 1, 0), now);
+        (void)kv_pause_begin(&pause, view_of("", "", 1, 0), 0, now);
         kv_pause_tick(&pause, now);
         paused_ms += pause.active;
     }
     assert_in_range(paused_ms, 9500, 10500);
     kv_pause_close(&pause);
+}
+
+static uint64_t pause_ms(uint64_t cap_us, uint64_t round_trip_ms)
+{
+    struct kv_pause pause = {.cap_us = cap_us};
+    const kv_instant now = {1};
+    assert_int_equal(kv_pause_begin(&pause, view_of("", "", 1, 0), round_trip_ms * 1000, now), 0);
+    const uint64_t us = kv_pause_deadline(&pause).us - now.us;
+    kv_pause_close(&pause);
+    return us / 1000;
+}
+
+static void only_long_round_trips_lengthen_a_pause_and_never_beyond_a_cap(void **state)
+{
+    (void)state;
+    assert_int_equal(pause_ms(KV_PAUSE_UNCAPPED, 20), 250);
+    assert_int_equal(pause_ms(KV_PAUSE_UNCAPPED, 140), 1400);
+    assert_int_equal(pause_ms(KV_PAUSE_UNCAPPED, 4000), 5000);
+    assert_int_equal(pause_ms(250000, 140), 250);
 }
 
 int main(void)
@@ -331,6 +350,7 @@ int main(void)
         TEST(a_view_is_not_confirmed_after_a_date_in_its_range),
         TEST(a_user_with_too_many_views_loses_her_own_idlest),
         TEST(the_largest_view_goes_when_memory_is_short),
+        TEST(only_long_round_trips_lengthen_a_pause_and_never_beyond_a_cap),
         TEST(only_an_idle_view_gets_too_old),
         TEST(loading_a_state_drops_all_views),
         TEST(a_pause_holds_only_the_writers_of_its_range),

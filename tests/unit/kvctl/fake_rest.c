@@ -197,6 +197,38 @@ kv_status kv_cluster_status_of_node(kv_client *client, uint32_t node, uint64_t t
     return kv_cluster_status_get(client, timeout_ms, ret);
 }
 
+/* ---- Zones: its nodes are near, and have none ---- */
+
+kv_status kv_cluster_status_patiently(kv_client *client, uint32_t node, uint64_t near_ms,
+                                      kv_cluster_status **ret)
+{
+    return kv_cluster_status_of_node(client, node, near_ms, ret);
+}
+
+uint64_t kv_patience_us(const kv_client *client, uint64_t near_us)
+{
+    (void)client;
+    return near_us;
+}
+
+uint64_t kv_client_round_trip_us(const kv_client *client)
+{
+    (void)client;
+    return 0;
+}
+
+const char *kv_cluster_status_node_zone(const kv_cluster_status *status, uint32_t i)
+{
+    (void)status, (void)i;
+    return "";
+}
+
+kv_status kv_prefer_leaders(kv_client *client, uint32_t group, const char *places)
+{
+    (void)client, (void)group, (void)places;
+    return KV_REFUSED;
+}
+
 bool kv_client_is_out_of_memory(const kv_client *client)
 {
     (void)client;

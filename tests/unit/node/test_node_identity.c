@@ -43,7 +43,7 @@ static struct node_config *config_of(const char *name, uint32_t partitions)
     for (uint16_t i = 0; i < 4; i++) {
         config->nodes[i].node.value = (uint16_t)(i + 1);
     }
-    node_config_spread(config);
+    node_config_spread(config, NODE_CONFIG_MEMBERS_DEFAULT);
     return config;
 }
 

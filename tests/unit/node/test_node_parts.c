@@ -189,7 +189,30 @@ static void leaders_are_spread_over_voters_only(void **state)
                                                             {.node = {5}, .voter = true},
                                                             {.node = {2}, .voter = true}}};
     }
-    node_balance_prefer(&config, preferred);
+    node_balance_prefer(&config, &(struct node_balance_ranks){0}, preferred);
+    for (uint32_t g = 0; g < config.group_count; g++) {
+        assert_int_equal(preferred[g].value, expected[g]);
+    }
+}
+
+static void leaders_are_spread_over_the_voters_of_the_best_rank(void **state)
+{
+    (void)state;
+    static struct node_config config = {.group_count = 4};
+    static struct node_balance_ranks ranks;
+    const uint16_t expected[] = {2, 3, 2, 1};
+    kv_node_id preferred[KV_GROUPS_MAX];
+    for (uint32_t g = 0; g < config.group_count; g++) {
+        config.groups[g] = (struct wire_config){.count = 4,
+                                                .members = {{.node = {1}, .voter = true},
+                                                            {.node = {2}, .voter = true},
+                                                            {.node = {3}, .voter = true},
+                                                            {.node = {4}}}};
+        ranks.of[g][0] = g == 3 ? 1 : 3;
+        ranks.of[g][1] = 2;
+        ranks.of[g][2] = 2;
+    }
+    node_balance_prefer(&config, &ranks, preferred);
     for (uint32_t g = 0; g < config.group_count; g++) {
         assert_int_equal(preferred[g].value, expected[g]);
     }
@@ -205,6 +228,7 @@ int main(void)
         cmocka_unit_test(beyond_the_limit_the_oldest_waiter_is_forgotten),
         cmocka_unit_test(what_is_delivered_and_not_yet_executed_is_not_submitted_again),
         cmocka_unit_test(leaders_are_spread_over_voters_only),
+        cmocka_unit_test(leaders_are_spread_over_the_voters_of_the_best_rank),
     };
     return cmocka_run_group_tests(tests, NULL, close_scratch);
 }

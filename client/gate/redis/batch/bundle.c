@@ -8,8 +8,9 @@
 #include "client/gate/redis/batch/direct.h"
 
 /* A read with no_wait would go through the log. So a shared read that waits for a lock is given up
- * after this time instead. */
-#define SHARED_READ_US 250000
+ * after this time and these round trips instead. */
+#define SHARED_READ_US          250000
+#define SHARED_READ_ROUND_TRIPS 4
 
 static bool is_mget(const struct gate_batch *batch)
 {
@@ -154,10 +155,12 @@ void gate_bundle_begin(struct gate_batch *batch)
         for (uint32_t i = 0; i < count; i++) {
             queue->keys[i] = queue->steps[i].key;
         }
+        const uint64_t patience_us =
+            SHARED_READ_US + SHARED_READ_ROUND_TRIPS * kv_client_round_trip_us(queue->client);
         op = (kv_op){.code = KV_OP_MGET,
                      .keys = queue->keys,
                      .count = count,
-                     .deadline_us = is_shared_read(batch) ? kv_now_us() + SHARED_READ_US : 0};
+                     .deadline_us = is_shared_read(batch) ? kv_now_us() + patience_us : 0};
     }
     gate_batch_submit(batch, GATE_PHASE_BUNDLE, &op, on_done);
 }

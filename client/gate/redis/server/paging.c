@@ -10,7 +10,8 @@
 #include "client/gate/redis/server/server_internal.h"
 #include "multicast/file/file.h"
 
-/* Of one try. The first one delays the start of a gateway whose cluster is down by this much. */
+/* Of one operation. The first one delays the start of a gateway whose cluster is down by this
+ * much. */
 #define TRY_US  2000000
 #define PAUSE_S 0.1
 
@@ -25,28 +26,33 @@ static bool is_new_local_cluster(const struct gate *gate)
            access(path.text, F_OK) == 0;
 }
 
+static kv_status try_once(const struct gate *gate, kv_op op, kv_result **ret)
+{
+    op.deadline_us = kv_now_us() + TRY_US;
+    return server_execute_as_gate(gate, &op, ret);
+}
+
 /* The keys are listed before the setting is read. Another gateway stores it before its clients
  * write, so their keys cannot make a new cluster look old. KV_OK: paging is on; KV_NOT_FOUND: it is
  * off. */
 static kv_status settle(const struct gate *gate, bool is_new)
 {
-    const uint64_t deadline_us = kv_now_us() + TRY_US;
-    const kv_op list = {.code = KV_OP_KEYS, .limit = 1, .deadline_us = deadline_us};
-    kv_op op = {.code = KV_OP_GET, .key = gate_bytes(REDIS_PAGING_KEY), .deadline_us = deadline_us};
+    const kv_op list = {.code = KV_OP_KEYS, .limit = 1};
+    kv_op op = {.code = KV_OP_GET, .key = gate_bytes(REDIS_PAGING_KEY)};
     kv_result *page = NULL;
-    kv_status status = is_new ? KV_OK : server_execute_as_gate(gate, &list, &page);
+    kv_status status = is_new ? KV_OK : try_once(gate, list, &page);
     const bool is_empty = kv_result_count(page) == 0;
     kv_result_free(page);
     if (status != KV_OK) {
         return status;
     }
-    status = server_execute_as_gate(gate, &op, NULL);
+    status = try_once(gate, op, NULL);
     if (status != KV_NOT_FOUND || !is_empty) {
         return status;
     }
     op.code = KV_OP_PUT;
     op.value = gate_bytes(kv_slice_of_text("on"));
-    return server_execute_as_gate(gate, &op, NULL);
+    return try_once(gate, op, NULL);
 }
 
 static void try_to_settle(struct server_job *job)

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_mesh: what one node knows about the links between the nodes. [docs/protocol/mesh.md]
+ *
+ * Each node sends a PING to every peer twice a second. A PING echoes the last one in the other
+ * direction, which shows that the link works both ways, and how long a round trip takes. It also
+ * says which peers its sender reaches, so that a node can find a way around a broken link.
+ *
+ * Safety never depends on any of this. Pure; zero-initialise, and set `self` and `started`. */
+#ifndef MULTICAST_NODE_NODE_MESH_H
+#define MULTICAST_NODE_NODE_MESH_H
+
+#include "multicast/wire/message_link.h"
+
+#define NODE_MESH_LOOK_US 500000
+
+/* A peer is not reached after this many PINGs without a new echo. */
+#define NODE_MESH_UNANSWERED_MAX 4
+
+/* A relay is reported after this many looks: a peer that starts or stops seems to need one, too. */
+#define NODE_MESH_RELAYED_LOOKS 5
+
+/* How long a link counts as bad after it has failed or lost packets. */
+#define NODE_MESH_BAD_US UINT64_C(60000000)
+
+/* The round trip is the shortest of this many samples, so a busy node does not seem far away. */
+#define NODE_MESH_SAMPLES 8
+
+/* X(NAME, "name") */
+#define NODE_LINK_STATE_MAP(X)                                                                     \
+    X(UNKNOWN, "unknown") /* no PINGs are sent yet */                                              \
+    X(GOOD, "good")                                                                                \
+    X(LOSSY, "lossy")                                                                              \
+    X(UNSTABLE, "unstable") /* it has been down, although the peer kept running */                 \
+    X(RELAYED, "relayed")   /* it is down, and another node reaches the peer */                    \
+    X(DOWN, "down")
+
+enum node_link_state {
+#define X(NAME, name) NODE_LINK_##NAME,
+    NODE_LINK_STATE_MAP(X)
+#undef X
+};
+
+/* The kernel's counts of the connection to a peer. They begin again with each connection. */
+struct node_mesh_traffic {
+    uint64_t packets, retransmissions;
+};
+
+struct node_mesh_peer {
+    struct wire_ping told; /* its last PING */
+    kv_instant heard_at;   /* when that came */
+    uint64_t echoed_us;    /* the latest own PING that it has echoed since its start; 0: none */
+    uint32_t unanswered;   /* looks since then */
+    uint32_t sample_count;
+    uint32_t samples_us[NODE_MESH_SAMPLES];
+    struct node_mesh_traffic counted; /* at the last look */
+    struct node_mesh_traffic recent;  /* decaying sums, in sixteenths */
+    uint64_t retransmissions;         /* since this node's start */
+    enum node_link_state trouble;     /* LOSSY or UNSTABLE, until `bad_until` */
+    kv_instant bad_until;
+    uint32_t loss_percent; /* when it was last LOSSY */
+    kv_node_id via;        /* the node that relays to it, or none */
+    uint32_t relayed_looks;
+};
+
+struct node_mesh {
+    kv_node_id self;
+    kv_instant started;
+    bool pings;           /* a round has begun */
+    struct wire_ping own; /* what this round's PINGs say about this node's links */
+    uint32_t longest_us;  /* of the round trips of this node and the peers that it reaches */
+    struct node_mesh_peer of[KV_NODES_MAX + 1];
+};
+
+/* Every NODE_MESH_LOOK_US: count each peer's traffic, begin a round, and make each peer's PING.
+ * Nodes that are not in `peers` are forgotten. */
+void node_mesh_count(struct node_mesh *mesh, kv_node_id peer, struct node_mesh_traffic traffic,
+                     kv_instant now);
+void node_mesh_begin_round(struct node_mesh *mesh, const struct wire_node_set *peers,
+                           kv_instant now);
+struct wire_ping node_mesh_ping(const struct node_mesh *mesh, kv_node_id peer, kv_instant now);
+
+/* Any PING is accepted; one that makes no sense gives no sample. */
+void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wire_ping *ping,
+                       kv_instant now);
+
+/* 0: it is not measured. */
+uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id peer);
+
+/* These two are as of the last round. */
+enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id peer);
+const char *node_link_state_name(enum node_link_state state);
+
+/* Whether a node, which may be this one, is fit to lead: it is reached, and its links to at least
+ * half of the nodes that report to this one are good. True while no PINGs are sent. */
+bool node_mesh_is_well(const struct node_mesh *mesh, kv_node_id node);
+
+#endif

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_pings: see the header. */
+#include "multicast/node/membership/node_pings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "multicast/node/node_internal.h"
+
+/* Bad links that the problem names; `kvctl top` has the others. */
+#define NAMED_LINKS_MAX 3
+#define LINK_TEXT_BYTES 96
+
+static bool is_peer(const struct node *node, kv_node_id id)
+{
+    return !kv_node_equal(id, node->self) && node->links.of[id.value].endpoint[0] != '\0' &&
+           node->directory.copy.wanted.nodes[id.value].state != WIRE_NODE_OUT;
+}
+
+static void follow_relay(struct node *node, kv_node_id id)
+{
+    const struct node_mesh *mesh = &node->pings.mesh;
+    const kv_node_id via = mesh->of[id.value].via;
+    node->outbox.via[id.value] = via;
+    if (mesh->of[id.value].relayed_looks == NODE_MESH_RELAYED_LOOKS) {
+        node_complain(node, NODE_WARN,
+                      "the link to node %u is down; messages between groups go through node %u",
+                      (unsigned)id.value, (unsigned)via.value);
+    }
+}
+
+static void send_pings(struct node *node, const struct wire_node_set *peers)
+{
+    struct node_mesh *mesh = &node->pings.mesh;
+    node_mesh_begin_round(mesh, peers, node->now);
+    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+        follow_relay(node, id);
+        if (wire_node_set_has(peers, id)) {
+            const struct wire_message message = {.kind = WIRE_MESSAGE_PING,
+                                                 .to = id,
+                                                 .as.ping = node_mesh_ping(mesh, id, node->now)};
+            (void)!node_outbox_add(&node->outbox, &message, false); /* it is repeated */
+        }
+    }
+    for (uint32_t i = 0; i < node->member_count; i++) {
+        order_set_round_trip(node->members[i].order, mesh->longest_us);
+    }
+}
+
+void node_pings_tick(struct node *node)
+{
+    struct node_mesh *mesh = &node->pings.mesh;
+    struct wire_node_set peers = {{0}};
+    if (!kv_instant_reached(node->pings.look_at, node->now)) {
+        return;
+    }
+    node->pings.look_at = kv_instant_add(node->now, NODE_MESH_LOOK_US);
+    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+        if (is_peer(node, id)) {
+            const struct net_quality quality = net_server_quality(node->net, id);
+            wire_node_set_add(&peers, id);
+            node_mesh_count(mesh, id,
+                            (struct node_mesh_traffic){quality.packets, quality.retransmissions},
+                            node->now);
+        }
+    }
+    if (node->level.in_force.number >= WIRE_LEVEL_ZONES) {
+        send_pings(node, &peers);
+    }
+}
+
+/* ---- Reports ---- */
+
+static struct node_link_facts facts_of(const struct node *node, kv_node_id id)
+{
+    const struct node_mesh *mesh = &node->pings.mesh;
+    const enum node_link_state state = node_mesh_state(mesh, id);
+    return (struct node_link_facts){
+        .node = id,
+        .round_trip_us = mesh->pings ? node_mesh_round_trip_us(mesh, id)
+                                     : net_server_quality(node->net, id).round_trip_us,
+        .retransmissions = mesh->of[id.value].retransmissions,
+        .bad = state != NODE_LINK_GOOD && state != NODE_LINK_UNKNOWN};
+}
+
+void node_pings_facts(const struct node *node, struct node_link_facts ret[KV_NODES_MAX + 1])
+{
+    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+        if (is_peer(node, id)) {
+            ret[id.value] = facts_of(node, id);
+        }
+    }
+}
+
+void node_pings_notes(const struct node *node, struct kv_buffer *ret)
+{
+    for (kv_node_id id = {1}; id.value <= node->links.last; id.value++) {
+        if (is_peer(node, id)) {
+            const struct node_link_facts facts = facts_of(node, id);
+            node_note(ret, "peer.%u=%" PRIu64 " %" PRIu64 " %s", (unsigned)id.value,
+                      facts.round_trip_us, facts.retransmissions,
+                      node_link_state_name(node_mesh_state(&node->pings.mesh, id)));
+        }
+    }
+}
+
+/* False: the link is no problem. A peer that no node reaches is simply down. */
+static bool describe(const struct node *node, kv_node_id id, char ret[LINK_TEXT_BYTES])
+{
+    const struct node_mesh_peer *peer = &node->pings.mesh.of[id.value];
+    const uint64_t ago_s = (node->now.us + NODE_MESH_BAD_US - peer->bad_until.us) / 1000000;
+    switch (node_mesh_state(&node->pings.mesh, id)) {
+    case NODE_LINK_LOSSY:
+        (void)snprintf(ret, LINK_TEXT_BYTES, "lost %u %% of its packets, last %" PRIu64 " s ago",
+                       peer->loss_percent, ago_s);
+        return true;
+    case NODE_LINK_UNSTABLE:
+        (void)snprintf(ret, LINK_TEXT_BYTES, "was down, or that node hung, until %" PRIu64 " s ago",
+                       ago_s);
+        return true;
+    case NODE_LINK_RELAYED:
+        (void)snprintf(ret, LINK_TEXT_BYTES,
+                       "is down, so messages between groups go through node %u",
+                       (unsigned)peer->via.value);
+        return true;
+    case NODE_LINK_UNKNOWN:
+    case NODE_LINK_GOOD:
+    case NODE_LINK_DOWN:
+        break;
+    }
+    return false;
+}
+
+void node_pings_problems(const struct node *node, struct kv_buffer *ret)
+{
+    char list[NAMED_LINKS_MAX * (LINK_TEXT_BYTES + sizeof "its link to node 192 ; ")];
+    char trouble[LINK_TEXT_BYTES];
+    size_t size = 0;
+    uint32_t count = 0;
+    for (kv_node_id id = {1}; id.value <= node->links.last && count < NAMED_LINKS_MAX; id.value++) {
+        if (is_peer(node, id) && describe(node, id, trouble)) {
+            size += (size_t)snprintf(list + size, sizeof list - size, "its link to node %u %s; ",
+                                     (unsigned)id.value, trouble);
+            count++;
+        }
+    }
+    if (count > 0) {
+        node_problem(ret, PROBLEM_BAD_LINK, "%scheck the network between them", list);
+    }
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_pings: sends the PINGs of node_mesh.h, acts on what they show, and reports it.
+ *
+ * Threads. The node's own. */
+#ifndef MULTICAST_NODE_NODE_PINGS_H
+#define MULTICAST_NODE_NODE_PINGS_H
+
+#include "multicast/node/membership/node_mesh.h"
+#include "multicast/node/node_observer.h"
+
+struct node_pings {
+    struct node_mesh mesh;
+    kv_instant look_at;
+};
+
+/* Every few milliseconds. */
+void node_pings_tick(struct node *node);
+
+/* By node id. */
+void node_pings_facts(const struct node *node, struct node_link_facts ret[KV_NODES_MAX + 1]);
+
+/* Append the problem `bad_link` if there is one; and a note "peer.N" for each peer, with the round
+ * trip in microseconds, the retransmissions and the state. */
+void node_pings_problems(const struct node *node, struct kv_buffer *ret);
+void node_pings_notes(const struct node *node, struct kv_buffer *ret);
+
+#endif

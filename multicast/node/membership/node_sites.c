@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* node_sites: finds the groups whose replicas would fail together. [docs/protocol/elastic.md,
+ * N9] */
+#include <stdio.h>
+#include <string.h>
+
+#include "multicast/node/node_internal.h"
+
+struct place {
+    char name[NAMES_ENDPOINT_BYTES];
+};
+
+/* Whether two nodes are in one place of some kind; if so, that is its name. */
+typedef bool (*shares_place)(const struct wire_wanted *wanted, kv_node_id a, kv_node_id b,
+                             struct place *ret);
+
+static bool share_zone(const struct wire_wanted *wanted, kv_node_id a, kv_node_id b,
+                       struct place *ret)
+{
+    (void)snprintf(ret->name, sizeof ret->name, "%s", wanted->nodes[a.value].zone);
+    return wire_share_zone(wire_site_of(wanted, a), wire_site_of(wanted, b));
+}
+
+static bool share_machine(const struct wire_wanted *wanted, kv_node_id a, kv_node_id b,
+                          struct place *ret)
+{
+    (void)snprintf(ret->name, sizeof ret->name, "%s", wanted->nodes[a.value].machine);
+    return wire_share_machine(wire_site_of(wanted, a), wire_site_of(wanted, b));
+}
+
+/* A cluster on loopback is a test. With a machine label, the operator has said how it is. */
+static bool read_host(const struct wire_wanted *wanted, kv_node_id id, struct names_endpoint *ret)
+{
+    const struct wire_directory_node *node = &wanted->nodes[id.value];
+    return node->machine[0] == '\0' && names_parse(node->endpoint, ret) &&
+           !names_is_wildcard(ret) && !names_is_loopback_endpoint(node->endpoint);
+}
+
+static bool share_host(const struct wire_wanted *wanted, kv_node_id a, kv_node_id b,
+                       struct place *ret)
+{
+    struct names_endpoint first;
+    struct names_endpoint second;
+    if (!read_host(wanted, a, &first) || !read_host(wanted, b, &second)) {
+        return false;
+    }
+    (void)snprintf(ret->name, sizeof ret->name, "%s", first.host);
+    return strcmp(first.host, second.host) == 0;
+}
+
+/* The most voters that one place has; *ret is that place if they are several. */
+static uint32_t most_together(const struct wire_wanted *wanted, const struct wire_config *voters,
+                              shares_place shares, struct place *ret)
+{
+    uint32_t most = 1;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        uint32_t count = 1;
+        for (uint32_t k = i + 1; k < voters->count; k++) {
+            struct place place;
+            if (!shares(wanted, voters->members[i].node, voters->members[k].node, &place)) {
+                continue;
+            }
+            count++;
+            if (count > most) {
+                most = count;
+                *ret = place;
+            }
+        }
+    }
+    return most;
+}
+
+struct crowds {
+    uint32_t count; /* of groups */
+    uint32_t first; /* of them */
+    struct place place;
+};
+
+/* The groups with several replicas in one place. With `fatal`, only if no majority is elsewhere. */
+static struct crowds find_crowds(const struct wire_wanted *wanted, shares_place shares, bool fatal)
+{
+    struct crowds crowds = {0};
+    for (uint32_t g = wanted->group_count; g-- > 0;) {
+        struct place place;
+        const uint32_t most = most_together(wanted, &wanted->voters[g], shares, &place);
+        if (most > 1 && (!fatal || 2 * most >= wanted->voters[g].count)) {
+            crowds = (struct crowds){crowds.count + 1, g, place};
+        }
+    }
+    return crowds;
+}
+
+static bool leads_oracle(const struct node *node)
+{
+    const uint8_t position = node->member_of[KV_GROUP_ORACLE.value];
+    return position != 0 && raft_role(order_raft(node->members[position - 1].order)) == RAFT_LEADER;
+}
+
+void node_sites_notes(const struct node *node, struct kv_buffer *ret)
+{
+    const struct wire_wanted *wanted = &node->directory.copy.wanted;
+    const struct wire_site own = wire_site_of(wanted, node->self);
+    if (own.machine[0] != '\0') {
+        node_note(ret, "machine=%s", own.machine);
+    }
+    if (own.zone[0] != '\0') {
+        node_note(ret, "zone=%s", own.zone);
+    }
+    if (!leads_oracle(node)) {
+        return; /* so that each problem is reported once */
+    }
+    struct crowds crowds = find_crowds(wanted, share_machine, /* fatal */ false);
+    if (crowds.count > 0) {
+        node_problem(ret, PROBLEM_SHARED_MACHINE,
+                     "%u of %u groups have several replicas on one machine (group %u on %s), and "
+                     "may stop if it fails; run 'kvctl node even', after adding a node on another "
+                     "machine if there are fewer machines than replicas",
+                     crowds.count, wanted->group_count, crowds.first, crowds.place.name);
+    }
+    crowds = find_crowds(wanted, share_zone, /* fatal */ true);
+    if (crowds.count > 0) {
+        node_problem(ret, PROBLEM_SHARED_ZONE,
+                     "%u of %u groups would lose their majority with one zone (group %u with %s); "
+                     "run 'kvctl node even', after adding a node in another zone if there are "
+                     "fewer than three",
+                     crowds.count, wanted->group_count, crowds.first, crowds.place.name);
+    }
+    crowds = find_crowds(wanted, share_host, /* fatal */ true);
+    if (crowds.count > 0) {
+        node_problem(ret, PROBLEM_SHARED_HOST,
+                     "going by the endpoints, %u of %u groups would lose their majority with one "
+                     "host (group %u with %s); name each node's machine with 'kvctl node label', "
+                     "and run 'kvctl node even'",
+                     crowds.count, wanted->group_count, crowds.first, crowds.place.name);
+    }
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* message_link: the messages by which nodes measure their links and bypass a broken one
+ * (docs/protocol/mesh.md). Both are sent from WIRE_LEVEL_ZONES on. */
+#ifndef MULTICAST_WIRE_MESSAGE_LINK_H
+#define MULTICAST_WIRE_MESSAGE_LINK_H
+
+#include "multicast/base/bytes.h"
+#include "multicast/base/ids.h"
+#include "multicast/base/limits.h"
+
+#define WIRE_NODE_SET_WORDS ((KV_NODES_MAX + 63) / 64)
+
+/* Node ids from 1 to KV_NODES_MAX. Zero is the empty set. */
+struct wire_node_set {
+    uint64_t words[WIRE_NODE_SET_WORDS];
+};
+
+static inline bool wire_node_set_has(const struct wire_node_set *set, kv_node_id node)
+{
+    return (set->words[(node.value - 1) / 64] >> (node.value - 1) % 64 & 1) != 0;
+}
+
+static inline void wire_node_set_add(struct wire_node_set *set, kv_node_id node)
+{
+    set->words[(node.value - 1) / 64] |= UINT64_C(1) << (node.value - 1) % 64;
+}
+
+/* A PING is not answered. The addressee's next PING echoes it. */
+struct wire_ping {
+    uint64_t started_us;          /* when the sender was started, by its clock */
+    uint64_t sent_us;             /* by the same clock */
+    uint64_t echo_us;             /* sent_us of the addressee's last PING; 0: none has arrived */
+    uint64_t held_us;             /* since that one arrived */
+    uint32_t longest_us;          /* of the sender's round trips to its peers */
+    struct wire_node_set reached; /* peers that echo the sender's PINGs */
+    struct wire_node_set bad;     /* peers whose link has lately failed or lost packets */
+};
+
+/* Room that a frame leaves for the RELAY around it. */
+#define WIRE_RELAY_HEAD_BYTES      256
+#define WIRE_RELAY_FRAME_BYTES_MAX ((size_t)KV_FRAME_BYTES_MAX - WIRE_RELAY_HEAD_BYTES)
+
+struct wire_relay {
+    kv_node_id target; /* any other addressee passes the RELAY on to this node */
+    kv_slice frame;    /* for the target; at most WIRE_RELAY_FRAME_BYTES_MAX */
+};
+
+#endif

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Labels and leader preferences in the cluster map. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <string.h>
+
+#include "multicast/wire/codec.h"
+#include "multicast/wire/zones.h"
+
+static struct wire_directory map, other;
+
+/* Nodes 1 to 4 are in the zones a, b, c and a. */
+static struct wire_wanted *begin(void)
+{
+    wire_directory_found(&map, 2);
+    for (uint32_t id = 1; id <= 4; id++) {
+        map.wanted.nodes[id].state = WIRE_NODE_IN;
+        map.wanted.nodes[id].zone[0] = "abca"[id - 1];
+    }
+    return &map.wanted;
+}
+
+static void prefer(uint32_t group, const char *text)
+{
+    kv_slice unknown;
+    map.wanted.preferences.present = true;
+    assert_true(
+        wire_preference_read(&map.wanted, text, map.wanted.preferences.of[group], &unknown));
+}
+
+static uint32_t rank(uint16_t group, uint16_t node)
+{
+    return wire_preference_rank(&map.wanted, (kv_group_id){group}, (kv_node_id){node});
+}
+
+static size_t recode(void)
+{
+    struct kv_buffer bytes = {0};
+    wire_directory_encode(&map, &bytes);
+    assert_int_equal(wire_directory_decode(kv_buffer_slice(&bytes), &other), STATUS_OK);
+    const size_t size = bytes.size;
+    kv_buffer_close(&bytes);
+    return size;
+}
+
+static void a_preference_is_read_as_people_type_it(void **state)
+{
+    (void)state;
+    static const char *const forms[][2] = {{"a", "a"},  {" a , b\t3 ", "a,b 3"}, {",a,,b,", "a,b"},
+                                           {"any", ""}, {"b any", "b"},          {"", ""}};
+    begin();
+    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+        prefer(1, forms[i][0]);
+        assert_string_equal(map.wanted.preferences.of[1], forms[i][1]);
+    }
+}
+
+static void an_unknown_place_is_named(void **state)
+{
+    (void)state;
+    static const char *const forms[][2] = {
+        {"a d", "d"}, {"5", "5"}, {"any a", "any"}, {"A", "A"}, {"4294967297", "4294967297"}};
+    char stored[WIRE_PREFERENCE_BYTES_MAX + 1];
+    kv_slice unknown;
+    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+        assert_false(wire_preference_read(begin(), forms[i][0], stored, &unknown));
+        assert_true(kv_slice_equal(unknown, kv_slice_of_text(forms[i][1])));
+    }
+    char many[4 * WIRE_PREFERENCE_BYTES_MAX] = "";
+    for (size_t i = 0; i + 1 < sizeof many; i++) {
+        many[i] = "a "[i % 2];
+    }
+    assert_false(wire_preference_read(begin(), many, stored, &unknown));
+    assert_int_equal(unknown.size, 0);
+}
+
+static void a_groups_own_choices_come_before_those_for_all(void **state)
+{
+    (void)state;
+    begin();
+    prefer(WIRE_PREFERENCE_OF_ALL, "a,b");
+    prefer(2, "4 c");
+    assert_int_equal(rank(1, 1), rank(1, 2));
+    assert_int_equal(rank(1, 1), rank(1, 4));
+    assert_int_equal(rank(1, 3), WIRE_RANK_UNNAMED);
+    assert_true(rank(2, 4) < rank(2, 3) && rank(2, 3) < rank(2, 1) &&
+                rank(2, 1) < WIRE_RANK_UNNAMED);
+}
+
+static void a_shared_zone_weighs_more_than_any_shared_machines(void **state)
+{
+    (void)state;
+    const uint32_t zone = wire_crowding((struct wire_site){"a", "x"}, (struct wire_site){"a", "y"});
+    const uint32_t machine =
+        wire_crowding((struct wire_site){"", "x"}, (struct wire_site){"", "x"});
+    assert_true(machine > 0 && zone > (KV_MEMBERS_MAX - 1) * machine);
+    assert_int_equal(wire_crowding((struct wire_site){"a", "x"}, (struct wire_site){"b", "x"}), 0);
+    assert_int_equal(wire_crowding((struct wire_site){"", ""}, (struct wire_site){"", ""}), 0);
+}
+
+static void what_an_earlier_program_cannot_read_survives_its_change(void **state)
+{
+    (void)state;
+    begin();
+    prefer(1, "b");
+    (void)recode();
+    assert_int_equal(wire_wanted_level(&other.wanted), WIRE_LEVEL_ZONES);
+    wire_wanted_limit(&other.wanted, WIRE_LEVEL_ZONES - 1);
+    assert_int_equal(wire_wanted_level(&other.wanted), WIRE_LEVEL_FIRST);
+    wire_wanted_inherit(&other.wanted, &map.wanted);
+    assert_string_equal(other.wanted.nodes[3].zone, "c");
+    assert_string_equal(other.wanted.preferences.of[1], "b");
+
+    prefer(1, "any"); /* but a removal is no omission */
+    wire_wanted_inherit(&map.wanted, &other.wanted);
+    (void)recode();
+    assert_true(other.wanted.preferences.present);
+    assert_string_equal(other.wanted.preferences.of[1], "");
+}
+
+static void fill(char *text, size_t size)
+{
+    memset(text, 'x', size - 1);
+    text[size - 1] = '\0';
+}
+
+static void the_largest_map_fits_its_limit(void **state)
+{
+    (void)state;
+    struct wire_wanted *wanted = begin();
+    struct wire_config most = {.count = KV_MEMBERS_MAX};
+    for (uint16_t i = 0; i < KV_MEMBERS_MAX; i++) {
+        most.members[i] = (struct wire_config_member){{(uint16_t)(KV_NODES_MAX - i)}, true};
+    }
+    for (uint32_t id = 1; id <= KV_NODES_MAX; id++) {
+        wanted->nodes[id].state = WIRE_NODE_IN;
+        fill(wanted->nodes[id].endpoint, sizeof wanted->nodes[id].endpoint);
+        fill(wanted->nodes[id].machine, sizeof wanted->nodes[id].machine);
+        fill(wanted->nodes[id].zone, sizeof wanted->nodes[id].zone);
+    }
+    wanted->group_count = KV_GROUPS_MAX;
+    wanted->preferences.present = true;
+    fill(wanted->preferences.of[WIRE_PREFERENCE_OF_ALL], WIRE_PREFERENCE_BYTES_MAX + 1);
+    for (uint32_t g = 0; g < KV_GROUPS_MAX; g++) {
+        wanted->founders[g] = wanted->voters[g] = most;
+        map.members[g] = (struct wire_members){{UINT64_MAX}, most};
+        fill(wanted->preferences.of[g], sizeof wanted->preferences.of[g]);
+    }
+    wanted->procedures.module_count = WIRE_MODULES_MAX;
+    wanted->procedures.mode_count = WIRE_MODES_MAX;
+    for (uint32_t i = 0; i < WIRE_MODULES_MAX; i++) {
+        fill(wanted->procedures.modules[i].name, sizeof wanted->procedures.modules[i].name);
+        wanted->procedures.modules[i].hash = UINT64_MAX;
+    }
+    for (uint32_t i = 0; i < WIRE_MODES_MAX; i++) {
+        fill(wanted->procedures.modes[i].tag, sizeof wanted->procedures.modes[i].tag);
+        wanted->procedures.modes[i].mode = TURNS_VERIFY;
+    }
+    map.homes.of[0] = wanted->homes.of[0] = 2;
+    assert_in_range(recode(), 1, WIRE_DIRECTORY_BYTES_MAX - 1024 /* for its file's frame */);
+}
+
+static void a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it(void **state)
+{
+    (void)state;
+    static struct wire_message sent;
+    static struct wire_message received;
+    sent.kind = WIRE_MESSAGE_WELCOME;
+    sent.as.welcome = (struct wire_welcome){.partitions = 1, .longest_us = 140000};
+    for (uint16_t level = WIRE_LEVEL_ZONES - 1; level <= WIRE_LEVEL_ZONES; level++) {
+        struct wire_frame_writer writer = {0};
+        struct wire_frame_reader reader = {0};
+        wire_frame_begin(&writer, (kv_cluster_id){1}, (kv_node_id){1}, KV_NODE_NONE);
+        wire_frame_set_level(&writer, (struct wire_level){.number = level});
+        assert_int_equal(wire_frame_add(&writer, &sent), STATUS_OK);
+        assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
+        assert_int_equal(wire_frame_next(&reader, &received), STATUS_OK);
+        assert_int_equal(received.as.welcome.longest_us, level == WIRE_LEVEL_ZONES ? 140000 : 0);
+        wire_frame_reader_close(&reader);
+        wire_frame_writer_close(&writer);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_preference_is_read_as_people_type_it),
+        cmocka_unit_test(an_unknown_place_is_named),
+        cmocka_unit_test(a_groups_own_choices_come_before_those_for_all),
+        cmocka_unit_test(a_shared_zone_weighs_more_than_any_shared_machines),
+        cmocka_unit_test(what_an_earlier_program_cannot_read_survives_its_change),
+        cmocka_unit_test(the_largest_map_fits_its_limit),
+        cmocka_unit_test(a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
