@@ -57,6 +57,9 @@ sim-cores: everything ## which planted bugs of the core simulator the node simul
 service-pace: everything ## 21 minutes: a slow BFT leader is replaced, and a healthy one is not
 	@KV_BIN=$(abspath $(BUILD))/bin bash tests/service/pace.sh
 
+.PHONY: sim-sealed
+sim-sealed: sim-bft # its name in versions 0.2 and 0.3
+
 sim-bft: everything ## 100,000 fresh seeds with Byzantine replicas, for each kind of service
 	@for kind in process machine; do $(BUILD)/bin/kvsim-bft --$$kind --seeds 100000 --jobs $(JOBS) || exit 1; done
 

@@ -21,8 +21,7 @@
 #include "multicast/net/keys.h"
 #include "multicast/net/names.h"
 
-/* Frames that a client keeps for a node that is not connected: several times what it has in
- * flight. */
+/* Frames that a client keeps for a node that is not connected: several times what it has in flight. */
 #define NET_QUEUE_FRAMES_MAX 10000
 
 /* A peer for which more bytes wait is full: enough to keep a fast link busy for a turn. */
@@ -77,8 +76,7 @@ struct net_settings {
     enum net_transport transport;
     void (*report)(const char *line, void *context); /* for the operator's log; may be NULL */
     void *report_context;
-    /* The frame for who is turned away for what its key is (NULL: it has none); borrowed until the
-     * next call. May be NULL. */
+    /* The frame for who is turned away for what its key is (NULL: it has none); borrowed until the next call. May be NULL. */
     kv_slice (*refusal)(const char *why, void *context);
     void *refusal_context;
 };
@@ -139,8 +137,8 @@ KV_MUST_CHECK enum status net_server_receive(struct net_server *server, struct n
  * the server waits no more. */
 void net_server_watch(struct net_server *server, int wake_fd);
 
-/* Wait until something can be received, a peer is no longer full, the watched descriptor is
- * readable (then true), or timeout_us has passed. May return early, as for a signal. */
+/* Wait until something can be received, a peer is no longer full, the watched descriptor is readable
+ * (then true), or timeout_us has passed. May return early, as for a signal. */
 bool net_server_wait(struct net_server *server, uint64_t timeout_us);
 
 struct net_counters net_server_counters(const struct net_server *server);
@@ -148,20 +146,18 @@ struct net_counters net_server_counters(const struct net_server *server);
 /* Whether only this machine can reach it. */
 bool net_server_is_local(const struct net_server *server);
 
-/* Speak TLS with these keys from now on, which are kept; NULL: with nobody. `closed`: and nothing
- * else. Links that do not fit that are ended. False: the transport cannot. */
+/* Speak TLS with these keys from now on, which are kept; NULL: with nobody. `closed`: and nothing else. Links that do not fit that are
+ * ended. False: the transport cannot. */
 bool net_server_secure(struct net_server *server, struct keys *keys, bool closed);
 
 /* A connected peer that would refuse these keys, or that they would refuse; else KV_NODE_NONE. */
 kv_node_id net_server_would_lose(const struct net_server *server, const struct keys *keys);
 
-/* Who has proven to be at the end of a route; nobody if it is plain, or gone. Valid until the next
- * call. */
+/* Who has proven to be at the end of a route; nobody if it is plain, or gone. Valid until the next call. */
 const struct keys_who *net_server_who(const struct net_server *server,
                                       const struct net_route *route);
 
-/* Count a refusal, and report it once in a minute; the second also sends a last frame and ends the
- * connection. */
+/* Count a refusal, and report it once in a minute; the second also sends a last frame and ends the connection. */
 void net_server_refuse(struct net_server *server, const struct net_route *route, const char *why);
 void net_server_dismiss(struct net_server *server, const struct net_route *route, const char *why,
                         kv_slice frame);
@@ -219,8 +215,7 @@ KV_MUST_CHECK enum status net_client_receive(struct net_client *client, uint32_t
                                              kv_slice *ret_frame);
 void net_client_wait(struct net_client *client, uint64_t timeout_us);
 
-/* Speak only TLS from now on, and only to nodes of the keys' cluster. False: the transport
- * cannot. */
+/* Speak only TLS from now on, and only to nodes of the keys' cluster. False: the transport cannot. */
 bool net_client_secure(struct net_client *client, struct keys *keys);
 
 /* Whether what net_client_why tells is that the other side has not proven to be such a node. */

@@ -76,8 +76,7 @@ struct net_client_transport {
 extern const struct net_server_transport direct_server_transport, zeromq_server_transport;
 extern const struct net_client_transport direct_client_transport, zeromq_client_transport;
 
-/* Only links know keys, so the seam asks them: the set of a direct transport, the link of a route
- * or a slot (or NULL), a link's route. */
+/* Only links know keys, so the seam asks them: the set of a direct transport, the link of a route or a slot (or NULL), a link's route. */
 struct link_set *direct_set(const void *self);
 struct link *direct_link_of(const void *self, const struct net_route *route);
 struct link *direct_link_in(const void *self, uint32_t slot);
