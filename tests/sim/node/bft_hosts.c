@@ -216,7 +216,7 @@ OS_WRAP(counter_file_serve, enum status,
 static void on_replica_line(struct os_process *process, const char *line)
 {
     if (strstr(line, "have ended this replica twice") != NULL) {
-        os_finish(); /* two kills during one entry's calls look like a procedure that crashes */
+        world_finish_after_kills(process->owner, line);
     }
     if (strstr(line, "ALARM") != NULL) {
         os_fail("alarm", "%s: %s", process->name, line);
@@ -275,6 +275,7 @@ void bft_host_start(struct host *host)
     host->disk_errors = host->machine->disk->errors;
     host->kvd = os_exec(host->machine, world_format("replica %u", (unsigned)host->node).of,
                         kvd_main, line.of);
+    host->starts++;
     host->kvd->owner = host;
     host->kvd->on_line = on_replica_line;
     host->kvd->on_exit = on_replica_exit;

@@ -166,7 +166,7 @@ static void on_line(struct os_process *process, const char *line)
 {
     const struct host *host = process->owner;
     if (strstr(line, "procedures skip") != NULL) {
-        os_finish(); /* two kills during one batch of calls look like a procedure that crashes */
+        world_finish_after_kills(host, line);
     }
     if (strstr(line, "is an old copy") != NULL && incarnations[host->node].went_back) {
         os_finish();
@@ -272,6 +272,7 @@ static void start(struct host *host)
         os_exec(host->machine, world_format("node %u", (unsigned)host->node).of, kvd_main, line.of);
     level = world_format("KV_LEVEL_MAX=%u", world.level_held);
     host->kvd->environment[0] = host->level_held ? level.of : NULL;
+    host->starts++;
     host->kvd->owner = host;
     host->kvd->on_line = on_line;
     host->kvd->on_exit = on_kvd_exit;

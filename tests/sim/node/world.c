@@ -88,6 +88,14 @@ static void draw_apart(void)
     }
 }
 
+void world_finish_after_kills(const struct host *host, const char *line)
+{
+    if (host->starts <= 2) {
+        os_fail("alarm", "node %u has not ended twice, but says: %s", (unsigned)host->node, line);
+    }
+    os_finish();
+}
+
 struct world_text world_zone(const struct host *host)
 {
     return world_format("z%u", (unsigned)network.zones[host->machine->number]);

@@ -37,6 +37,7 @@ struct host {
     struct os_process *kvd; /* NULL: it does not run */
     struct node *open;      /* inside of that; NULL while it starts or reopens */
     uint64_t start_at;      /* not before */
+    uint32_t starts;        /* of kvd */
     uint64_t disk_errors;   /* before this start */
     bool lost_power;        /* ever, so that a snapshot which it was receiving may be torn */
     struct host_durable {   /* the highest that its disk has ever held */
@@ -95,6 +96,10 @@ static inline uint64_t host_bit(const struct host *host)
 }
 
 struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Two kills during one batch of calls look like a procedure that crashes, which stops the group by
+ * design. So the run ends without a verdict, if there have been two. */
+void world_finish_after_kills(const struct host *host, const char *line);
 
 /* Of a host, if world.zones is set. */
 struct world_text world_zone(const struct host *host);
