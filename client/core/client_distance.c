@@ -89,17 +89,28 @@ static uint64_t client_distance_of(const struct client *client, kv_node_id id)
     return counts ? node->distance.nearest_us : UINT64_MAX;
 }
 
+/* Nothing else may ever be sent to a replica that has timed out, or whose HELLO was lost. */
+static void client_maybe_measure(struct client *client, kv_node_id id)
+{
+    struct client_node *node = &client->nodes[id.value];
+    struct client_distance *distance = &node->distance;
+    const bool wanted = distance->sample_count < SAMPLES_WANTED || node->silent_until.us != 0;
+    const uint64_t last_us = client_longer(distance->greeted_at.us, distance->asked_at.us);
+    const bool pending =
+        distance->greeted_at.us != 0 && client->now.us - last_us < CLIENT_REFRESH_US;
+    if (node->known && wanted && !pending) {
+        distance->asked_at = client->now;
+        client_greet_node(client, id);
+    }
+}
+
 uint32_t client_distance_choose(struct client *client, const struct client_group *group)
 {
     const struct wire_config *replicas = &group->config;
     uint64_t nearest_us = UINT64_MAX;
     for (uint32_t i = 0; i < replicas->count; i++) {
         const kv_node_id id = replicas->members[i].node;
-        const struct client_node *node = &client->nodes[id.value];
-        if (node->known && node->distance.sample_count < SAMPLES_WANTED &&
-            node->distance.greeted_at.us == 0) {
-            client_greet_node(client, id);
-        }
+        client_maybe_measure(client, id);
         if (replicas->members[i].voter) { /* a learner may be far behind */
             nearest_us = client_shorter(nearest_us, client_distance_of(client, id));
         }

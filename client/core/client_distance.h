@@ -19,6 +19,7 @@ struct client_operation;
 /* Of one node. */
 struct client_distance {
     kv_instant greeted_at; /* of the oldest HELLO without an answer; 0: there is none */
+    kv_instant asked_at;   /* of the last HELLO that a stale read has caused */
     uint32_t sample_count;
     uint64_t samples_us[CLIENT_DISTANCE_SAMPLES]; /* from HELLO to WELCOME */
     uint64_t nearest_us;                          /* the shortest of them */

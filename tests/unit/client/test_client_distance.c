@@ -98,6 +98,31 @@ static void stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those(voi
     bench_destroy(&bench);
 }
 
+static void stale_reads_return_to_the_nearest_replica_after_its_restart(void **state)
+{
+    (void)state;
+    static const uint64_t distances_us[] = {0, 70 * MS, 300, 140 * MS};
+    struct bench *bench = bench_new(42, CLIENT_OUTSTANDING_MAX);
+    struct wire_command *get = NULL;
+    bench_advance(bench, 0);
+    bench_advance(bench, distances_us[1]);
+    bench_skip(bench);
+    bench_welcome(bench, 1, KV_SESSION_OUTSTANDING_MAX);
+    for (uintptr_t tag = 1; tag <= 3; tag++) {
+        (void)read_stale(bench, tag, distances_us);
+    }
+    get = bench_command(WIRE_OP_GET, (const char *[]){"k", NULL}, NULL);
+    assert_int_equal(bench_submit_command(bench, 4, get, SECOND, true), STATUS_OK);
+    assert_int_equal(bench_next_request(bench, 0).to.value, 2); /* and it does not answer */
+    const struct bench_send again = bench_next_request(bench, SECOND);
+    bench_answer(bench, &again, WIRE_VERDICT_NOT_FOUND);
+    bench_advance(bench, CLIENT_REFRESH_US);
+    bench_skip(bench); /* HELLOs meanwhile are lost, too */
+    assert_int_equal(read_stale(bench, 5, distances_us), 1);
+    assert_int_equal(read_stale(bench, 6, distances_us), 2);
+    bench_destroy(&bench);
+}
+
 static void a_leader_that_only_this_client_cannot_reach_is_not_called_missing(void **state)
 {
     (void)state;
@@ -124,6 +149,7 @@ int main(void)
         cmocka_unit_test(a_get_in_a_wide_cluster_is_sent_once),
         cmocka_unit_test(answers_that_are_always_slow_stop_the_resends),
         cmocka_unit_test(stale_reads_go_to_the_nearest_replicas_and_are_spread_over_those),
+        cmocka_unit_test(stale_reads_return_to_the_nearest_replica_after_its_restart),
         cmocka_unit_test(a_leader_that_only_this_client_cannot_reach_is_not_called_missing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
