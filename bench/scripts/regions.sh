@@ -166,7 +166,7 @@ connect() {
     local trip_ms=100 name
     everywhere $trip_ms
     lead 1 1 2 3
-    local key identity="$work/keys/admin.pem"
+    local key identity="$work/keys/user-admin.pem"
     key="$(key_on 2)"
     for _ in $(seq $((3 * rounds))); do
         took kvctl put "$key" v --identity "$identity" >>"$work/new kvctl put, with all endpoints"

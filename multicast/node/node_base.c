@@ -96,8 +96,12 @@ struct node_member *node_member_of(struct node *node, kv_group_id group)
 bool node_defers_to_leader(const struct node *node, const struct node_member *member)
 {
     const struct raft *raft = order_raft(member->order);
-    return node->level.in_force.number >= WIRE_LEVEL_ZONES && raft_role(raft) != RAFT_LEADER &&
-           raft_leader(raft).value != 0;
+    if (raft_role(raft) == RAFT_LEADER || node->level.in_force.number < WIRE_LEVEL_ZONES) {
+        return false;
+    }
+    const kv_instant since =
+        member->leaderless_since.us != 0 ? member->leaderless_since : node->started;
+    return !kv_instant_reached(kv_instant_add(since, NODE_DEFER_US), node->now);
 }
 
 struct wire_member_status node_member_status(const struct node_member *member)
@@ -126,13 +130,24 @@ struct wire_member_status node_member_status(const struct node_member *member)
     };
 }
 
+static void note_leader(const struct node *node, struct node_member *member)
+{
+    member->leaderless_since = raft_leader(order_raft(member->order)).value != 0
+                                   ? KV_INSTANT_NEVER
+                                   : kv_instant_min(member->leaderless_since, node->now);
+}
+
 enum status node_step_raft(struct node *node, struct node_member *member, struct raft_event event)
 {
     event.now = node->now;
     struct order_event order_event = {
         .kind = ORDER_EVENT_RAFT, .raft = event, .physical = node_clock_physical()};
     member->touched = true;
-    return order_step(member->order, &order_event, &member->effects);
+    const enum status status = order_step(member->order, &order_event, &member->effects);
+    if (member->effects.raft.role_changed) {
+        note_leader(node, member);
+    }
+    return status;
 }
 
 void node_answer_outcome(struct node *node, const struct net_route *route, kv_group_id group,

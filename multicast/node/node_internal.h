@@ -118,6 +118,7 @@ struct node_member {
     enum raft_role told_role; /* last reported to the operator */
     kv_term told_term;
     kv_node_id told_leader;
+    kv_instant leaderless_since; /* NEVER: it knows a leader; 0: it has never known one */
 };
 
 struct node {

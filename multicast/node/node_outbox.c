@@ -128,11 +128,13 @@ static bool is_leaving(const struct node_outbox *outbox, kv_node_id peer, uint64
     return false;
 }
 
-static enum status send_bulk(struct node_outbox *outbox, const struct wire_message *message)
+/* `inner` is the message itself, or the one that it relays. */
+static enum status send_bulk(struct node_outbox *outbox, const struct wire_message *message,
+                             const struct wire_message *inner)
 {
     const kv_node_id peer = message->to;
-    const struct cargo cargo = cargo_of(message);
-    const uint64_t digest = digest_of(message, &cargo);
+    const struct cargo cargo = cargo_of(inner);
+    const uint64_t digest = digest_of(inner, &cargo);
     struct wire_frame_writer *frame = &outbox->alone.frame;
     if (cargo.bytes.size > 0 && is_leaving(outbox, peer, digest)) {
         return STATUS_OK;
@@ -157,7 +159,7 @@ static bool can_wait(enum wire_message_kind kind)
 }
 
 static enum status add_direct(struct node_outbox *outbox, const struct wire_message *message,
-                              bool after_sync)
+                              const struct wire_message *inner, bool after_sync)
 {
     kv_node_id peer = message->to;
     outbox->peer_last = peer.value > outbox->peer_last ? peer.value : outbox->peer_last;
@@ -165,7 +167,7 @@ static enum status add_direct(struct node_outbox *outbox, const struct wire_mess
         after_sync ? &outbox->after_sync[peer.value] : &outbox->at_once[peer.value];
     const bool may_leave = !after_sync && !kv_node_equal(peer, outbox->self);
     if (may_leave && is_bulk(outbox, message)) {
-        return send_bulk(outbox, message);
+        return send_bulk(outbox, message, inner);
     }
     if (may_leave && frame->bytes.size >= NET_FRAME_BYTES_WANTED) {
         send_to_peer(outbox, peer, frame);
@@ -207,7 +209,7 @@ static enum status add_relayed(struct node_outbox *outbox, const struct wire_mes
         .kind = WIRE_MESSAGE_RELAY,
         .to = outbox->via[message->to.value],
         .as.relay = {.target = message->to, .frame = wire_frame_finish(&outbox->inner)}};
-    return add_direct(outbox, &relay, after_sync);
+    return add_direct(outbox, &relay, message, after_sync);
 }
 
 enum status node_outbox_add(struct node_outbox *outbox, const struct wire_message *message,
@@ -217,7 +219,7 @@ enum status node_outbox_add(struct node_outbox *outbox, const struct wire_messag
     if (outbox->via[message->to.value].value != 0 && node_outbox_is_relayed(message->kind)) {
         return add_relayed(outbox, message, after_sync);
     }
-    return add_direct(outbox, message, after_sync);
+    return add_direct(outbox, message, message, after_sync);
 }
 
 static void begin_to_route(const struct node_outbox *outbox, struct node_outbox_route *to)

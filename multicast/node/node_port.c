@@ -2,15 +2,13 @@
 /* node_port: what an application says through its member. */
 #include "multicast/node/node_internal.h"
 
-#define ROUND_TRIPS_PER_TIMEOUT 5
-
 struct node_port node_port_of(struct node *node, struct node_member *member)
 {
     const uint64_t measured_us = node->pings.mesh.longest_us;
-    const uint64_t most_us = node->settings.election_timeout_us / ROUND_TRIPS_PER_TIMEOUT;
     node_meter_step(node);
     return (struct node_port){
-        .round_trip_us = measured_us < most_us ? measured_us : most_us,
+        .round_trip_us =
+            measured_us < NODE_PORT_ROUND_TRIP_US_MAX ? measured_us : NODE_PORT_ROUND_TRIP_US_MAX,
         .node = node,
         .member = member,
         .now = node->now,
@@ -37,7 +35,8 @@ void node_port_answer(const struct node_port *port, const struct node_answer *an
     node_audit_end(port->node, member, answer->id, answer->body);
     const struct node_timing *timing =
         node_waiters_take(&port->node->waiters, member->group, answer->id, &route);
-    if (timing == NULL) {
+    /* A former leader cannot say NOT_LEADER, which means "not executed". Its client resends. */
+    if (timing == NULL || node_defers_to_leader(port->node, member)) {
         return;
     }
     node_meter_answer(port->node, member->group, answer->id, timing);

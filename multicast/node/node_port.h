@@ -29,6 +29,11 @@ struct node_read_answer {
 };
 
 /* Where a slot of an application runs: its member, at this moment. Valid while the slot runs. */
+/* [mesh.md, M7] A replica that has lost its leader stays silent for NODE_DEFER_US. That is longer
+ * than any leader's execution barrier, which lasts four of these round trips at most. */
+#define NODE_PORT_ROUND_TRIP_US_MAX 400000
+#define NODE_DEFER_US               (UINT64_C(5) * NODE_PORT_ROUND_TRIP_US_MAX)
+
 struct node_port {
     struct node *node;
     struct node_member *member;
@@ -38,8 +43,7 @@ struct node_port {
     const struct wire_directory *directory; /* the node's copy */
     const struct wire_config *members;      /* of its group */
     kv_group_set silent;                    /* node_port_submit refuses messages to these groups */
-    /* The longest between any nodes, but at most a fifth of the election timeout [mesh.md, M7]. */
-    uint64_t round_trip_us;
+    uint64_t round_trip_us; /* the longest between any nodes, up to the limit above */
 };
 
 /* Inputs are borrowed until the call returns. */

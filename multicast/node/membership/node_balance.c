@@ -15,6 +15,9 @@
 #define STEADY_LOOKS  10
 #define DOUBLINGS_MAX 6
 
+/* Further looks while this node's link to it is bad. */
+#define DOUBT_LOOKS 60
+
 /* Long enough for the maintenance for which an operator moves a leader. */
 #define SUSPENDED_US UINT64_C(3600000000)
 
@@ -102,8 +105,14 @@ static void note_full(struct node_balance *balance, kv_node_id id, kv_instant un
 
 static bool is_fit(const struct node *node, const struct node_member *member, kv_node_id id)
 {
-    return (member == NULL || !is_full(node, member, id)) &&
-           node_mesh_is_well(&node->pings.mesh, id);
+    return !is_full(node, member, id) && node_mesh_is_well(&node->pings.mesh, id);
+}
+
+static uint32_t rank_of(const struct node *node, const struct node_member *member, kv_node_id id)
+{
+    return is_fit(node, member, id)
+               ? wire_preference_rank(&node->directory.copy.wanted, member->group, id)
+               : RANK_UNFIT;
 }
 
 /* A voter that keeps up and has room, if possible one that is well; or none. The search begins at
@@ -117,10 +126,7 @@ static kv_node_id successor_with_room(const struct node *node, const struct node
     uint32_t least = UINT32_MAX;
     for (uint32_t i = 0; i < replicas->count; i++) {
         const kv_node_id id = replicas->members[(first + i) % replicas->count].node;
-        const uint32_t rank =
-            is_fit(node, member, id)
-                ? wire_preference_rank(&node->directory.copy.wanted, member->group, id)
-                : RANK_UNFIT;
+        const uint32_t rank = rank_of(node, member, id);
         if (rank < least && !is_full(node, member, id) &&
             raft_keeps_up(raft, id, member->balance.commit)) {
             least = rank;
@@ -136,9 +142,7 @@ static bool are_all_alike(const struct node *node, const struct node_member *mem
     const struct wire_config *replicas = raft_config(order_raft(member->order));
     bool alike = true;
     for (uint32_t i = 0; i < replicas->count; i++) {
-        const kv_node_id id = replicas->members[i].node;
-        const uint32_t rank = wire_preference_rank(&node->directory.copy.wanted, member->group, id);
-        alike = alike && is_fit(node, member, id) && rank == WIRE_RANK_UNNAMED;
+        alike = alike && rank_of(node, member, replicas->members[i].node) == WIRE_RANK_UNNAMED;
     }
     return alike;
 }
@@ -175,9 +179,9 @@ enum status node_balance_transfer(struct node *node, struct node_member *member,
 
 /* ---- Balance ---- */
 
-/* [elastic.md, N10] Returns the groups that have a voter which a preference names. The others keep
- * their even share whoever is unfit, so that a failure does not shuffle them. */
-static kv_group_set rank_voters(struct node *node, struct node_balance_ranks *ret)
+/* [elastic.md, N10] Returns the groups that have a voter which a preference names. The ranks follow
+ * from the map alone: nodes disagree about who is well, and would pass groups back and forth. */
+static kv_group_set rank_voters(const struct node *node, struct node_balance_ranks *ret)
 {
     const struct wire_wanted *wanted = &node->directory.copy.wanted;
     kv_group_set named = {0};
@@ -190,13 +194,21 @@ static kv_group_set rank_voters(struct node *node, struct node_balance_ranks *re
                 named.bits |= kv_group_set_of(group).bits;
             }
         }
-        for (uint32_t i = 0; i < replicas->count && kv_group_set_has(named, group); i++) {
-            if (!is_fit(node, node_member_of(node, group), replicas->members[i].node)) {
-                ranks[i] = RANK_UNFIT;
-            }
-        }
     }
     return named;
+}
+
+/* While the first choice is unfit, a group moves only to a replica that ranks better than this. */
+static kv_node_id or_substitute(const struct node *node, const struct node_member *member,
+                                kv_node_id first)
+{
+    if (first.value == 0 || is_fit(node, member, first)) {
+        return first;
+    }
+    const kv_node_id other = successor_with_room(node, member);
+    const bool is_better =
+        other.value != 0 && rank_of(node, member, other) < rank_of(node, member, node->self);
+    return is_better ? other : first;
 }
 
 static uint64_t digest_preferences(const struct node *node, kv_group_id group)
@@ -226,6 +238,18 @@ static void follow_choice(const struct node *node, struct node_member *member, k
     balance->preferred = preferred;
 }
 
+/* A bad link to the preferred leader may be the first sign that it is unwell: its other links may
+ * carry too few packets to show their losses yet. */
+static uint32_t looks_needed(const struct node *node, const struct node_balance *balance)
+{
+    const struct node_mesh *mesh = &node->pings.mesh;
+    const bool doubts = balance->preferred.value != 0 &&
+                        wire_node_set_has(&mesh->own.bad, balance->preferred) &&
+                        node_mesh_is_well(mesh, node->self);
+    const uint32_t looks = (uint32_t)STEADY_LOOKS << balance->failures;
+    return doubts ? looks + DOUBT_LOOKS : looks;
+}
+
 /* Returns whether it is time to hand over. */
 static bool look(struct node *node, struct node_member *member, kv_node_id preferred)
 {
@@ -240,7 +264,7 @@ static bool look(struct node *node, struct node_member *member, kv_node_id prefe
     balance->steady = keeps_up ? balance->steady + 1 : 0;
     balance->followed = follows ? balance->followed + 1 : 0;
     balance->failures = balance->followed >= STEADY_LOOKS ? 0 : balance->failures;
-    return balance->steady >= (uint32_t)STEADY_LOOKS << balance->failures &&
+    return balance->steady >= looks_needed(node, balance) &&
            kv_instant_reached(balance->suspended, node->now);
 }
 
@@ -262,8 +286,9 @@ void node_balance_tick(struct node *node)
     node_balance_prefer(node->config, &ranks, preferred);
     for (uint32_t i = 0; i < node->member_count; i++) {
         struct node_member *member = &node->members[i];
-        const kv_node_id to = preferred[member->group.value];
+        const kv_node_id first = preferred[member->group.value];
         const bool asked = kv_group_set_has(named, member->group);
+        const kv_node_id to = asked ? or_substitute(node, member, first) : first;
         if (!asked && !node->settings.balances_leaders) {
             continue;
         }

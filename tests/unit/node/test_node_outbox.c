@@ -121,6 +121,12 @@ static void a_large_message_is_repeated_only_when_it_has_left(void **state)
     assert_sent("B");
 }
 
+static void that_also_holds_through_a_relay(void **state)
+{
+    outbox.via[2] = (kv_node_id){3};
+    a_large_message_is_repeated_only_when_it_has_left(state);
+}
+
 static void acknowledge(void)
 {
     const struct wire_message message = {
@@ -150,6 +156,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_long_turn_is_cut_into_frames, begin, end),
         cmocka_unit_test_setup_teardown(a_large_message_is_repeated_only_when_it_has_left, begin,
                                         end),
+        cmocka_unit_test_setup_teardown(that_also_holds_through_a_relay, begin, end),
         cmocka_unit_test_setup_teardown(the_end_of_a_sync_releases_only_what_waited_when_it_began,
                                         begin, end),
     };

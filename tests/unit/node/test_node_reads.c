@@ -46,19 +46,37 @@ static void read_once(struct node *node, struct node_member *member, bool after_
                                           .leads_at = {after_a_vote ? node->now.us + 1 : 0}});
 }
 
+static struct node_member *open_leader(struct node_rig *rig)
+{
+    node_rig_open(rig, 1,
+                  (struct node_settings){.application = application_new,
+                                         .report = ignore,
+                                         .election_timeout_us = 10000});
+    struct node_member *member = node_member_of(rig->node, (kv_group_id){1});
+    while (!raft_can_serve(order_raft(member->order))) {
+        (void)node_turn(rig->node);
+    }
+    return member;
+}
+
+static void depose(struct node *node, struct node_member *member)
+{
+    const struct wire_message successor = {
+        .kind = WIRE_MESSAGE_APPEND,
+        .from = {2},
+        .to = node->self,
+        .group = member->group,
+        .as.append.term = {raft_term(order_raft(member->order)).value + 1}};
+    (void)node_step_raft(node, member,
+                         (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = &successor});
+}
+
 static void an_answer_after_a_vote_needs_a_second_confirmation(void **state)
 {
     struct node_rig rig;
     (void)state;
-    node_rig_open(&rig, 1,
-                  (struct node_settings){.application = application_new,
-                                         .report = ignore,
-                                         .election_timeout_us = 10000});
+    struct node_member *member = open_leader(&rig);
     struct node *node = rig.node;
-    struct node_member *member = node_member_of(node, (kv_group_id){1});
-    while (!raft_can_serve(order_raft(member->order))) {
-        (void)node_turn(node);
-    }
     read_once(node, member, false);
     assert_int_equal(member->reads_served, 1);
 
@@ -68,16 +86,52 @@ static void an_answer_after_a_vote_needs_a_second_confirmation(void **state)
     assert_int_equal(member->reads_served, 2);
 
     read_once(node, member, true);
-    const struct wire_message successor = {
-        .kind = WIRE_MESSAGE_APPEND,
+    depose(node, member);
+    (void)node_turn(node);
+    assert_int_equal(member->reads_served, 2);
+    node_rig_close(&rig);
+}
+
+/* Whether a client that waits for a write gets its answer. */
+static bool tells(struct node *node, struct node_member *member)
+{
+    static uint8_t client;
+    const struct net_route route = {.size = 1, .bytes = {++client}, .version = WIRE_VERSION};
+    const struct node_answer answer = {.id.sequence = client, .body = kv_slice_of_text("done")};
+    const struct node_port port = node_port_of(node, member);
+    const uint32_t before = node->outbox.route_count;
+    (void)node_waiters_add(&node->waiters, member->group, answer.id, &route);
+    node_port_answer(&port, &answer);
+    return node->outbox.route_count > before;
+}
+
+/* Its successor may be holding the write back for a scan. [docs/protocol/mesh.md, M7] */
+static void a_former_leader_tells_of_no_write_while_another_may_lead(void **state)
+{
+    struct node_rig rig;
+    (void)state;
+    struct node_member *member = open_leader(&rig);
+    struct node *node = rig.node;
+    node->level.in_force.number = WIRE_LEVEL_ZONES;
+    assert_true(tells(node, member));
+    depose(node, member);
+    node->now.us += 2 * NODE_DEFER_US;
+    assert_false(tells(node, member));
+
+    const struct wire_message election = {
+        .kind = WIRE_MESSAGE_VOTE_REQUEST,
         .from = {2},
         .to = node->self,
         .group = member->group,
-        .as.append.term = {raft_term(order_raft(member->order)).value + 1}};
+        .as.vote_request = {.term = {raft_term(order_raft(member->order)).value + 1},
+                            .transfer = true}};
     (void)node_step_raft(node, member,
-                         (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = &successor});
-    (void)node_turn(node);
-    assert_int_equal(member->reads_served, 2);
+                         (struct raft_event){.kind = RAFT_EVENT_MESSAGE, .message = &election});
+    assert_int_equal(raft_leader(order_raft(member->order)).value, 0);
+    node->now.us += NODE_DEFER_US - 1;
+    assert_false(tells(node, member));
+    node->now.us++;
+    assert_true(tells(node, member));
     node_rig_close(&rig);
 }
 
@@ -85,6 +139,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_answer_after_a_vote_needs_a_second_confirmation),
+        cmocka_unit_test(a_former_leader_tells_of_no_write_while_another_may_lead),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
