@@ -7,6 +7,7 @@ kv_library(kv_bench_model
   load/generator_hash.c
   load/generator_hotspot.c
   load/generator_latest.c
+  load/generator_lengths.c
   load/generator_scrambled.c
   load/generator_zipfian.c
   load/histogram.c
@@ -16,6 +17,7 @@ kv_library(kv_bench_model
   load/options.c
   report/page.c
   load/parse.c
+  load/properties.c
   report/plot.c
   report/report_json.c
   report/report_plain.c
@@ -23,6 +25,7 @@ kv_library(kv_bench_model
   load/series.c
   load/timeline.c
   load/workload.c
+  load/ycsb.c
   LIBS kv_base PkgConfig::JANSSON m)
 target_compile_definitions(kv_bench_model PUBLIC BENCH_VERSION="${PROJECT_VERSION}")
 

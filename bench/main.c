@@ -94,6 +94,34 @@ static bool faults_failed(const struct bench_fault *faults, uint32_t count,
     return failed;
 }
 
+/* Say what the report's figures lack. */
+static void explain(const struct bench_settings *settings, const struct bench_result *result)
+{
+    const struct bench_measures *run = &result->run.measures;
+    const uint64_t records = bench_workload_records(settings->workload, settings->records);
+
+    if (settings->load_seconds > 0 && result->load.done &&
+        result->load.measures.operations < records) {
+        fprintf(stderr, "kvbench: the load ended after %llu of %llu records\n",
+                (unsigned long long)result->load.measures.operations, (unsigned long long)records);
+    }
+    if (run->failed > 0) {
+        fprintf(stderr, "kvbench: %llu operations failed: see the lines with Return=\n",
+                (unsigned long long)run->failed);
+    }
+    if (settings->no_load && run->series[BENCH_READ].outcomes[BENCH_OUTCOME_NOT_FOUND] > 0) {
+        fputs("kvbench: records are missing; run 'kvbench load' with the same settings first\n",
+              stderr);
+    }
+    if (run->unsent > 0) {
+        fprintf(stderr, "kvbench: %llu scheduled operations could not be sent: %s\n",
+                (unsigned long long)run->unsent,
+                settings->clients < BENCH_CLIENTS_PER_THREAD_MAX
+                    ? "the rate exceeds what these clients can send, or the cluster can serve"
+                    : "--rate exceeds what the cluster can serve");
+    }
+}
+
 static int run(struct bench_settings *settings)
 {
     struct kv_endpoints_options options = {.list = settings->endpoints, .path = settings->cluster};
@@ -129,16 +157,7 @@ static int run(struct bench_settings *settings)
          : settings->html ? bench_report_html
                           : bench_report_plain)(stdout, settings, result);
     }
-    if (result->run.measures.failed > 0) {
-        fprintf(stderr, "kvbench: %llu operations failed: see the lines with Return=\n",
-                (unsigned long long)result->run.measures.failed);
-    }
-    if (result->run.measures.unsent > 0) {
-        fprintf(stderr,
-                "kvbench: %llu scheduled operations could not be sent: --rate exceeds what the "
-                "cluster can serve\n",
-                (unsigned long long)result->run.measures.unsent);
-    }
+    explain(settings, result);
     if (faults_failed(settings->faults, settings->fault_count, result->faults) &&
         end == BENCH_END_OK) {
         end = BENCH_END_FAILURES;
@@ -258,6 +277,10 @@ int main(int argc, char **argv)
     }
     switch (bench_options_parse(argc, argv, &settings, error)) {
     case BENCH_COMMAND_RUN:
+        if (settings.notes.size > 0) {
+            fwrite(settings.notes.data, 1, settings.notes.size, stderr);
+        }
+        kv_buffer_close(&settings.notes);
         catch_signals();
         return run(&settings);
     case BENCH_COMMAND_HELP:

@@ -70,7 +70,9 @@ struct bench_hotspot {
 #define BENCH_HOTSPOT_ITEMS 0.2
 #define BENCH_HOTSPOT_DRAWS 0.8
 
-void bench_hotspot_init(struct bench_hotspot *hotspot, uint64_t items);
+/* Both shares are in 0 .. 1. */
+void bench_hotspot_init(struct bench_hotspot *hotspot, uint64_t items, double hot_items,
+                        double hot_draws);
 uint64_t bench_hotspot_draw(const struct bench_hotspot *hotspot, struct kv_prng *prng);
 
 /* Distance backwards from the newest item, exponentially distributed: `percentile` per cent of the draws are within
@@ -82,7 +84,24 @@ struct bench_exponential {
 #define BENCH_EXPONENTIAL_PERCENTILE 95.0
 #define BENCH_EXPONENTIAL_FRACTION   0.8571428571
 
-void bench_exponential_init(struct bench_exponential *exponential, uint64_t records);
+void bench_exponential_init(struct bench_exponential *exponential, uint64_t records,
+                            double percentile, double fraction);
 double bench_exponential_at(const struct bench_exponential *exponential, double uniform);
+
+enum bench_shape {
+    BENCH_SHAPE_CONSTANT, /* always max */
+    BENCH_SHAPE_UNIFORM,
+    BENCH_SHAPE_ZIPFIAN, /* min most often */
+};
+
+/* Lengths in min .. max. Set the first three fields, then call bench_lengths_init. */
+struct bench_lengths {
+    enum bench_shape shape;
+    uint32_t min, max;
+    struct bench_zipfian zipfian;
+};
+
+void bench_lengths_init(struct bench_lengths *lengths);
+uint32_t bench_lengths_draw(struct bench_lengths *lengths, struct kv_prng *prng);
 
 #endif

@@ -4,11 +4,12 @@
 
 #include <math.h>
 
-void bench_exponential_init(struct bench_exponential *exponential, uint64_t records)
+void bench_exponential_init(struct bench_exponential *exponential, uint64_t records,
+                            double percentile, double fraction)
 {
-    double range = (double)records * BENCH_EXPONENTIAL_FRACTION;
+    double range = (double)records * fraction;
 
-    exponential->gamma = -log(1.0 - BENCH_EXPONENTIAL_PERCENTILE / 100.0) / range;
+    exponential->gamma = -log(1.0 - percentile / 100.0) / range;
 }
 
 double bench_exponential_at(const struct bench_exponential *exponential, double uniform)

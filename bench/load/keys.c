@@ -11,11 +11,12 @@
 #define STEPS_MAX 4096
 
 static uint32_t partition_of(const struct bench_driver *driver, const void *connection,
-                             uint64_t hash)
+                             const struct bench_keys *keys, uint64_t hash)
 {
     char name[BENCH_KEY_BYTES];
 
-    return driver->partition_of(connection, kv_bytes_of(name, bench_key_name(hash, name)));
+    return driver->partition_of(connection,
+                                kv_bytes_of(name, bench_key_name(hash, keys->digits, name)));
 }
 
 /* Whether the key may stand behind the first `count` ones. Of several partitions the second key decides. */
@@ -29,17 +30,17 @@ static bool fits(const struct bench_keys *keys, uint32_t count, uint64_t hash,
         }
     }
     if (count == 0) {
-        return home == 0 || partition_of(driver, connection, hash) == home;
+        return home == 0 || partition_of(driver, connection, keys, hash) == home;
     }
     switch (spread) {
     case BENCH_SPREAD_ANY:
         return true;
     case BENCH_SPREAD_ONE:
-        return partition_of(driver, connection, hash) ==
-               partition_of(driver, connection, keys->hashes[0]);
+        return partition_of(driver, connection, keys, hash) ==
+               partition_of(driver, connection, keys, keys->hashes[0]);
     case BENCH_SPREAD_SEVERAL:
-        return count > 1 || partition_of(driver, connection, hash) !=
-                                partition_of(driver, connection, keys->hashes[0]);
+        return count > 1 || partition_of(driver, connection, keys, hash) !=
+                                partition_of(driver, connection, keys, keys->hashes[0]);
     }
     KV_UNREACHABLE();
 }
@@ -56,7 +57,7 @@ bool bench_keys_choose(struct bench_keys *keys, enum bench_spread spread, uint32
         for (uint32_t draw = 0; !found && draw < DRAWS_MAX + STEPS_MAX; draw++) {
             record = draw < DRAWS_MAX ? bench_chooser_record(chooser, last, prng)
                                       : (record + 1) % (last + 1);
-            hash = bench_hash(record);
+            hash = bench_workload_hash(chooser->workload, record);
             found = fits(keys, i, hash, spread, home, driver, connection);
         }
         if (!found) {
@@ -72,8 +73,8 @@ bool bench_keys_cross(const struct bench_keys *keys, const struct bench_driver *
                       const void *connection)
 {
     for (uint32_t i = 1; i < keys->count; i++) {
-        if (partition_of(driver, connection, keys->hashes[i]) !=
-            partition_of(driver, connection, keys->hashes[0])) {
+        if (partition_of(driver, connection, keys, keys->hashes[i]) !=
+            partition_of(driver, connection, keys, keys->hashes[0])) {
             return true;
         }
     }

@@ -2,6 +2,7 @@
 /* option_table: getopt_long over the table. */
 #include "bench/load/option_table.h"
 
+#include <ctype.h>
 #include <getopt.h>
 #include <string.h>
 
@@ -16,11 +17,17 @@
 #define WORDS_BYTES    80
 
 const char bench_option_stop[] = "";
+const char bench_option_failed[] = "failed";
 
 struct tables {
     struct option longs[BENCH_OPTION_TABLE_MAX + 1];
     char letters[2 * BENCH_OPTION_TABLE_MAX + 2];
 };
+
+static bool is_word(const struct bench_option_text *text)
+{
+    return text->name[0] == '-';
+}
 
 /* The table in the form of getopt_long; the ':' in front makes it tell a missing argument from an unknown option. */
 static void make_tables(const struct bench_option_table *table, struct tables *ret)
@@ -37,8 +44,10 @@ static void make_tables(const struct bench_option_table *table, struct tables *r
         if ((text->kinds & table->kind) == 0) {
             continue;
         }
-        *longs++ = (struct option){text->name, has_argument ? required_argument : no_argument, NULL,
-                                   OPTION_BASE + i};
+        if (!is_word(text)) {
+            *longs++ = (struct option){text->name, has_argument ? required_argument : no_argument,
+                                       NULL, OPTION_BASE + i};
+        }
         if (text->letter != 0) {
             *letters++ = text->letter;
             if (has_argument) {
@@ -64,6 +73,32 @@ static int option_of(const struct bench_option_table *table, int found)
     KV_UNREACHABLE();
 }
 
+/* The whole-word option that getopt_long has just taken for a letter with an argument, or -1.
+ * Corrects optarg and optind; optarg is NULL if the option's argument is missing. */
+static int word_option_of(const struct bench_option_table *table, int found, int argc,
+                          char *const *argv)
+{
+    if (found == '?' || found >= OPTION_BASE || (found != ':' && optarg == NULL)) {
+        return -1;
+    }
+    const bool took_next = found != ':' && optarg == argv[optind - 1];
+    const int at = optind - 1 - took_next;
+    for (int i = 0; i < table->count; i++) {
+        const struct bench_option_text *text = &table->texts[i];
+
+        if (!is_word(text) || text->letter != 0 || strcmp(text->name, argv[at]) != 0) {
+            continue;
+        }
+        if (took_next && isdigit((unsigned char)optarg[0])) {
+            return -1;
+        }
+        optind = at + 1;
+        optarg = text->argument != NULL && optind < argc ? argv[optind++] : NULL;
+        return i;
+    }
+    return -1;
+}
+
 /* The argument of the option just found: with the two words behind it, unless they are in it. */
 static const char *words_of(int argc, char *const *argv, const char *first, char ret[WORDS_BYTES])
 {
@@ -86,12 +121,16 @@ int bench_option_table_read(const struct bench_option_table *table, int argc, ch
     opterr = 0;
     optind = 0; /* start over, also with the permutation of arguments */
     while ((found = getopt_long(argc, argv, tables.letters, tables.longs, NULL)) != -1) {
-        if (found == '?' || found == ':') {
+        const int word = word_option_of(table, found, argc, argv);
+        const bool incomplete =
+            word < 0 ? found == ':' : table->texts[word].argument != NULL && optarg == NULL;
+
+        if (found == '?' || incomplete) {
             snprintf(error, BENCH_ERROR_BYTES, "%s: %.60s",
                      found == '?' ? "no such option" : "argument missing", argv[optind - 1]);
             return 0;
         }
-        const int option = option_of(table, found);
+        const int option = word < 0 ? option_of(table, found) : word;
         const char *argument = table->texts[option].argument;
         const char *text = argument == NULL ? NULL : optarg;
         if (argument != NULL && strcmp(argument, WORDS_ARGUMENT) == 0) {
@@ -101,9 +140,13 @@ int bench_option_table_read(const struct bench_option_table *table, int argc, ch
         if (wrong == bench_option_stop) {
             break;
         }
+        if (wrong == bench_option_failed) {
+            return 0;
+        }
         if (wrong != NULL) {
-            snprintf(error, BENCH_ERROR_BYTES, "--%s \"%.60s\": must be %s",
-                     table->texts[option].name, text, wrong);
+            snprintf(error, BENCH_ERROR_BYTES, "%s%s \"%.60s\": must be %s",
+                     is_word(&table->texts[option]) ? "" : "--", table->texts[option].name, text,
+                     wrong);
             return 0;
         }
     }
@@ -126,14 +169,14 @@ void bench_option_table_help(const struct bench_option_table *table, FILE *out)
 {
     for (int i = 0; i < table->count; i++) {
         const struct bench_option_text *text = &table->texts[i];
-        const bool has_letter = text->letter != 0;
+        const bool has_letter = text->letter != 0 && !is_word(text);
         char form[48];
 
         if ((text->kinds & table->kind) == 0) {
             continue;
         }
-        snprintf(form, sizeof form, "--%s%s%s", text->name, text->argument != NULL ? " " : "",
-                 text->argument != NULL ? text->argument : "");
+        snprintf(form, sizeof form, "%s%s%s%s", is_word(text) ? "" : "--", text->name,
+                 text->argument != NULL ? " " : "", text->argument != NULL ? text->argument : "");
         fprintf(out, "  %c%c%c %-26s %s\n", has_letter ? '-' : ' ', has_letter ? text->letter : ' ',
                 has_letter ? ',' : ' ', form, text->text);
     }

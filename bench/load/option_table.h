@@ -8,12 +8,14 @@
 #include <stdio.h>
 
 /* What is wrong with a command line, as a sentence. */
-#define BENCH_ERROR_BYTES 256
+#define BENCH_ERROR_BYTES 384
 
 /* Options of one table at most. */
 #define BENCH_OPTION_TABLE_MAX 64
 
 struct bench_option_text {
+    /* A name that begins with a dash is a whole word, such as -target, and has no abbreviations.
+     * If it is another option's letter, as -s is, it stands for that option before a number. */
     const char *name;
     char letter;          /* 0: none */
     const char *argument; /* NULL: none. "TIME WHAT NODE" may be three words. */
@@ -29,6 +31,9 @@ struct bench_option_table {
 
 /* What `set` answers behind an option that makes all others pointless. */
 extern const char bench_option_stop[];
+
+/* What `set` answers when it has written the error itself. */
+extern const char bench_option_failed[];
 
 /* Take option number `option` of the table; text NULL: it has no argument. NULL, what the argument must be, or bench_option_stop. */
 typedef const char *bench_option_set(void *settings, int option, const char *text);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "bench/load/parse.h"
+#include "bench/load/ycsb.h"
 #include "multicast/base/assert.h"
 #include "multicast/base/limits.h"
 
@@ -38,7 +39,20 @@ static bool parse_distribution(const char *text, enum bench_distribution *ret)
 struct parsing {
     struct bench_settings settings;
     bool given[BENCH_OPTIONS];
+    struct bench_properties properties;
+    char *error; /* BENCH_ERROR_BYTES */
 };
+
+static bool has_properties(const struct parsing *parsing)
+{
+    return parsing->given[BENCH_OPTION_PROPERTY_FILE] || parsing->given[BENCH_OPTION_PROPERTY];
+}
+
+static bool is_driver(const char *name)
+{
+    return strcmp(name, "kv") == 0 || strcmp(name, "redis") == 0 ||
+           strcmp(name, "zookeeper") == 0 || strcmp(name, "etcd") == 0;
+}
 
 /* Options that are a whole number. */
 static const struct number_option {
@@ -56,8 +70,7 @@ static const struct number_option {
     {BENCH_OPTION_OPERATIONS, 1, INT64_MAX, PLACE(operations), "a number of at least 1"},
     {BENCH_OPTION_WARMUP, 0, BENCH_SECONDS_MAX, PLACE(warmup_seconds),
      "a number of seconds up to 86400"},
-    {BENCH_OPTION_CLIENTS, 1, BENCH_THREADS_MAX *BENCH_CLIENTS_PER_THREAD_MAX, PLACE(clients),
-     "a number from 1 to 65536"},
+    {BENCH_OPTION_CLIENTS, 1, BENCH_CLIENTS_MAX, PLACE(clients), "a number from 1 to 65536"},
     {BENCH_OPTION_THREADS, 1, BENCH_THREADS_MAX, PLACE(threads), "a number from 1 to 64"},
     {BENCH_OPTION_CONNECTIONS, 1, BENCH_CONNECTIONS_MAX, PLACE(connections),
      "a number from 1 to 4096"},
@@ -97,6 +110,49 @@ static const char *set_number(struct bench_settings *settings, enum bench_option
     KV_UNREACHABLE();
 }
 
+static const char *add_fault(struct bench_settings *settings, const char *text)
+{
+    return settings->fault_count < BENCH_FAULTS_MAX &&
+                   bench_fault_parse(text, &settings->faults[settings->fault_count++])
+               ? NULL
+               : "a time, an action and a node: 10s kill 1 (or restart, pause, resume)";
+}
+
+static const char *set_bound(struct bench_settings *settings, const char *text)
+{
+    return bench_parse_bound(text, &settings->bound_per_myriad, &settings->bound_us)
+               ? NULL
+               : "a percentile and its limit: p99=5ms, p50=800us or p99.9=1s";
+}
+
+static bool set_output(struct bench_settings *settings, const char *text)
+{
+    settings->json = strcmp(text, "json") == 0;
+    settings->html = strcmp(text, "html") == 0;
+    return settings->json || settings->html || strcmp(text, "plain") == 0;
+}
+
+/* Take an option that defines properties. NULL, or what its argument must be. */
+static const char *set_property(struct parsing *parsing, enum bench_option option, const char *text)
+{
+    struct bench_properties *properties = &parsing->properties;
+    kv_slice name = kv_slice_of_text(option == BENCH_OPTION_TARGET ? "target" : "threadcount");
+
+    if (option == BENCH_OPTION_PROPERTY_FILE) {
+        return bench_properties_read(properties, text, parsing->error) ? NULL : bench_option_failed;
+    }
+    if (option == BENCH_OPTION_PROPERTY) {
+        name = kv_slice_of(text, strcspn(text, "="));
+        if (name.size == 0 || text[name.size] == '\0') {
+            return "NAME=VALUE";
+        }
+        text += name.size + 1;
+    }
+    return bench_properties_set(properties, name, kv_slice_of_text(text))
+               ? NULL
+               : "one of fewer properties";
+}
+
 /* Take one option that has an argument. NULL, or what its argument must be. */
 static const char *set_argument(struct parsing *parsing, enum bench_option option, const char *text)
 {
@@ -106,31 +162,29 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_WORKLOAD:
         settings->workload = bench_workload_find(text);
         return settings->workload != NULL ? NULL : "one of a b c d e f put get";
+    case BENCH_OPTION_PROPERTY_FILE:
+    case BENCH_OPTION_PROPERTY:
+    case BENCH_OPTION_THREAD_COUNT:
+    case BENCH_OPTION_TARGET:
+        return set_property(parsing, option, text);
     case BENCH_OPTION_DRIVER:
+    case BENCH_OPTION_DB:
         settings->driver_name = text;
-        return strcmp(text, "kv") == 0 || strcmp(text, "redis") == 0 ||
-                       strcmp(text, "zookeeper") == 0 || strcmp(text, "etcd") == 0
-                   ? NULL
-                   : "one of kv redis zookeeper etcd";
+        return is_driver(text) ? NULL : "one of kv redis zookeeper etcd";
     case BENCH_OPTION_FIND_MAX:
-        return bench_parse_bound(text, &settings->bound_per_myriad, &settings->bound_us)
-                   ? NULL
-                   : "a percentile and its limit: p99=5ms, p50=800us or p99.9=1s";
+        return set_bound(settings, text);
     case BENCH_OPTION_ARRIVALS:
         settings->poisson = strcmp(text, "poisson") == 0;
         return settings->poisson || strcmp(text, "constant") == 0 ? NULL : "poisson or constant";
     case BENCH_OPTION_DISTRIBUTION:
         return parse_distribution(text, &settings->distribution)
                    ? NULL
-                   : "one of zipfian latest uniform hotspot exponential";
+                   : "one of zipfian latest uniform hotspot exponential sequential";
     case BENCH_OPTION_MULTI:
         return bench_parse_percent(text, &settings->multi_percent) ? NULL
                                                                    : "a percentage: 0 to 100";
     case BENCH_OPTION_AT:
-        return settings->fault_count < BENCH_FAULTS_MAX &&
-                       bench_fault_parse(text, &settings->faults[settings->fault_count++])
-                   ? NULL
-                   : "a time, an action and a node: 10s kill 1 (or restart, pause, resume)";
+        return add_fault(settings, text);
     case BENCH_OPTION_TIMEOUT:
         return bench_parse_time(text, &settings->timeout_ms)
                    ? NULL
@@ -142,11 +196,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
         settings->cluster = text;
         return NULL;
     case BENCH_OPTION_OUTPUT:
-        settings->json = strcmp(text, "json") == 0;
-        settings->html = strcmp(text, "html") == 0;
-        return settings->json || settings->html || strcmp(text, "plain") == 0
-                   ? NULL
-                   : "plain, json or html";
+        return set_output(settings, text) ? NULL : "plain, json or html";
     case BENCH_OPTION_RECORDS:
     case BENCH_OPTION_SECONDS:
     case BENCH_OPTION_OPERATIONS:
@@ -168,6 +218,7 @@ static const char *set_argument(struct parsing *parsing, enum bench_option optio
     case BENCH_OPTION_PINNED:
     case BENCH_OPTION_CLOSED:
     case BENCH_OPTION_PROGRESS:
+    case BENCH_OPTION_STATUS:
     case BENCH_OPTION_HELP:
     case BENCH_OPTION_VERSION:
     case BENCH_OPTIONS:
@@ -182,7 +233,7 @@ static void set_switch(struct bench_settings *settings, enum bench_option option
     settings->load_only |= option == BENCH_OPTION_LOAD_ONLY;
     settings->timeline |= option == BENCH_OPTION_TIMELINE;
     settings->pinned |= option == BENCH_OPTION_PINNED;
-    settings->progress |= option == BENCH_OPTION_PROGRESS;
+    settings->progress |= option == BENCH_OPTION_PROGRESS || option == BENCH_OPTION_STATUS;
 }
 
 /* The fields of a value. NULL, or what does not fit together. */
@@ -199,11 +250,14 @@ static const char *complete_value(struct parsing *parsing)
         settings->fields =
             parsing->given[BENCH_OPTION_VALUE_BYTES] ? 1 : settings->workload->fields;
     }
-    if (settings->fields > 1 && settings->field_bytes < BENCH_FIELD_BYTES_MIN) {
+    if (settings->fields > 1 && settings->field_bytes < BENCH_FIELD_BYTES_MIN &&
+        !has_properties(parsing)) {
         return "--field-bytes must be at least 14 with several fields";
     }
     if (settings->fields * settings->field_bytes > KV_VALUE_BYTES_MAX) {
-        return "--fields and --field-bytes add up to more than 1048576 bytes";
+        return has_properties(parsing)
+                   ? "fieldcount times fieldlength is more than 1048576 bytes"
+                   : "--fields and --field-bytes add up to more than 1048576 bytes";
     }
     return NULL;
 }
@@ -271,7 +325,8 @@ static const char *complete_foreign(const struct bench_settings *settings)
     if (settings->has_multi || settings->pinned) {
         return "--multi and --pinned cannot be combined with --driver";
     }
-    return settings->workload->share[BENCH_SCAN] > 0 && strcmp(settings->driver_name, "etcd") != 0
+    return settings->workload->share[BENCH_SCAN] > 0 && !settings->load_only &&
+                   strcmp(settings->driver_name, "etcd") != 0
                ? "--driver does not support scans"
                : NULL;
 }
@@ -328,24 +383,96 @@ static const char *set(void *context, int number, const char *text)
     return set_argument(parsing, option, text);
 }
 
-/* What stands there as a command: "run", "help", or only options. */
-static enum bench_command check_command(int count, char *const *words,
-                                        char error[BENCH_ERROR_BYTES])
+/* Apply YCSB's options and properties, and with properties also its defaults: CoreWorkload, one
+ * client, even pacing, and a run that does not load. */
+static bool complete_ycsb(struct parsing *parsing)
 {
+    struct bench_settings *settings = &parsing->settings;
+    bool *given = parsing->given;
+    const bool has_clients = given[BENCH_OPTION_CLIENTS];
+    const bool has_rate = given[BENCH_OPTION_RATE] || given[BENCH_OPTION_FIND_MAX];
+
+    if (has_properties(parsing) && !given[BENCH_OPTION_WORKLOAD]) {
+        settings->workload = &bench_ycsb_core;
+    }
+    if (!bench_ycsb_apply(&parsing->properties, given, settings, parsing->error)) {
+        return false;
+    }
+    if (given[BENCH_OPTION_RATE] && !has_rate && !given[BENCH_OPTION_ARRIVALS]) {
+        settings->poisson = false;
+    }
+    if (given[BENCH_OPTION_CLIENTS] && !has_clients && !given[BENCH_OPTION_THREADS]) {
+        settings->threads = (settings->clients - 1) / BENCH_CLIENTS_PER_THREAD_MAX + 1;
+    }
+    if (has_properties(parsing) && !given[BENCH_OPTION_CLIENTS] && !has_rate) {
+        given[BENCH_OPTION_CLIENTS] = true;
+        settings->clients =
+            settings->connections > settings->threads ? settings->connections : settings->threads;
+    }
+    settings->no_load |= has_properties(parsing) && !settings->load_only;
+    return true;
+}
+
+/* The words that are not options: "help", or "run" or "load" and, as in YCSB, perhaps a driver. */
+static enum bench_command take_command(struct parsing *parsing, int count, char *const *words)
+{
+    char *error = parsing->error;
+    const bool names_driver = count > 1 && is_driver(words[1]);
+
     if (count == 0) {
         snprintf(error, BENCH_ERROR_BYTES, "no command given; try 'kvbench run' or 'kvbench help'");
         return BENCH_COMMAND_INVALID;
     }
-    if (count > 1) {
-        snprintf(error, BENCH_ERROR_BYTES, "unexpected argument \"%.60s\"", words[1]);
+    if (count > 1 + names_driver) {
+        snprintf(error, BENCH_ERROR_BYTES, "unexpected argument \"%.60s\"",
+                 words[1 + names_driver]);
         return BENCH_COMMAND_INVALID;
     }
     if (strcmp(words[0], "help") == 0) {
         return BENCH_COMMAND_HELP;
     }
-    if (strcmp(words[0], "run") != 0) {
-        snprintf(error, BENCH_ERROR_BYTES, "unknown command \"%.60s\"; try run or help", words[0]);
+    if (strcmp(words[0], "run") != 0 && strcmp(words[0], "load") != 0) {
+        snprintf(error, BENCH_ERROR_BYTES, "unknown command \"%.60s\"; try load, run or help",
+                 words[0]);
         return BENCH_COMMAND_INVALID;
+    }
+    if (names_driver) {
+        parsing->settings.driver_name = words[1];
+    }
+    return BENCH_COMMAND_RUN;
+}
+
+static enum bench_command parse(int argc, char *const *argv, struct parsing *parsing)
+{
+    struct bench_settings *settings = &parsing->settings;
+    const int rest = bench_option_table_read(&table, argc, argv, set, parsing, parsing->error);
+
+    if (rest == 0) {
+        return BENCH_COMMAND_INVALID;
+    }
+    if (parsing->given[BENCH_OPTION_HELP]) {
+        return BENCH_COMMAND_HELP;
+    }
+    if (parsing->given[BENCH_OPTION_VERSION]) {
+        return BENCH_COMMAND_VERSION;
+    }
+    const enum bench_command command = take_command(parsing, argc - rest, argv + rest);
+    if (command != BENCH_COMMAND_RUN) {
+        return command;
+    }
+    const bool loads = strcmp(argv[rest], "load") == 0;
+    settings->load_only |= loads;
+    if (!complete_ycsb(parsing)) {
+        return BENCH_COMMAND_INVALID;
+    }
+    const char *why = complete(parsing);
+    if (why != NULL) {
+        snprintf(parsing->error, BENCH_ERROR_BYTES, "%s", why);
+        return BENCH_COMMAND_INVALID;
+    }
+    if (loads) {
+        settings->load_rate = settings->rate;
+        settings->load_seconds = parsing->given[BENCH_OPTION_SECONDS] ? settings->seconds : 0;
     }
     return BENCH_COMMAND_RUN;
 }
@@ -365,35 +492,23 @@ enum bench_command bench_options_parse(int argc, char *const *argv, struct bench
                                            .keys_per_command = 1,
                                            .seed = 1,
                                            .timeout_ms = 5000}};
-    enum bench_command command;
-    const char *why;
-    const int rest = bench_option_table_read(&table, argc, argv, set, &parsing, error);
 
-    if (rest == 0) {
-        return BENCH_COMMAND_INVALID;
-    }
-    if (parsing.given[BENCH_OPTION_HELP]) {
-        return BENCH_COMMAND_HELP;
-    }
-    if (parsing.given[BENCH_OPTION_VERSION]) {
-        return BENCH_COMMAND_VERSION;
-    }
-    command = check_command(argc - rest, argv + rest, error);
+    parsing.error = error;
+    const enum bench_command command = parse(argc, argv, &parsing);
+    bench_properties_close(&parsing.properties);
     if (command != BENCH_COMMAND_RUN) {
+        kv_buffer_close(&parsing.settings.notes);
         return command;
     }
-    why = complete(&parsing);
-    if (why != NULL) {
-        snprintf(error, BENCH_ERROR_BYTES, "%s", why);
-        return BENCH_COMMAND_INVALID;
-    }
     *ret = parsing.settings;
-    return BENCH_COMMAND_RUN;
+    ret->workload = &ret->custom;
+    return command;
 }
 
 void bench_options_help(FILE *out)
 {
     fputs("usage: kvbench run [options]\n"
+          "       kvbench load | run -P FILE [-p NAME=VALUE] [-threads N] [-target N] [-s]\n"
           "       kvbench bank | counter | chirper | shops [options]    (see kvbench bank --help)\n"
           "       kvbench report FILE... >PAGE.html    (of results in JSON)\n"
           "Load records into a cluster, run a workload on them, and report throughput and "

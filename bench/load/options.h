@@ -11,6 +11,7 @@
 #include "bench/load/faults.h"
 #include "bench/load/option_table.h"
 #include "bench/load/workload.h"
+#include "multicast/base/bytes.h"
 
 struct bench_driver;
 
@@ -40,7 +41,8 @@ struct bench_driver;
     X(FIELD_BYTES, "field-bytes", 0, "N", "bytes per field; default: 100")                         \
     X(VALUE_BYTES, "value-bytes", 0, "N", "use one field of this many bytes")                      \
     X(DISTRIBUTION, "distribution", 0, "NAME",                                                     \
-      "key distribution: zipfian latest uniform hotspot exponential; default: the workload's")     \
+      "key distribution: zipfian latest uniform hotspot exponential sequential; "                  \
+      "default: the workload's")                                                                   \
     X(KEYS, "keys-per-command", 'k', "N",                                                          \
       "keys per read, update and read-modify-write, up to 64; default: 1, or 2 with --multi")      \
     X(MULTI, "multi", 'm', "PERCENT",                                                              \
@@ -60,6 +62,12 @@ struct bench_driver;
       "add a line per second to the plain report; JSON always has this")                           \
     X(PROGRESS, "progress", 0, NULL,                                                               \
       "print progress on stderr every second, even if it is not a terminal")                       \
+    X(PROPERTY_FILE, "-P", 'P', "FILE", "a YCSB property file; with -P or -p, run does not load")  \
+    X(PROPERTY, "-p", 'p', "NAME=VALUE", "a YCSB property; overrides the files")                   \
+    X(THREAD_COUNT, "-threads", 0, "N", "YCSB's name for --clients; default with -P or -p: 1")     \
+    X(TARGET, "-target", 0, "N", "YCSB's name for --rate; 0: no limit")                            \
+    X(DB, "-db", 0, "NAME", "YCSB's name for --driver")                                            \
+    X(STATUS, "-s", 0, NULL, "without a number, YCSB's name for --progress")                       \
     X(HELP, "help", 'h', NULL, "print this help")                                                  \
     X(VERSION, "version", 'V', NULL, "print the version")
 
@@ -77,6 +85,7 @@ enum bench_option {
 #define BENCH_CLIENTS_PER_THREAD_MAX 1024
 #define BENCH_CONNECTIONS_MAX        4096
 #define BENCH_THREADS_MAX            64
+#define BENCH_CLIENTS_MAX            ((uint64_t)BENCH_THREADS_MAX * BENCH_CLIENTS_PER_THREAD_MAX)
 
 /* More than any cluster does; beyond it someone has mistaken the unit. */
 #define BENCH_RATE_MAX   100000000
@@ -111,6 +120,8 @@ const char *bench_loop_name(enum bench_loop loop);
 
 struct bench_settings {
     const struct bench_workload *workload;
+    struct bench_workload custom; /* what bench_options_parse points `workload` to */
+    struct kv_buffer notes;       /* owned: lines for stderr that name the ignored properties */
     enum bench_distribution distribution;
     uint64_t records;
     uint64_t seconds;    /* 0: until `operations` */
@@ -139,7 +150,8 @@ struct bench_settings {
     const char *directory; /* of the local cluster, for it; set by main; NULL: it finds it */
     bool no_load;
     bool load_only;
-    bool json, html; /* neither: plain */
+    uint64_t load_rate, load_seconds; /* limits of `kvbench load`; 0: none */
+    bool json, html;                  /* neither: plain */
     bool progress;
     bool timeline;
     const char *driver_name;
@@ -155,7 +167,7 @@ enum bench_command {
     BENCH_COMMAND_INVALID /* error says why */
 };
 
-/* Parse a command line. *ret is set for BENCH_COMMAND_RUN only. */
+/* Parse a command line. *ret is set for BENCH_COMMAND_RUN only; then close ret->notes. */
 enum bench_command bench_options_parse(int argc, char *const *argv, struct bench_settings *ret,
                                        char error[BENCH_ERROR_BYTES]);
 

@@ -226,14 +226,19 @@ static enum bench_end fail(struct benchmark *benchmark, const char *what, const 
 
 static enum bench_end load(struct benchmark *benchmark)
 {
+    const struct bench_settings *settings = benchmark->settings;
     uint64_t now = kv_now_us();
-    struct bench_plan plan = {.settings = benchmark->settings,
+    struct bench_plan plan = {.settings = settings,
                               .load = true,
+                              .load_rate = (double)settings->load_rate,
                               .measure_from_us = now,
                               .end_us = UINT64_MAX,
                               .interval_us = SECOND_US};
     enum bench_outcome failure;
 
+    if (settings->load_seconds > 0) {
+        plan.end_us = now + settings->load_seconds * SECOND_US;
+    }
     play(benchmark, &plan, now, &benchmark->result->load);
     failure = atomic_load(&plan.load_failure);
     if (benchmark->error[0] != '\0') {

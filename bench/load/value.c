@@ -53,10 +53,9 @@ void bench_values_close(struct bench_values *values)
 }
 
 static void make_field(const struct bench_values *values, uint64_t mark, uint64_t offset,
-                       uint8_t *ret)
+                       size_t size, uint8_t *ret)
 {
     uint8_t head[BENCH_FIELD_HEAD_BYTES];
-    size_t size = values->field_bytes;
 
     kv_le_put(head, mark, MARK_BYTES);
     kv_le_put(head + MARK_BYTES, offset, OFFSET_BYTES);
@@ -73,9 +72,19 @@ kv_bytes bench_value_make(struct bench_values *values, uint32_t slot, uint64_t h
     KV_ASSERT(slot < values->slots);
     for (uint32_t i = 0; i < values->fields; i++) {
         make_field(values, hash + i * FIELD_STEP, kv_prng_below(prng, BENCH_VALUE_OFFSETS),
-                   value + i * values->field_bytes);
+                   values->field_bytes, value + i * values->field_bytes);
     }
     return kv_bytes_of(value, values->size);
+}
+
+kv_bytes bench_value_make_sized(struct bench_values *values, uint32_t slot, uint64_t hash,
+                                size_t size, struct kv_prng *prng)
+{
+    uint8_t *value = values->buffer + slot * values->size;
+
+    KV_ASSERT(slot < values->slots && size <= values->field_bytes);
+    make_field(values, hash, kv_prng_below(prng, BENCH_VALUE_OFFSETS), size, value);
+    return kv_bytes_of(value, size);
 }
 
 /* Whether a field with this mark stands here; its size in *ret_size. */
@@ -121,7 +130,7 @@ bool bench_value_check(const struct bench_values *values, kv_bytes value, uint64
 }
 
 /* The hash that a key of ours is made of. False: it is not one. */
-static bool parse_key(kv_bytes key, uint64_t *ret_hash)
+static bool parse_key(kv_bytes key, uint32_t digits, uint64_t *ret_hash)
 {
     const char *text = key.data;
     char again[BENCH_KEY_BYTES];
@@ -137,7 +146,7 @@ static bool parse_key(kv_bytes key, uint64_t *ret_hash)
         hash = hash * 10 + (uint64_t)(text[i] - '0');
     }
     *ret_hash = hash;
-    return bench_key_name(hash, again) == key.size && memcmp(again, text, key.size) == 0;
+    return bench_key_name(hash, digits, again) == key.size && memcmp(again, text, key.size) == 0;
 }
 
 static int compare(kv_bytes a, kv_bytes b)
@@ -146,10 +155,10 @@ static int compare(kv_bytes a, kv_bytes b)
 }
 
 bool bench_scan_check(const struct bench_values *values, const struct bench_rows *rows,
-                      uint64_t hash, uint32_t rows_max)
+                      uint64_t hash, uint32_t digits, uint32_t rows_max)
 {
     char from[BENCH_KEY_BYTES];
-    kv_bytes last = kv_bytes_of(from, bench_key_name(hash, from));
+    kv_bytes last = kv_bytes_of(from, bench_key_name(hash, digits, from));
 
     if (rows->count > rows_max) {
         return false;
@@ -162,7 +171,7 @@ bool bench_scan_check(const struct bench_values *values, const struct bench_rows
         if (compare(key, last) < (row == 0 ? 0 : 1)) {
             return false;
         }
-        if (parse_key(key, &key_hash) && !bench_value_check(values, value, key_hash)) {
+        if (parse_key(key, digits, &key_hash) && !bench_value_check(values, value, key_hash)) {
             return false;
         }
         last = key;

@@ -39,12 +39,16 @@ void bench_values_close(struct bench_values *values);
 kv_bytes bench_value_make(struct bench_values *values, uint32_t slot, uint64_t hash,
                           struct kv_prng *prng);
 
+/* The same with one field of `size` bytes, at most values->field_bytes. */
+kv_bytes bench_value_make_sized(struct bench_values *values, uint32_t slot, uint64_t hash,
+                                size_t size, struct kv_prng *prng);
+
 /* Whether a value was made for the key with this hash, with whatever fields. */
 bool bench_value_check(const struct bench_values *values, kv_bytes value, uint64_t hash);
 
 /* Whether the rows of a scan are in order, not before the key with this hash, at most `rows_max`, and every row of ours has a
  * value made for its key. Other keys than ours may stand between them. */
 bool bench_scan_check(const struct bench_values *values, const struct bench_rows *rows,
-                      uint64_t hash, uint32_t rows_max);
+                      uint64_t hash, uint32_t digits, uint32_t rows_max);
 
 #endif

@@ -49,6 +49,7 @@ struct bench_worker {
     struct bench_connections connections;
     struct kv_prng prng;
     struct bench_values values;
+    struct bench_lengths field_bytes;
     struct bench_chooser chooser;
     struct player *players;
     uint32_t player_count;
@@ -198,8 +199,8 @@ static enum bench_outcome judge(const struct player *player, kv_status status,
     if (outcome == BENCH_OUTCOME_OK && player->part == BENCH_READ) {
         good = check_rows(player, rows);
     } else if (outcome == BENCH_OUTCOME_OK && player->part == BENCH_SCAN) {
-        good =
-            bench_scan_check(&player->worker->values, rows, player->keys.hashes[0], player->rows);
+        good = bench_scan_check(&player->worker->values, rows, player->keys.hashes[0],
+                                player->keys.digits, player->rows);
     }
     return good ? outcome : BENCH_OUTCOME_CORRUPT;
 }
@@ -287,6 +288,26 @@ struct question {
     kv_bytes values[BENCH_KEYS_MAX];
 };
 
+/* Fields that may be too short to be checked one by one are written as a single field. */
+static bool joins_fields(const struct bench_settings *settings)
+{
+    return settings->workload->field_shape != BENCH_SHAPE_CONSTANT ||
+           settings->field_bytes < BENCH_FIELD_BYTES_MIN;
+}
+
+static kv_bytes make_value(struct bench_worker *worker, uint32_t slot, uint64_t hash)
+{
+    size_t size = 0;
+
+    if (!joins_fields(worker->settings)) {
+        return bench_value_make(&worker->values, slot, hash, &worker->prng);
+    }
+    for (uint32_t i = 0; i < worker->settings->fields; i++) {
+        size += bench_lengths_draw(&worker->field_bytes, &worker->prng);
+    }
+    return bench_value_make_sized(&worker->values, slot, hash, size, &worker->prng);
+}
+
 static void make_question(struct player *player, struct question *ret)
 {
     struct bench_worker *worker = player->worker;
@@ -297,9 +318,10 @@ static void make_question(struct player *player, struct question *ret)
     for (uint32_t i = 0; i < count; i++) {
         uint64_t hash = player->keys.hashes[i];
 
-        ret->keys[i] = kv_bytes_of(ret->names[i], bench_key_name(hash, ret->names[i]));
+        ret->keys[i] =
+            kv_bytes_of(ret->names[i], bench_key_name(hash, player->keys.digits, ret->names[i]));
         if (writes) {
-            ret->values[i] = bench_value_make(&worker->values, i, hash, &worker->prng);
+            ret->values[i] = make_value(worker, i, hash);
         }
     }
     ret->op = (kv_op){.key = ret->keys[0], .keys = ret->keys, .count = count};
@@ -356,7 +378,8 @@ static void submit_part(struct player *player, enum bench_op part, uint64_t due,
 static void set_key(struct player *player)
 {
     player->keys.count = 1;
-    player->keys.hashes[0] = bench_hash(player->record);
+    player->keys.hashes[0] =
+        bench_workload_hash(player->worker->settings->workload, player->record);
     player->crosses = false;
 }
 
@@ -364,11 +387,21 @@ static void set_key(struct player *player)
 static bool choose_load(struct player *player)
 {
     struct bench_plan *plan = player->worker->plan;
+    const struct bench_workload *workload = plan->settings->workload;
+    const uint64_t begun = atomic_fetch_add_explicit(&plan->begun, 1, memory_order_relaxed);
 
     player->op = BENCH_INSERT;
-    player->record = atomic_fetch_add_explicit(&plan->begun, 1, memory_order_relaxed);
+    player->record = workload->first_record + begun;
     set_key(player);
-    return player->record < plan->settings->records;
+    return begun < bench_workload_records(workload, plan->settings->records);
+}
+
+/* Whether a throttled load has begun all records that are due by now. */
+static bool is_load_ahead(const struct bench_plan *plan, uint64_t now)
+{
+    const double due = (double)(now - plan->measure_from_us) * plan->load_rate / 1e6;
+
+    return plan->load_rate > 0 && (double)atomic_load(&plan->begun) > due;
 }
 
 /* The partition that the client's commands begin in; 0: any. Clients of all workers take turns. */
@@ -415,7 +448,7 @@ static bool choose_run(struct player *player)
         return taken;
     }
     choose_keys(player, last);
-    player->rows = (uint32_t)kv_prng_between(&worker->prng, 1, BENCH_SCAN_ROWS_MAX);
+    player->rows = bench_lengths_draw(&worker->chooser.scan_rows, &worker->prng);
     return true;
 }
 
@@ -457,6 +490,12 @@ static void begin_operation(struct player *player, uint64_t due, uint64_t now)
     if (is_over(plan, due)) {
         return;
     }
+    if (is_load_ahead(plan, now)) {
+        player->state = PLAYER_PAUSING;
+        player->attempts = 0;
+        return;
+    }
+    player->keys.digits = plan->settings->workload->key_digits;
     if (plan->load ? !choose_load(player) : !choose_run(player)) {
         skip_operation(player);
         return;
@@ -552,12 +591,27 @@ uint64_t bench_worker_run(struct bench_worker *worker, struct bench_plan *plan,
     worker->last_us = plan->measure_from_us;
     if (!plan->load) {
         worker->chooser = *plan->chooser;
+        worker->chooser.turn = worker->index;
+        worker->chooser.stride = worker->settings->threads;
     }
     (is_open_loop(worker) ? run_open : run_closed)(worker);
     KV_ASSERT(worker->in_flight == 0);
     worker->plan = NULL;
     worker->measures = NULL;
     return worker->last_us;
+}
+
+static void open_values(struct bench_worker *worker)
+{
+    const struct bench_settings *settings = worker->settings;
+    const uint32_t joined = joins_fields(settings) ? settings->fields : 1;
+
+    bench_values_init(&worker->values, settings->fields / joined, settings->field_bytes * joined,
+                      settings->keys_per_command);
+    worker->field_bytes = (struct bench_lengths){.shape = settings->workload->field_shape,
+                                                 .min = settings->workload->field_bytes_min,
+                                                 .max = (uint32_t)settings->field_bytes};
+    bench_lengths_init(&worker->field_bytes);
 }
 
 kv_status bench_worker_open(const struct bench_settings *settings, uint32_t index,
@@ -576,8 +630,7 @@ kv_status bench_worker_open(const struct bench_settings *settings, uint32_t inde
     worker->players = kv_alloc_zero(worker->player_count, sizeof *worker->players);
     worker->free = kv_alloc_zero(worker->player_count, sizeof(struct player *));
     kv_prng_init(&worker->prng, settings->seed * BENCH_THREADS_MAX + index);
-    bench_values_init(&worker->values, settings->fields, settings->field_bytes,
-                      settings->keys_per_command);
+    open_values(worker);
     status = bench_connections_open(&worker->connections, settings, index, target);
     if (status != KV_OK) {
         bench_worker_close(&worker);

@@ -35,6 +35,7 @@ struct bench_plan {
     uint32_t pinned_partitions;          /* clients begin in one of so many; 0: anywhere */
     uint32_t clients;                    /* closed loop: of each worker; 0: all that it has */
     double rate;                         /* per second, of all workers; 0: closed loop */
+    double load_rate;                    /* load: records per second at most; 0: no limit */
     uint64_t from_us;                    /* open loop: the first is due from here on */
     uint64_t give_up_us;                 /* open loop: begin nothing from here on */
     uint64_t interval_us;                /* of the timeline */

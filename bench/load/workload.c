@@ -12,11 +12,16 @@
 #define REDRAWS_MAX (1u << 20)
 
 const struct bench_workload bench_workloads[] = {
-#define X(name, read, update, insert, scan, rmw, distribution, fields, meaning)                    \
-    {#name, {read, update, insert, scan, rmw}, BENCH_##distribution, fields, meaning},
+#define X(id, read, update, insert, scan, rmw, DISTRIBUTION, field_count, text)                    \
+    {.name = #id,                                                                                  \
+     .share = {read, update, insert, scan, rmw},                                                   \
+     .distribution = BENCH_##DISTRIBUTION,                                                         \
+     .fields = (field_count),                                                                      \
+     .meaning = (text),                                                                            \
+     BENCH_WORKLOAD_DEFAULTS(BENCH_SCAN_ROWS_MAX)},
     BENCH_WORKLOAD_MAP(X)
 #undef X
-        {NULL, {0}, BENCH_UNIFORM, 0, NULL},
+        {.name = NULL},
 };
 
 const struct bench_workload *bench_workload_find(const char *name)
@@ -28,6 +33,17 @@ const struct bench_workload *bench_workload_find(const char *name)
         }
     }
     return NULL;
+}
+
+uint64_t bench_workload_records(const struct bench_workload *workload, uint64_t records)
+{
+    KV_ASSERT(workload->first_record < records);
+    return workload->record_count > 0 ? workload->record_count : records - workload->first_record;
+}
+
+uint64_t bench_workload_hash(const struct bench_workload *workload, uint64_t record)
+{
+    return workload->ordered ? record : bench_hash(record);
 }
 
 const char *bench_op_name(enum bench_op op)
@@ -60,25 +76,33 @@ void bench_chooser_init(struct bench_chooser *chooser, const struct bench_worklo
     uint64_t expected = operations > 0 ? operations : records;
 
     KV_ASSERT(records >= 2);
-    *chooser = (struct bench_chooser){
-        .workload = workload, .distribution = distribution, .records = records};
+    *chooser = (struct bench_chooser){.workload = workload,
+                                      .distribution = distribution,
+                                      .records = bench_workload_records(workload, records),
+                                      .stride = 1,
+                                      .scan_rows = workload->scan_rows};
+    bench_lengths_init(&chooser->scan_rows);
     switch (distribution) {
     case BENCH_ZIPFIAN:
         /* Twice the inserts expected, "fudge factor", and one, because the bound is inclusive there. */
         bench_scrambled_init(
             &chooser->scrambled,
-            records + 1 + (uint64_t)((double)expected * workload->share[BENCH_INSERT] * 2.0));
+            chooser->records + 1 +
+                (uint64_t)((double)expected * workload->share[BENCH_INSERT] * 2.0));
         break;
     case BENCH_LATEST:
         bench_latest_init(&chooser->latest, records - 1);
         break;
     case BENCH_UNIFORM:
+    case BENCH_SEQUENTIAL:
         break;
     case BENCH_HOTSPOT:
-        bench_hotspot_init(&chooser->hotspot, records);
+        bench_hotspot_init(&chooser->hotspot, chooser->records, workload->hot_records,
+                           workload->hot_draws);
         break;
     case BENCH_EXPONENTIAL:
-        bench_exponential_init(&chooser->exponential, records);
+        bench_exponential_init(&chooser->exponential, records, workload->recent_percent,
+                               workload->recent_records);
         break;
     case BENCH_DISTRIBUTIONS:
         KV_UNREACHABLE();
@@ -107,20 +131,25 @@ enum bench_op bench_chooser_op(const struct bench_chooser *chooser, struct kv_pr
 
 static uint64_t draw(struct bench_chooser *chooser, uint64_t last, struct kv_prng *prng)
 {
+    const uint64_t first = chooser->workload->first_record;
+    const uint64_t turn = chooser->turn;
     double age;
 
     switch (chooser->distribution) {
     case BENCH_ZIPFIAN:
-        return bench_scrambled_at(&chooser->scrambled, kv_prng_unit(prng));
+        return first + bench_scrambled_at(&chooser->scrambled, kv_prng_unit(prng));
     case BENCH_LATEST:
         return bench_latest_at(&chooser->latest, last, kv_prng_unit(prng));
     case BENCH_UNIFORM:
-        return kv_prng_below(prng, chooser->records);
+        return first + kv_prng_below(prng, chooser->records);
     case BENCH_HOTSPOT:
-        return bench_hotspot_draw(&chooser->hotspot, prng);
+        return first + bench_hotspot_draw(&chooser->hotspot, prng);
     case BENCH_EXPONENTIAL:
         age = bench_exponential_at(&chooser->exponential, kv_prng_unit(prng));
         return age > (double)last ? UINT64_MAX : last - (uint64_t)age;
+    case BENCH_SEQUENTIAL:
+        chooser->turn += chooser->stride;
+        return first + turn % chooser->records;
     case BENCH_DISTRIBUTIONS:
         break;
     }
@@ -139,7 +168,9 @@ uint64_t bench_chooser_record(struct bench_chooser *chooser, uint64_t last, stru
     return last;
 }
 
-size_t bench_key_name(uint64_t hash, char ret[BENCH_KEY_BYTES])
+size_t bench_key_name(uint64_t hash, uint32_t digits, char ret[BENCH_KEY_BYTES])
 {
-    return (size_t)snprintf(ret, BENCH_KEY_BYTES, "user%llu", (unsigned long long)hash);
+    KV_ASSERT(digits <= BENCH_KEY_DIGITS_MAX);
+    return (size_t)snprintf(ret, BENCH_KEY_BYTES, "user%0*llu", (int)digits,
+                            (unsigned long long)hash);
 }

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* workload: which operations on which keys: the six of YCSB, and two that measure one thing only.
  *
- * A workload is a row of the table below. A chooser draws operations and record numbers for one thread; the name of a
- * record's key is "user" and the hash of its number, as YCSB has it. */
+ * A workload is a row of the table below, or is made from properties (ycsb.h). A chooser draws
+ * operations and record numbers for one thread. As in YCSB, a record's key is "user" and the hash of
+ * its number, or the number itself if the workload is ordered. */
 #ifndef KV_BENCH_WORKLOAD_H
 #define KV_BENCH_WORKLOAD_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "bench/load/generator.h"
@@ -34,7 +36,8 @@ const char *bench_op_name(enum bench_op op);
     X(LATEST, latest)                                                                              \
     X(UNIFORM, uniform)                                                                            \
     X(HOTSPOT, hotspot)                                                                            \
-    X(EXPONENTIAL, exponential)
+    X(EXPONENTIAL, exponential)                                                                    \
+    X(SEQUENTIAL, sequential)
 
 enum bench_distribution {
 #define X(NAME, name) BENCH_##NAME,
@@ -63,7 +66,29 @@ struct bench_workload {
     enum bench_distribution distribution;
     uint32_t fields;
     const char *meaning;
+    uint64_t first_record; /* of those that are loaded and drawn */
+    uint64_t record_count; /* 0: all from first_record on */
+    bool ordered;
+    uint32_t key_digits;                   /* shorter numbers are padded with zeros */
+    double hot_records, hot_draws;         /* shares of BENCH_HOTSPOT */
+    double recent_percent, recent_records; /* of BENCH_EXPONENTIAL */
+    struct bench_lengths scan_rows;
+    enum bench_shape field_shape; /* of lengths from field_bytes_min to the settings' field_bytes */
+    uint32_t field_bytes_min;
 };
+
+/* YCSB's defaults for the fields after `meaning`. */
+#define BENCH_WORKLOAD_DEFAULTS(scan_rows_max)                                                     \
+    .hot_records = BENCH_HOTSPOT_ITEMS, .hot_draws = BENCH_HOTSPOT_DRAWS,                          \
+    .recent_percent = BENCH_EXPONENTIAL_PERCENTILE, .recent_records = BENCH_EXPONENTIAL_FRACTION,  \
+    .scan_rows = {.shape = BENCH_SHAPE_UNIFORM, .min = 1, .max = (scan_rows_max)},                 \
+    .field_bytes_min = 1
+
+/* How many of `records` the workload loads and draws from. */
+uint64_t bench_workload_records(const struct bench_workload *workload, uint64_t records);
+
+/* The number in a record's key, which also marks its value. */
+uint64_t bench_workload_hash(const struct bench_workload *workload, uint64_t record);
 
 /* All workloads, ended by one without a name. */
 extern const struct bench_workload bench_workloads[];
@@ -71,14 +96,17 @@ extern const struct bench_workload bench_workloads[];
 /* NULL if there is none of that name. */
 const struct bench_workload *bench_workload_find(const char *name);
 
-/* Rows of a scan: uniform in 1 .. BENCH_SCAN_ROWS_MAX. */
+/* Rows of a scan of the table's workloads: uniform in 1 .. BENCH_SCAN_ROWS_MAX. */
 #define BENCH_SCAN_ROWS_MAX 100
 
 /* Draws operations and records. Plain data: copied for each thread, so that sums over all records are made once. */
 struct bench_chooser {
     const struct bench_workload *workload;
     enum bench_distribution distribution;
-    uint64_t records;
+    uint64_t records; /* that are drawn from */
+    uint64_t turn;    /* BENCH_SEQUENTIAL: the next draw, ... */
+    uint32_t stride;  /* ... and the number of threads that take turns */
+    struct bench_lengths scan_rows;
     struct bench_scrambled scrambled;
     struct bench_latest latest;
     struct bench_hotspot hotspot;
@@ -96,10 +124,11 @@ enum bench_op bench_chooser_op(const struct bench_chooser *chooser, struct kv_pr
 /* A record number in 0 .. last; last >= records - 1 is the newest one that is there. */
 uint64_t bench_chooser_record(struct bench_chooser *chooser, uint64_t last, struct kv_prng *prng);
 
-/* Bytes for a key name and its final NUL: "user" and up to 19 digits. */
-#define BENCH_KEY_BYTES 24
+/* Bytes for a key name and its final NUL: "user" and the digits, of which a hash has up to 19. */
+#define BENCH_KEY_DIGITS_MAX 59
+#define BENCH_KEY_BYTES      (sizeof "user" + BENCH_KEY_DIGITS_MAX)
 
-/* The name of the key with this hash (bench_hash of a record number). Returns its length. */
-size_t bench_key_name(uint64_t hash, char ret[BENCH_KEY_BYTES]);
+/* The name of the key with this hash (bench_workload_hash), padded to `digits`. Returns its length. */
+size_t bench_key_name(uint64_t hash, uint32_t digits, char ret[BENCH_KEY_BYTES]);
 
 #endif

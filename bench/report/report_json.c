@@ -216,6 +216,16 @@ static json_t *faults_of(const struct bench_settings *settings,
     return array;
 }
 
+static json_t *proportions_of(const struct bench_workload *workload)
+{
+    json_t *object = json_object();
+
+    for (enum bench_op op = 0; op < BENCH_OPS; op++) {
+        set(object, bench_op_name(op), json_real(workload->share[op]));
+    }
+    return object;
+}
+
 static json_t *settings_of(const struct bench_settings *settings)
 {
     json_t *object = json_object();
@@ -243,6 +253,7 @@ static json_t *settings_of(const struct bench_settings *settings)
     set(object, "multi_percent",
         settings->has_multi ? json_real(settings->multi_percent) : json_null());
     set(object, "pinned", json_boolean(settings->pinned));
+    set(object, "proportions", proportions_of(settings->workload));
     set(object, "seed", COUNT(settings->seed));
     set(object, "timeout_ms", COUNT(settings->timeout_ms));
     return object;

@@ -22,6 +22,20 @@ expect 0 kvbench run -w a -n 1000 --no-load --closed --operations 2000 --multi 2
 share="$(jq '.run.multi_partition.ok.count / .run.operations' <<<"$out")"
 same "a quarter of them cross" true "$(jq -n "$share > 0.2 and $share < 0.3")"
 
+say "YCSB's options and property files"
+file=(-P "$(dirname "$0")/../../docs/examples/sessions.properties" -p insertorder=ordered -p zeropadding=8
+    -p recordcount=300 -p operationcount=600 -threads 8 --timeout 30s)
+expect 1 kvbench run "${file[@]}"
+has "a run does not load" "run 'kvbench load'" "$err"
+expect 0 kvbench load "${file[@]}" -p insertcount=100 -target 500 -p table=t -s -o json
+same "the target throttles a load" "100 true" "$(jq -r '.load | "\(.operations) \(.runtime_us >= 198000)"' <<<"$out")"
+has "what is ignored is named" "ignored table=t" "$err"
+expect 0 kvctl get user00000099 -o json
+expect 0 kvbench load "${file[@]}" -p insertstart=100 -o json
+same "another process loads the rest" 200 "$(jq .load.operations <<<"$out")"
+expect 0 kvbench run "${file[@]}" -target 3000 -o json
+same "the mix is run" "600 INSERT,READ,SCAN,UPDATE" "$(jq -r '.run | "\(.operations) \(.by_operation | keys | join(","))"' <<<"$out")"
+
 say "one thread serves many connections"
 for loop in "--clients 40" "--rate 2000"; do
     # shellcheck disable=SC2086

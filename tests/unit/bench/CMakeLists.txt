@@ -7,6 +7,7 @@ kv_test(unit bench_values test_bench_values.c scripted_client.c LIBS kv_bench_lo
 kv_test(unit bench_bank test_bank.c LIBS kv_bank_model)
 kv_test(unit bench_service test_service.c LIBS kv_service_model)
 kv_test(unit bench_options test_bench_options.c LIBS kv_bench_model)
+kv_test(unit bench_ycsb test_bench_ycsb.c LIBS kv_bench_model)
 kv_test(unit bench_run test_bench_run.c scripted_client.c LIBS kv_bench_loop)
 kv_test(unit bench_loop test_bench_loop.c scripted_client.c LIBS kv_bench_loop)
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND NOT KV_SANITIZE)

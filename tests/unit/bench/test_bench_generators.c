@@ -40,9 +40,10 @@ static void hashes_and_key_names_are_those_of_ycsb(void **state)
     for (size_t i = 0; i < COUNT_OF(vectors); i++) {
         assert_int_equal(bench_hash(vectors[i].number), vectors[i].hash);
     }
-    assert_int_equal(bench_key_name(bench_hash(0), name), strlen("user6284781860667377211"));
+    assert_int_equal(bench_key_name(bench_hash(0), 0, name), strlen("user6284781860667377211"));
     assert_string_equal(name, "user6284781860667377211");
-    assert_int_equal(bench_key_name(UINT64_C(1) << 63, name), BENCH_KEY_BYTES - 1);
+    assert_int_equal(bench_key_name(UINT64_C(1) << 63, 0, name), strlen("user") + 19);
+    assert_int_equal(bench_key_name(7, BENCH_KEY_DIGITS_MAX, name), BENCH_KEY_BYTES - 1);
 }
 
 static void zipfian_ranks_are_those_of_ycsb(void **state)
@@ -118,7 +119,8 @@ static void exponential_ages_are_those_of_ycsb(void **state)
     struct bench_exponential exponential;
 
     (void)state;
-    bench_exponential_init(&exponential, 1000);
+    bench_exponential_init(&exponential, 1000, BENCH_EXPONENTIAL_PERCENTILE,
+                           BENCH_EXPONENTIAL_FRACTION);
     for (size_t i = 0; i < COUNT_OF(uniforms); i++) {
         assert_int_equal((uint64_t)bench_exponential_at(&exponential, uniforms[i]), ages[i]);
     }

@@ -223,7 +223,7 @@ static void what_is_wrong_is_named(void **state)
         const char *line, *error;
     } wrong[] = {
         {"", "no command given; try 'kvbench run' or 'kvbench help'"},
-        {"load", "unknown command \"load\"; try run or help"},
+        {"walk", "unknown command \"walk\"; try load, run or help"},
         {"run now", "unexpected argument \"now\""},
         {"run --speed 3", "no such option: --speed"},
         {"run --records", "argument missing: --records"},
@@ -235,8 +235,8 @@ static void what_is_wrong_is_named(void **state)
         {"run --value-bytes 1048577", "--value-bytes \"1048577\": must be a number up to 1048576"},
         {"run --timeout 5", "--timeout \"5\": must be a duration with a unit, such as 500ms or 5s"},
         {"run -o xml", "--output \"xml\": must be plain, json or html"},
-        {"run --distribution flat",
-         "--distribution \"flat\": must be one of zipfian latest uniform hotspot exponential"},
+        {"run --distribution flat", "--distribution \"flat\": must be one of zipfian latest "
+                                    "uniform hotspot exponential sequential"},
         {"run --no-load --load-only", "--no-load and --load-only leave nothing to do"},
         {"run --clients 2 --threads 3",
          "more --threads than --clients; each thread needs a client"},
@@ -325,7 +325,8 @@ static void the_help_names_every_option_and_workload(void **state)
     assert_non_null(out);
     bench_options_help(out);
     assert_int_equal(fclose(out), 0);
-#define X(NAME, name, letter, argument, help) assert_non_null(strstr(text, "--" name));
+#define X(NAME, name, letter, argument, help)                                                      \
+    assert_non_null(strstr(text, (name)[0] == '-' ? " " name " " : "--" name));
     BENCH_OPTION_MAP(X)
 #undef X
 #define X(name, a, b, c, d, e, distribution, bytes, meaning) assert_non_null(strstr(text, meaning));
