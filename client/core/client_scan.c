@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client_scan: one page of a scan from every partition, merged in key order.
  *
- * 1. Each partition is asked for the whole page: all rows wanted may live on one of them.
+ * 1. Each partition is asked for its likely share of the page. One that turns out to hold more of
+ *    it is refilled: read again from the start with a higher limit, and not from its last row, so
+ *    that its part is still of one moment. The page is the same as if each had been asked for all.
  * 2. A partition that stopped early (`more`) says nothing about keys behind its last row. So rows
  *    behind the smallest such last key, the horizon, are not given out: the next page, from there
  *    on, brings them.
@@ -15,6 +17,21 @@
 
 #include <string.h>
 
+/* Refills that estimate what is missing. Any later one asks for the whole page, and is the last. */
+#define CLIENT_SCAN_ESTIMATES_MAX 2
+
+/* A share exceeds the mean by three standard deviations and this many rows. With hashed keys on 63
+ * partitions, about one page in twenty then needs a refill. */
+#define CLIENT_SCAN_SPARE_ROWS 2
+
+/* What a partition is asked for, and what the last merge found in its answer. */
+struct client_scan_share {
+    uint32_t limit;
+    uint32_t rows;
+    bool more;
+    kv_slice first, last; /* keys, if there is more; they point into the answer */
+};
+
 struct client_scan {
     uint32_t limit;
     int64_t form; /* bits WIRE_SCAN_ */
@@ -23,6 +40,7 @@ struct client_scan {
     uint32_t left; /* parts without an answer */
     uint32_t part_count;
     uint32_t row_count;
+    uint32_t refills; /* rounds so far */
     bool more;
     bool has_horizon;
     uint64_t key_count; /* of all partitions, if that was asked for */
@@ -31,6 +49,7 @@ struct client_scan {
     struct client_operation *parts[KV_GROUPS_MAX]; /* NULL: answered */
     struct kv_buffer answers[KV_GROUPS_MAX];
     kv_timestamp arrived[KV_GROUPS_MAX], needed[KV_GROUPS_MAX];
+    struct client_scan_share shares[KV_GROUPS_MAX];
 };
 
 static bool client_scan_is(const struct client_scan *scan, int64_t bit)
@@ -43,6 +62,18 @@ static int client_scan_compare(const struct client_scan *scan, kv_slice a, kv_sl
 {
     return client_scan_is(scan, WIRE_SCAN_REVERSE) ? kv_slice_compare(b, a)
                                                    : kv_slice_compare(a, b);
+}
+
+/* How many of `rows` one of so many partitions is unlikely to exceed. */
+static uint32_t client_scan_likely_rows(uint32_t rows, uint32_t partitions)
+{
+    const uint32_t mean = rows / partitions;
+    uint32_t deviations = 0;
+    while (deviations * deviations * partitions < 3 * 3 * rows) {
+        deviations++;
+    }
+    const uint32_t likely = mean + deviations + CLIENT_SCAN_SPARE_ROWS;
+    return likely < rows ? likely : rows;
 }
 
 /* `from`: where a count goes on; else empty. */
@@ -58,7 +89,7 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
     part->read_only = true;
     part->stale_ok = operation->stale_ok;
     part->deadline = operation->deadline;
-    if (operation->aimed || from.size > 0) {
+    if (operation->aimed || from.size > 0 || scan->shares[i].limit < scan->limit) {
         struct wire_command *command = client_decode(client, kv_buffer_slice(&operation->command));
         struct client_view view = {0};
         if (operation->aimed) {
@@ -68,6 +99,7 @@ static void client_scan_ask(struct client *client, struct client_operation *oper
         part->node = view.node;
         command->view = (struct wire_view){.id = view.id};
         command->keys[0] = from.size > 0 ? from : command->keys[0];
+        command->limit = scan->shares[i].limit;
         wire_command_encode(command, &part->command);
     } else {
         kv_buffer_append(&part->command, operation->command.data, operation->command.size);
@@ -94,6 +126,14 @@ void client_scan_start(struct client *client, struct client_operation *operation
     scan->limit = command->limit;
     scan->form = command->number;
     scan->part_count = count;
+    const kv_group_set live = {kv_group_set_up_to(count).bits & ~client->retired.bits};
+    const uint32_t holders = (uint32_t)kv_group_set_count(live) - 1; /* without the oracle */
+    const uint32_t share = holders < 2 || client_scan_is(scan, WIRE_SCAN_COUNT)
+                               ? scan->limit
+                               : client_scan_likely_rows(scan->limit, holders);
+    for (uint32_t i = 0; i < KV_GROUPS_MAX; i++) {
+        scan->shares[i].limit = share;
+    }
 
     operation->scan = scan;
     scan->rows = kv_alloc_zero(scan->limit, sizeof *scan->rows);
@@ -129,9 +169,10 @@ void client_scan_free(struct client_operation *operation)
 }
 
 /* A page: at most `limit` rows in key order, and some if more are said to follow. */
-static bool client_is_page_sound(const struct client_scan *scan, const struct wire_answer *answer)
+static bool client_is_page_sound(const struct client_scan *scan, uint32_t limit,
+                                 const struct wire_answer *answer)
 {
-    bool sound = answer->verdict == WIRE_VERDICT_OK && answer->row_count <= scan->limit;
+    bool sound = answer->verdict == WIRE_VERDICT_OK && answer->row_count <= limit;
     if (client_scan_is(scan, WIRE_SCAN_COUNT)) {
         return sound && answer->row_count == 1 && answer->rows[0].value.size == WIRE_DIGEST_BYTES &&
                answer->more == (answer->rows[0].key.size > 0);
@@ -181,27 +222,108 @@ static void client_scan_merge(struct client *client, struct client_scan *scan,
     }
 }
 
+/* Merge the answers of all partitions. */
+static void client_scan_merge_all(struct client *client, struct client_scan *scan)
+{
+    const struct wire_answer *page = &client->answer;
+    scan->row_count = 0;
+    scan->key_count = 0;
+    scan->more = false;
+    scan->has_horizon = false;
+    for (uint32_t i = 0; i < scan->part_count; i++) {
+        struct client_scan_share *share = &scan->shares[i];
+        const enum status status =
+            wire_answer_decode(kv_buffer_slice(&scan->answers[i]), &client->answer);
+        KV_ASSERT(status == STATUS_OK); /* it was when it came */
+        client_scan_merge(client, scan, page);
+        share->rows = page->row_count;
+        share->more = page->more;
+        if (page->more) {
+            share->first = page->rows[0].key;
+            share->last = page->rows[page->row_count - 1].key;
+        }
+    }
+}
+
+/* Rows of the merge that are not beyond the horizon. */
+static uint32_t client_scan_certain_rows(const struct client_scan *scan)
+{
+    uint32_t count = scan->row_count;
+    while (scan->has_horizon && count > 0 &&
+           client_scan_compare(scan, scan->rows[count - 1].key, scan->horizon) > 0) {
+        count--;
+    }
+    return count;
+}
+
+/* Whether a partition stopped at its share, rather than at the end or at the size of a page. */
+static bool client_scan_is_held_back(const struct client_scan *scan, uint32_t i)
+{
+    const struct client_scan_share *share = &scan->shares[i];
+    return share->more && share->rows == share->limit && share->limit < scan->limit;
+}
+
+/* The partitions to refill; none if the page is full, or ends where a partition's bytes did. */
+static kv_group_set client_scan_find_short(const struct client_scan *scan)
+{
+    const bool estimates = scan->refills < CLIENT_SCAN_ESTIMATES_MAX;
+    kv_group_set found = {0};
+    for (uint32_t i = 0; i < scan->part_count; i++) {
+        const struct client_scan_share *share = &scan->shares[i];
+        if (!client_scan_is_held_back(scan, i)) {
+            if (share->more && client_scan_compare(scan, share->last, scan->horizon) == 0) {
+                return (kv_group_set){0};
+            }
+            continue;
+        }
+        const bool ends_within =
+            scan->row_count < scan->limit ||
+            client_scan_compare(scan, share->last, scan->rows[scan->limit - 1].key) < 0;
+        /* Where keys are placed in runs, the refill of an earlier run may fill the page. */
+        const bool can_wait =
+            estimates && client_scan_compare(scan, share->first, scan->horizon) > 0;
+        if (ends_within && !can_wait) {
+            found.bits |= kv_group_set_of((kv_group_id){(uint16_t)(1 + i)}).bits;
+        }
+    }
+    return found;
+}
+
+/* Ask for more where the merge lacks rows. False: the page is complete. Refills that find no free
+ * part wait for the next round; the part that has just been answered is always free. */
+static bool client_scan_refill(struct client *client, struct client_operation *operation)
+{
+    struct client_scan *scan = operation->scan;
+    kv_group_set left = client_scan_find_short(scan);
+    if (left.bits == 0) {
+        return false;
+    }
+    const uint32_t missing = scan->limit - client_scan_certain_rows(scan);
+    const uint32_t more = scan->refills < CLIENT_SCAN_ESTIMATES_MAX
+                              ? client_scan_likely_rows(missing, (uint32_t)kv_group_set_count(left))
+                              : scan->limit;
+    KV_ASSERT(more > 0 && client->parts < CLIENT_PARTS_MAX);
+    scan->refills++;
+    while (left.bits != 0 && client->parts < CLIENT_PARTS_MAX) {
+        const uint32_t i = kv_group_set_take(&left).value - 1u;
+        const uint32_t limit = scan->shares[i].limit + more;
+        scan->shares[i].limit = limit < scan->limit ? limit : scan->limit;
+        client_scan_ask(client, operation, i, (kv_slice){0});
+    }
+    return true;
+}
+
 static void client_scan_finish(struct client *client, struct client_operation *operation,
                                const struct wire_reply *reply)
 {
     struct client_scan *scan = operation->scan;
-    const bool counts = client_scan_is(scan, WIRE_SCAN_COUNT);
-    if (counts) {
+    if (client_scan_is(scan, WIRE_SCAN_COUNT)) {
         wire_digest_write(scan->digest, scan->digest_bytes);
         scan->key_count = scan->digest.count;
         scan->rows[scan->row_count++] =
             (struct wire_row){.value = kv_slice_of(scan->digest_bytes, WIRE_DIGEST_BYTES)};
     }
-    for (uint32_t i = 0; i < scan->part_count && !counts; i++) {
-        const enum status status =
-            wire_answer_decode(kv_buffer_slice(&scan->answers[i]), &client->answer);
-        KV_ASSERT(status == STATUS_OK); /* it was when it came */
-        client_scan_merge(client, scan, &client->answer);
-    }
-    while (scan->has_horizon && scan->row_count > 0 &&
-           client_scan_compare(scan, scan->rows[scan->row_count - 1].key, scan->horizon) > 0) {
-        scan->row_count--;
-    }
+    scan->row_count = client_scan_certain_rows(scan);
     wire_answer_begin(&client->answer, WIRE_VERDICT_OK);
     client->answer.more = scan->more;
     client->answer.number = (int64_t)scan->key_count;
@@ -262,7 +384,7 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
         client_fail(client, operation, CLIENT_ANSWERED, "");
         return;
     }
-    if (!client_is_page_sound(scan, &client->answer)) {
+    if (!client_is_page_sound(scan, scan->shares[part->part].limit, &client->answer)) {
         client_fail(client, operation, CLIENT_PROTOCOL, "an answer could not be decoded");
         return;
     }
@@ -280,7 +402,13 @@ void client_scan_on_part(struct client *client, struct client_operation *part,
             client_scan_ask(client, operation, part->part, client->answer.rows[0].key);
         }
     }
-    if (scan->left == 0 && client_scan_ask_again(client, operation) && scan->left == 0) {
+    if (scan->left > 0 || !client_scan_ask_again(client, operation) || scan->left > 0) {
+        return;
+    }
+    if (!client_scan_is(scan, WIRE_SCAN_COUNT)) {
+        client_scan_merge_all(client, scan);
+    }
+    if (!client_scan_refill(client, operation)) {
         client_scan_finish(client, operation, reply);
     }
 }

@@ -37,6 +37,7 @@ struct bench_send {
     int64_t number;
     kv_timestamp token;
     uint32_t ttl_ms;
+    uint32_t limit;
     bool exec;
     enum wire_policy policy;
     uint16_t target;

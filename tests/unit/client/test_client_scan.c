@@ -1,0 +1,211 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A scan asks each partition for its share and refills: what it returns, and what it reads. */
+#include "tests/unit/client/client_fixture.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "multicast/base/prng.h"
+
+#define KEYS       4000
+#define KEY_BYTES  4
+#define SECOND_US  1000000
+#define PARTITIONS 63
+
+/* The store: key i is i in four digits. */
+static uint8_t owners[KEYS];
+static char names[KEYS][KEY_BYTES + 1];
+static uint32_t rows_per_page_max; /* stands for the limit on a page's bytes */
+static uint32_t rows_read, requests;
+
+static void place(uint32_t partitions, uint32_t run, uint64_t seed)
+{
+    struct kv_prng prng;
+    kv_prng_init(&prng, seed);
+    for (uint32_t i = 0; i < KEYS; i++) {
+        snprintf(names[i], sizeof names[i], "%04u", i);
+        owners[i] = i % run == 0 ? (uint8_t)kv_prng_between(&prng, 1, partitions) : owners[i - 1];
+    }
+    rows_per_page_max = KEYS;
+    rows_read = 0;
+    requests = 0;
+}
+
+static void submit(struct bench *bench, uintptr_t tag, uint32_t limit, bool reverse)
+{
+    static struct wire_command command;
+    wire_command_begin(&command, WIRE_OP_SCAN);
+    command.key_count = 2;
+    command.keys[0] = command.keys[1] = (kv_slice){0};
+    command.number = reverse ? WIRE_SCAN_VERSIONS | WIRE_SCAN_REVERSE : 0;
+    command.limit = limit;
+    assert_int_equal(bench_submit_command(bench, tag, &command, SECOND_US, false), STATUS_OK);
+}
+
+static struct wire_answer *page_for(const struct bench_send *send)
+{
+    static const uint8_t stat[WIRE_ROW_STAT_BYTES];
+    static struct wire_answer answer;
+    const bool reverse = send->number != 0;
+    assert_string_equal(send->keys[0], ""); /* a part is one read, from the start */
+    assert_string_equal(send->keys[1], "");
+    wire_answer_begin(&answer, WIRE_VERDICT_OK);
+    for (uint32_t n = 0; n < KEYS && !answer.more; n++) {
+        const uint32_t i = reverse ? KEYS - 1 - n : n;
+        const kv_slice key = kv_slice_of(names[i], KEY_BYTES);
+        if (owners[i] != send->group.value) {
+            continue;
+        }
+        answer.more = answer.row_count == send->limit || answer.row_count == rows_per_page_max;
+        if (!answer.more) {
+            answer.rows[answer.row_count++] =
+                (struct wire_row){key, key, true, reverse ? stat : NULL};
+        }
+    }
+    rows_read += answer.row_count;
+    requests++;
+    return &answer;
+}
+
+static void serve(struct bench *bench, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && bench->send_next < bench->send_count; i++) {
+        const struct bench_send send = bench_expect_send(bench);
+        bench_answer_with(bench, &send, page_for(&send));
+    }
+}
+
+static void assert_page(struct bench *bench, uintptr_t tag, uint32_t rows, bool reverse)
+{
+    bench_assert_completed(bench, tag, CLIENT_ANSWERED);
+    const struct bench_completion *page = bench_completion(bench, tag);
+    assert_int_equal(page->rows, rows);
+    assert_string_equal(page->first_key, names[reverse ? KEYS - 1 : 0]);
+    assert_string_equal(page->last_key, names[reverse ? KEYS - rows : rows - 1]);
+    assert_true(page->more);
+}
+
+static void scan(uint32_t partitions, uint32_t limit, bool reverse, uint32_t rows)
+{
+    struct bench *bench = bench_new(1, 4);
+    bench_begin(bench, partitions);
+    submit(bench, 1, limit, reverse);
+    serve(bench, UINT32_MAX);
+    assert_page(bench, 1, rows, reverse);
+    bench_destroy(&bench);
+}
+
+static void a_page_reads_under_three_times_its_rows_and_a_few_per_partition(void **state)
+{
+    static const uint32_t limits[] = {1, 7, 50, 100, 1000};
+    /* The cluster's partitions, those that hold the range, and the length of a run of keys. */
+    static const uint32_t layouts[][3] = {{2, 2, 1},  {4, 4, 1},  {16, 16, 1}, {63, 63, 1},
+                                          {63, 1, 1}, {63, 8, 1}, {4, 4, 1000}};
+    (void)state;
+    for (size_t l = 0; l < sizeof layouts / sizeof layouts[0]; l++) {
+        for (uint32_t n = 0; n < 2 * sizeof limits / sizeof limits[0]; n++) {
+            const uint32_t partitions = layouts[l][0], limit = limits[n / 2];
+            place(layouts[l][1], layouts[l][2], n);
+            scan(partitions, limit, n % 2 == 1, limit);
+            assert_in_range(rows_read, limit, 3 * limit + 4 * partitions);
+        }
+    }
+}
+
+static void hashed_keys_seldom_need_a_refill(void **state)
+{
+    uint32_t refilled = 0;
+    (void)state;
+    for (uint32_t limit = 1; limit <= 100; limit++) {
+        place(PARTITIONS, 1, limit);
+        scan(PARTITIONS, limit, false, limit);
+        refilled += requests > PARTITIONS;
+    }
+    assert_in_range(refilled, 1, 15);
+}
+
+static void a_page_is_full_after_three_refills_however_keys_are_placed(void **state)
+{
+    (void)state;
+    for (uint32_t run = 2; run < 400; run += 1 + run / 4) {
+        const uint32_t limit = run % 2 == 0 ? 1000 : 100;
+        struct bench *bench = bench_new(1, 4);
+        place(PARTITIONS, run, run);
+        bench_begin(bench, PARTITIONS);
+        submit(bench, 1, limit, false);
+        for (uint32_t round = 0; round < 4; round++) {
+            serve(bench, bench->send_count - bench->send_next);
+        }
+        assert_page(bench, 1, limit, false);
+        bench_destroy(&bench);
+    }
+}
+
+static void a_page_ends_where_the_bytes_of_a_partition_do(void **state)
+{
+    (void)state;
+    place(1, 1, 1);
+    rows_per_page_max = 3;
+    scan(PARTITIONS, 100, false, 3);
+    assert_int_equal(requests, PARTITIONS);
+    place(1, 1, 1);
+    rows_per_page_max = 40;
+    scan(PARTITIONS, 100, false, 40);
+    assert_int_equal(requests, PARTITIONS + 1);
+}
+
+static void a_key_that_moves_before_a_refill_is_not_lost(void **state)
+{
+    struct bench *bench = bench_new(1, 4);
+    (void)state;
+    place(1, 1, 1);
+    bench_begin(bench, 8);
+    submit(bench, 1, 100, false);
+    serve(bench, 8);
+    owners[0] = 2;
+    const struct bench_send refill = bench_expect_send(bench);
+    struct wire_answer *page = page_for(&refill);
+    const kv_timestamp moved = {.clock = {UINT64_C(1) << 50}, .group = {1}};
+    page->places[page->place_count++] =
+        (struct wire_place){.verdict = WIRE_VERDICT_OK, .group = {2}, .version = moved};
+    bench_answer_with(bench, &refill, page);
+    const struct bench_send again = bench_expect_send(bench);
+    assert_int_equal(again.group.value, 2);
+    page = page_for(&again);
+    page->places[page->place_count++] =
+        (struct wire_place){.verdict = WIRE_VERDICT_OK, .group = {2}, .version = moved};
+    bench_answer_with(bench, &again, page);
+    assert_page(bench, 1, 100, false);
+    bench_destroy(&bench);
+}
+
+static void refills_wait_when_other_scans_have_taken_the_parts(void **state)
+{
+    struct bench *bench = bench_new(1, 64);
+    (void)state;
+    place(8, 1, 1);
+    bench_begin(bench, 33);
+    submit(bench, 1, 100, false);
+    serve(bench, 32);
+    for (uintptr_t tag = 2; tag <= 32; tag++) { /* 31 * 33 + 1 parts: all that a client has */
+        submit(bench, tag, 100, false);
+    }
+    serve(bench, UINT32_MAX);
+    for (uintptr_t tag = 1; tag <= 32; tag++) {
+        assert_page(bench, tag, 100, false);
+    }
+    bench_destroy(&bench);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_page_reads_under_three_times_its_rows_and_a_few_per_partition),
+        cmocka_unit_test(hashed_keys_seldom_need_a_refill),
+        cmocka_unit_test(a_page_is_full_after_three_refills_however_keys_are_placed),
+        cmocka_unit_test(a_page_ends_where_the_bytes_of_a_partition_do),
+        cmocka_unit_test(a_key_that_moves_before_a_refill_is_not_lost),
+        cmocka_unit_test(refills_wait_when_other_scans_have_taken_the_parts),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
