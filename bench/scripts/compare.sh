@@ -2,7 +2,8 @@
 # This store beside etcd, ZooKeeper and Redis, on this machine: the same generators, values and checks through the client libraries of each,
 # in interleaved rounds. Three nodes where a system has them, and every write on disk before it is answered: kvd and etcd as they are, ZooKeeper with
 # forceSync (three servers), Redis with appendfsync always (one server: it has no synchronous replication). Prints medians and ranges,
-# and ratios round by round.
+# and ratios round by round. CPU time is per operation: of all servers of a system, and of its busiest one, which is what
+# limits a cluster on separate machines.
 #
 # usage: bench/scripts/compare.sh [BIN [ROUNDS [SECONDS]]]
 #   RECORDS=10000  WARM=10 (seconds of puts before, for compilers at run time)  KEEP=DIR (the JSON of every run is left there)  PAGE=FILE.html (plots)  SYSTEMS="kv etcd zookeeper redis"
@@ -169,12 +170,13 @@ target() {
     esac
 }
 
-# cpu_us SYSTEM: what its servers and their ended children have used so far.
+# cpu_us SYSTEM: what each of its servers, with its ended children, has used so far, as JSON by pid.
 cpu_us() {
     local pid
     [ "$1" != kv ] || pids[kv]="$(cat "$KV_CLUSTER"/node-*/pid)"
     for pid in ${pids[$1]}; do cat "/proc/$pid/stat" 2>/dev/null || true; done |
-        awk -v hertz="$(getconf CLK_TCK)" '{ ticks += $14 + $15 + $16 + $17 } END { printf "%.0f", ticks * 1e6 / hertz }'
+        awk -v hertz="$(getconf CLK_TCK)" '{ printf "{\"%s\": %.0f}\n", $1, ($14 + $15 + $16 + $17) * 1e6 / hertz }' |
+        jq -cs add
 }
 
 # measure CASE SYSTEM ROUND OPTION...
@@ -185,8 +187,9 @@ measure() {
     # shellcheck disable=SC2046
     kvbench run $(target "$system") -n "$records" --no-load --value-bytes 100 --seconds "$seconds" --seed "$round" -o json "$@" \
         >"$work/run" || say "$case, $system: some operations failed"
-    jq --arg case "$case" --arg system "$system" --argjson round "$round" --argjson cpu "$(($(cpu_us "$system") - before))" \
-        '. + {compare: {case: $case, system: $system, round: $round, cpu_us: $cpu}}' \
+    jq --arg case "$case" --arg system "$system" --argjson round "$round" --argjson before "$before" --argjson after "$(cpu_us "$system")" \
+        '[$after | to_entries[] | .value - ($before[.key] // 0)] as $cpu
+         | . + {compare: {case: $case, system: $system, round: $round, cpu_us: ($cpu | add), busiest_cpu_us: ($cpu | max)}}' \
         "$work/run" >"$keep/compare-$case-$system-$round.json"
     say "round $round, $case, $system: $(jq '.run | "\(.throughput | floor)/s, p50 \(.all.p50_us) us, p99 \(.all.p99_us) us"' "$work/run")"
 }
@@ -237,15 +240,18 @@ jq -s -r --arg cases "$cases" --arg systems "$systems" '
     def figure(digits): (pow(10; digits)) as $p | map(. * $p | round / $p) | "\(middle) (\(min)..\(max))";
     def of($case; $system): map(select(.compare.case == $case and .compare.system == $system)) | sort_by(.compare.round);
     def pairs($a; $b; f): [[$a, $b] | transpose[] | select(.[0] != null and .[1] != null) | (.[0] | f) / (.[1] | f)];
+    def busiest: .compare.busiest_cpu_us / ([.run.operations, 1] | max);
     . as $all
-    | "| case | system | operations/s | p50 us | p99 us | CPU us | throughput, kv to it | p50, kv to it |",
-      "|---|---|---|---|---|---|---|---|",
+    | "| case | system | operations/s | p50 us | p99 us | CPU us | busiest node, CPU us | throughput, kv to it | p50, kv to it | busiest node, kv to it |",
+      "|---|---|---|---|---|---|---|---|---|---|",
       (($cases / " ")[] | . as $case | ($systems / " ")[] | . as $system
         | ($all | of($case; $system)) as $runs | ($all | of($case; "kv")) as $kv | select($runs | length > 0)
         | "| \($case) | \($system) | \([$runs[].run.throughput] | figure(0)) | \([$runs[].run.all.p50_us] | figure(0)) "
           + "| \([$runs[].run.all.p99_us] | figure(0)) | \([$runs[] | .compare.cpu_us / ([.run.operations, 1] | max)] | figure(1)) | "
-          + (if $system == "kv" or ($kv | length) == 0 then " | |"
-             else "\(pairs($kv; $runs; .run.throughput) | figure(2)) | \(pairs($kv; $runs; .run.all.p50_us) | figure(2)) |" end)),
+          + "\([$runs[] | busiest] | figure(1)) | "
+          + (if $system == "kv" or ($kv | length) == 0 then " | | |"
+             else "\(pairs($kv; $runs; .run.throughput) | figure(2)) | \(pairs($kv; $runs; .run.all.p50_us) | figure(2)) | "
+               + "\(pairs($kv; $runs; [busiest, 0.01] | max) | figure(2)) |" end)),
       (($all | of("healthy"; "kv")) as $healthy | ($all | of("one-dead"; "kv")) as $dead | select($healthy | length > 0)
         | "", "At \($healthy[0].run.rate | floor) operations/s (YCSB A, half of what 64 clients get): p99 \([$healthy[].run.all.p99_us] | figure(0)) us with three nodes, "
           + "\([$dead[].run.all.p99_us] | figure(0)) us with one of them dead; ratio \(pairs($dead; $healthy; .run.all.p99_us) | figure(2)).")

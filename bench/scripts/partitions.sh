@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # What more partitions, more clients and a slow disk cost on the same three nodes, in interleaved rounds.
-# usage: partitions.sh [BIN...]      ROUNDS=5 RUN_SECONDS=2
+# usage: partitions.sh [BIN...]      ROUNDS=5 RUN_SECONDS=2 CASES="wide single scans crowd slow-disk"
 set -euo pipefail
 [ $# -gt 0 ] || set -- build/bin
 work="$(mktemp -d "${TMPDIR:-/tmp}/kv-bench-XXXXXX")" bins=("$@") records=(-n 20000 --value-bytes 100)
@@ -43,19 +43,40 @@ row() {
 ratio='.[0].run.throughput / .[1].run.throughput'
 
 echo "| case$(printf ' | %s: result | commands/s' "${bins[@]}") |"
-for partitions in 1 4; do start $partitions; done
-row "MGET of 10 keys, 4 partitions relative to 1" "$ratio" "4 -w get -k 10 -c 64" "1 -w get -k 10 -c 64"
-row "MPUT of 10 keys, 4 partitions relative to 1" "$ratio" "4 -w put -k 10 -c 64" "1 -w put -k 10 -c 64"
-destroy
-for partitions in 1 16; do start $partitions; done
-row "get, 16 partitions relative to 1" "$ratio" "16 -w get -c 64" "1 -w get -c 64"
-row "put, 16 partitions relative to 1" "$ratio" "16 -w put -c 64" "1 -w put -c 64"
-destroy
-start 8
-row "MPUT of 10 keys on 8 partitions, 512 clients relative to 64" "$ratio" "8 -w put -k 10 -c 512" "8 -w put -k 10 -c 64"
-destroy
-start 1
-for i in "${!bins[@]}"; do
-    KV_FAILPOINTS=wal.before_sync=delay:4@1+ on "$i" 1 kvctl cluster restart 1 2 3 >/dev/null
+for case in ${CASES:-wide single scans crowd slow-disk}; do
+    case "$case" in
+        wide)
+            for partitions in 1 4; do start $partitions; done
+            row "MGET of 10 keys, 4 partitions relative to 1" "$ratio" "4 -w get -k 10 -c 64" "1 -w get -k 10 -c 64"
+            row "MPUT of 10 keys, 4 partitions relative to 1" "$ratio" "4 -w put -k 10 -c 64" "1 -w put -k 10 -c 64"
+            ;;
+        single)
+            for partitions in 1 16; do start $partitions; done
+            row "get, 16 partitions relative to 1" "$ratio" "16 -w get -c 64" "1 -w get -c 64"
+            row "put, 16 partitions relative to 1" "$ratio" "16 -w put -c 64" "1 -w put -c 64"
+            ;;
+        scans)
+            # YCSB's records of 1 kB. A connection takes 16 scans of 63 partitions at a time.
+            records=(-n 20000 --value-bytes 1000)
+            for partitions in 1 63; do start $partitions; done
+            row "YCSB E, 63 partitions relative to 1" "$ratio" "63 -w e -c 16" "1 -w e -c 16"
+            records=(-n 20000 --value-bytes 100)
+            ;;
+        crowd)
+            start 8
+            row "MPUT of 10 keys on 8 partitions, 512 clients relative to 64" "$ratio" "8 -w put -k 10 -c 512" "8 -w put -k 10 -c 64"
+            ;;
+        slow-disk)
+            start 1
+            for i in "${!bins[@]}"; do
+                KV_FAILPOINTS=wal.before_sync=delay:4@1+ on "$i" 1 kvctl cluster restart 1 2 3 >/dev/null
+            done
+            row "p50 of gets beside 5 % writes when a sync takes 4 ms, in ms" '.[0].run.by_operation.READ.ok.p50_us / 1000' "1 -w b -c 64"
+            ;;
+        *)
+            echo "partitions: no case $case" >&2
+            exit 2
+            ;;
+    esac
+    destroy
 done
-row "p50 of gets beside 5 % writes when a sync takes 4 ms, in ms" '.[0].run.by_operation.READ.ok.p50_us / 1000' "1 -w b -c 64"
