@@ -24,6 +24,9 @@ endforeach()
 
 if(NOT KV_SANITIZE) # which reserve terabytes
   kv_script(system address_space address_space.sh)
+  kv_script(system kept_memory kept_memory.sh)
+  kv_script(system kept_memory_long kept_memory.sh ENV KV_REST=1)
+  kv_label(long system.kept_memory_long)
 endif()
 
 # Each point at several passings, failing in each way.

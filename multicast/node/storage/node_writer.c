@@ -18,6 +18,16 @@
 #define REST_US            15000000
 #define REST_LOG_BYTES_MAX (1024 * 1024)
 
+/* Each checkpoint frees what the next one needs again: entries, rows and LMDB's pages. By default
+ * glibc returns that memory to the kernel, and faulting it in again takes a third of the CPU time of
+ * large puts. It keeps a thread's empty heaps only if the padding is as large as one of them.
+ * Blocks from MAPPED_BYTES_MIN on, the most that glibc allows, are still returned at once. */
+#define KEPT_BYTES       (64 * 1024 * 1024)
+#define MAPPED_BYTES_MIN (32 * 1024 * 1024)
+
+/* Freeing a block of this size makes glibc trim the calling thread's arena. */
+#define TRIMMING_BLOCK_BYTES (128 * 1024)
+
 /* Spare segments are kept only while the disk has so much above its reserve. */
 #define SPARES_FREE_BYTES_MIN (UINT64_C(4) * LOG_SPARES_MAX * LOG_SEGMENT_BYTES)
 
@@ -36,6 +46,26 @@ struct node_writer {
     kv_instant trim_at;
 };
 
+/* Not before the first checkpoint, because calloc touches kept memory, and a node starts with large
+ * tables that it hardly uses. */
+static void keep_free_memory(void)
+{
+    (void)mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
+    (void)mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
+    (void)mallopt(M_TOP_PAD, KEPT_BYTES);
+}
+
+/* malloc_trim leaves the free end of every arena but the main thread's, so each thread that runs
+ * jobs trims its own. */
+static void return_free_memory(void)
+{
+    (void)mallopt(M_TOP_PAD, 0);
+    (void)mallopt(M_TRIM_THRESHOLD, 0);
+    kv_free(kv_alloc(TRIMMING_BLOCK_BYTES));
+    (void)malloc_trim(0);
+    keep_free_memory();
+}
+
 static enum status run_job(const struct node_writer *writer)
 {
     struct node_member *member = writer->member;
@@ -47,9 +77,10 @@ static enum status run_job(const struct node_writer *writer)
         log_sweep_run(writer->log);
         return STATUS_OK;
     case NODE_JOB_TRIM:
-        (void)malloc_trim(0);
+        return_free_memory();
         return STATUS_OK;
     case NODE_JOB_WRITE:
+        keep_free_memory();
         return application->checkpoint_ops->write(application->checkpoints);
     case NODE_JOB_SCRUB:
         return application->checkpoint_ops->scrub(application->checkpoints);
@@ -82,14 +113,17 @@ static void *run_apart(void *context)
 
 /* A gentle job has a thread of its own, since none gets its priority back without privileges. So
  * has every checkpoint: these threads inherit one malloc arena from each other, and a second one
- * would keep as many pages again. */
+ * would keep as many pages again. A trim runs in both arenas. */
 static void run_as_wanted(struct node_writer *writer)
 {
     pthread_t thread;
-    if ((writer->gentle || writer->job == NODE_JOB_WRITE) &&
-        pthread_create(&thread, NULL, run_apart, writer) == 0) {
+    const bool trims = writer->job == NODE_JOB_TRIM;
+    const bool apart = (writer->gentle || writer->job == NODE_JOB_WRITE || trims) &&
+                       pthread_create(&thread, NULL, run_apart, writer) == 0;
+    if (apart) {
         pthread_join(thread, NULL);
-    } else {
+    }
+    if (!apart || trims) {
         writer->result = run_job(writer);
     }
 }

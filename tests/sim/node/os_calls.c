@@ -305,5 +305,6 @@ OS_IGNORE(pthread_sigmask, int, (int how, const sigset_t *set, sigset_t *ret), (
 OS_IGNORE(atexit, int, (void (*run)(void)), (run))
 OS_IGNORE(prctl, int, (int option, unsigned long argument), (option, argument))
 OS_IGNORE(nice, int, (int by), (by))
+OS_IGNORE(mallopt, int, (int option, int value), (option, value))
 OS_IGNORE(malloc_trim, int, (size_t keep), (keep))
 OS_IGNORE(isatty, int, (int fd), (fd))
