@@ -2,9 +2,9 @@
 #include "multicast/log/log_format.h"
 
 #include <string.h>
-#include <xxhash.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/checksum.h"
 #include "multicast/base/limits.h"
 #include "multicast/base/little_endian.h"
 
@@ -181,7 +181,7 @@ bool log_chain_continues(const struct log_chain *chain, const struct log_batch_h
 
 uint64_t log_payload_hash(const struct log_identity *identity, kv_slice payload)
 {
-    return XXH3_64bits_withSeed(payload.data, payload.size, identity->log_id);
+    return kv_checksum(payload.data, payload.size, identity->log_id);
 }
 
 void log_record_header_encode(const struct log_record *record,

@@ -13,10 +13,8 @@
 
 #include <string.h>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 #include "multicast/base/assert.h"
+#include "multicast/base/checksum.h"
 #include "multicast/base/little_endian.h"
 #include "multicast/wire/codec_internal.h"
 
@@ -57,8 +55,8 @@ _Static_assert(WIRE_FRAME_MESSAGES_MAX <= UINT16_MAX, "the count is 16 bits");
 static uint64_t checksum_of(kv_slice frame)
 {
     const uint64_t header = XXH3_64bits(frame.data, CHECKSUM_AT);
-    return XXH3_64bits_withSeed(frame.data + WIRE_FRAME_HEADER_BYTES,
-                                frame.size - WIRE_FRAME_HEADER_BYTES, header);
+    return kv_checksum(frame.data + WIRE_FRAME_HEADER_BYTES, frame.size - WIRE_FRAME_HEADER_BYTES,
+                       header);
 }
 
 kv_cluster_id wire_cluster_id(kv_slice name)

@@ -7,9 +7,13 @@ static void alone_single(struct kv_machine *machine, struct wire_answer *ret)
 {
     const struct wire_command *command = &machine->command;
     const struct wire_step step = wire_command_step(command, WIRE_BRANCH_THEN, 0);
-    struct kv_state before;
+    struct kv_state before = {.present = false};
     struct kv_outcome outcome;
-    if (kv_presence_of(machine, command->keys[0], &before) == KV_ELSEWHERE) {
+    /* A put does not care what it replaces, and reading a row of the checkpoint hashes its value. */
+    const bool overwrites = step.kind == WIRE_STEP_PUT &&
+                            kv_group_equal(kv_home_of(machine, command->keys[0]), machine->group) &&
+                            !kv_has_stub(machine, command->keys[0]);
+    if (!overwrites && kv_presence_of(machine, command->keys[0], &before) == KV_ELSEWHERE) {
         wire_answer_begin(ret, WIRE_VERDICT_STALE);
         ret->places[ret->place_count++] = kv_place_of(machine, command->keys[0]);
         return;

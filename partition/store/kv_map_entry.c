@@ -4,12 +4,10 @@
  * A small value lives behind the key in the same piece of memory: one allocation and one cache miss
  * for most rows. A value that outgrows its place moves to the heap; one that shrinks a lot gives
  * memory back. */
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 #include <string.h>
 
 #include "multicast/base/assert.h"
+#include "multicast/base/checksum.h"
 #include "multicast/base/limits.h"
 #include "partition/store/kv_map_internal.h"
 
@@ -90,7 +88,7 @@ uint64_t kv_map_row_hash(kv_slice key, kv_slice value, kv_timestamp version)
 {
     const uint64_t parts[] = {
         XXH3_64bits(key.data, key.size),
-        XXH3_64bits(value.data, value.size),
+        kv_checksum(value.data, value.size, /* seed */ 0),
         version.clock.value,
         version.group.value,
     };

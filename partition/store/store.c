@@ -103,11 +103,12 @@ void store_put(struct store *store, kv_slice key, kv_slice value, kv_timestamp v
         row = (struct kv_map_row){.key = key, .value = value, .version = version};
         store->see(store->see_context, &row, /* comes */ true);
     }
-    if (store_has_below(store) && !kv_map_get(store->live, key, &row) &&
-        store_below(store, key, &row)) {
+    const uint64_t entries = kv_map_entries(store->live);
+    kv_map_put(store->live, key, value, version);
+    const bool is_first_change = kv_map_entries(store->live) > entries;
+    if (is_first_change && store_below(store, key, &row)) {
         store_hide(store, &row);
     }
-    kv_map_put(store->live, key, value, version);
 }
 
 bool store_remove(struct store *store, kv_slice key)
