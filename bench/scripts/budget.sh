@@ -33,6 +33,7 @@ for operation in put get; do
         per_operation "$operation" "$in_flight"
     done
 done >"$work/found"
+per_operation put 256 >>"$work/found"
 
 printf '| operation | in flight | role | instructions |\n|---|---|---|---|\n'
 awk '{ printf "| %s | %s | %s | %s |\n", $1, $2, $3, $4 }' "$work/found"
@@ -43,5 +44,5 @@ awk 'NR == FNR { budget[$1 " " $2 " " $3] = $4; next }
     { key = $1 " " $2 " " $3; seen++ }
     !(key in budget) { print "not in BUDGET.md: " key; bad = 1; next }
     $4 > budget[key] * 1.1 + 20 { printf "%s: %d instructions, the budget is %d\n", key, $4, budget[key]; bad = 1 }
-    END { if (seen != 12) { print "counted " seen " of 12 figures"; bad = 1 } exit bad }' "$work/budget" "$work/found"
+    END { if (seen != 15) { print "counted " seen " of 15 figures"; bad = 1 } exit bad }' "$work/budget" "$work/found"
 echo "within the budget"

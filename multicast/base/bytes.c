@@ -144,7 +144,9 @@ void kv_buffer_append(struct kv_buffer *buffer, const void *data, size_t size)
     if (size == 0) {
         return;
     }
-    kv_buffer_reserve(buffer, size);
+    if (size > buffer->capacity - buffer->size) {
+        kv_buffer_reserve(buffer, size);
+    }
     memcpy(buffer->data + buffer->size, data, size);
     buffer->size += size;
 }

@@ -44,7 +44,10 @@ static kv_session_id session_of(struct session_key key)
 static struct order_session *find(const struct order_sessions *sessions, kv_session_id session)
 {
     struct session_key key = key_of(session);
-    struct order_session *found = NULL;
+    struct order_session *found = sessions->newest; /* a client's commands come in runs */
+    if (found != NULL && found->key.clock == key.clock && found->key.group == key.group) {
+        return found;
+    }
     HASH_FIND(hh, sessions->by_id, &key, sizeof key, found);
     return found;
 }
@@ -61,6 +64,9 @@ static int compare_ids(struct session_id a, struct session_id b)
 static uint32_t position_of(const struct order_session *session, struct session_id id)
 {
     uint32_t low = session->first, high = session->first + session->count;
+    if (low < high && compare_ids(session->ids[high - 1], id) < 0) {
+        return high; /* ids mostly come in order */
+    }
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
         if (compare_ids(session->ids[middle], id) < 0) {

@@ -6,6 +6,7 @@
 #ifndef KV_WIRE_PACKER_H
 #define KV_WIRE_PACKER_H
 
+#include <endian.h>
 #include <msgpack/pack.h>
 #include <string.h>
 
@@ -29,9 +30,34 @@ static inline int wire_pack_raw(struct kv_buffer *buffer, const void *bytes, siz
 #include <msgpack/pack_template.h>
 #undef msgpack_pack_ext
 
-static inline void wire_pack_uint(struct kv_buffer *packer, uint64_t value)
+/* A number above INT8_MAX, into a buffer that has room for the longest. It writes the same bytes as
+ * wire_msgpack_uint64, with half the instructions. */
+static inline void wire_pack_uint_wide(struct kv_buffer *packer, uint64_t value)
 {
-    wire_msgpack_uint64(packer, value);
+    enum { UINT_8 = 0xcc }; /* the type bytes for 2, 4 and 8 bytes follow */
+    const unsigned form = value > UINT32_MAX   ? 3
+                          : value > UINT16_MAX ? 2
+                          : value > UINT8_MAX  ? 1
+                                               : 0;
+    const unsigned size = 1U << form;
+    const uint64_t bytes = htobe64(value << (64 - 8 * size));
+    uint8_t *at = packer->data + packer->size;
+    packer->size += 1 + size;
+    at[0] = (uint8_t)(UINT_8 + form);
+    memcpy(at + 1, &bytes, sizeof bytes);
+}
+
+/* Numbers are most of what a node packs, and compilers do not inline msgpack-c's function. */
+__attribute__((always_inline)) static inline void wire_pack_uint(struct kv_buffer *packer,
+                                                                 uint64_t value)
+{
+    if (packer->capacity - packer->size <= sizeof value) {
+        wire_msgpack_uint64(packer, value);
+    } else if (value <= INT8_MAX) {
+        packer->data[packer->size++] = (uint8_t)value;
+    } else {
+        wire_pack_uint_wide(packer, value);
+    }
 }
 
 static inline void wire_pack_int(struct kv_buffer *packer, int64_t value)

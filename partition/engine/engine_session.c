@@ -60,7 +60,11 @@ void engine_sessions_clear(struct engine_sessions *sessions)
 struct engine_session *engine_session_find(const struct engine_sessions *sessions, kv_session_id id)
 {
     const struct engine_session_key key = engine_session_key_of(id);
-    struct engine_session *session;
+    /* A client's commands come in runs. */
+    struct engine_session *session = TAILQ_LAST(&sessions->by_age, engine_session_list);
+    if (session != NULL && session->key.clock == key.clock && session->key.group == key.group) {
+        return session;
+    }
     HASH_FIND(hh, sessions->by_id, &key, sizeof(key), session);
     return session;
 }

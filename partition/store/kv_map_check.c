@@ -44,7 +44,8 @@ static void kv_map_check_node(const struct kv_map_node *node, struct kv_map_fenc
                               struct kv_map_walk *walk)
 {
     KV_ASSERT(node->count <= KV_MAP_NODE_MAX);
-    KV_ASSERT(node->prefix == kv_map_fences_prefix(fences));
+    KV_ASSERT(node->at_edge == kv_map_is_edge(fences));
+    KV_ASSERT(node->prefix == kv_map_node_prefix(node, fences));
     if (node->level == 0) {
         kv_map_check_leaf(node, fences, walk);
         return;

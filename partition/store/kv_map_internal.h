@@ -11,7 +11,9 @@
  * 2. A node has two fences, low <= every key < high: the separators around it, in its parent or
  *    above; none at the edges. All keys between them share the prefix that the fences share.
  *    Node.prefix is its length, and heads[] the next eight bytes of each key as a big-endian number,
- *    so that most comparisons are of two words and touch no key at all.
+ *    so that most comparisons are of two words and touch no key at all. An inner node at an edge,
+ *    such as the root, takes the prefix of its own separators instead, and a search checks that its
+ *    key has it. Otherwise a long common prefix would make all heads there equal.
  * 3. A full node is split on the way down of an insertion. A node that has become small is merged
  *    with a neighbour on the way up of a removal, if both fit well into one; rows are never moved
  *    between neighbours. */
@@ -47,6 +49,7 @@ struct kv_map_node {
     uint16_t level; /* 0: a leaf */
     uint16_t count; /* leaf: entries; inner: children */
     uint16_t prefix;
+    bool at_edge;                    /* it lacks a fence */
     struct kv_map_node *next;        /* leaf: the one behind it */
     uint64_t heads[KV_MAP_NODE_MAX]; /* of keys */
     struct kv_map_entry *
@@ -59,6 +62,11 @@ struct kv_map_fences {
     const struct kv_map_entry *low;
     const struct kv_map_entry *high;
 };
+
+static inline bool kv_map_is_edge(struct kv_map_fences fences)
+{
+    return fences.low == NULL || fences.high == NULL;
+}
 
 struct kv_map {
     struct kv_map_node *root;
@@ -110,8 +118,8 @@ uint32_t kv_map_child_position(const struct kv_map_node *inner, kv_slice key);
 struct kv_map_fences kv_map_child_fences(const struct kv_map_node *inner,
                                          struct kv_map_fences fences, uint32_t position);
 
-/* Bytes that all keys between the fences share. */
-uint16_t kv_map_fences_prefix(struct kv_map_fences fences);
+/* The bytes that the heads of a node with these fences skip: see 2 above. */
+uint16_t kv_map_node_prefix(const struct kv_map_node *node, struct kv_map_fences fences);
 uint64_t kv_map_head(kv_slice key, uint16_t prefix);
 
 /* The leaf is not full. */

@@ -6,6 +6,9 @@
 #include "multicast/base/assert.h"
 #include "partition/store/kv_map_internal.h"
 
+/* Heads in one cache line. */
+#define KV_MAP_LINE_HEADS 8
+
 struct kv_map_node *kv_map_node_new(uint16_t level)
 {
     KV_ASSERT(level < KV_MAP_LEVELS_MAX);
@@ -14,6 +17,7 @@ struct kv_map_node *kv_map_node_new(uint16_t level)
     node->level = level;
     node->count = 0;
     node->prefix = 0;
+    node->at_edge = true;
     node->next = NULL;
     return node;
 }
@@ -34,8 +38,38 @@ uint64_t kv_map_head(kv_slice key, uint16_t prefix)
     KV_ASSERT(prefix <= key.size);
     const size_t rest = key.size - prefix;
     uint64_t head = 0;
-    memcpy(&head, key.data + prefix, rest < sizeof(head) ? rest : sizeof(head));
-    return be64toh(head);
+    if (rest >= sizeof(head)) {
+        memcpy(&head, key.data + prefix, sizeof(head));
+        return be64toh(head);
+    }
+    if (rest > 0 && key.size >= sizeof(head)) { /* one load of the key's last bytes */
+        memcpy(&head, key.data + key.size - sizeof(head), sizeof(head));
+        return be64toh(head) << 8 * (sizeof(head) - rest);
+    }
+    for (size_t i = 0; i < rest; i++) {
+        head |= (uint64_t)key.data[prefix + i] << 8 * (sizeof(head) - 1 - i);
+    }
+    return head;
+}
+
+/* The first position in [from, count) whose head is not below `head`. The loop has no branch that
+ * depends on the key, because the processor would mispredict half of them. Without speculation it
+ * would load one cache line after the other, so all are requested first. */
+static uint32_t kv_map_head_position(const struct kv_map_node *node, uint32_t from, uint64_t head)
+{
+    if (from == node->count) {
+        return from;
+    }
+#pragma GCC unroll 8
+    for (uint32_t i = 0; i < KV_MAP_NODE_MAX; i += KV_MAP_LINE_HEADS) {
+        __builtin_prefetch(&node->heads[i]);
+    }
+    size_t low = from;
+    for (size_t left = node->count - from; left > 1; left -= left / 2) {
+        const size_t middle = low + left / 2;
+        low = node->heads[middle] < head ? middle : low;
+    }
+    return (uint32_t)low + (node->heads[low] < head ? 1 : 0);
 }
 
 /* The first position in [from, count) whose key is not below `key`, or, with `above`, the first
@@ -44,16 +78,18 @@ static uint32_t kv_map_node_search(const struct kv_map_node *node, uint32_t from
                                    bool above)
 {
     const uint64_t head = kv_map_head(key, node->prefix);
-    uint32_t low = from;
-    uint32_t high = node->count;
+    uint32_t low = kv_map_head_position(node, from, head);
+    if (low == node->count || node->heads[low] != head) {
+        return low;
+    }
+    const bool several = low + 1u < node->count && node->heads[low + 1] == head;
+    uint32_t high = several ? node->count : low + 1;
     while (low < high) {
         const uint32_t middle = (low + high) / 2;
-        bool before = node->heads[middle] < head;
-        if (node->heads[middle] == head) {
-            const int order = kv_slice_compare(kv_map_entry_key(node->keys[middle]), key);
-            before = order < 0 || (above && order == 0);
-        }
-        if (before) {
+        const int order = node->heads[middle] == head
+                              ? kv_slice_compare(kv_map_entry_key(node->keys[middle]), key)
+                              : 1;
+        if (order < 0 || (above && order == 0)) {
             low = middle + 1;
         } else {
             high = middle;
@@ -76,6 +112,13 @@ bool kv_map_leaf_has(const struct kv_map_node *leaf, uint32_t position, kv_slice
 uint32_t kv_map_child_position(const struct kv_map_node *inner, kv_slice key)
 {
     KV_ASSERT(inner->level > 0 && inner->count > 0);
+    if (inner->at_edge && inner->prefix > 0) { /* no fence says that the key has the prefix */
+        const size_t size = key.size < inner->prefix ? key.size : inner->prefix;
+        const int order = size == 0 ? 0 : memcmp(key.data, inner->keys[1]->key, size);
+        if (order != 0 || size < inner->prefix) {
+            return order > 0 ? inner->count - 1u : 0;
+        }
+    }
     return kv_map_node_search(inner, 1, key, /* above */ true) - 1;
 }
 
@@ -102,10 +145,13 @@ static uint16_t kv_map_common(kv_slice a, kv_slice b)
     return (uint16_t)common;
 }
 
-uint16_t kv_map_fences_prefix(struct kv_map_fences fences)
+uint16_t kv_map_node_prefix(const struct kv_map_node *node, struct kv_map_fences fences)
 {
-    if (fences.low == NULL || fences.high == NULL) {
-        return 0;
+    if (kv_map_is_edge(fences)) {
+        if (node->level == 0 || node->count < 2) {
+            return 0;
+        }
+        fences = (struct kv_map_fences){node->keys[1], node->keys[node->count - 1]};
     }
     return kv_map_common(kv_map_entry_key(fences.low), kv_map_entry_key(fences.high));
 }
@@ -113,7 +159,8 @@ uint16_t kv_map_fences_prefix(struct kv_map_fences fences)
 /* The node's fences or keys have changed: make its heads anew. */
 static void kv_map_node_set_fences(struct kv_map_node *node, struct kv_map_fences fences)
 {
-    node->prefix = kv_map_fences_prefix(fences);
+    node->at_edge = kv_map_is_edge(fences);
+    node->prefix = kv_map_node_prefix(node, fences);
     for (uint32_t i = node->level == 0 ? 0 : 1; i < node->count; i++) {
         node->heads[i] = kv_map_head(kv_map_entry_key(node->keys[i]), node->prefix);
     }
@@ -140,8 +187,9 @@ void kv_map_leaf_remove(struct kv_map_node *leaf, uint32_t position)
 }
 
 /* Put a child behind `position`, with the separator that is its low fence. */
-static void kv_map_inner_insert(struct kv_map_node *inner, uint32_t position,
-                                struct kv_map_entry *separator, struct kv_map_node *child)
+static void kv_map_inner_insert(struct kv_map_node *inner, struct kv_map_fences fences,
+                                uint32_t position, struct kv_map_entry *separator,
+                                struct kv_map_node *child)
 {
     KV_ASSERT(inner->count < KV_MAP_NODE_MAX && position < inner->count);
     const uint32_t at = position + 1;
@@ -149,10 +197,14 @@ static void kv_map_inner_insert(struct kv_map_node *inner, uint32_t position,
     memmove(&inner->heads[at + 1], &inner->heads[at], behind * sizeof(inner->heads[0]));
     memmove(&inner->keys[at + 1], &inner->keys[at], behind * sizeof(inner->keys[0]));
     memmove(&inner->children[at + 1], &inner->children[at], behind * sizeof(inner->children[0]));
-    inner->heads[at] = kv_map_head(kv_map_entry_key(separator), inner->prefix);
     inner->keys[at] = separator;
     inner->children[at] = child;
     inner->count++;
+    if (inner->prefix == kv_map_node_prefix(inner, fences)) {
+        inner->heads[at] = kv_map_head(kv_map_entry_key(separator), inner->prefix);
+    } else {
+        kv_map_node_set_fences(inner, fences);
+    }
 }
 
 /* The shortest key above `left` and not above `right`. */
@@ -189,7 +241,7 @@ void kv_map_split(struct kv_map_node *inner, struct kv_map_fences fences, uint32
     }
     left->count = (uint16_t)middle;
     right->count = (uint16_t)moved;
-    kv_map_inner_insert(inner, position, separator, right);
+    kv_map_inner_insert(inner, fences, position, separator, right);
     kv_map_node_set_fences(left, (struct kv_map_fences){around.low, separator});
     kv_map_node_set_fences(right, (struct kv_map_fences){separator, around.high});
 }
@@ -220,6 +272,9 @@ static void kv_map_merge(struct kv_map_node *inner, struct kv_map_fences fences,
     memmove(&inner->keys[at], &inner->keys[at + 1], behind * sizeof(inner->keys[0]));
     memmove(&inner->children[at], &inner->children[at + 1], behind * sizeof(inner->children[0]));
     inner->count--;
+    if (inner->prefix != kv_map_node_prefix(inner, fences)) {
+        kv_map_node_set_fences(inner, fences);
+    }
     kv_map_node_set_fences(left, kv_map_child_fences(inner, fences, position));
 }
 

@@ -198,6 +198,33 @@ static void keys_may_come_and_go_in_ascending_or_descending_order(void **state)
     }
 }
 
+/* The nodes at the edges skip a prefix that later keys lack, or end in. */
+static void keys_without_the_prefix_of_all_others_find_their_place(void **state)
+{
+    (void)state;
+    const kv_slice prefix = kv_slice_of_text("a/rather/long/common/prefix/");
+    struct kv_map *map = kv_map_new();
+    draw_keys(&naive, 3);
+    for (uint32_t i = 0; i < naive.count; i++) {
+        if (memcmp(naive.rows[i].key, prefix.data, prefix.size) == 0) {
+            put(map, &naive, i, i);
+        }
+    }
+    check_all(map, &naive);
+    for (uint32_t i = 0; i < naive.count; i++) {
+        check_from(map, &naive, i, 1);
+    }
+    for (size_t size = 1; size <= prefix.size; size++) {
+        struct kv_map_row row;
+        assert_false(kv_map_before(map, kv_slice_of(prefix.data, size), &row));
+    }
+    for (uint32_t i = 0; i < naive.count; i++) {
+        put(map, &naive, i * 7919 % naive.count, i);
+    }
+    check_all(map, &naive);
+    kv_map_destroy(&map);
+}
+
 static void ranges_that_are_emptied_are_stepped_over(void **state)
 {
     (void)state;
@@ -307,6 +334,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_changes_give_what_a_sorted_array_gives),
         cmocka_unit_test(keys_may_come_and_go_in_ascending_or_descending_order),
+        cmocka_unit_test(keys_without_the_prefix_of_all_others_find_their_place),
         cmocka_unit_test(ranges_that_are_emptied_are_stepped_over),
         cmocka_unit_test(the_digest_tells_content_not_history),
         cmocka_unit_test(a_value_may_change_to_any_size),

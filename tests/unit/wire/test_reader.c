@@ -298,11 +298,29 @@ static void trailing_bytes_are_refused_and_nothing_at_all_is_no_value(void **sta
     assert_int_equal(wire_reader_finish(&reader), STATUS_OK);
 }
 
+static void a_number_is_packed_as_msgpack_c_packs_it_whatever_room_is_left(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < 3 * 64; i++) {
+        const uint64_t value = (UINT64_C(1) << i / 3) + i % 3 - 1;
+        for (size_t room = 0; room <= 10; room++) {
+            struct kv_buffer own = {kv_alloc(room), 0, room}, expected = {0};
+            wire_pack_uint(&own, value);
+            wire_msgpack_uint64(&expected, value);
+            assert_true(own.size <= own.capacity);
+            assert_true(kv_slice_equal(kv_buffer_slice(&own), kv_buffer_slice(&expected)));
+            kv_buffer_close(&own);
+            kv_buffer_close(&expected);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reader_and_msgpack_c_see_the_same_value_in_random_bytes),
         cmocka_unit_test(what_the_packer_packs_the_reader_reads),
+        cmocka_unit_test(a_number_is_packed_as_msgpack_c_packs_it_whatever_room_is_left),
         cmocka_unit_test(a_number_in_any_wider_form_is_the_same_number),
         cmocka_unit_test(a_hostile_head_is_refused_by_what_is_really_there),
         cmocka_unit_test(a_list_or_slice_above_its_limit_is_too_large),
