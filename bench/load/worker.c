@@ -396,12 +396,17 @@ static bool choose_load(struct player *player)
     return begun < bench_workload_records(workload, plan->settings->records);
 }
 
-/* Whether a throttled load has begun all records that are due by now. */
+/* Whether a throttled load has records left, and has begun all that are due by now. */
 static bool is_load_ahead(const struct bench_plan *plan, uint64_t now)
 {
     const double due = (double)(now - plan->measure_from_us) * plan->load_rate / 1e6;
 
-    return plan->load_rate > 0 && (double)atomic_load(&plan->begun) > due;
+    if (plan->load_rate <= 0) {
+        return false;
+    }
+    const uint64_t begun = atomic_load(&plan->begun);
+    return (double)begun > due &&
+           begun < bench_workload_records(plan->settings->workload, plan->settings->records);
 }
 
 /* The partition that the client's commands begin in; 0: any. Clients of all workers take turns. */

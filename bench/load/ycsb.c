@@ -305,9 +305,9 @@ static const char *complete(struct bench_settings *settings)
         workload->field_bytes_min > settings->field_bytes) {
         return "minfieldlength must not exceed fieldlength";
     }
-    if (workload->recent_percent <= 0 || workload->recent_percent >= 100 ||
+    if (workload->recent_percent < 1 || workload->recent_percent >= 100 ||
         workload->recent_records <= 0) {
-        return "exponential.percentile must lie between 0 and 100, and exponential.frac above 0";
+        return "exponential.percentile must be from 1 to below 100, and exponential.frac above 0";
     }
     return NULL;
 }

@@ -31,6 +31,7 @@ expect 0 kvbench load "${file[@]}" -p insertcount=100 -target 500 -p table=t -s 
 same "the target throttles a load" "100 true" "$(jq -r '.load | "\(.operations) \(.runtime_us >= 198000)"' <<<"$out")"
 has "what is ignored is named" "ignored table=t" "$err"
 expect 0 kvctl get user00000099 -o json
+expect 0 timeout 30 kvbench load -n 5 -target 10 # its 1024 clients do not each wait for a turn to finish
 expect 0 kvbench load "${file[@]}" -p insertstart=100 -o json
 same "another process loads the rest" 200 "$(jq .load.operations <<<"$out")"
 expect 0 kvbench run "${file[@]}" -target 3000 -o json

@@ -204,6 +204,7 @@ static void what_cannot_be_run_is_refused(void **state)
         {"load -p insertstart=10000", "insertstart"},
         {"load -p insertstart=1 -p insertcount=10000", "insertstart"},
         {"run -p exponential.percentile=100", "exponential.percentile"},
+        {"run -p exponential.percentile=1e-20", "exponential.percentile"},
     };
 
     (void)state;
