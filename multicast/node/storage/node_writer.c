@@ -25,6 +25,10 @@
 #define KEPT_BYTES       (64 * 1024 * 1024)
 #define MAPPED_BYTES_MIN (32 * 1024 * 1024)
 
+/* Until the next checkpoint: reads alone cause no further trim, so little of theirs may be kept. */
+#define REST_PAD_BYTES  (128 * 1024)
+#define REST_KEPT_BYTES (16 * 1024 * 1024)
+
 /* Freeing a block of this size makes glibc trim the calling thread's arena. */
 #define TRIMMING_BLOCK_BYTES (128 * 1024)
 
@@ -63,7 +67,8 @@ static void return_free_memory(void)
     (void)mallopt(M_TRIM_THRESHOLD, 0);
     kv_free(kv_alloc(TRIMMING_BLOCK_BYTES));
     (void)malloc_trim(0);
-    keep_free_memory();
+    (void)mallopt(M_TOP_PAD, REST_PAD_BYTES);
+    (void)mallopt(M_TRIM_THRESHOLD, REST_KEPT_BYTES);
 }
 
 static enum status run_job(const struct node_writer *writer)
