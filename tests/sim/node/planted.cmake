@@ -76,6 +76,10 @@ mutate(client/survey/health.c
 mutate(multicast/node/membership/node_peers.c
   "for (uint16_t id = 1; alone &&"
   "for (uint16_t id = 1; alone && !PLANTED(LONE_REPLICA_UNSEEN) &&")
+# The frames of PINGs show a node's progress, too.
+mutate(multicast/node/membership/node_pings.c
+  "if (node->level.in_force.number >= WIRE_LEVEL_ZONES) {"
+  "if (node->level.in_force.number >= WIRE_LEVEL_ZONES && !PLANTED(LONE_REPLICA_UNSEEN)) {")
 
 # node_sync.h, SY1 to SY3
 mutate(multicast/node/node_sync.c
