@@ -89,6 +89,9 @@ static enum kvctl_exit check_delays(const struct kvctl_cluster *cluster)
     const struct kvctl_options *options = cluster->options;
     char item[ITEM_BYTES];
     struct delay delay;
+    if (options->delay == NULL) {
+        return KVCTL_EXIT_OK;
+    }
     for (const char *rest = options->delay; take_item(&rest, item);) {
         if (!read_delay(item, &delay) || strlen(options->delay) > DELAYS_BYTES_MAX) {
             return kvctl_fail(options, KVCTL_EXIT_USAGE,

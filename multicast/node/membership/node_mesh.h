@@ -73,21 +73,21 @@ struct node_mesh {
 
 /* Every NODE_MESH_LOOK_US: count each peer's traffic, begin a round, and make each peer's PING.
  * Nodes that are not in `peers` are forgotten. */
-void node_mesh_count(struct node_mesh *mesh, kv_node_id peer, struct node_mesh_traffic traffic,
+void node_mesh_count(struct node_mesh *mesh, kv_node_id id, struct node_mesh_traffic traffic,
                      kv_instant now);
 void node_mesh_begin_round(struct node_mesh *mesh, const struct wire_node_set *peers,
                            kv_instant now);
-struct wire_ping node_mesh_ping(const struct node_mesh *mesh, kv_node_id peer, kv_instant now);
+struct wire_ping node_mesh_ping(const struct node_mesh *mesh, kv_node_id id, kv_instant now);
 
 /* Any PING is accepted; one that makes no sense gives no sample. */
 void node_mesh_on_ping(struct node_mesh *mesh, kv_node_id from, const struct wire_ping *ping,
                        kv_instant now);
 
 /* 0: it is not measured. */
-uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id peer);
+uint32_t node_mesh_round_trip_us(const struct node_mesh *mesh, kv_node_id id);
 
 /* These two are as of the last round. */
-enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id peer);
+enum node_link_state node_mesh_state(const struct node_mesh *mesh, kv_node_id id);
 const char *node_link_state_name(enum node_link_state state);
 
 /* Whether a node, which may be this one, is fit to lead: it is reached, and its links to at least

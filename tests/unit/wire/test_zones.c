@@ -171,11 +171,11 @@ static void a_welcome_tells_the_longest_round_trip_only_to_clients_that_read_it(
     static struct wire_message received;
     sent.kind = WIRE_MESSAGE_WELCOME;
     sent.as.welcome = (struct wire_welcome){.partitions = 1, .longest_us = 140000};
-    for (uint16_t level = WIRE_LEVEL_ZONES - 1; level <= WIRE_LEVEL_ZONES; level++) {
+    for (int level = WIRE_LEVEL_ZONES - 1; level <= WIRE_LEVEL_ZONES; level++) {
         struct wire_frame_writer writer = {0};
         struct wire_frame_reader reader = {0};
         wire_frame_begin(&writer, (kv_cluster_id){1}, (kv_node_id){1}, KV_NODE_NONE);
-        wire_frame_set_level(&writer, (struct wire_level){.number = level});
+        wire_frame_set_level(&writer, (struct wire_level){.number = (uint16_t)level});
         assert_int_equal(wire_frame_add(&writer, &sent), STATUS_OK);
         assert_int_equal(wire_frame_open(&reader, wire_frame_finish(&writer)), STATUS_OK);
         assert_int_equal(wire_frame_next(&reader, &received), STATUS_OK);
