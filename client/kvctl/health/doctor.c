@@ -222,11 +222,15 @@ static void list_links(struct doctor *doctor)
         json_t *row = json_array_get(rows, i);
         const char *state = survey_word(row, "state");
         const bool good = strcmp(state, "good") == 0 || strcmp(state, "unknown") == 0;
-        json_t *text =
-            json_sprintf("node %.0f to node %.0f: round trip %.2f ms, %.0f retransmissions%s%s",
-                         survey_number(row, "from"), survey_number(row, "to"),
-                         survey_number(row, "round_trip_ms"), survey_number(row, "retransmissions"),
-                         good ? "" : ", ", good ? "" : state);
+        char round_trip[sizeof "not measured"] = "not measured";
+        if (survey_number(row, "round_trip_ms") > 0) {
+            (void)snprintf(round_trip, sizeof round_trip, "%.2f ms",
+                           survey_number(row, "round_trip_ms"));
+        }
+        json_t *text = json_sprintf(
+            "node %.0f to node %.0f: round trip %s, %.0f retransmissions%s%s",
+            survey_number(row, "from"), survey_number(row, "to"), round_trip,
+            survey_number(row, "retransmissions"), good ? "" : ", ", good ? "" : state);
         json_array_append_new(doctor->findings,
                               json_pack("{ss ss so sO}", "verdict", good ? "ok" : "note", "check",
                                         "links", "finding", text, "link", row));
