@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "multicast/base/assert.h"
+
 /* ---- Labels ---- */
 
 static bool is_digit(char c)
@@ -220,6 +222,7 @@ static uint32_t rank_in(const struct wire_wanted *wanted, const char *preference
     uint32_t rank = 0;
     for (struct cursor cursor = {.at = preference}; next_name(&cursor);) {
         rank += !cursor.after_comma;
+        KV_ASSERT(rank < WIRE_PREFERENCE_BYTES_MAX); /* each further choice takes two bytes */
         if (names_node(wanted, cursor.name, node)) {
             return rank;
         }
@@ -229,6 +232,7 @@ static uint32_t rank_in(const struct wire_wanted *wanted, const char *preference
 
 uint32_t wire_preference_rank(const struct wire_wanted *wanted, kv_group_id group, kv_node_id node)
 {
+    KV_ASSERT(group.value < WIRE_PREFERENCE_OF_ALL && node.value <= KV_NODES_MAX);
     const uint32_t own = rank_in(wanted, wanted->preferences.of[group.value], node);
     if (own < WIRE_PREFERENCE_BYTES_MAX) {
         return own;
