@@ -401,3 +401,8 @@ const char *link_why(const struct link *link)
     }
     return link->state == LINK_NAME ? looking_up : connecting;
 }
+
+bool link_has_failed(const struct link *link)
+{
+    return link->state != LINK_OPEN && link->target != NULL && link->target->why != NULL;
+}

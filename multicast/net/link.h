@@ -91,6 +91,7 @@ size_t link_waiting(const struct link *link);
 bool link_is_behind(struct link *link);
 bool link_is_arriving(const struct link *link);
 const char *link_why(const struct link *link);
+bool link_has_failed(const struct link *link);
 
 /* As net_server_secure, net_server_would_lose, net_server_who (takes NULL), net_server_dismiss,
  * net_server_refuse and net_server_refused. */

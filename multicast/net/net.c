@@ -549,6 +549,12 @@ bool net_client_secure(struct net_client *client, struct keys *keys)
     return client->transport == &direct_client_transport;
 }
 
+bool net_client_has_failed(const struct net_client *client, uint32_t slot)
+{
+    return insight_into(client, slot) != NULL &&
+           link_has_failed(direct_link_in(client->self, slot));
+}
+
 bool net_client_distrusts(const struct net_client *client, uint32_t slot)
 {
     return insight_into(client, slot) != NULL &&

@@ -218,6 +218,9 @@ void net_client_wait(struct net_client *client, uint64_t timeout_us);
 /* Speak only TLS from now on, and only to nodes of the keys' cluster. False: the transport cannot. */
 bool net_client_secure(struct net_client *client, struct keys *keys);
 
+/* Whether a slot is not connected because of a failure, and not merely still connecting. */
+bool net_client_has_failed(const struct net_client *client, uint32_t slot);
+
 /* Whether what net_client_why tells is that the other side has not proven to be such a node. */
 bool net_client_distrusts(const struct net_client *client, uint32_t slot);
 

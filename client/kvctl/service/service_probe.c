@@ -62,7 +62,7 @@ void service_probe_add(struct service_probe *probe, const char *addresses)
 bool service_probe_misses(const struct service_probe *probe, const char *address)
 {
     const uint32_t slot = slot_of(probe, kv_slice_of_text(address));
-    return slot == probe->count || net_client_why(probe->net, slot)[0] != '\0';
+    return slot == probe->count || net_client_has_failed(probe->net, slot);
 }
 
 void service_probe_send(struct service_probe *probe, const struct bft_message *message)

@@ -29,7 +29,8 @@ void service_probe_close(struct service_probe *probe);
 /* Also connect to these addresses: HOST:PORT,... */
 void service_probe_add(struct service_probe *probe, const char *addresses);
 
-/* Whether an address is known not to be connected. */
+/* Whether connecting to an address has failed. A handshake that is still going on has not: that of
+ * a distant replica ends long after the near ones have answered. */
 bool service_probe_misses(const struct service_probe *probe, const char *address);
 
 /* Send to all addresses. */

@@ -217,6 +217,37 @@ static bool await_versions(struct service *service)
     return false;
 }
 
+/* The first replica that is neither known to be Byzantine nor has answered, or NULL. */
+static const struct service_seat *find_silent(const struct service_view *view)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (!view->seats[i].answers && !view->seats[i].lies) {
+            return &view->seats[i];
+        }
+    }
+    return NULL;
+}
+
+/* The first settings make the shares of the receipt key due, and only a replica that answers is
+ * given one. All have just stated their version, so one that is silent now is probably busy. */
+static bool await_answers(struct service *service)
+{
+    const uint64_t until_us = service_deadline(service, NOTICE_MS);
+    const struct service_view *view = &service->view;
+    for (const struct service_seat *silent; (silent = find_silent(view)) != NULL;) {
+        if (!service_wait(service, until_us, silent->name, "does not answer")) {
+            kvctl_warn(service->options, "a share of the receipt key was not dealt, because %s",
+                       service->error);
+            return !kvctl_interrupted();
+        }
+        (void)service->way->look(service);
+        if (!service_await_policy(service)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool service_configure(struct service *service)
 {
     static const struct bft_policy plain = {.delay_ms = BFT_DELAY_MS_DEFAULT,
@@ -241,7 +272,11 @@ bool service_configure(struct service *service)
         bft_policy_is_like(&wanted.policy, &view->policy)) {
         return true;
     }
-    return send_modules(service, &wanted) && service_order_policy(service, wanted.policy);
+    const bool is_first = view->policy.serial == 0;
+    if (!send_modules(service, &wanted) || !service_order_policy(service, wanted.policy)) {
+        return false;
+    }
+    return !is_first || await_answers(service);
 }
 
 static const char *monitor_of(const struct service_seat *seat)

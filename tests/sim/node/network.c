@@ -370,7 +370,6 @@ struct link *link_connect(struct link_set *set, const struct names_endpoint *end
     struct link *link = new_link(set, set->process->machine->number, machine_at(endpoint));
     link->is_made = true;
     link->slot = slot;
-    link->why = "no answer yet";
     link->due = os.now + 4 * draw_latency(link); /* the handshakes of TCP and ZMTP */
     return link;
 }
@@ -458,7 +457,15 @@ bool link_is_behind(struct link *link)
 
 const char *link_why(const struct link *link)
 {
-    return link->is_open ? "" : link->why;
+    if (link->is_open) {
+        return "";
+    }
+    return link->why != NULL ? link->why : "no answer yet";
+}
+
+bool link_has_failed(const struct link *link)
+{
+    return !link->is_open && link->why != NULL;
 }
 
 struct link *link_next_accepted(const struct link_set *set, uint32_t *place)
