@@ -45,7 +45,8 @@ static bool is_about_lease(enum wire_op op)
 static void take_all_keys(const struct wire_command *command, bool write,
                           struct machine_footprint *ret)
 {
-    *ret = (struct machine_footprint){.answers = true};
+    machine_footprint_clear(ret);
+    ret->answers = true;
     ret->count = command->op == WIRE_OP_USER ? 0 : command->key_count; /* a name is no key */
     for (uint32_t i = 0; i < command->key_count; i++) {
         ret->variables[i] = (struct machine_variable){.key = command->keys[i], .write = write};
@@ -91,7 +92,8 @@ static bool oracle_machine_open(void *state, const struct machine_context *conte
     if (wire_op_is_passage(command->op)) {
         placement_passage(command, context, machine->bucket_variable, ret);
     } else if (command->op == WIRE_OP_DIRECTORY) {
-        *ret = (struct machine_footprint){.answers = true};
+        machine_footprint_clear(ret);
+        ret->answers = true;
     } else if (kv_group_set_count(context->destinations) > 1) {
         placement_footprint(command, context, machine->partitions, ret);
     } else {

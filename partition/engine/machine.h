@@ -15,6 +15,9 @@
 #ifndef KV_ENGINE_MACHINE_H
 #define KV_ENGINE_MACHINE_H
 
+#include <stddef.h>
+#include <string.h>
+
 #include "multicast/wire/directory.h"
 #include "partition/command/command.h"
 #include "partition/engine/machine_calls.h"
@@ -83,10 +86,6 @@ struct machine_view {
 
 /* What a command touches, and whose votes it needs. */
 struct machine_footprint {
-    uint32_t count; /* a variable that comes twice comes in the same mode */
-    struct machine_variable
-        variables[KV_COMMAND_KEYS_MAX +
-                  2]; /* the keys, a lock's or a session's own, and that of births */
     bool
         cuts; /* a mark: the state between what stands before it and what behind is wanted (engine_cut) */
     bool everything; /* a read without variables: it waits for earlier commands within `view` */
@@ -112,7 +111,17 @@ struct machine_footprint {
     kv_group_set tells;   /* groups that get this group's vote at its turn */
     kv_group_set reports; /* groups that get one only when it has executed */
     bool answers;         /* this group's answer is the whole one */
+
+    uint32_t count; /* a variable that comes twice comes in the same mode */
+    /* The keys, a lock's or a session's own, and that of births. This field stays the last one. */
+    struct machine_variable variables[KV_COMMAND_KEYS_MAX + 2];
 };
+
+/* Assigning an empty struct instead would also write the 384 KiB of `variables`. */
+static inline void machine_footprint_clear(struct machine_footprint *footprint)
+{
+    memset(footprint, 0, offsetof(struct machine_footprint, variables));
+}
 
 /* Another group's vote, or a NO of this one. */
 struct machine_vote {

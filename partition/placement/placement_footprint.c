@@ -109,7 +109,10 @@ void placement_passage(const struct wire_command *command, const struct machine_
     const struct wire_passage passage = wire_command_passage(command);
     const kv_group_set others = kv_group_set_without(context->destinations, context->group);
     const bool receives = kv_group_equal(passage.to, context->group);
-    *ret = (struct machine_footprint){.awaits = others, .tells = others, .answers = receives};
+    machine_footprint_clear(ret);
+    ret->awaits = others;
+    ret->tells = others;
+    ret->answers = receives;
     if (command->op == WIRE_OP_BIRTH) {
         ret->elastic.bears = receives;
         placement_take_births(true, ret);

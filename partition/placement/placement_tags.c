@@ -4,11 +4,11 @@
 
 void placement_tags(const struct machine_context *context, struct machine_footprint *ret)
 {
-    *ret = (struct machine_footprint){
-        .elastic = {.fences = true, .bucket = KV_BUCKETS},
-        .awaits = context->destinations, /* its own decision, too */
-        .tells = kv_group_set_without(context->destinations, context->group),
-        .answers = kv_group_equal(context->group, KV_GROUP_ORACLE)};
+    machine_footprint_clear(ret);
+    ret->elastic = (struct machine_elastic){.fences = true, .bucket = KV_BUCKETS};
+    ret->awaits = context->destinations; /* its own decision, too */
+    ret->tells = kv_group_set_without(context->destinations, context->group);
+    ret->answers = kv_group_equal(context->group, KV_GROUP_ORACLE);
     placement_take_births(true, ret);
 }
 

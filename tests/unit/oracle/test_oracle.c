@@ -193,6 +193,21 @@ static void execute(struct fixture *fixture, const struct machine *machine,
                      MACHINE_DONE);
 }
 
+/* A footprint has room for 16,384 keys, and a command must not pay for that. */
+static void opening_a_command_writes_only_its_own_variables(void **state)
+{
+    static struct machine_footprint footprint;
+    struct fixture *fixture = *state;
+    struct machine machine = oracle_machine_new(PARTITIONS, SESSIONS_MAX);
+    const struct machine_context context = {.read = true};
+    footprint.variables[KV_COMMAND_KEYS_MAX].write = true;
+    wire_command_begin(&fixture->command, WIRE_OP_MAP);
+    assert_true(machine.ops->open(machine.state, &context, fixture_body(fixture), &footprint));
+    assert_true(footprint.answers);
+    assert_true(footprint.variables[KV_COMMAND_KEYS_MAX].write);
+    machine.ops->destroy(machine.state);
+}
+
 /* ---- EXEC ---- */
 
 /* It would have to be sent on with an owner for each key. */
@@ -609,6 +624,7 @@ int main(void)
         TEST(beyond_the_maximum_the_session_opened_first_ends),
         TEST(the_map_names_its_version_and_the_partitions),
         TEST(keys_do_not_live_here),
+        TEST(opening_a_command_writes_only_its_own_variables),
         TEST(an_exec_without_room_for_owners_is_none),
         TEST(leases_are_bounded_and_end_a_list_at_a_time),
         TEST(ends_for_a_silent_group_leave_room_for_others),
