@@ -19,7 +19,7 @@ function(kv_plant name list)
   target_link_libraries(${name} PUBLIC kv_flags ${KV_LIBS})
 endfunction()
 
-kv_library(kv_sim_command sim_command.c LIBS kv_base)
+kv_library(kv_sim_command sim_command.c sim_leads.c LIBS kv_base)
 
 set(sim_sources sim_report.c sim_queue.c sim_packet.c sim_net.c sim_disk.c sim_parameters.c history.c model.c
   check_raft.c check_order.c check_digest.c check_wgl.c check_linear.c check_once.c check_replay.c check_sorted.c check_cut.c check_locks.c check_leases.c check_lives.c

@@ -17,6 +17,7 @@
 #include "tests/sim/multicast/multicast_main.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_command.h"
+#include "tests/sim/sim_leads.h"
 #include "tests/sim/sim_planted.h"
 
 #ifndef KVSIM_COMMIT
@@ -66,18 +67,6 @@ static const char *const finders[] = {"raft",     "order",  "digest",   "linear"
 
 /* A planted bug that no seed finds gets so many times more seeds. */
 #define RARE 100
-
-/* Where rare bugs were last found: --once tries the LEAD_SEEDS seeds up to there first. An outdated line costs only time. */
-#define LEAD_SEEDS 12
-static const struct {
-    const char *mutant;
-    uint64_t seed;
-} leads[] = {
-    {"commit_old_term", 367},    {"leader_counts_unsynced", 169}, {"blank_acknowledges", 323},
-    {"found_by_majority", 516},  {"admitted_uncommitted", 632},   {"former_life_counts", 862},
-    {"read_of_new_leader", 172}, {"no_not_recorded", 133},        {"cross_forecast_any_time", 986},
-    {"gather_same_id", 92},      {"hints_recorded", 84},          {"calls_second_verdict", 131},
-};
 
 struct command_line {
     struct sim_command command;
@@ -299,11 +288,9 @@ static int run_seeds(const struct command_line *line)
 static struct shared *hunt(struct command_line line, const char *mutant)
 {
     struct command_line near = line;
-    for (size_t i = 0; line.once && i < sizeof leads / sizeof leads[0]; i++) {
-        if (strcmp(leads[i].mutant, mutant) == 0) {
-            near.first = leads[i].seed + 1 - LEAD_SEEDS;
-            near.count = LEAD_SEEDS;
-        }
+    if (line.once && sim_lead_of(mutant) != 0) {
+        near.first = sim_lead_of(mutant);
+        near.count = 1;
     }
     struct shared *shared = run_many(&near, /* quiet */ true, line.once);
     if (atomic_load(&shared->violations) > 0) {

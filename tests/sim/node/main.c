@@ -14,6 +14,7 @@
 #include "tests/sim/node/planted.h"
 #include "tests/sim/node/world.h"
 #include "tests/sim/sim_command.h"
+#include "tests/sim/sim_leads.h"
 #include "tests/sim/sim_mutants.h"
 
 /* One seed in so many runs twice, the second time with other garbage in fresh memory. */
@@ -235,7 +236,8 @@ static uint64_t cpu_ms_of_runs(void)
 }
 
 /* No seed starts once cpu_ms_of_runs has reached `until_cpu_ms`. */
-static struct totals run_seeds(struct job *jobs, uint64_t seeds, uint64_t until_cpu_ms)
+static struct totals run_seeds(struct job *jobs, uint64_t first, uint64_t seeds,
+                               uint64_t until_cpu_ms)
 {
     struct totals totals = {0};
     uint64_t started = 0;
@@ -254,7 +256,7 @@ static struct totals run_seeds(struct job *jobs, uint64_t seeds, uint64_t until_
             job++;
         }
         if (pid == 0) {
-            *job = (struct job){.seed = options.first + started++};
+            *job = (struct job){.seed = first + started++};
             running++;
         }
         if (pid == 0 || !judge(job, ended, &totals)) {
@@ -269,7 +271,13 @@ static struct totals run_seeds(struct job *jobs, uint64_t seeds, uint64_t until_
 /* A bug that needs more seeds than stated is an error, too: the simulator has become weaker. */
 static bool find_within_seeds(struct job *jobs, const struct sim_bug *bug)
 {
-    const struct totals totals = run_seeds(jobs, bug->seeds, UINT64_MAX);
+    const uint64_t lead = sim_lead_of(bug->name);
+    const bool has_lead = lead >= options.first && lead - options.first < bug->seeds;
+    if (has_lead && run_seeds(jobs, lead, 1, UINT64_MAX).violations > 0) {
+        printf("%s: found by its lead\n", bug->name);
+        return true;
+    }
+    const struct totals totals = run_seeds(jobs, options.first, bug->seeds, UINT64_MAX);
     printf("%s: %s %" PRIu64 " seeds\n", bug->name,
            totals.violations > 0 ? "found within" : "NOT FOUND in", totals.seeds);
     return totals.violations > 0;
@@ -284,7 +292,7 @@ static bool find_within_time(struct job *jobs, const struct sim_bug *bug)
         const bool has_no_calls = options.profile == PROFILE_TRANSACTIONS;
         if (!has_no_calls || need_of(sim_planted) != WORLD_NEEDS_PROCEDURES) {
             const uint64_t until_ms = cpu_ms_of_runs() + search_cpu_seconds * 1000;
-            found = run_seeds(jobs, UINT32_MAX, until_ms).violations > 0;
+            found = run_seeds(jobs, options.first, UINT32_MAX, until_ms).violations > 0;
         }
     }
     printf("%s: %s %" PRIu64 " ms of CPU time\n", bug->name,
@@ -336,7 +344,8 @@ int main(int argc, char **argv)
     if (options.all_planted) {
         return find_all_planted(jobs);
     }
-    const struct totals totals = run_seeds(jobs, options.seeds > 0 ? options.seeds : 1, UINT64_MAX);
+    const struct totals totals =
+        run_seeds(jobs, options.first, options.seeds > 0 ? options.seeds : 1, UINT64_MAX);
     if (prints_counts) {
         print_counts(&totals);
     }
