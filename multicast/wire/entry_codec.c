@@ -27,17 +27,26 @@ void wire_pack_entry(struct kv_buffer *packer, const struct wire_entry *entry)
 {
     KV_ASSERT(entry->body_size <= KV_BODY_BYTES_MAX);
     KV_ASSERT(is_kind(entry->kind));
+    const kv_timestamp session = entry->id.session.registered;
+    KV_ASSERT(entry->timestamp.group.value < KV_GROUPS_MAX);
+    KV_ASSERT(session.group.value < KV_GROUPS_MAX);
+    KV_ASSERT(entry->source.value < KV_GROUPS_MAX);
+    const uint64_t numbers[ENTRY_FIELDS - 1] = {entry->kind,
+                                                entry->term.value,
+                                                entry->index.value,
+                                                entry->reach.value,
+                                                entry->timestamp.clock.value,
+                                                entry->timestamp.group.value,
+                                                session.clock.value,
+                                                session.group.value,
+                                                entry->id.sequence,
+                                                entry->id.attempt,
+                                                entry->destinations.bits,
+                                                entry->floor,
+                                                entry->source.value,
+                                                entry->oracle.value};
     wire_pack_array(packer, ENTRY_FIELDS);
-    wire_pack_uint(packer, entry->kind);
-    wire_pack_uint(packer, entry->term.value);
-    wire_pack_uint(packer, entry->index.value);
-    wire_pack_uint(packer, entry->reach.value);
-    wire_pack_timestamp(packer, entry->timestamp);
-    wire_pack_id(packer, entry->id);
-    wire_pack_uint(packer, entry->destinations.bits);
-    wire_pack_uint(packer, entry->floor);
-    wire_pack_group(packer, entry->source);
-    wire_pack_uint(packer, entry->oracle.value);
+    wire_pack_uints(packer, numbers, ENTRY_FIELDS - 1);
     wire_pack_bytes(packer, wire_entry_body(entry));
 }
 

@@ -30,34 +30,57 @@ static inline int wire_pack_raw(struct kv_buffer *buffer, const void *bytes, siz
 #include <msgpack/pack_template.h>
 #undef msgpack_pack_ext
 
-/* A number above INT8_MAX, into a buffer that has room for the longest. It writes the same bytes as
- * wire_msgpack_uint64, with half the instructions. */
-static inline void wire_pack_uint_wide(struct kv_buffer *packer, uint64_t value)
+/* The most that a number takes. */
+#define WIRE_UINT_BYTES_MAX (1 + sizeof(uint64_t))
+
+/* Write a number where WIRE_UINT_BYTES_MAX bytes are free, and return its end. It writes the same
+ * bytes as wire_msgpack_uint64, with half the instructions. */
+__attribute__((always_inline)) static inline uint8_t *wire_put_uint(uint8_t *at, uint64_t value)
 {
     enum { UINT_8 = 0xcc }; /* the type bytes for 2, 4 and 8 bytes follow */
+    if (value <= INT8_MAX) {
+        *at = (uint8_t)value;
+        return at + 1;
+    }
     const unsigned form = value > UINT32_MAX   ? 3
                           : value > UINT16_MAX ? 2
                           : value > UINT8_MAX  ? 1
                                                : 0;
     const unsigned size = 1U << form;
     const uint64_t bytes = htobe64(value << (64 - 8 * size));
-    uint8_t *at = packer->data + packer->size;
-    packer->size += 1 + size;
     at[0] = (uint8_t)(UINT_8 + form);
     memcpy(at + 1, &bytes, sizeof bytes);
+    return at + 1 + size;
 }
 
 /* Numbers are most of what a node packs, and compilers do not inline msgpack-c's function. */
 __attribute__((always_inline)) static inline void wire_pack_uint(struct kv_buffer *packer,
                                                                  uint64_t value)
 {
-    if (packer->capacity - packer->size <= sizeof value) {
+    if (packer->capacity - packer->size < WIRE_UINT_BYTES_MAX) {
         wire_msgpack_uint64(packer, value);
     } else if (value <= INT8_MAX) {
         packer->data[packer->size++] = (uint8_t)value;
     } else {
-        wire_pack_uint_wide(packer, value);
+        uint8_t *data = packer->data;
+        packer->size = (size_t)(wire_put_uint(data + packer->size, value) - data);
     }
+}
+
+/* The same for several numbers in a row. It is cheaper, because it checks the room only once. */
+__attribute__((always_inline)) static inline void
+wire_pack_uints(struct kv_buffer *packer, const uint64_t *values, size_t count)
+{
+    if (packer->capacity - packer->size < count * WIRE_UINT_BYTES_MAX) {
+        kv_buffer_reserve(packer, count * WIRE_UINT_BYTES_MAX);
+    }
+    uint8_t *data = packer->data;
+    uint8_t *at = data + packer->size;
+#pragma GCC unroll 16
+    for (size_t i = 0; i < count; i++) {
+        at = wire_put_uint(at, values[i]);
+    }
+    packer->size = (size_t)(at - data);
 }
 
 static inline void wire_pack_int(struct kv_buffer *packer, int64_t value)

@@ -157,7 +157,7 @@ bool wire_read_nil(struct wire_reader *reader)
     return true;
 }
 
-uint32_t wire_read_array(struct wire_reader *reader, uint32_t max)
+uint32_t wire_read_array_wide(struct wire_reader *reader, uint32_t max)
 {
     int type = next_type(reader);
     uint64_t count;
@@ -198,7 +198,7 @@ static kv_slice content(struct wire_reader *reader, uint64_t size, size_t max)
     return slice;
 }
 
-kv_slice wire_read_bytes(struct wire_reader *reader, size_t max)
+kv_slice wire_read_bytes_wide(struct wire_reader *reader, size_t max)
 {
     switch (next_type(reader)) {
     case BYTES_8:

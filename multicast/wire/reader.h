@@ -33,7 +33,7 @@ static inline struct wire_reader wire_reader_of(kv_slice bytes)
 /* Bytes that are still to be read; 0 after a failure. */
 static inline size_t wire_reader_rest(const struct wire_reader *reader)
 {
-    return reader->at == NULL ? 0 : (size_t)(reader->end - reader->at);
+    return (size_t)((uintptr_t)reader->end - (uintptr_t)reader->at); /* both may be NULL */
 }
 
 /* Remember `status` unless an earlier one is known; what is left is given up. */
@@ -78,9 +78,22 @@ bool wire_read_bool(struct wire_reader *reader);
 /* Whether a nil is next; it is read then. */
 bool wire_read_nil(struct wire_reader *reader);
 
+/* For wire_read_array: every form. */
+uint32_t wire_read_array_wide(struct wire_reader *reader, uint32_t max);
+
 /* The count of an array of at most `max` elements, which the caller reads next. STATUS_CORRUPT:
  * another type, or more elements than bytes left. STATUS_TOO_LARGE: above max. */
-uint32_t wire_read_array(struct wire_reader *reader, uint32_t max);
+static inline uint32_t wire_read_array(struct wire_reader *reader, uint32_t max)
+{
+    enum { SHORT_FORM = 0x90, SHORT_COUNT_MAX = 15 }; /* the count is in the type byte */
+    const size_t rest = wire_reader_rest(reader);
+    const uint32_t count = rest > 0 ? (uint32_t)*reader->at - SHORT_FORM : UINT32_MAX;
+    if (count > SHORT_COUNT_MAX || count > max || count >= rest) {
+        return wire_read_array_wide(reader, max);
+    }
+    reader->at++;
+    return count;
+}
 
 /* An array of exactly `count` elements. */
 static inline void wire_read_arity(struct wire_reader *reader, uint32_t count)
@@ -88,9 +101,22 @@ static inline void wire_read_arity(struct wire_reader *reader, uint32_t count)
     wire_reader_require(reader, wire_read_array(reader, UINT32_MAX) == count);
 }
 
+/* For wire_read_bytes: every form. */
+kv_slice wire_read_bytes_wide(struct wire_reader *reader, size_t max);
+
 /* Binary, or text, of at most `max` bytes. STATUS_CORRUPT: another type, or cut off.
  * STATUS_TOO_LARGE: above max. */
-kv_slice wire_read_bytes(struct wire_reader *reader, size_t max);
+static inline kv_slice wire_read_bytes(struct wire_reader *reader, size_t max)
+{
+    enum { SHORT_FORM = 0xc4, HEAD_BYTES = 2 }; /* one byte of size follows the type byte */
+    const uint8_t *at = reader->at;
+    const size_t rest = wire_reader_rest(reader);
+    if (rest < HEAD_BYTES || at[0] != SHORT_FORM || at[1] > max || at[1] > rest - HEAD_BYTES) {
+        return wire_read_bytes_wide(reader, max);
+    }
+    reader->at = at + HEAD_BYTES + at[1];
+    return kv_slice_of(at + HEAD_BYTES, at[1]);
+}
 kv_slice wire_read_text(struct wire_reader *reader, size_t max);
 
 /* Pass over `count` values of the types above, arrays with all that is in them; without recursion. STATUS_CORRUPT: another type. */

@@ -1,14 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine: construction, the door, and the questions that have short answers. */
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 #include "partition/engine/engine_internal.h"
-
-uint64_t engine_hash(const void *data, size_t size)
-{
-    return XXH3_64bits(data, size);
-}
 
 struct engine *engine_new(kv_group_id group, struct machine machine, uint32_t sessions_max)
 {

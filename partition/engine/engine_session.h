@@ -9,8 +9,12 @@
 #include "multicast/base/hash_table.h"
 #include "partition/engine/engine.h"
 
-/* XXH3-64, for the digests. */
-uint64_t engine_hash(const void *data, size_t size);
+/* XXH3-64, for the digests. Most callers hash a few numbers, and inlining drops the code for all
+ * other sizes. */
+__attribute__((flatten)) static inline uint64_t engine_hash(const void *data, size_t size)
+{
+    return XXH3_64bits(data, size);
+}
 
 /* An answer up to this size lives inside of its record: every write's answer without a value, so
  * that recording one does not allocate. */

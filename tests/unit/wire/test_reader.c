@@ -306,7 +306,10 @@ static void a_number_is_packed_as_msgpack_c_packs_it_whatever_room_is_left(void 
         for (size_t room = 0; room <= 10; room++) {
             struct kv_buffer own = {kv_alloc(room), 0, room}, expected = {0};
             wire_pack_uint(&own, value);
-            wire_msgpack_uint64(&expected, value);
+            wire_pack_uints(&own, (const uint64_t[]){value, value}, 2);
+            for (uint32_t k = 0; k < 3; k++) {
+                wire_msgpack_uint64(&expected, value);
+            }
             assert_true(own.size <= own.capacity);
             assert_true(kv_slice_equal(kv_buffer_slice(&own), kv_buffer_slice(&expected)));
             kv_buffer_close(&own);
