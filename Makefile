@@ -6,7 +6,7 @@ SEEDS ?= 2000
 FUZZ_SECONDS ?= 60
 BANK_SECONDS ?= 600
 
-.PHONY: everything check test-zeromq deb first-week calls
+.PHONY: everything check test-slow test-zeromq deb first-week calls
 .PHONY: elastic redis-suite all help deps deps-checks demo test test-long sim fuzz lint format bank bench scaling compare install clean asan tsan coverage
 
 all: ## build the programs into build/bin, and the library
@@ -36,8 +36,11 @@ check: deps-checks ## the quick tests: unit, protocol, tidy, and a few seeds and
 test-zeromq: deps-checks ## all system tests that apply to it, with libzmq as every process's transport
 	@KV_TRANSPORT=zeromq tests/run.sh $(BUILD) -L '^(system|story)$$' -LE '^(direct|long)$$'
 
-test: deps-checks ## every test of the main job; ends with "N passed, N failed, N skipped"
+test: deps-checks ## all tests but the slow and long ones; ends with "N passed, N failed, N skipped"
 	@tests/run.sh $(BUILD)
+
+test-slow: deps-checks ## the rest of CI's tests: planted bugs, clang-tidy, older releases, the longest stories
+	@tests/run.sh $(BUILD) -L '^slow$$'
 
 sim: everything ## SEEDS=2000 fresh seeds of the node and core simulators, ten times as many of the multicast one
 	@$(BUILD)/bin/kvsim-node --seeds $(SEEDS) --jobs $(JOBS)

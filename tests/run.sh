@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# run.sh BUILD [CTEST OPTION...]: build everything and run the chosen tests; by default all but the long ones.
+# run.sh BUILD [CTEST OPTION...]: build everything and run the chosen tests; by default all but the slow and long ones.
 # The last line is "N passed, N failed, N skipped". Exit status 1 if any failed.
 set -uo pipefail
 build="${1:-build}"
 jobs="$(nproc)"
 chosen=("${@:2}")
-[ "${#chosen[@]}" -gt 0 ] || chosen=(-LE '^long$')
+[ "${#chosen[@]}" -gt 0 ] || chosen=(-LE '^(slow|long)$')
 
 if ! { cmake --preset release && cmake --build "$build" -j "$jobs"; } >"$build.log" 2>&1; then
     tail -n 40 "$build.log"

@@ -5,3 +5,4 @@ foreach(test redis promises same_as_redis faults http memory zeromq habits secur
   set_tests_properties(system.gate_${test} PROPERTIES LABELS system TIMEOUT 300 ENVIRONMENT "KV_BIN=${PROJECT_BINARY_DIR}/bin")
 endforeach()
 kv_label(direct system.gate_secure)
+kv_label(slow system.gate_memory)

@@ -25,3 +25,5 @@ foreach(test ${quick} ${long})
     kv_label(long system.service.${test})
   endif()
 endforeach()
+kv_label(slow system.service.features.process system.service.liars.machine system.service.liars.process
+  system.service.life.crash)

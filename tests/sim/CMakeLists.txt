@@ -67,6 +67,7 @@ if(KV_TESTS)
   set_tests_properties(sim.fresh_seeds sim.same_seeds sim.membership sim.locks sim.cross sim.gather sim.lives sim.calls sim.elastic sim.isolation
     sim.driver_mutants_are_found sim.core_mutants_are_found PROPERTIES PROCESSORS 2)
   kv_label(check sim.same_seeds)
+  kv_label(slow sim.fresh_seeds sim.driver_mutants_are_found sim.core_mutants_are_found)
 endif()
 
 add_subdirectory(multicast)

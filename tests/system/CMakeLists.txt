@@ -44,6 +44,7 @@ foreach(test documented placement ranges oracle_away workers link_faults bank)
 endforeach()
 
 kv_label(long system.failpoints_long system.elastic_bank)
+kv_label(slow system.failpoints system.full_disks system.elastic_partitions system.elastic_planner)
 kv_label(direct system.addresses system.slow_links system.keys system.users)
 kv_label(check system.dev_store system.cli_exit_codes system.emptied_disk)
 

@@ -23,7 +23,7 @@ endfunction()
 if(KV_TESTS)
   multicast_test(multicast sim kvsim multicast --seeds 3000 --first 1 --jobs 2)
   multicast_test(multicast_replay sim ${CMAKE_CURRENT_SOURCE_DIR}/replay.sh $<TARGET_FILE:kvsim-multicast-mutants>)
-  multicast_test(multicast_mutants sim kvsim-multicast-mutants --all-planted --first 1 --jobs 2)
+  multicast_test(multicast_mutants "sim;slow" kvsim-multicast-mutants --all-planted --first 1 --jobs 2)
   multicast_test(multicast_mutants_rare long kvsim-multicast-mutants --all-planted --long --first 1 --jobs 2)
   multicast_test(multicast_profiles long ${CMAKE_CURRENT_SOURCE_DIR}/profiles.sh
     $<TARGET_FILE:kvsim-multicast-mutants>)

@@ -49,6 +49,7 @@ if(KV_TESTS AND NOT KV_SANITIZE MATCHES thread)
   add_test(NAME sim.bft_planted COMMAND kvsim-node-planted --bft --all-planted --first 1)
   set_tests_properties(sim.bft sim.bft_planted PROPERTIES LABELS sim TIMEOUT 14400)
   kv_label(check sim.node_few)
+  kv_label(slow sim.node sim.node_planted sim.transactions_planted sim.gateways_planted sim.bft_planted)
   kv_script(sim node_same_trace same_trace.sh)
   set(simulated kv_base kv_file kv_log kv_node kv_node_config kv_node_workers kv_store_lmdb kv_calls_host kv_backup kvd_replica kvd_offline
     kvd_daemon kv_client kv_survey kv_bft_replica kv_bft_store kv_counter_program)
