@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.22)
-project(kv VERSION 0.4.0 LANGUAGES C)
+project(kv VERSION 0.5.0 LANGUAGES C)
 
 # Inside of another project (FetchContent, add_subdirectory) this is the libraries, kv::kv and kv::multicast.
 option(KV_PROGRAMS "build kvd, kvctl, kvgate, kvbench and the simulator, not only the client library" ${PROJECT_IS_TOP_LEVEL})
@@ -10,6 +10,7 @@ if(PROJECT_IS_TOP_LEVEL AND DEFINED ENV{KV_WERROR}) # reaches the builds that ma
   set(KV_WERROR $ENV{KV_WERROR} CACHE BOOL "" FORCE)
 endif()
 option(KV_COVERAGE "measure coverage" OFF)
+option(KV_CACHED "compile through ccache if it is installed; the presets do" OFF)
 set(KV_SANITIZE "" CACHE STRING "sanitizers, e.g. address,undefined or thread")
 
 if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE)

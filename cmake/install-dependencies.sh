@@ -11,7 +11,7 @@ liblua5.1-0-dev lua-cjson-dev lua-bitop-dev libseccomp-dev libhiredis-dev zlib1g
 tests="libcmocka-dev git jq libnghttp2-dev
 redis-server redis-tools python3-redis python3-rq python3-zmq curl openssl
 etcd-server etcd-client python3-jsonschema"
-checks="clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl"
+checks="ccache clang clang-format clang-tidy shellcheck python3-flake8 python3-mypy valgrind strace iproute2 openssl"
 packages="debhelper"
 redis_apps="python3-django-redis python3-channels-redis python3-celery ruby-sidekiq php-cli php-redis haproxy"
 command -v npm >/dev/null || redis_apps="$redis_apps npm"
