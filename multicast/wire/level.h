@@ -43,11 +43,13 @@ enum {
     WIRE_LEVEL_OFFERS = 14,
     /* Zones and leader preferences in the cluster map; PING and RELAY between nodes. */
     WIRE_LEVEL_ZONES = 15,
+    /* A backup lists the chunks of its snapshots; its marker defers writes that await locks. */
+    WIRE_LEVEL_BACKUPS = 16,
 };
 
 /* The levels that this program knows. */
 #define WIRE_VERSION_MIN WIRE_LEVEL_FIRST
-#define WIRE_VERSION     WIRE_LEVEL_ZONES
+#define WIRE_VERSION     WIRE_LEVEL_BACKUPS
 
 /* A level, and the cluster that has it. */
 struct wire_level {
