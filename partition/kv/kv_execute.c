@@ -88,8 +88,7 @@ static void take_in(struct kv_machine *machine, kv_slice key, kv_slice value, kv
 
 static void let_go(struct kv_machine *machine, kv_slice key)
 {
-    (void)store_remove(machine->rows, key);
-    kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
+    (void)kv_drop_row(machine, key);
     kv_note_left(machine, key, machine->command.target);
     kv_moved_put(&machine->moved, key, machine->command.target, machine->context.timestamp);
 }

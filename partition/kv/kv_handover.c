@@ -231,9 +231,7 @@ static void give_bucket(struct kv_machine *machine, struct wire_passage passage,
     struct wire_reader reader = wire_reader_of(list);
     struct item item;
     while (read_item(&reader, passage, &item)) {
-        if (store_remove(machine->rows, item.key)) {
-            kv_bind(machine, item.key, item.version, &KV_BOND_NONE);
-        } else {
+        if (!kv_drop_row(machine, item.key)) {
             kv_drop_stub(machine, item.key);
         }
     }

@@ -210,6 +210,10 @@ void kv_put_row(struct kv_machine *machine, kv_slice key, kv_slice value, kv_tim
                 const struct kv_bond *bond);
 bool kv_remove_row(struct kv_machine *machine, kv_slice key);
 
+/* [R6] Every row leaves the partition through this function, so that its key's stamp changes. It
+ * does not tell watches. False: the row was not there. */
+bool kv_drop_row(struct kv_machine *machine, kv_slice key);
+
 /* [R6] The command that is open has removed a row, a stub or a bucket. */
 void kv_note_removal(struct kv_machine *machine);
 /* Whether the key is here and has passed its end, for the command that is open. */

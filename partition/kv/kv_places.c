@@ -134,13 +134,21 @@ void kv_note_removal(struct kv_machine *machine)
     }
 }
 
-bool kv_remove_row(struct kv_machine *machine, kv_slice key)
+bool kv_drop_row(struct kv_machine *machine, kv_slice key)
 {
     if (!store_remove(machine->rows, key)) {
         return false;
     }
     kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
     kv_note_removal(machine);
+    return true;
+}
+
+bool kv_remove_row(struct kv_machine *machine, kv_slice key)
+{
+    if (!kv_drop_row(machine, key)) {
+        return false;
+    }
     kv_note_removed(machine, key);
     return true;
 }

@@ -58,12 +58,9 @@ static void remove_watched(void *machine, kv_slice key)
     (void)kv_remove_row(machine, key);
 }
 
-static void remove_unwatched(void *state, kv_slice key)
+static void remove_unwatched(void *machine, kv_slice key)
 {
-    struct kv_machine *machine = state;
-    (void)store_remove(machine->rows, key);
-    kv_bind(machine, key, machine->context.timestamp, &KV_BOND_NONE);
-    kv_note_removal(machine);
+    (void)kv_drop_row(machine, key);
 }
 
 static void remove_stub(void *machine, kv_slice key)

@@ -316,12 +316,8 @@ mutate(partition/kv/kv_vote.c
 
 # move_keeps_source
 mutate(partition/kv/kv_execute.c
-  "    (void)store_remove(machine->rows, key);
-    kv_bind"
-  "    if (!PLANTED(MOVE_KEEPS_SOURCE)) {
-        (void)store_remove(machine->rows, key);
-    }
-    kv_bind")
+  "(void)kv_drop_row(machine, key);"
+  "if (!PLANTED(MOVE_KEEPS_SOURCE)) { @OLD@ }")
 
 # borrow_not_returned
 mutate(partition/kv/kv_execute.c

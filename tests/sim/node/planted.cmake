@@ -120,8 +120,8 @@ mutate(partition/kv/kv_views.c
   "kv_map_bury(kept, PLANTED(NO_TOMBSTONE) ? kv_slice_of_text(\"~\") : row->key);")
 
 mutate(partition/kv/kv_execute.c
-  "(void)store_remove(machine->rows, key);"
-  "const uint32_t views = machine->views.count; machine->views.count = PLANTED(MOVES_NOT_COPIED) ? 0 : views; (void)store_remove(machine->rows, key); machine->views.count = PLANTED(MOVES_NOT_COPIED) ? views : machine->views.count;")
+  "(void)kv_drop_row(machine, key);"
+  "const uint32_t views = machine->views.count; machine->views.count = PLANTED(MOVES_NOT_COPIED) ? 0 : views; (void)kv_drop_row(machine, key); machine->views.count = PLANTED(MOVES_NOT_COPIED) ? views : machine->views.count;")
 
 mutate(multicast/order/order_offer.c
   "} else if (order->settings.patience_us != 0) {"

@@ -6,7 +6,10 @@
 #include <stddef.h>
 
 #include <cmocka.h>
+#include <stdio.h>
+#include <string.h>
 
+#include "multicast/wire/level.h"
 #include "oracle/core/oracle_machine.h"
 #include "partition/command/footprint.h"
 #include "partition/kv/kv_machine.h"
@@ -217,6 +220,87 @@ static void a_key_with_an_expiry_time_has_no_stamp(void **state)
     }
 }
 
+/* Within the window of one client session. */
+#define WALK_COMMANDS 1000
+#define NUMBER_BYTES  24
+
+/* A write to the key, which is at `owner`: of any kind, with any policy and target. */
+static void order_any_write(struct together *together, struct kv_prng *prng, kv_message_id id,
+                            kv_slice key, unsigned owner)
+{
+    static const struct wire_step steps[] = {{.kind = WIRE_STEP_INCR, .number = 1},
+                                             {.kind = WIRE_STEP_DELETE},
+                                             {.kind = WIRE_STEP_END, .number = 1}};
+    const unsigned target = (unsigned)kv_prng_between(prng, 1, TOGETHER_PARTITIONS);
+    struct wire_command *command = command_begin(together, WIRE_OP_TXN);
+    switch (kv_prng_below(prng, 10)) {
+    case 0:
+        order_create(together, id, key, target, "0");
+        return;
+    case 1:
+        order_incr(together, id, key, owner);
+        return;
+    case 2:
+        order_delete(together, id, key, owner);
+        return;
+    case 3:
+        order_move(together, id, key, owner, target);
+        return;
+    case 4:
+        command->ranges = (struct wire_ranges){
+            .count = 1, .span = TOGETHER_PARTITIONS, .of = {{.use = WIRE_RANGE_DELETE_THEN}}};
+        break;
+    default:
+        command_add_key(command, key, owner);
+        command->policy = (enum wire_policy)kv_prng_between(prng, 0, WIRE_POLICY_BORROW);
+        command->target = group_of(command->policy == WIRE_POLICY_EXCHANGE ? 0 : target);
+        command->steps[0] = steps[kv_prng_below(prng, sizeof steps / sizeof *steps)];
+        command->branch_count[WIRE_BRANCH_THEN] = 1;
+    }
+    wire_command_mark_uses(command);
+    order(together, id);
+}
+
+/* Returns the partition that answers for the key, and leaves its value in `ret`, or "". */
+static unsigned find_key(struct together *together, kv_slice key, char ret[NUMBER_BYTES])
+{
+    unsigned owner = 1;
+    while (read_verdict(together, read_one(together, key, owner)) == WIRE_VERDICT_STALE) {
+        assert_true(owner < TOGETHER_PARTITIONS);
+        owner++;
+    }
+    (void)snprintf(ret, NUMBER_BYTES, "%s", value_at(together, key, owner));
+    return owner;
+}
+
+static void any_commands_that_change_a_key_change_its_stamp(void **state)
+{
+    struct together *together = *state;
+    const kv_slice key = together_key(1, 0);
+    static int64_t stamps[WALK_COMMANDS]; /* of partition 1 */
+    uint32_t count = 0;
+    uint32_t outdated = 0; /* so many of them were taken before the last change */
+    char before[NUMBER_BYTES] = "";
+    struct kv_prng prng;
+    kv_prng_init(&prng, 1);
+    order_level(together, WIRE_VERSION);
+    for (uint64_t sequence = 1; sequence <= WALK_COMMANDS; sequence++) {
+        char value[NUMBER_BYTES];
+        run_for(together, 1);
+        const unsigned owner = find_key(together, key, value);
+        outdated = strcmp(value, before) != 0 ? count : outdated;
+        memcpy(before, value, sizeof before);
+        if (read_verdict(together, ask_stamp(together, key)) == WIRE_VERDICT_OK) {
+            for (uint32_t i = 0; i < outdated; i++) {
+                assert_true(together->answer.number != stamps[i]);
+            }
+            stamps[count++] = together->answer.number;
+        }
+        order_any_write(together, &prng, command_id(sequence, 0), key, owner);
+    }
+    assert_true(outdated > WALK_COMMANDS / 2);
+}
+
 /* A leader that has seen an expiry time keeps its timer until then, so the cluster never rests. */
 static int close_at_once(void **state)
 {
@@ -238,6 +322,8 @@ int main(void)
         TEST(an_absent_key_has_no_stamp_if_a_removal_has_overtaken_the_read),
         cmocka_unit_test_setup_teardown(a_key_with_an_expiry_time_has_no_stamp, command_setup,
                                         close_at_once),
+        cmocka_unit_test_setup_teardown(any_commands_that_change_a_key_change_its_stamp,
+                                        command_setup, close_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
