@@ -54,14 +54,16 @@ static uint32_t operations_of_key(const struct check_linear *check, uint32_t key
         const struct history_operation *asked = &check->history->operations[i];
         const struct model_operation *operation = &check->operations[i];
         bool known = asked->state == HISTORY_ANSWERED;
-        if (asked->scan || (asked->read && asked->stale) || (!known && operation->read_only) ||
+        if (asked->scan || (!known && operation->read_only) ||
             asked->state == HISTORY_NOT_EXECUTED) {
             continue;
         }
+        /* A stale read may return any value that the key has had, and no other. */
+        const uint64_t from = asked->read && asked->stale ? 0 : asked->asked;
         /* Of a key that is named twice the last step counts (the last value of an mput wins). */
         for (uint32_t s = operation->count; s > 0; s--) {
             if (operation->steps[s - 1].key == key) {
-                ret[count++] = (struct wgl_operation){.asked = asked->asked,
+                ret[count++] = (struct wgl_operation){.asked = from,
                                                       .answered = asked->answered,
                                                       .step = operation->steps[s - 1],
                                                       .result = operation->results[s - 1]};
@@ -155,4 +157,5 @@ void check_linear_keys(struct check_linear *check, struct sim_report *report)
         }
     }
     kv_free(operations);
+    sim_report_verdict(report, SIM_JUDGE_LINEAR, check->wgl_gave_up == 0);
 }

@@ -5,11 +5,9 @@
  * answered, in which the model gives every answer that was given. An operation with an unknown
  * outcome may stand at any moment after it was asked, or never.
  *
- * [Wing & Gong 1993; Lowe 2017, "Testing for linearizability", section 4.1]: a search over the
- * linked list of calls and returns, with a cache of (set of linearized operations, state) that was
- * tried in vain. Linearizability is local (Herlihy & Wing), so the caller splits a history by key;
- * commands on several keys are projected, which is sound; what that loses check_linear.c finds. The
- * search is exponential at worst and gives up after a number of cached states. */
+ * Linearizability is local (Herlihy & Wing), so the caller splits a history by key. Commands on
+ * several keys are projected, which is sound. The search (search.h) is exponential at worst, and
+ * gives up after a number of states. */
 #ifndef KV_SIM_CHECK_WGL_H
 #define KV_SIM_CHECK_WGL_H
 

@@ -20,7 +20,7 @@ enum history_state {
 struct history_operation {
     uint32_t client;
     bool read;  /* it was not ordered */
-    bool stale; /* and may have seen any state */
+    bool stale; /* and may have seen any earlier state */
     bool call;  /* a procedure did it, at some time behind its timestamp */
     bool scan;  /* a read of one partition's keys in a range */
     enum history_state state;

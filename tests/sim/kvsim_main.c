@@ -81,7 +81,8 @@ struct shared {
     _Atomic uint64_t next; /* number of the next run */
     _Atomic uint64_t violations;
     _Atomic uint64_t runs;
-    _Atomic uint64_t digest; /* sum over all runs: does not depend on who ran what */
+    _Atomic uint64_t histories, undecided; /* of check_linear */
+    _Atomic uint64_t digest;               /* sum over all runs: does not depend on who ran what */
     _Atomic uint64_t virtual_us;
     _Atomic uint64_t counters[sizeof(struct sim_counters) / sizeof(uint64_t)];
     _Atomic uint64_t seeds[SIM_JOBS_MAX]; /* being run; for the parent of a worker that died */
@@ -141,10 +142,11 @@ static int run_single(const struct command_line *line)
     }
     uint64_t values[sizeof(result.counters) / sizeof(uint64_t)];
     memcpy(values, &result.counters, sizeof(values));
+    sim_report_print_undecided(&result.report, options.seed);
     printf("trace digest %016" PRIx64 "\n1 seed, %d violations, %.1f s of virtual time",
            result.digest, result.report.failed ? 1 : 0, (double)result.virtual_us / 1e6);
     print_counters(values);
-    return result.report.failed ? 1 : 0;
+    return result.report.failed || result.counters.wgl_gave_up > 0 ? 1 : 0;
 }
 
 /* ---- Many runs ---- */
@@ -187,6 +189,11 @@ static void work(const struct command_line *line, struct shared *shared, uint32_
         for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
             atomic_fetch_add(&shared->counters[i], values[i]);
         }
+        if (!quiet) {
+            sim_report_print_undecided(&result.report, options.seed);
+        }
+        atomic_fetch_add(&shared->histories, result.report.verdicts[SIM_JUDGE_LINEAR].histories);
+        atomic_fetch_add(&shared->undecided, result.report.verdicts[SIM_JUDGE_LINEAR].undecided);
         atomic_fetch_add(&shared->digest, result.digest);
         atomic_fetch_add(&shared->virtual_us, result.virtual_us);
         atomic_fetch_add(&shared->runs, 1);
@@ -275,13 +282,16 @@ static int run_seeds(const struct command_line *line)
         values[i] = atomic_load(&shared->counters[i]);
     }
     uint64_t violations = atomic_load(&shared->violations);
+    const struct sim_verdicts verdicts = {atomic_load(&shared->histories),
+                                          atomic_load(&shared->undecided)};
+    const bool decided = sim_verdicts_print(SIM_JUDGE_LINEAR, verdicts);
     printf("trace digest %016" PRIx64 "\n", atomic_load(&shared->digest));
     printf("%" PRIu64 " seeds, %" PRIu64 " violations, %.0f s of virtual time in %.1f s",
            atomic_load(&shared->runs), violations, (double)atomic_load(&shared->virtual_us) / 1e6,
            seconds);
     print_counters(values);
     munmap(shared, sizeof(*shared));
-    return violations > 0 ? 1 : 0;
+    return violations > 0 || !decided ? 1 : 0;
 }
 
 /* A rare bug gets up to RARE times as many seeds, until it is found once. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* model: see the header. The check is the search of Wing and Gong, with Lowe's cache, over the
- * state of all keys (as in ../check_wgl.h for one key). */
+/* model: see the header. The search uses the visited states of ../search.h, but picks the places
+ * for operations in doubt itself, since hardly any two of them have the same effect. */
 #include "tests/sim/gate/model.h"
 
 #include <stdarg.h>
@@ -9,10 +9,10 @@
 #include <xxhash.h>
 
 #include "multicast/base/assert.h"
+#include "tests/sim/search.h"
 
 /* Most histories take a few hundred. Beyond this the search gives up, without a verdict. */
-#define STATES_MAX  20000
-#define CACHE_SLOTS (4 * STATES_MAX)
+#define STATES_MAX 200000
 
 /* A key without items is absent. */
 struct value {
@@ -326,8 +326,7 @@ void redis_model_withdraw(uint32_t number)
 /* ---- The search ---- */
 
 struct search {
-    uint64_t *cache; /* hashes of what was tried in vain; 0: the slot is free */
-    uint32_t states;
+    struct search_visits visits;
     const struct event *furthest; /* the latest answer that it has had to explain */
     struct kv_buffer reply;
 };
@@ -344,17 +343,6 @@ static uint64_t hash_of(const struct state *state)
         hash = XXH3_64bits_withSeed(value, size_of(value), hash);
     }
     return hash;
-}
-
-static bool is_new(struct search *search, uint64_t hash)
-{
-    uint64_t slot = hash % CACHE_SLOTS;
-    while (search->cache[slot] != 0 && search->cache[slot] != hash) {
-        slot = (slot + 1) % CACHE_SLOTS;
-    }
-    const bool unknown = search->cache[slot] == 0;
-    search->cache[slot] = hash;
-    return unknown;
 }
 
 /* Of the operations that are not placed. NULL: none of them has an answer. */
@@ -406,13 +394,21 @@ static uint32_t keys_around(const struct event *event)
     return keys;
 }
 
-/* A point of the search: a state, and a hash of the set of operations that have led to it. */
+/* A point of the search: a state, and a hash of the answered operations that have led to it. */
 struct point {
     const struct state *state;
     uint64_t placed;
 };
 
 static bool can_finish(struct search *search, struct point point, struct event *next);
+
+static void toggle(struct search *search, struct event *event)
+{
+    event->placed = !event->placed;
+    if (event->answered == OS_NEVER) {
+        search_visits_toggle(&search->visits, (uint32_t)(event - history.events));
+    }
+}
 
 /* Whether an order goes on with this operation. `next` is as for can_finish. */
 static bool can_place(struct search *search, struct point point, struct event *event,
@@ -421,10 +417,12 @@ static bool can_place(struct search *search, struct point point, struct event *e
     struct state *after = kv_alloc(sizeof *after);
     bool found = fits(search, event, point.state, after);
     if (found) {
-        const uint64_t placed = point.placed ^ XXH3_64bits(&event->asked, sizeof event->asked);
-        event->placed = true;
-        found = can_finish(search, (struct point){after, placed}, next);
-        event->placed = false;
+        if (event->answered != OS_NEVER) {
+            point.placed ^= XXH3_64bits(&event->asked, sizeof event->asked);
+        }
+        toggle(search, event);
+        found = can_finish(search, (struct point){after, point.placed}, next);
+        toggle(search, event);
     }
     kv_free(after);
     return found;
@@ -456,10 +454,9 @@ static bool can_finish(struct search *search, struct point point, struct event *
         search->furthest = due;
     }
     const uint64_t hash = (point.placed ^ hash_of(point.state)) + (next == NULL ? 0 : next->asked);
-    if (search->states == STATES_MAX || !is_new(search, hash)) {
+    if (search->visits.count == STATES_MAX || !search_visits_add(&search->visits, hash)) {
         return false;
     }
-    search->states++;
     if (next != NULL) {
         return can_place(search, point, next, NULL) ||
                can_place_after_doubt(search, point, next, due->answered);
@@ -480,9 +477,12 @@ static bool can_finish(struct search *search, struct point point, struct event *
 void redis_model_check(void)
 {
     static const struct state empty;
-    struct search search = {.cache = kv_alloc_zero(CACHE_SLOTS, sizeof *search.cache)};
+    struct search search = {0};
+    search_visits_init(&search.visits, history.count);
     const bool found = can_finish(&search, (struct point){&empty, 0}, NULL);
-    if (!found && search.states < STATES_MAX) {
+    const bool decided = found || search.visits.count < STATES_MAX;
+    sim_report_verdict(&os.result->report, SIM_JUDGE_REDIS, decided);
+    if (decided && !found) {
         const struct event *event = search.furthest;
         os_fail("redis", "no order explains the reply to operation %u, %s: %.*s",
                 (unsigned)(event - history.events),
@@ -492,7 +492,8 @@ void redis_model_check(void)
     if (found) {
         os_count(COUNT_GATE_ORDERED);
     }
-    os_trace("the search %s after %u states", found ? "finds an order" : "gives up", search.states);
-    kv_free(search.cache);
+    os_trace("the search %s after %u states", found ? "finds an order" : "gives up",
+             search.visits.count);
+    search_visits_close(&search.visits);
     kv_buffer_close(&search.reply);
 }

@@ -169,7 +169,7 @@ static void on_line(struct os_process *process, const char *line)
         world_finish_after_kills(host, line);
     }
     if (strstr(line, "is an old copy") != NULL && incarnations[host->node].went_back) {
-        os_finish();
+        world_finish_early();
     }
     /* The product recovers from these by another snapshot, which would hide a bug. */
     const bool may_be_torn = host->lost_power || host->machine->disk->errors > 0;

@@ -117,6 +117,7 @@ struct job {
 struct totals {
     uint64_t seeds, violations, virtual_us, operations, faults, digest;
     uint64_t counts[COUNTS], seeds_with[COUNTS];
+    struct sim_verdicts verdicts[SIM_JUDGES];
 };
 
 static void start(struct job *job)
@@ -151,6 +152,21 @@ static void start(struct job *job)
     world_run();
 }
 
+static void add_verdicts(struct sim_report *report, uint64_t seed, struct totals *totals)
+{
+    bool checked = report->failed;
+    for (enum sim_judge judge = 0; judge < SIM_JUDGES; judge++) {
+        checked = checked || report->verdicts[judge].histories > 0;
+    }
+    /* The search for a planted bug skips the worlds that cannot show it. */
+    sim_report_verdict(report, SIM_JUDGE_RUN, checked || sim_planted != 0);
+    sim_report_print_undecided(report, seed);
+    for (enum sim_judge judge = 0; judge < SIM_JUDGES; judge++) {
+        totals->verdicts[judge].histories += report->verdicts[judge].histories;
+        totals->verdicts[judge].undecided += report->verdicts[judge].undecided;
+    }
+}
+
 /* Returns false if the seed has to run again. */
 static bool judge(struct job *job, int ended, struct totals *totals)
 {
@@ -174,6 +190,7 @@ static bool judge(struct job *job, int ended, struct totals *totals)
     } else if (job->repeats && result->digest != job->first.digest) {
         sim_report_fail(&result->report, "determinism", "a second run took another course");
     }
+    add_verdicts(&result->report, job->seed, totals);
     totals->seeds++;
     totals->virtual_us += result->virtual_us;
     totals->operations += result->operations;
@@ -349,9 +366,13 @@ int main(int argc, char **argv)
     if (prints_counts) {
         print_counts(&totals);
     }
+    bool passed = totals.violations == 0 && !lacks_a_count(&totals);
+    for (enum sim_judge judge = 0; judge < SIM_JUDGES; judge++) {
+        passed = sim_verdicts_print(judge, totals.verdicts[judge]) && passed;
+    }
     printf("%" PRIu64 " seeds from %" PRIu64 ": %" PRIu64 " violations; %" PRIu64
            " virtual seconds, %" PRIu64 " operations, %" PRIu64 " faults; digest %016" PRIx64 "\n",
            totals.seeds, options.first, totals.violations, totals.virtual_us / OS_SECOND,
            totals.operations, totals.faults, totals.digest);
-    return totals.violations == 0 && !lacks_a_count(&totals) ? EXIT_SUCCESS : SIM_EXIT_VIOLATION;
+    return passed ? EXIT_SUCCESS : SIM_EXIT_VIOLATION;
 }

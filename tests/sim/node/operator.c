@@ -10,6 +10,7 @@
 #include "tests/sim/gate/run.h"
 #include "tests/sim/node/network.h"
 #include "tests/sim/node/procedures.h"
+#include "tests/sim/node/record.h"
 #include "tests/sim/node/transactions.h"
 
 #define TASKS_MAX 4
@@ -489,6 +490,7 @@ int operator_run(void *unused)
         const struct task *task = draw_task();
         faults_set(FAULTS_RAGE);
         os_sleep(os_spread(100 * OS_MS, 2 * OS_SECOND));
+        record_check(world.drift_permille); /* after a mistake or a salvage it may be too late */
         os_say("%s", task->name);
         left -= task->run();
     }

@@ -5,15 +5,14 @@
 #ifndef KV_SIM_NODE_SERIAL_H
 #define KV_SIM_NODE_SERIAL_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "tests/sim/search.h"
 
-#define SERIAL_KEYS           6
+#define SERIAL_KEYS           SEARCH_KEYS_MAX
 #define SERIAL_OPERATIONS_MAX 1024
 #define SERIAL_COUNTS_MAX     4
 
 /* The end of a transaction that may have happened at any later time, or never. */
-#define SERIAL_UNKNOWN UINT64_MAX
+#define SERIAL_UNKNOWN SEARCH_IN_DOUBT
 
 /* Sets of keys are bits. A value is a number that only one write has; 0 is an absent key. */
 struct serial_operation {
@@ -38,7 +37,10 @@ void serial_count(struct serial_operation *operation, unsigned keys, uint32_t pr
 void serial_add(const struct serial_operation *operation);
 uint32_t serial_size(void);
 
-/* Fails the run if there is no such order. A search that takes too long passes. */
+/* Fails the run if there is no such order. A search that gives up is counted (sim_report.h). */
 void serial_check(void);
+
+/* The search alone, on any history. */
+struct search_result serial_search(const struct serial_operation *history, uint32_t count);
 
 #endif

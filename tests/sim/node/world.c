@@ -12,6 +12,7 @@
 #include "tests/sim/gate/run.h"
 #include "tests/sim/node/bft.h"
 #include "tests/sim/node/network.h"
+#include "tests/sim/node/record.h"
 
 #define KIB UINT64_C(1024)
 
@@ -88,12 +89,20 @@ static void draw_apart(void)
     }
 }
 
+void world_finish_early(void)
+{
+    if (!world.mistaken && !world.transactions && !world.gateways) {
+        record_check(world.drift_permille);
+    }
+    os_finish();
+}
+
 void world_finish_after_kills(const struct host *host, const char *line)
 {
     if (host->starts <= 2) {
         os_fail("alarm", "node %u has not ended twice, but says: %s", (unsigned)host->node, line);
     }
-    os_finish();
+    world_finish_early();
 }
 
 struct world_text world_zone(const struct host *host)

@@ -97,8 +97,11 @@ static inline uint64_t host_bit(const struct host *host)
 
 struct world_text world_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
+/* End a run that cannot reach its final reads, and check its history so far. */
+_Noreturn void world_finish_early(void);
+
 /* Two kills during one batch of calls look like a procedure that crashes, which stops the group by
- * design. So the run ends without a verdict, if there have been two. */
+ * design. So the run ends early, if there have been two. */
 void world_finish_after_kills(const struct host *host, const char *line);
 
 /* Of a host, if world.zones is set. */

@@ -433,6 +433,27 @@ static bool is_wrong(struct world *world, const char *final, enum wire_op counte
     return failed;
 }
 
+static bool is_wrong_stale_read(const char *value)
+{
+    struct world *world = world_new();
+    run(world, WIRE_OP_PUT, "old", 0, 0, true, true);
+    run(world, WIRE_OP_PUT, "new", 0, 0, true, true);
+    run_with(world, WIRE_OP_PUT, "refused", 0, 0, false, CLIENT_UNAVAILABLE);
+    read_at(world, value, 1);
+    world->history.operations[world->history.count - 1].stale = true;
+    run(world, WIRE_OP_PUT, "future", 0, 0, true, true);
+    return is_wrong(world, NULL, WIRE_OP_PUT);
+}
+
+static void test_a_stale_read_returns_only_what_was_once_committed(void **state)
+{
+    (void)state;
+    assert_false(is_wrong_stale_read("old"));
+    assert_false(is_wrong_stale_read("new"));
+    assert_true(is_wrong_stale_read("refused"));
+    assert_true(is_wrong_stale_read("future"));
+}
+
 static void test_a_good_run_passes(void **state)
 {
     (void)state;
@@ -541,6 +562,7 @@ int main(void)
         cmocka_unit_test(test_members_must_deliver_one_sequence_with_growing_timestamps),
         cmocka_unit_test(test_equal_positions_must_have_equal_digests),
         cmocka_unit_test(test_a_good_run_passes),
+        cmocka_unit_test(test_a_stale_read_returns_only_what_was_once_committed),
         cmocka_unit_test(test_an_acknowledged_command_that_was_never_delivered_is_found),
         cmocka_unit_test(test_an_answer_that_is_not_the_references_is_found),
         cmocka_unit_test(test_a_stale_read_is_found),

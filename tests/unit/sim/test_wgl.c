@@ -248,6 +248,24 @@ static void test_a_search_beyond_its_bound_gives_up(void **state)
     model_close(&f.model);
 }
 
+static void test_a_lost_write_is_found_after_many_unknown_ones(void **state)
+{
+    static const enum wire_op ops[] = {WIRE_OP_PUT, WIRE_OP_APPEND, WIRE_OP_INCR};
+    (void)state;
+    for (size_t kind = 0; kind < sizeof ops / sizeof *ops; kind++) {
+        struct fixture f = {0};
+        for (uint64_t i = 0; i < 40; i++) {
+            const char text[] = {'v', (char)('A' + i), '\0'};
+            struct model_step *step = &add(&f, i, NEVER, ops[kind])->step;
+            step->values[0] = ops[kind] == WIRE_OP_INCR ? MODEL_ABSENT : value(&f, text);
+            step->number = ops[kind] == WIRE_OP_INCR;
+        }
+        put(&f, 100, 101, "a");
+        get(&f, 102, 103, NULL);
+        expect(&f, WGL_VIOLATION);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -267,6 +285,7 @@ int main(void)
         cmocka_unit_test(test_equal_moments_count_as_concurrent),
         cmocka_unit_test(test_a_long_history_of_overlapping_pairs_is_linearizable),
         cmocka_unit_test(test_a_search_beyond_its_bound_gives_up),
+        cmocka_unit_test(test_a_lost_write_is_found_after_many_unknown_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* serial_search: the transactions of serial.h as a model for search.h. */
+#include "tests/sim/node/serial.h"
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "multicast/base/assert.h"
+
+/* A few seconds. Most histories take a few hundred states. */
+#define STATES_MAX (1u << 20)
+
+/* Stands for every value that nobody has read. */
+#define UNREAD UINT32_MAX
+
+static bool has_key(unsigned keys, uint32_t key)
+{
+    return (keys >> key & 1) != 0;
+}
+
+static bool apply(void *history, uint32_t number, struct search_state *state)
+{
+    const struct serial_operation *operation = (const struct serial_operation *)history + number;
+    unsigned present = 0;
+    for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+        if (has_key(operation->reads, key) && operation->read[key] != state->values[key]) {
+            return false;
+        }
+        present |= (unsigned)(state->values[key] != 0) << key;
+        if (has_key(operation->writes, key)) {
+            state->values[key] = operation->written[key];
+        }
+    }
+    for (uint32_t i = 0; i < operation->count_count; i++) {
+        const struct serial_count *count = &operation->counts[i];
+        if ((uint32_t)__builtin_popcount(present & count->keys) != count->present) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static uint32_t merge_unread(const struct serial_operation *history, uint32_t count, uint32_t key,
+                             uint32_t value)
+{
+    bool matters = value == 0;
+    for (uint32_t i = 0; i < count && !matters; i++) {
+        matters = has_key(history[i].reads, key) && history[i].read[key] == value;
+    }
+    return matters ? value : UNREAD;
+}
+
+static uint64_t effect_of(const struct serial_operation *operation)
+{
+    const uint64_t facts[] = {
+        operation->reads, operation->writes, XXH3_64bits(operation->read, sizeof operation->read),
+        XXH3_64bits(operation->written, sizeof operation->written),
+        XXH3_64bits(operation->counts, operation->count_count * sizeof *operation->counts)};
+    return XXH3_64bits(facts, sizeof facts);
+}
+
+struct search_result serial_search(const struct serial_operation *history, uint32_t count)
+{
+    struct serial_operation *merged = kv_alloc_zero(count + 1, sizeof *merged);
+    struct search_operation *operations = kv_alloc_zero(count + 1, sizeof *operations);
+    for (uint32_t i = 0; i < count; i++) {
+        merged[i] = history[i];
+        for (uint32_t key = 0; key < SERIAL_KEYS; key++) {
+            merged[i].written[key] = merge_unread(history, count, key, history[i].written[key]);
+        }
+        operations[i] = (struct search_operation){.began = history[i].began,
+                                                  .ended = history[i].ended,
+                                                  .number = i,
+                                                  .only_reads = history[i].writes == 0,
+                                                  .effect = effect_of(&merged[i])};
+    }
+    const struct search_result result =
+        search_order((struct search_model){apply, merged}, operations, count, STATES_MAX);
+    kv_free(operations);
+    kv_free(merged);
+    return result;
+}

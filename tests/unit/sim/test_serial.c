@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The search for a serial order reaches a verdict, and the right one. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "multicast/base/prng.h"
+#include "tests/sim/node/serial.h"
+#include "tests/sim/sim_report.h"
+
+#define DOUBTS 60
+
+/* Random histories are small enough to try every order. */
+#define RANDOM_HISTORIES  20000
+#define RANDOM_OPERATIONS 7
+#define RANDOM_KEYS       2
+
+static struct serial_operation history[SERIAL_OPERATIONS_MAX];
+
+static struct serial_operation put(uint64_t began, uint64_t ended, uint32_t key, uint32_t value)
+{
+    struct serial_operation operation = {.began = began, .ended = ended, .writes = 1u << key};
+    operation.written[key] = value;
+    return operation;
+}
+
+static void a_stale_read_is_found_after_many_writes_in_doubt(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < DOUBTS; i++) {
+        history[i] = put(i, SERIAL_UNKNOWN, i % SERIAL_KEYS, 100 + i);
+    }
+    history[DOUBTS] = put(100, 101, 0, 1);
+    history[DOUBTS + 1] = put(102, 103, 0, 2);
+    history[DOUBTS + 2] =
+        (struct serial_operation){.began = 104, .ended = 105, .reads = 1, .read = {1}};
+    const struct search_result result = serial_search(history, DOUBTS + 3);
+    assert_int_equal(result.verdict, SEARCH_IMPOSSIBLE);
+    assert_int_equal(result.unexplained, DOUBTS + 2);
+    assert_true(result.states < 1000);
+    history[DOUBTS + 2].read[0] = 100 + SERIAL_KEYS;
+    assert_int_equal(serial_search(history, DOUBTS + 3).verdict, SEARCH_FOUND);
+}
+
+static bool has_any_order(unsigned left, struct search_state state)
+{
+    uint64_t due = SERIAL_UNKNOWN;
+    for (uint32_t i = 0; i < RANDOM_OPERATIONS; i++) {
+        due = (left >> i & 1) != 0 && history[i].ended < due ? history[i].ended : due;
+    }
+    bool found = due == SERIAL_UNKNOWN;
+    for (uint32_t i = 0; i < RANDOM_OPERATIONS && !found; i++) {
+        const struct serial_operation *next = &history[i];
+        struct search_state after = state;
+        bool fits = (left >> i & 1) != 0 && next->began <= due &&
+                    (next->count_count == 0 || next->counts[0].present == (state.values[0] != 0));
+        for (uint32_t key = 0; key < RANDOM_KEYS; key++) {
+            fits = fits && ((next->reads >> key & 1) == 0 || next->read[key] == state.values[key]);
+            if ((next->writes >> key & 1) != 0) {
+                after.values[key] = next->written[key];
+            }
+        }
+        found = fits && has_any_order(left & ~(1u << i), after);
+    }
+    return found;
+}
+
+static struct serial_operation draw_operation(struct kv_prng *prng)
+{
+    struct serial_operation operation = {.began = kv_prng_below(prng, 16)};
+    operation.ended =
+        kv_prng_chance(prng, 1, 2) ? SERIAL_UNKNOWN : operation.began + kv_prng_below(prng, 4);
+    for (uint32_t key = 0; key < RANDOM_KEYS; key++) {
+        if (kv_prng_chance(prng, 1, 5)) {
+            operation.reads |= 1u << key;
+            operation.read[key] = (uint32_t)kv_prng_below(prng, 2);
+        }
+        if (kv_prng_chance(prng, 1, 2)) {
+            operation.writes |= 1u << key;
+            operation.written[key] = (uint32_t)kv_prng_below(prng, 4);
+        }
+    }
+    operation.count_count = kv_prng_chance(prng, 1, 5);
+    operation.counts[0] = (struct serial_count){1, (uint32_t)kv_prng_below(prng, 2)};
+    return operation;
+}
+
+static void the_search_agrees_with_trying_every_order(void **state)
+{
+    (void)state;
+    struct kv_prng prng;
+    uint32_t possible = 0;
+    kv_prng_init(&prng, 1);
+    for (uint32_t round = 0; round < RANDOM_HISTORIES; round++) {
+        for (uint32_t i = 0; i < RANDOM_OPERATIONS; i++) {
+            history[i] = draw_operation(&prng);
+        }
+        const bool found = has_any_order((1u << RANDOM_OPERATIONS) - 1, (struct search_state){0});
+        assert_int_equal(serial_search(history, RANDOM_OPERATIONS).verdict,
+                         found ? SEARCH_FOUND : SEARCH_IMPOSSIBLE);
+        possible += found;
+    }
+    assert_in_range(possible, RANDOM_HISTORIES / 4, RANDOM_HISTORIES * 3 / 4);
+}
+
+static void giving_up_on_more_than_one_history_in_a_hundred_fails(void **state)
+{
+    (void)state;
+    struct sim_report report = {0};
+    sim_report_verdict(&report, SIM_JUDGE_SERIAL, /* decided */ false);
+    sim_report_verdict(&report, SIM_JUDGE_SERIAL, /* decided */ true);
+    assert_false(sim_verdicts_print(SIM_JUDGE_SERIAL, report.verdicts[SIM_JUDGE_SERIAL]));
+    assert_false(sim_verdicts_print(SIM_JUDGE_SERIAL, (struct sim_verdicts){99, 1}));
+    assert_true(sim_verdicts_print(SIM_JUDGE_SERIAL, (struct sim_verdicts){100, 1}));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_stale_read_is_found_after_many_writes_in_doubt),
+        cmocka_unit_test(the_search_agrees_with_trying_every_order),
+        cmocka_unit_test(giving_up_on_more_than_one_history_in_a_hundred_fails),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
